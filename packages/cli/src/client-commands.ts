@@ -10,6 +10,7 @@ import { addLeader } from './commands/leader.ts'
 import { addLogin } from './commands/login.ts'
 import { addNode } from './commands/node.ts'
 import { addOps } from './commands/ops.ts'
+import { addPlacement } from './commands/placement.ts'
 import { addQuarantine } from './commands/quarantine.ts'
 import { addRange } from './commands/range.ts'
 import { addRebalance } from './commands/rebalance.ts'
@@ -38,6 +39,7 @@ export function addClientCommands(program: Command): void {
   addNode(program)
   addReplication(program)
   addRebalance(program)
+  addPlacement(program)
   addExplain(program)
   addAudit(program)
   addQuarantine(program)

@@ -1,5 +1,6 @@
 import {
   fromWireRange,
+  toWireLoadPolicy,
   LeadershipServiceDefinition,
   OwnershipServiceDefinition,
   StatusServiceDefinition,
@@ -142,12 +143,20 @@ export class Control {
     operation: OperationId,
     keyspace: KeyspaceName,
     starts: readonly Key[],
-    { replicas = 0, leaderZones, spares: regions }: ReplicationPolicy,
+    { replicas = 0, leaderZones, spares: regions, ...load }: ReplicationPolicy,
     options?: CallOptions,
   ) {
     const zones = leaderZones === undefined ? undefined : { zones: [...leaderZones] }
     const spares = regions === undefined ? undefined : { regions: [...regions] }
-    const request = { operation, keyspace, starts: starts.map(buffer), replicas, leaderZones: zones, spares }
+    const request = {
+      operation,
+      keyspace,
+      starts: starts.map(buffer),
+      replicas,
+      leaderZones: zones,
+      spares,
+      load: toWireLoadPolicy(load),
+    }
     return mutated(await this.#calls.of(OwnershipServiceDefinition, options).setReplication(request))
   }
 

@@ -92,13 +92,13 @@ export class MeridianClient implements AsyncDisposable {
     this.processes = new Processes(this.#pool)
     const calls = new ShardCalls(this.#pool, this.router, clock, observe)
     this.#reroutes = new Reroutes(this.router, clock)
-    this.#writer = new Writer(this.router, calls, this.#reroutes, this.id, clock, random, observe)
     const home = (): RegionId | undefined => {
       if (options.region !== undefined) return options.region
       const { regions } = this.router.map.global
       return [...regions.values()].find(({ servers }) => servers.some((known) => options.servers.includes(known)))
         ?.region
     }
+    this.#writer = new Writer(this.router, calls, this.#reroutes, this.id, clock, random, home, observe)
     this.#reader = new Reader(this.router, calls, this.#reroutes, clock, random, home, observe)
     if (options.name === null) return
     this.#reports = new PositionReports({

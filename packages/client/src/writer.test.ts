@@ -44,7 +44,16 @@ describe('a write that is refused until its deadline', () => {
       let draws = 0
       const random = () => ((draws += 1) * 0.37) % 1
       const router = { route: () => ({ ok: true, route: ROUTE }) as const, subscribe: () => () => {} }
-      const writer = new Writer(router, calls, new Reroutes(router, clock), 'c', clock, random, () => {})
+      const writer = new Writer(
+        router,
+        calls,
+        new Reroutes(router, clock),
+        'c',
+        clock,
+        random,
+        () => undefined,
+        () => {},
+      )
       const written = writer.write(K, [{ key: keyOfText('a'), value: Buffer.from('1') }], { timeoutMs })
       let outcomes: Awaited<typeof written> | undefined
       void written.then((result) => (outcomes = result))

@@ -60,6 +60,7 @@ export class Writer {
   readonly #sessions: Sessions
   readonly #clock: Clock
   readonly #random: () => number
+  readonly #home: () => string | undefined
   readonly #observe: ClientObserver
 
   constructor(
@@ -69,6 +70,7 @@ export class Writer {
     clientId: string,
     clock: Clock,
     random: () => number,
+    home: () => string | undefined,
     observe: ClientObserver,
   ) {
     this.#router = router
@@ -77,6 +79,7 @@ export class Writer {
     this.#sessions = new Sessions(clientId)
     this.#clock = clock
     this.#random = random
+    this.#home = home
     this.#observe = observe
   }
 
@@ -173,7 +176,7 @@ export class Writer {
       deadline,
       async (client, token, options) => {
         const response = await client.write(
-          { shardId: route.shardId, token, session, items: items.map(toItem) },
+          { shardId: route.shardId, token, session, items: items.map(toItem), region: this.#home() },
           options,
         )
         return response.outcome

@@ -2,7 +2,7 @@ import { isIP } from 'node:net'
 import { isAbsolute } from 'node:path'
 import { isAddress, MeridianError, nodeId, regionComplaint, regionId, zoneId } from '@meridian/topology'
 import { z } from 'zod'
-import { parseByteSize } from './byte-size.ts'
+import { parseByteSize } from '@meridian/topology'
 import { parseDuration } from './duration.ts'
 
 /** A text that `parse` converts to a value or refuses with a message. */

@@ -20,10 +20,17 @@ export interface Timing {
   readonly deleteAfterMs?: number
   /** See `RegionTiming.balanceAfterMs`, which has the default. `Infinity`: never. */
   readonly balanceAfterMs?: number
+  /** See `RegionTiming.measureEveryMs`, which has the default. `Infinity`: never. */
+  readonly measureEveryMs?: number
 }
 
 /** Instead of a duration: what the timer starts is switched off. */
 export const NEVER = 'never'
+
+const durationOrNever = z
+  .literal(NEVER)
+  .transform(() => Infinity)
+  .or(durationField)
 
 const timingFields = z.strictObject({
   regionLease: durationField.default(9000),
@@ -33,11 +40,8 @@ const timingFields = z.strictObject({
   maxClockOffset: durationField.default(500),
   replaceAfter: durationField.optional(),
   deleteAfter: durationField.optional(),
-  balanceAfter: z
-    .literal(NEVER)
-    .transform(() => Infinity)
-    .or(durationField)
-    .optional(),
+  balanceAfter: durationOrNever.optional(),
+  measureEvery: durationOrNever.optional(),
 })
 
 export const timingField = timingFields.transform((texts, context): Timing => {
@@ -50,6 +54,7 @@ export const timingField = timingFields.transform((texts, context): Timing => {
     ...(texts.replaceAfter === undefined ? {} : { replaceAfterMs: texts.replaceAfter }),
     ...(texts.deleteAfter === undefined ? {} : { deleteAfterMs: texts.deleteAfter }),
     ...(texts.balanceAfter === undefined ? {} : { balanceAfterMs: texts.balanceAfter }),
+    ...(texts.measureEvery === undefined ? {} : { measureEveryMs: texts.measureEvery }),
   }
   const message = renewalComplaint(timing)
   if (message !== undefined) context.issues.push({ code: 'custom', message, path: ['regionRenew'], input: texts })

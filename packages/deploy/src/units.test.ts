@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { parseByteSize } from './byte-size.ts'
+import { parseByteSize } from '@meridian/topology'
 import { formatDuration, parseDuration } from './duration.ts'
 import { formatEnvFile, parseEnvFile } from './env-file.ts'
 import { hostPort, splitHostPort } from './host.ts'

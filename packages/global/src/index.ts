@@ -62,3 +62,5 @@ export { PROMISE_PREFIX, PromiseKeeper, TAKING_PREFIX } from './moratorium/promi
 export { processesOf } from './upgrade/upgrade-plan.ts'
 export { Moratorium } from './moratorium/moratorium.ts'
 export type { TakePromise } from './moratorium/moratorium.ts'
+export { splitShard } from './ownership/handlers.ts'
+export { planTransfer } from './transfer/transfer-plan.ts'

@@ -8,6 +8,8 @@ export interface CallOrigin {
   readonly role?: string
   /** The method that was called. */
   readonly call: string
+  /** The reason, if the process asked itself. */
+  readonly why?: string
 }
 
 const running = new AsyncLocalStorage<{ origin: CallOrigin | undefined }>()

@@ -128,6 +128,7 @@ export const ACCESS: AccessTable = {
     abortMove: inOwnRegion('shard:move'),
     balanceRegion: inOwnRegion('shard:move'),
     explain: { permission: 'status:read' },
+    explainPlacement: { permission: 'status:read' },
   },
   ProcessService: {
     getProcess: { permission: 'status:read' },
@@ -202,6 +203,7 @@ export const ACCESS: AccessTable = {
     confirmToken: { permission: 'backup:create', processes: replicas },
     fetchState: { permission: 'backup:create', ...replicaItself },
     getPositions: { permission: 'status:read', processes: servers },
+    getLoad: { processes: { server: 'region' } },
     hasEntry: { processes: replicas },
     getBarriers: { processes: servers },
     listQuarantine: inOwnRegion('quarantine:read'),

@@ -15,6 +15,7 @@ export * from './gen/meridian/region/v1/region.ts'
 export * from './gen/meridian/router/v1/router.ts'
 export * from './gen/meridian/tax/v1/tax.ts'
 export {
+  LoadPolicy as WireLoadPolicy,
   Position as WirePosition,
   Range as WireRange,
   Record as WireRecord,

@@ -15,3 +15,4 @@ export {
   toWireToken,
 } from './mapping.ts'
 export { shardRecordOf } from './shard-record.ts'
+export { fromWireLoadPolicy, toWireLoadPolicy } from './load-policy.ts'

@@ -22,6 +22,7 @@ import type {
   Record as WireRecord,
   Token as WireToken,
 } from './gen/meridian/topology/v1/topology.ts'
+import { fromWireLoadPolicy, toWireLoadPolicy } from './load-policy.ts'
 
 /** A missing token becomes the zero token, which no shard ever has. */
 export function fromWireToken(wire: WireToken | undefined): Token {
@@ -59,6 +60,7 @@ export function toWireRange(range: RangeDescriptor): WireRange {
     replicas: range.replicas ?? 0,
     leaderZones: [...(range.leaderZones ?? [])],
     spares: [...(range.spares ?? [])],
+    load: toWireLoadPolicy(range),
     operation: range.operation,
     stamp: formatTimestamp(range.stamp),
   }
@@ -86,6 +88,7 @@ export function fromWireRange(wire: WireRange): RangeDescriptor {
     ...(wire.replicas > 0 && { replicas: wire.replicas }),
     ...(wire.leaderZones.length > 0 && { leaderZones: wire.leaderZones.map(zoneId) }),
     ...(wire.spares.length > 0 && { spares: wire.spares.map(regionId) }),
+    ...fromWireLoadPolicy(wire.load),
     operation: operationId(wire.operation),
     stamp: parseTimestamp(wire.stamp),
   }

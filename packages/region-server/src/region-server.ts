@@ -19,6 +19,7 @@ import type { Duty } from '@meridian/store'
 import { MeridianError } from '@meridian/topology'
 import type { Release } from '@meridian/topology'
 import { openAudit } from './audit/open-audit.ts'
+import { loadPorts } from './load-ports.ts'
 import { openFeed } from './map/feed.ts'
 import { whileMember } from './membership.ts'
 import { openMoratorium } from './moratorium.ts'
@@ -179,6 +180,7 @@ async function open(
       ...REGION_TIMING,
       replaceAfterMs,
       balanceAfterMs: timing.balanceAfterMs ?? REGION_TIMING.balanceAfterMs,
+      measureEveryMs: timing.measureEveryMs ?? REGION_TIMING.measureEveryMs,
     },
     nodeLeaseMs: () => settings().nodeLeaseMs,
     clock,
@@ -187,6 +189,7 @@ async function open(
     onHandOver: (tookMs) => meter.regional(HAND_OVER, tookMs),
     random,
     positions,
+    load: loadPorts(pool, () => parts),
     wallMs,
   })
   const still = begunWith.moratorium ? await openMoratorium(options, tiers, pool, signal) : undefined
@@ -270,7 +273,7 @@ async function open(
   for (const [name, run] of Object.entries(loops)) scope.start(name, run)
   for (const [name, run] of Object.entries(campaigns)) elections.start(name, run)
 
-  return {
+  const parts: ServerParts = {
     region,
     server: place.id,
     clock,
@@ -299,4 +302,5 @@ async function open(
     ...operations.parts,
     ...still,
   }
+  return parts
 }

@@ -6,6 +6,8 @@ import { drainHandlers, leadershipHandlers } from './controller/handlers.ts'
 import type { DrainParts, LeadershipParts } from './controller/handlers.ts'
 import { explainHandlers } from './explain/handlers.ts'
 import type { ExplainParts } from './explain/handlers.ts'
+import { loadHandlers } from './load/handlers.ts'
+import type { LoadParts } from './load/handlers.ts'
 import { nodeHandlers } from './node-leases/handlers.ts'
 import type { NodeParts } from './node-leases/handlers.ts'
 import { moveHandlers } from './replica-move/handlers.ts'
@@ -16,6 +18,7 @@ export type RegionalParts = AssignmentParts &
   DrainParts &
   ExplainParts &
   LeadershipParts &
+  LoadParts &
   MoveParts &
   NodeParts
 
@@ -32,6 +35,7 @@ export function regionalHandlers(parts: () => RegionalParts) {
       ...moveHandlers(parts),
       ...balanceHandlers(parts),
       ...explainHandlers(parts),
+      ...loadHandlers(parts),
     },
   }
 }

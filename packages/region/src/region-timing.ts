@@ -26,6 +26,8 @@ export interface RegionTiming {
   readonly balanceAfterMs: number
   /** Pause between two steps that even them out. A step is one hand-over, and up to `balanceMovesMax` replica moves. */
   readonly balanceEveryMs: number
+  /** Pause between two measurements of the load. What depends on load waits for a number of them. `Infinity`: never. */
+  readonly measureEveryMs: number
 }
 
 export const REGION_TIMING: RegionTiming = {
@@ -41,6 +43,7 @@ export const REGION_TIMING: RegionTiming = {
   standbyRepairMs: 120_000,
   balanceAfterMs: 60_000,
   balanceEveryMs: 1000,
+  measureEveryMs: 10_000,
 }
 
 export const RegionLimits = {

@@ -25,6 +25,7 @@ import { range, RigOthers, RigRanges } from './rig-ranges.ts'
 import { violations, witness } from './region-witness.ts'
 import type { Commit } from './region-witness.ts'
 import { REGION_VIEW_PREFIXES, RegionView } from '../src/region-view.ts'
+import { RigLoad } from './rig-load.ts'
 import { RigPositions } from './rig-positions.ts'
 import type { ReplicaPositions } from '../src/replica-move/replica-positions.ts'
 import type { RenewalAnswer } from '../src/node-leases/renewal-batcher.ts'
@@ -51,6 +52,7 @@ export interface RigServerOptions {
   readonly ranges: OwnedRanges
   readonly others: OtherRegions
   readonly positions: ReplicaPositions
+  readonly load?: RigLoad
   readonly name: string
   readonly wallMs: () => number
   readonly timing?: RegionTiming
@@ -91,6 +93,7 @@ export class RigServer implements AsyncDisposable {
       log: silentLogger,
       random: seeded(1),
       positions: options.positions,
+      load: options.load ?? new RigLoad(clock),
       wallMs: options.wallMs,
     })
     const candidate = { role: CONTROLLER_ROLE, value: `${name}.test:7000`, ttlMs: 3000, clock, log: silentLogger }
@@ -241,6 +244,7 @@ export class Rig implements AsyncDisposable {
   readonly servers: RigServer[] = []
   readonly nodes = new Map<string, RigNode>()
   readonly positions = new RigPositions(this.nodes)
+  readonly load = new RigLoad(this.clock)
   readonly commits: Commit[] = []
   /** How far the wall clock of all servers is ahead of `clock`, ms. */
   wallAheadMs = 1_000_000
@@ -277,6 +281,7 @@ export class Rig implements AsyncDisposable {
       ranges: this.ranges,
       others: this.others,
       positions: this.positions,
+      load: this.load,
       name,
       wallMs: () => this.wallAheadMs + this.clock.nowMs(),
       timing: this.#timing,

@@ -36,6 +36,10 @@ export async function startDataNode(options: DataNodeOptions): Promise<AsyncDisp
     dataDir,
     regionServers,
     clock: systemClock,
+    cpuMs: () => {
+      const { user, system } = process.cpuUsage()
+      return (user + system) / 1000
+    },
     maxClockOffsetMs: config.timing.maxClockOffsetMs,
     log,
     dial: { hosts: config.hosts, tls },

@@ -2,6 +2,8 @@ import type { Timestamp } from '@meridian/hlc'
 import { formatKeyRange, rangeIsEmpty } from './key.ts'
 import type { KeyRange } from './key.ts'
 import type { KeyspaceName, OperationId, RangeId, RegionId, ZoneId } from './ids.ts'
+import { loadPolicyComplaint, sameLoadPolicy } from './load-policy.ts'
+import type { LoadPolicy } from './load-policy.ts'
 import { REPLICAS_MAX } from './page.ts'
 import type { Generation } from './token.ts'
 
@@ -26,7 +28,7 @@ export const FAILOVER_POLICIES = ['auto', 'manual'] as const
 export type FailoverPolicy = (typeof FAILOVER_POLICIES)[number]
 
 /** What a range wants of its replicas. A region that cannot bring it about comes as close as it can. */
-export interface ReplicationPolicy {
+export interface ReplicationPolicy extends LoadPolicy {
   /** Replicas of each shard, in the owner region and in each standby region. Absent: see `replicasOf`. */
   readonly replicas?: number
   /**
@@ -94,7 +96,12 @@ export function rangeComplaint(range: RangeDescriptor): string | undefined {
 
 export function sameReplication(a: ReplicationPolicy, b: ReplicationPolicy): boolean {
   const same = (one: readonly string[] = [], other: readonly string[] = []): boolean => one.join() === other.join()
-  return replicasOf(a) === replicasOf(b) && same(a.leaderZones, b.leaderZones) && same(a.spares, b.spares)
+  return (
+    replicasOf(a) === replicasOf(b) &&
+    same(a.leaderZones, b.leaderZones) &&
+    same(a.spares, b.spares) &&
+    sameLoadPolicy(a, b)
+  )
 }
 
 /** Says what is wrong with a replication policy; undefined if it is valid. */
@@ -107,7 +114,7 @@ export function replicationComplaint(policy: ReplicationPolicy): string | undefi
     return `leaders are wanted in ${leaderZones.length} zones of at most ${LEADER_ZONES_MAX}`
   if (new Set(leaderZones).size !== leaderZones.length) return 'it names a zone twice'
   if (spares.length > STANDBYS_MAX) return `it names ${spares.length} spares of at most ${STANDBYS_MAX}`
-  return new Set(spares).size === spares.length ? undefined : 'it names a spare twice'
+  return new Set(spares).size === spares.length ? loadPolicyComplaint(policy) : 'it names a spare twice'
 }
 
 /** Says what is wrong with a failover policy; undefined if it is valid. */

@@ -1,7 +1,7 @@
 import { DEFAULT_LEADER_SETTINGS, DEFAULT_TIMING } from '@meridian/deploy'
 import type { ProcessConfig, Timing } from '@meridian/deploy'
 import { keyOfText, keyspaceName, nodeId, regionId, zoneId } from '@meridian/topology'
-import type { Key } from '@meridian/topology'
+import type { Key, LoadPolicy } from '@meridian/topology'
 import { REGIONS } from '../net/geography.ts'
 
 /** Size of a simulated cluster and length of the run. Times are virtual, ms. */
@@ -28,6 +28,8 @@ export interface Profile {
   readonly cutShare?: number
   /** How many replicas ranges want, one number after the other. Absent: always three. */
   readonly replicaCounts?: readonly number[]
+  /** What all ranges let their regions do about load. */
+  readonly loadPolicy?: LoadPolicy
   /** How long faults occur after the start of the cluster. */
   readonly faultyMs: number
   /** Instead of the defaults. */
@@ -56,7 +58,7 @@ const SMALL: Profile = {
   timing: BALANCED_SOON,
 }
 
-export const PROFILES: Readonly<Record<'small' | 'large' | 'cuts' | 'replicas', Profile>> = {
+export const PROFILES: Readonly<Record<'small' | 'large' | 'cuts' | 'load' | 'replicas', Profile>> = {
   small: SMALL,
   large: {
     name: 'large',
@@ -76,6 +78,17 @@ export const PROFILES: Readonly<Record<'small' | 'large' | 'cuts' | 'replicas', 
   },
   /** Like `small`, and operators cut shards in two while clients write. */
   cuts: { ...SMALL, name: 'cuts', cutShare: 0.3 },
+  /** Regions measure their load, split busy shards, and take leaders off slow nodes. Other profiles measure nothing. */
+  load: {
+    ...SMALL,
+    name: 'load',
+    shardsPerRange: 1,
+    keysPerRange: 12,
+    pauseMs: 60,
+    transferShare: 0.02,
+    loadPolicy: { splitRequests: 2 },
+    timing: { ...BALANCED_SOON, measureEveryMs: 1000 },
+  },
   /** Only the replicas of one shard. Their number and the length of a run are set in `replicas/`. */
   replicas: { ...SMALL, name: 'replicas' },
 }
@@ -126,7 +139,7 @@ export function regionsOf(profile: Profile, { timing = {}, moratorium = false }:
       regions: all,
       servers: servers.map(place),
       nodes: nodes.map((id, at) => ({ ...place(id), zone: zones[at % zones.length] ?? zoneId('a'), capacity: 100 })),
-      timing: { ...DEFAULT_TIMING, ...profile.timing, ...timing },
+      timing: { ...DEFAULT_TIMING, measureEveryMs: Infinity, ...profile.timing, ...timing },
       moratorium,
       leader: DEFAULT_LEADER_SETTINGS,
     }

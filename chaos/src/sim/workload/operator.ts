@@ -92,6 +92,11 @@ export class Operator {
       standbys: [...regions.slice(at + 1), ...regions.slice(0, at)].slice(0, this.#profile.standbys),
     }))
     await this.#until('assign', () => control.assign(operationId('assign'), KEYSPACE, assignments))
+    const { loadPolicy } = this.#profile
+    if (loadPolicy !== undefined) {
+      const all = bounds.map(({ start }) => start)
+      await this.#until('policy', () => control.setReplication(operationId('policy'), KEYSPACE, all, loadPolicy))
+    }
     for (const [at, { start, shards }] of bounds.entries()) {
       const opening = [{ start, shardBounds: shards }]
       await this.#until('open', () => control.open(operationId(`open${at}`), KEYSPACE, opening))

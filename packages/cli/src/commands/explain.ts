@@ -10,6 +10,8 @@ import { readRecords, SINCE, sinceMs } from '../audit-logs.ts'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
 import type { Connection } from '../connection.ts'
+import { parseKeyPath } from '../key-path.ts'
+import type { KeyPath } from '../key-path.ts'
 import { viewOf } from '../map-view.ts'
 import { changesText, whoText } from '../print/audit.ts'
 import { explanationJson, explanationLines } from '../print/explanation.ts'
@@ -27,9 +29,9 @@ const OLDER = 'add what the audit log says of this time, such as 30d'
 export function addExplain(program: Command): void {
   const group = program
     .command('explain')
-    .summary('Say why a shard or a node is as it is.')
+    .summary('Say why a shard, a range or a node is as it is.')
     .description(
-      'Says where a shard or a node is and why, what was decided about it lately, and what holds further changes back. ' +
+      'Says where a shard, a range or a node is and why, what was decided about it lately, and what holds further changes back. ' +
         'The last 1,000 replica moves are remembered, other decisions until the region has another controller. The audit log ' +
         'has all changes: --since adds them.',
     )
@@ -45,9 +47,23 @@ export function addExplain(program: Command): void {
       const known = viewOf(connection.client.router.map).shards.get(id)
       if (known === undefined) throw new MeridianError('SHARD_UNKNOWN', `the map has no shard ${id}`)
       const older = await changesSince(context, connection, since, { range: known.rangeId })
-      await explain(context, connection.client, known.region, { shardId: id, nodeId: '' }, older)
+      await explain(context, connection.client, known.region, { shardId: id }, older)
     })
   withExamples(shard, 'meridian explain shard 12.0', 'meridian explain shard 12.0 --since 30d')
+  const range = group
+    .command('range')
+    .description('Explain the load of a range, and when it is split, merged or transferred.')
+    .argument('<keyspace/key>', 'a key of the range', parseKeyPath)
+    .option(SINCE, OLDER, sinceMs)
+    .action(async ({ keyspace, key }: KeyPath, { since }: Options, self: Command) => {
+      const context = contextOf(self)
+      await using connection = await connect(context, { need: 'map' })
+      const known = connection.client.router.map.global.ranges.find(keyspace, key)
+      if (known === undefined) throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`)
+      const older = await changesSince(context, connection, since, { range: known.rangeId })
+      await explain(context, connection.client, known.owner, { rangeId: known.rangeId }, older)
+    })
+  withExamples(range, 'meridian explain range cities/FR', 'meridian explain range cities/FR --since 30d')
   const node = group
     .command('node')
     .description('Explain the state and the load of a data node.')
@@ -58,7 +74,7 @@ export function addExplain(program: Command): void {
       await using connection = await connect(context, { need: 'map' })
       const { client } = connection
       const older = await changesSince(context, connection, since, { node: id })
-      await explain(context, client, regionOfNode(context, client, id), { shardId: '', nodeId: id }, older)
+      await explain(context, client, regionOfNode(context, client, id), { nodeId: id }, older)
     })
   withExamples(node, 'meridian explain node us-east-n1')
 }
@@ -84,12 +100,12 @@ async function explain(
   context: CommandContext,
   client: MeridianClient,
   region: RegionId | undefined,
-  request: ExplainRequest,
+  subject: Partial<ExplainRequest>,
   changes: readonly Decision[],
 ): Promise<void> {
   const { findings, decisions: remembered } = await client.calls
     .of(NodeOperationServiceDefinition, callOptions(context), region)
-    .explain(request)
+    .explain({ shardId: '', nodeId: '', rangeId: 0, ...subject })
   const decisions = [...changes, ...remembered].toSorted((a, b) => Number(a.wallMs - b.wallMs))
   const answer = { findings, decisions }
   context.terminal.show(

@@ -6,6 +6,7 @@ import {
   keyspaceName,
   MeridianError,
   OWNERSHIP_BATCH_MAX,
+  parseByteSize,
   rangeContains,
   regionId,
   REPLICAS_MAX,
@@ -89,6 +90,10 @@ interface SetOptions {
   readonly leaders?: readonly ZoneId[]
   readonly standbys?: readonly RegionId[]
   readonly spares?: readonly RegionId[]
+  readonly splitSize?: number
+  readonly splitRequests?: number
+  readonly mergeSize?: number
+  readonly followDemand?: readonly RegionId[]
 }
 
 function addSet(group: Command): void {
@@ -120,17 +125,29 @@ function addSet(group: Command): void {
         'regions that replace a standby region that is lost, the first choice first; "none" for no region',
       ).argParser((text) => listed(text, 'none').map(regionId)),
     )
+    .option('--split-size <size>', 'split larger shards, or "never"; at first 64MiB', sizeLimit)
+    .option('--split-requests <n>', 'split shards with more requests per second, or "never"; at first 1000', rateLimit)
+    .option('--merge-size <size>', 'merge quiet neighbours that are smaller together; at first "never"', sizeLimit)
+    .option(
+      '--follow-demand <region,...>',
+      'regions to which a range moves by itself if that is much better for its writers; at first "none"',
+      (text) => listed(text, 'none').map(regionId),
+    )
     .action(async (place: Place, options: SetOptions, self: Command) => {
-      const { replicas, leaders, standbys, spares } = options
+      const { replicas, leaders, standbys, spares, splitSize, splitRequests, mergeSize, followDemand } = options
       if (Object.keys(options).length === 0)
         throw new MeridianError(
           'INVALID_ARGUMENT',
-          'nothing to set: give --replicas, --leaders, --standbys or --spares',
+          'nothing to set: give an option such as --replicas; see meridian replication set --help',
         )
       const policy: ReplicationPolicy = {
         ...(replicas !== undefined && { replicas: Number(replicas) }),
         ...(leaders !== undefined && { leaderZones: leaders }),
         ...(spares !== undefined && { spares }),
+        ...(splitSize !== undefined && { splitBytes: splitSize }),
+        ...(splitRequests !== undefined && { splitRequests }),
+        ...(mergeSize !== undefined && { mergeBytes: mergeSize }),
+        ...(followDemand !== undefined && { demandRegions: followDemand }),
       }
       const context = contextOf(self)
       await using connection = await connect(context, { need: 'nothing' })
@@ -178,6 +195,7 @@ function addSet(group: Command): void {
     command,
     'meridian replication set cities --replicas 5 --standbys us-east,eu-west',
     'meridian replication set cities/FR --leaders eu-west-a,eu-west-b',
+    'meridian replication set cities --split-size 16MiB --merge-size 1MiB',
   )
 }
 
@@ -185,3 +203,16 @@ type Change = (operation: OperationId, ranges: readonly RangeDescriptor[]) => Pr
 
 const listed = (text: string, nothing: string): readonly string[] =>
   text === nothing ? [] : text.split(',').map((part) => part.trim())
+
+function sizeLimit(text: string): number {
+  const bytes = text === 'never' ? 0 : parseByteSize(text)
+  if (bytes === undefined)
+    throw new MeridianError('INVALID_ARGUMENT', `"${text}" is no size: give one such as 16MiB, or never`)
+  return bytes
+}
+
+function rateLimit(text: string): number {
+  if (text === 'never') return 0
+  if (/^[1-9]\d{0,8}$/.test(text)) return Number(text)
+  throw new MeridianError('INVALID_ARGUMENT', `"${text}" is no number of requests: give one such as 500, or never`)
+}

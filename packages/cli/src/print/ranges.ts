@@ -1,5 +1,5 @@
 import { formatTimestamp } from '@meridian/hlc'
-import { EMPTY_KEY, formatKey, formatMs, rangeIsOpen, replicasOf } from '@meridian/topology'
+import { EMPTY_KEY, formatKey, formatMs, loadPolicyOf, rangeIsOpen, replicasOf } from '@meridian/topology'
 import type { Key, KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
 import { tableLines } from './table.ts'
 import type { Layout } from './table.ts'
@@ -24,6 +24,7 @@ export function rangeJson(range: RangeDescriptor) {
     replicas: replicasOf(range),
     leaderZones: range.leaderZones ?? [],
     spares: range.spares ?? [],
+    ...loadPolicyOf(range),
     operation,
     stamp: formatTimestamp(stamp),
   }

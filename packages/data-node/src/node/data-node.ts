@@ -208,6 +208,7 @@ export class DataNode implements AsyncDisposable {
             return this.#hosts
           },
           storage: this.#storage,
+          speed: () => ({ cpuMs: this.#config.cpuMs?.() ?? 0, syncMs: this.#membership?.probedMs ?? 0 }),
         }),
       ],
       log,

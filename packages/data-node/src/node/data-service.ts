@@ -62,6 +62,7 @@ async function write(
     if (refusal === undefined) throw error
     return { outcome: { $case: 'refusal', value: toWireRefusal(refusal) } }
   }
+  host.requests.wrote(items[items.length >> 1]?.key, request.region)
   let at = 0
   const results = request.items.map((item, asked): ItemResult => {
     const code = refused[asked]
@@ -121,9 +122,10 @@ async function read(options: DataServiceOptions, request: ReadRequest): Promise<
   }
   const keys = request.keys.map(keyOfBytes)
   try {
-    const { result, token, stalenessMs } = await evaluate(options, request, (state, shard) => {
+    const { result, token, stalenessMs } = await evaluate(options, request, (state, shard, requests) => {
       if (!keys.every((key) => rangeContains(shard, key)))
         throw new Refused(refusal('KEY_OUTSIDE_RANGE', 'a key lies outside the shard', shard))
+      requests.read(keys[keys.length >> 1])
       return { values: valuesOf(state, keys), index: BigInt(state.appliedIndex) }
     })
     return { outcome: { $case: 'results', value: { ...result, ...ageOf(token, stalenessMs) } } }
@@ -150,10 +152,11 @@ async function scan(options: DataServiceOptions, request: ScanRequest): Promise<
   const rowsMax = Math.min(request.limit === 0 ? NODE_LIMITS.scanRowsDefault : request.limit, NODE_LIMITS.scanRowsMax)
   const { countOnly } = request
   try {
-    const { result, token, stalenessMs } = await evaluate(options, request, (state, shard) => {
+    const { result, token, stalenessMs } = await evaluate(options, request, (state, shard, requests) => {
       const from = start < shard.start ? shard.start : start
       const to = compareEnds(end, shard.end) < 0 ? end : shard.end
       const empty = to !== EMPTY_KEY && from >= to
+      requests.read(empty ? undefined : from)
       const slice = empty
         ? { rows: [], count: 0, next: undefined }
         : state.scan(from, to, { rowsMax, bytesMax: NODE_LIMITS.readBytesMax, countOnly })

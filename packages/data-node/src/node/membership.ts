@@ -62,6 +62,8 @@ const PENDING_SHARDS_MAX = 65_536
  * registers for a new epoch.
  */
 export class Membership {
+  /** How long the last test write to the disk took, ms. */
+  probedMs = 0
   readonly #options: MembershipOptions
   readonly #confirmSleep: InterruptibleSleep
   readonly #renewalSleep: InterruptibleSleep
@@ -181,6 +183,7 @@ export class Membership {
       const begunMs = clock.nowMs()
       await probe(signal)
       const probedMs = clock.nowMs() - begunMs
+      this.probedMs = probedMs
       const lagMs = lag.lagMs(clock.nowMs())
       if (probedMs > NODE_LIMITS.probeMsMax || lagMs > NODE_LIMITS.loopLagMsMax) {
         log.warn({ probedMs, lagMs }, 'lease not renewed: the disk or the event loop is too slow')

@@ -30,6 +30,8 @@ export interface DataNodeConfig {
   readonly maxClockOffsetMs?: number
   /** A clock that counts suspended time. Default: the system's. Undefined: none. */
   readonly boot?: BootClock | undefined
+  /** CPU time of the process so far, ms. Default: not measured. */
+  readonly cpuMs?: () => number
   /** Default: that of this source. */
   readonly release?: Release
   readonly log: Logger

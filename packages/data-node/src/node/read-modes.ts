@@ -7,6 +7,7 @@ import type { Admission, DoorLeases, FenceRefusal } from '../fence/admit.ts'
 import type { ShardRecord } from '../fence/shard-record.ts'
 import type { ConfirmedIndex } from '../replica/freshness.ts'
 import type { ShardState } from '../replica/shard-state.ts'
+import type { RequestCounter } from './request-counter.ts'
 import type { ShardHost } from './shard-host.ts'
 
 export interface DataServiceOptions {
@@ -53,12 +54,10 @@ export interface Evaluated<T> {
   readonly stalenessMs: number
 }
 
+type Look<T> = (state: ShardState, record: ShardRecord, requests: RequestCounter) => T
+
 /** Runs `look` on the state at the moment when the read linearizes. @throws Refused */
-export async function evaluate<T>(
-  options: DataServiceOptions,
-  request: ReadHow,
-  look: (state: ShardState, record: ShardRecord) => T,
-): Promise<Evaluated<T>> {
+export async function evaluate<T>(options: DataServiceOptions, request: ReadHow, look: Look<T>): Promise<Evaluated<T>> {
   const host = options.shard(request.shardId)
   const token: Token = fromWireToken(request.token)
   const mode = request.mode === '' ? 'quorum' : request.mode
@@ -73,7 +72,7 @@ export async function evaluate<T>(
     if (!admission.admitted || host === undefined) throw new Refused(refusalOf(admission))
     const record = recordOf(host)
     // Read in the same turn as the check. There must be no await in between.
-    return { result: look(host.shard, record), token: record.token, stalenessMs: 0 }
+    return { result: look(host.shard, record, host.requests), token: record.token, stalenessMs: 0 }
   }
   const admission = admitQuorumRead(host?.view, token, options.leases.region, options.clock.nowMs())
   if (!admission.admitted || host === undefined) throw new Refused(refusalOf(admission))
@@ -82,7 +81,7 @@ export async function evaluate<T>(
     const result = await host.quorumRead((state) => {
       const lease = checkRegionLease(record, options.leases.region, options.clock.nowMs())
       if (!lease.admitted) throw new Refused(lease.refusal)
-      return look(state, record)
+      return look(state, record, host.requests)
     })
     return { result, token: record.token, stalenessMs: 0 }
   } catch (error) {
@@ -95,16 +94,14 @@ export async function evaluate<T>(
  * A read from any replica, with a limit for its age. It compares no token: a token says who may order writes now, but
  * this answer is about the past.
  */
-async function evaluateStale<T>(
-  host: ShardHost | undefined,
-  maxMs: number,
-  look: (state: ShardState, record: ShardRecord) => T,
-): Promise<Evaluated<T>> {
+async function evaluateStale<T>(host: ShardHost | undefined, maxMs: number, look: Look<T>): Promise<Evaluated<T>> {
   if (!(maxMs > 0)) throw new MeridianError('INVALID_ARGUMENT', 'a stale read needs a maximum staleness above 0 ms')
   const { view } = host ?? {}
   if (host === undefined || view === undefined || view.role === 'none') throw new Refused(refusalOf(undefined))
   try {
-    const { value, stalenessMs, token } = await host.staleRead(maxMs, (state) => look(state, recordOf(host)))
+    const { value, stalenessMs, token } = await host.staleRead(maxMs, (state) =>
+      look(state, recordOf(host), host.requests),
+    )
     return { result: value, token, stalenessMs }
   } catch (error) {
     const refused = asRefusal(error, host)

@@ -1,4 +1,5 @@
 import { fromWireToken, ReplicaServiceDefinition, toWireToken } from '@meridian/protocol'
+import type { GetLoadResponse } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
 import { MeridianError, nodeId } from '@meridian/topology'
@@ -7,6 +8,7 @@ import type { ConfirmedIndex } from '../replica/freshness.ts'
 import type { ReplicaRequest, ReplicaResponse } from '../replica/replica-message.ts'
 import { fromWireStateRequest, toWireStateResponse } from '../wire-state.ts'
 import { fromWireAppend, fromWireIndex, toWireEntry } from '../wire.ts'
+import { shardCounts } from './load-report.ts'
 import { positionHandlers } from './position-handlers.ts'
 import type { PositionOptions } from './position-handlers.ts'
 import type { ShardHost } from './shard-host.ts'
@@ -16,6 +18,7 @@ export interface ReplicaServiceOptions extends PositionOptions {
   readonly replica: (shardId: string) => ShardHost
   /** The confirmed index of a shard that this node leads. Throws the code of the refusal if it is not available. */
   readonly confirm: (host: ShardHost) => Promise<ConfirmedIndex>
+  readonly speed: () => Omit<GetLoadResponse, 'shards'>
 }
 
 /** The gRPC service for other replicas, and for reports about the logs of this node. */
@@ -33,6 +36,8 @@ export function replicaService(options: ReplicaServiceOptions): Service {
     return response as ReplicaResponse & { kind: K }
   }
   return implement(ReplicaServiceDefinition, {
+    getLoad: (request) =>
+      Promise.resolve({ shards: shardCounts(options.hosts().values(), request), ...options.speed() }),
     seal: async (request) => {
       const token = fromWireToken(request.token)
       checkLeader(replica(request.shardId).newest, request.from, token)

@@ -26,6 +26,7 @@ import { roleName } from '../replica/turn.ts'
 import type { NodeStorage } from '../storage/node-storage.ts'
 import { NODE_LIMITS } from './node-config.ts'
 import type { ReplicaPeers } from './replica-peers.ts'
+import { RequestCounter } from './request-counter.ts'
 import type { ShardPosition, ShardStatus } from './shard-status.ts'
 import { StaleReads } from './stale-reads.ts'
 
@@ -59,6 +60,7 @@ interface EarlyRequest {
 /** One shard: its replica core, with disk access, calls to other replicas, and waiting callers. */
 export class ShardHost {
   readonly shardId: ShardId
+  readonly requests = new RequestCounter()
   readonly #options: ShardHostOptions
   readonly #state: ReplicaState
   #newest: ShardRecord | undefined

@@ -50,6 +50,7 @@ export class ShardState {
   #appliedIndex: number
   readonly #values: Map<Key, StoredValue>
   readonly #sessions: SessionTable
+  #bytes = 0
   #dirtyKeys = new Set<Key>()
   /** Keys in order. Keys in `#unsorted` are missing, and deleted keys may still be in the list. */
   #sorted: Key[] = []
@@ -59,6 +60,7 @@ export class ShardState {
     this.#appliedIndex = full?.appliedIndex ?? 0
     this.#values = new Map()
     for (const [key, stored] of full?.values ?? []) if (stored !== undefined) this.#values.set(key, stored)
+    for (const key of this.#values.keys()) this.#bytes += this.#bytesOf(key)
     this.#unsorted = new Set(this.#values.keys())
     this.#sessions = new SessionTable(bounds, full?.sessions)
   }
@@ -69,6 +71,28 @@ export class ShardState {
 
   get size(): number {
     return this.#values.size
+  }
+
+  /** Size of all keys and values. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** The key at which a split would halve the bytes. Undefined if there are fewer than two keys. */
+  middle(): Key | undefined {
+    this.#sort()
+    let before = 0
+    for (const key of this.#sorted) {
+      const own = this.#bytesOf(key)
+      if (before > 0 && own > 0 && before + own > this.#bytes / 2) return key
+      before += own
+    }
+    return undefined
+  }
+
+  #bytesOf(key: Key): number {
+    const stored = this.#values.get(key)
+    return stored === undefined ? 0 : key.length + stored.value.length
   }
 
   get(key: Key): StoredValue | undefined {
@@ -115,6 +139,7 @@ export class ShardState {
 
   #store(key: Key, value: Uint8Array | undefined, index: number): void {
     this.#dirtyKeys.add(key)
+    this.#bytes += (value === undefined ? 0 : key.length + value.length) - this.#bytesOf(key)
     if (value === undefined) {
       // The key stays in `#sorted` until the next scan sorts again. Scans skip keys without a value.
       this.#values.delete(key)

@@ -35,6 +35,7 @@ function sharedPart(topology: Topology): object {
       ...(timing.replaceAfterMs === undefined ? {} : { replaceAfter: formatDuration(timing.replaceAfterMs) }),
       ...(timing.deleteAfterMs === undefined ? {} : { deleteAfter: formatDuration(timing.deleteAfterMs) }),
       ...(timing.balanceAfterMs === undefined ? {} : { balanceAfter: durationOrNever(timing.balanceAfterMs) }),
+      ...(timing.measureEveryMs === undefined ? {} : { measureEvery: durationOrNever(timing.measureEveryMs) }),
     },
     moratorium,
     leader: leaderYaml(topology.leader),

@@ -1,4 +1,4 @@
-import { toWireRange } from '@meridian/protocol'
+import { fromWireLoadPolicy, toWireRange } from '@meridian/protocol'
 import type { ExpectedGeneration as WireExpected, OwnershipServiceDefinition, WireRange } from '@meridian/protocol'
 import type { Call, HandlersOf } from '@meridian/rpc'
 import type { Store, StoreRecord } from '@meridian/store'
@@ -81,35 +81,8 @@ export function ownershipHandlers(parts: () => OwnershipParts): HandlersOf<typeo
       return mutate(call, request.operation, { kind: 'split', keyspace, at, ...expectedOf(request.expected) })
     },
 
-    splitShard: async (request, call) => {
-      const server = parts()
-      const { ownership, globalView, regionView } = server
-      const keyspace = keyspaceName(request.keyspace)
-      const key = keyOfBytes(request.key)
-      const find = () => shardToCut(server, globalView.clusterVersion, keyspace, key)
-      // After the change a range starts there, and a repeated request must still succeed.
-      const isDone = !request.dryRun && globalView.ranges.get(keyspace, key) !== undefined
-      if (isDone) ownRange(server, keyspace, key)
-      const found = isDone ? undefined : find()
-      const company = found && (await checkServed(server, found, call.signal))
-      const shardId = found?.shard.shardId ?? ''
-      if (found !== undefined && request.dryRun)
-        return { ranges: [toWireRange(found.range)], revision: globalView.revision, shardId, parts: [] }
-      const command = { kind: 'split', keyspace, at: [key] } as const
-      const { ranges, revision } = await ownership
-        .mutate(operationId(request.operation), command, call.signal, company)
-        .catch((error: unknown) => {
-          if (isMeridianError(error, 'RANGE_EMPTY')) find()
-          throw error
-        })
-      const pages = (): (Page | undefined)[] => ranges.map(({ rangeId }) => regionView.pages.get(rangeId)?.page)
-      const isAdopted = (): boolean =>
-        pages().every((page, at) => page !== undefined && page.generation >= (ranges[at]?.generation ?? 0n))
-      await regionView.seen(call.signal, isAdopted)
-      const [left, right] = pages()
-      const cut = [left?.shards.at(-1)?.shardId ?? '', right?.shards[0]?.shardId ?? '']
-      return { ranges: ranges.map(toWireRange), revision, shardId, parts: cut }
-    },
+    splitShard: async ({ operation, keyspace, key, dryRun }, { signal }) =>
+      splitShard(parts(), { operation, keyspace: keyspaceName(keyspace), key: keyOfBytes(key), dryRun }, signal),
 
     mergeRanges: async (request, call) => {
       const keyspace = keyspaceName(request.keyspace)
@@ -182,7 +155,10 @@ export function ownershipHandlers(parts: () => OwnershipParts): HandlersOf<typeo
       const keyspace = keyspaceName(request.keyspace)
       const starts = bounded('ranges', request.starts, OWNERSHIP_BATCH_MAX).map(keyOfBytes)
       const { replicas, leaderZones, spares } = request
+      const load = fromWireLoadPolicy(request.load)
+      for (const region of load.demandRegions ?? []) knownRegion(parts(), region)
       const policy = {
+        ...load,
         ...(replicas > 0 && { replicas }),
         ...(leaderZones !== undefined && { leaderZones: leaderZones.zones.map(zoneId) }),
         ...(spares !== undefined && { spares: spares.regions.map((region) => knownRegion(parts(), region)) }),
@@ -211,6 +187,38 @@ export function ownershipHandlers(parts: () => OwnershipParts): HandlersOf<typeo
       return { ranges, revision: globalView.revision, more: to < all.length }
     },
   }
+}
+
+/** Cuts the shard that holds the key in two, and waits until this region has both parts. @throws MeridianError of `shardToCut` */
+export async function splitShard(
+  server: OwnershipParts,
+  { operation, keyspace, key, dryRun }: { operation: string; keyspace: KeyspaceName; key: Key; dryRun: boolean },
+  signal: AbortSignal,
+) {
+  const { ownership, globalView, regionView } = server
+  const find = () => shardToCut(server, globalView.clusterVersion, keyspace, key)
+  // After the change a range starts there, and a repeated request must still succeed.
+  const isDone = !dryRun && globalView.ranges.get(keyspace, key) !== undefined
+  if (isDone) ownRange(server, keyspace, key)
+  const found = isDone ? undefined : find()
+  const company = found && (await checkServed(server, found, signal))
+  const shardId = found?.shard.shardId ?? ''
+  if (found !== undefined && dryRun)
+    return { ranges: [toWireRange(found.range)], revision: globalView.revision, shardId, parts: [] }
+  const command = { kind: 'split', keyspace, at: [key] } as const
+  const { ranges, revision } = await ownership
+    .mutate(operationId(operation), command, signal, company)
+    .catch((error: unknown) => {
+      if (isMeridianError(error, 'RANGE_EMPTY')) find()
+      throw error
+    })
+  const pages = (): (Page | undefined)[] => ranges.map(({ rangeId }) => regionView.pages.get(rangeId)?.page)
+  const isAdopted = (): boolean =>
+    pages().every((page, at) => page !== undefined && page.generation >= (ranges[at]?.generation ?? 0n))
+  await regionView.seen(signal, isAdopted)
+  const [left, right] = pages()
+  const cut = [left?.shards.at(-1)?.shardId ?? '', right?.shards[0]?.shardId ?? '']
+  return { ranges: ranges.map(toWireRange), revision, shardId, parts: cut }
 }
 
 /**

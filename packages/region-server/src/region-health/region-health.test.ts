@@ -145,12 +145,14 @@ describe("the health of the server's own region", () => {
     const brake = { onMs: 100, silent: [nodeId('n1'), nodeId('n2')], nextInMs: 2500 }
     const down = [3000, 0, Infinity].map((replacedInMs, i) => ({ nodeId: nodeId(`d${i}`), held: 4, replacedInMs }))
     const drain = { nodeId: nodeId('n3'), duty: 'leaving' as const, led: 1, held: 7, indispensable: 2 }
-    const told = regionHealth(facts({ own: { ...own, controller: { brake, drains: [drain], down } } }))
+    const slow = [{ nodeId: nodeId('n4'), evidence: 'its answer took 2.0 s' }]
+    const told = regionHealth(facts({ own: { ...own, controller: { brake, drains: [drain], down, slow, hot: [] } } }))
     expect(told.works).toContain('n3 is leaving: it leads 1 shard and holds 7')
     expect(told.impaired).toEqual([
       'd0 is down: its 4 replicas move to other nodes in 3.0 s',
       'd1 is down: its 4 replicas move to other nodes, as far as there are enough',
       'd2 is down: its 4 replicas stay there, because half of the nodes are silent or down',
+      'n4 is slow: its answer took 2.0 s',
       '2 nodes fell silent at once: they are declared dead one by one, the next in 2.5 s',
       '2 shards without a write quorum when n3 goes',
     ])

@@ -174,6 +174,10 @@ function ownWords(own: OwnRegion, open: readonly RangeDescriptor[]): Words {
   }
   for (const { nodeId, held, replacedInMs } of own.controller?.down.slice(0, NODES_MAX) ?? [])
     impaired.push(`${nodeId} is down: its ${counted(held, 'replica')} ${replacementWords(replacedInMs)}`)
+  for (const { nodeId, evidence } of own.controller?.slow.slice(0, NODES_MAX) ?? [])
+    impaired.push(`${nodeId} is slow: ${evidence}`)
+  const hot = own.controller?.hot.length ?? 0
+  if (hot > 0) works.push(`${counted(hot, 'hot range')}: meridian placement explain`)
   if (own.controller?.brake !== undefined) {
     const { silent, nextInMs } = own.controller.brake
     impaired.push(

@@ -3,8 +3,11 @@ import type { Clock, Logger } from '@meridian/loop'
 import { formatMs, isMeridianError, LoadTally, MeridianError, operationId } from '@meridian/topology'
 import type { NodeId, NodeLoad, RangeId, Revision, ShardId } from '@meridian/topology'
 import { BalancePlan, endText, reasonOf } from './balance-plan.ts'
-import type { BalanceStep, NodeShare } from './balance-plan.ts'
+import type { BalanceStep, BalanceWorld, NodeShare } from './balance-plan.ts'
 import { BALANCE_KEY, encodeBalance } from './balance-record.ts'
+import { busyShards, busyStep, fitNodes, slowSteps } from './measured-steps.ts'
+import type { Measured } from './measured-steps.ts'
+import type { RequestStep } from './request-plan.ts'
 import { unrestOf } from './unrest.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { loadOf } from '../pages/page-world.ts'
@@ -26,6 +29,7 @@ export interface BalancerOptions {
   readonly view: RegionView
   readonly ranges: OwnedRanges
   readonly positions: ReplicaPositions
+  readonly measured: Measured
   readonly timing: RegionTiming
   readonly clock: Clock
   readonly wallMs: () => number
@@ -59,6 +63,8 @@ export interface BalanceOutlook {
   readonly leaders: Unevenness
 }
 
+type Step = Omit<RequestStep, 'what'>
+
 /** Pages that change between two pauses, 500 shards each. */
 const PAGES_PER_TURN = 16
 
@@ -76,6 +82,8 @@ export class Balancer {
   #own: ReadonlySet<ShardId> = new Set()
   /** Somebody asked for balance, so it does not matter for how long the region was at rest. */
   #isAsked = false
+  /** At the last measurement, a node was slow or a shard had requests. */
+  #didLoadMatter = false
   /** Why the last hand-over had to wait. */
   #lag: string | undefined
   /** What moved since the region was last balanced. */
@@ -123,6 +131,22 @@ export class Balancer {
     this.#changed = true
   }
 
+  /** There are new figures of the load. */
+  measured(): void {
+    const { slow, shards } = this.#options.measured
+    const matters = slow.size > 0 || shards.values().some(({ requestsPerS }) => requestsPerS > 0)
+    if (matters || this.#didLoadMatter) this.#changed = true
+    this.#didLoadMatter = matters
+  }
+
+  /** Why the region changes nothing because of its load now. Undefined: it may. */
+  held(): string | undefined {
+    const { view, timing, isBraked } = this.#options
+    if (view.balance?.record.paused === true) return 'balancing is paused'
+    if (timing.balanceAfterMs === Infinity) return 'balancing is switched off by timing.balanceAfter'
+    return isBraked() ? 'too many nodes are silent at once' : undefined
+  }
+
   /** Pauses or resumes. What moves already is completed. Repeating the call changes nothing. */
   pause(paused: boolean, signal: AbortSignal): Promise<void> {
     const { view, writer, turns } = this.#options
@@ -166,8 +190,20 @@ export class Balancer {
   async #round(signal: AbortSignal): Promise<void> {
     const own = this.#ownMoves()
     this.#own = new Set(own.map(({ shardId }) => shardId))
+    const { view, measured } = this.#options
+    // Clients of a slow node suffer now, so this does not wait until the region is at rest.
+    if (measured.slow.size > 0 && this.held() === undefined) {
+      const steps = slowSteps(this.#world('leaders', view.pages), measured).take(RegionLimits.handOversMax)
+      await Promise.all(steps.map((step) => this.#handOver(step, signal)))
+    }
     if (this.#waits() !== undefined) return
-    this.#changed = own.length > 0
+    this.#changed = own.length > 0 || measured.slow.size > 0
+    const world = this.#world('replicas', view.pages)
+    const busy = busyStep(world, busyShards(world, view, measured), measured)
+    if (busy !== undefined) this.#changed = true
+    if (busy?.what === 'leaders' && (await this.#handOver(busy, signal))) return
+    // One at a time, because the plan does not know what a running move will bring.
+    if (busy?.what === 'replicas' && own.length === 0) return this.#moveReplica(busy, signal)
     const replicas = await this.#next('replicas', RegionLimits.balanceMovesMax - own.length)
     for (const step of replicas) await this.#moveReplica(step, signal)
     const [leader] = await this.#next('leaders', 1)
@@ -204,58 +240,73 @@ export class Balancer {
   }
 
   /** The next steps, at most `count`, and one per shard: its replicas change one after the other. */
-  async #next(what: keyof NodeLoad, count: number): Promise<BalanceStep[]> {
-    const steps: BalanceStep[] = []
+  async #next(what: keyof NodeLoad, count: number): Promise<Step[]> {
+    const steps: Step[] = []
     if (count <= 0) return steps
     for (const step of this.#plan(what, this.#options.view.pages).steps()) {
       if (step === undefined) await turn()
-      else if (steps.some(({ shardId }) => shardId === step.shardId) || steps.push(step) === count) return steps
+      else if (
+        steps.some(({ shardId }) => shardId === step.shardId) ||
+        steps.push({ ...step, why: reasonOf(step) }) === count
+      )
+        return steps
     }
     if (steps.length === 0) this.#moved[what].clear()
     return steps
   }
 
   #plan(what: keyof NodeLoad, pages: RegionView['pages']): BalancePlan {
+    const { view, measured } = this.#options
+    const world = this.#world(what, pages)
+    // Leaders of busy shards are placed by their requests. Numbers are evened out with the other shards.
+    const placed = busyShards(world, view, measured).map(({ shard }) => endText(shard.shardId, shard.leader))
+    const nodes = what === 'leaders' ? fitNodes(world.nodes, measured) : world.nodes
+    return new BalancePlan(what, { ...world, nodes, moved: new Set([...world.moved, ...placed]) })
+  }
+
+  #world(what: keyof NodeLoad, pages: RegionView['pages']): BalanceWorld {
     const { view, ranges, wallMs } = this.#options
     const nodes = view.nodeRecords()
     const moves = [...view.moves.values()].map(({ move }) => move)
     const tally = new LoadTally(loadOf({ pages, nodes }))
     for (const move of moves) if (!isOver(move)) tally.add(move.from, { replicas: -1 })
     const suspects = suspectsOf(moves, wallMs())
-    return new BalancePlan(what, {
+    return {
       pages: settledPages({ pages }, ranges),
       nodes,
       load: tally.loads,
       suspects,
       leaderZones: ({ rangeId }) => ranges.get(rangeId)?.leaderZones ?? [],
       moved: this.#moved[what],
-    })
+    }
   }
 
-  async #moveReplica(step: BalanceStep, signal: AbortSignal): Promise<void> {
+  async #moveReplica(step: Step, signal: AbortSignal): Promise<void> {
     const { view, move, log } = this.#options
     const { shardId, from, to } = step
     this.#own = new Set(this.#own).add(shardId)
     for (const end of [from, to]) this.#moved.replicas.add(endText(shardId, end))
     await move({ operation: operationId(`${BALANCE_MOVE}${shardId}.${view.revision}`), shardId, from, to }, signal)
-    log.info({ shard: shardId, from, to, why: reasonOf(step) }, 'replica moves for balance')
+    log.info({ shard: shardId, from, to, why: step.why }, 'replica moves for balance')
   }
 
-  async #handOver(step: BalanceStep, signal: AbortSignal): Promise<void> {
+  /** @returns false if it has to wait */
+  async #handOver(step: Step, signal: AbortSignal): Promise<boolean> {
     const { handOver, log } = this.#options
     const { shardId, from, to } = step
     const isReady = await this.#canLead(step, signal)
     this.#lag = isReady ? undefined : `node ${to} has not caught up with shard ${shardId}`
-    if (!isReady) return
+    if (!isReady) return false
     this.#own = new Set(this.#own).add(shardId)
     for (const end of [from, to]) this.#moved.leaders.add(endText(shardId, end))
-    const why = reasonOf(step)
+    const { why } = step
     await handOver(shardId, to, why, signal)
     log.info({ shard: shardId, from, to, why }, 'leadership balanced')
+    return true
   }
 
   /** Whether the new leader has all that the present one had committed. Otherwise writes would wait until it has. */
-  async #canLead({ shardId, to }: BalanceStep, signal: AbortSignal): Promise<boolean> {
+  async #canLead({ shardId, to }: Step, signal: AbortSignal): Promise<boolean> {
     const found = this.#options.view.shard(shardId)
     if (found === undefined) return false
     const { shard, stored } = found

@@ -1,9 +1,10 @@
-import type { NodeDuty, NodeId } from '@meridian/topology'
+import type { NodeDuty, NodeId, RangeId } from '@meridian/topology'
 import type { ControllerState } from './controller-core.ts'
 import { overdue } from '../node-leases/node-liveness.ts'
 import { nodeLoadOf } from '../node-leases/node-leases.ts'
 import { downNodes } from '../replica-move/lost-nodes.ts'
 import type { DownNode } from '../replica-move/lost-nodes.ts'
+import type { LoadKeeper } from '../load/load-keeper.ts'
 import type { RegionView } from '../region-view.ts'
 
 /** Progress of a node that shall lose its leaderships, or also its replicas. */
@@ -23,9 +24,19 @@ export interface ControllerHealth {
   readonly drains: readonly DrainProgress[]
   /** Nodes that are down and hold replicas. */
   readonly down: readonly (DownNode & Pick<DrainProgress, 'held'>)[]
+  /** Nodes that are up but slow, with the figures that show it. */
+  readonly slow: readonly { readonly nodeId: NodeId; readonly evidence: string }[]
+  /** Ranges with a shard that has more requests than the range allows. */
+  readonly hot: readonly RangeId[]
 }
 
-export function healthOf(state: ControllerState, view: RegionView, nowMs: number, wallMs: number): ControllerHealth {
+export function healthOf(
+  state: ControllerState,
+  view: RegionView,
+  loads: LoadKeeper,
+  nowMs: number,
+  wallMs: number,
+): ControllerHealth {
   const { on } = state.brake
   const { replaceAfterMs } = state.timing
   const down = downNodes({ nodes: view.nodeRecords(), wallMs, replaceAfterMs, isBraked: on !== undefined })
@@ -48,6 +59,8 @@ export function healthOf(state: ControllerState, view: RegionView, nowMs: number
         indispensable: indispensableFor(view, nodeId),
       })),
     down: down.map((node) => ({ ...node, held: nodeLoadOf(view, node.nodeId).held })).filter(({ held }) => held > 0),
+    slow: [...loads.survey.slow].map(([nodeId, { evidence }]) => ({ nodeId, evidence })),
+    hot: [...loads.ranges].flatMap(([id, { hot }]) => (hot.length > 0 ? id : [])),
   }
 }
 

@@ -11,14 +11,18 @@ import {
   RENEWALS_KEY,
   UnreadableRecords,
 } from '@meridian/topology'
-import type { NodeId, RangeId, RegionId, Revision, ShardId } from '@meridian/topology'
+import type { RangeId, RegionId, Revision, ShardId } from '@meridian/topology'
 import { Balancer } from '../balance/balancer.ts'
 import { ControllerCommands } from './controller-commands.ts'
 import { initialState, isSuspect, step } from './controller-core.ts'
 import type { ControllerEffect, ControllerEvent, ControllerState, RegionWorld } from './controller-core.ts'
 import { explainNode, explainShard, moveDecisions } from '../explain/explain.ts'
-import type { Explanation, ExplainSight } from '../explain/explain.ts'
+import type { Explanation, ExplainSight, Finding } from '../explain/explain.ts'
 import { Journal } from '../explain/journal.ts'
+import type { Subject } from '../explain/journal.ts'
+import { explainNodeLoad, explainRange, explainShardLoad } from '../load/explain-load.ts'
+import { LoadKeeper } from '../load/load-keeper.ts'
+import type { LoadPorts } from '../load/load-keeper.ts'
 import { MoveDriver, movesOf } from '../replica-move/move-driver.ts'
 import { afterLife } from '../node-leases/node-registry.ts'
 import { overdueInMs } from '../node-leases/node-liveness.ts'
@@ -56,6 +60,7 @@ export interface ControllerTermOptions {
   readonly random: () => number
   /** Asks the region's nodes for the log positions of their replicas. */
   readonly positions: ReplicaPositions
+  readonly load: LoadPorts
   /** Wall clock, ms, for times that are stored: when a node went down, when a move began. */
   readonly wallMs: () => number
   /** Called with the duration of each commit of renewals, ms. Must not throw. */
@@ -80,6 +85,7 @@ export class ControllerTerm implements AsyncDisposable {
   readonly commands: ControllerCommands
   readonly moves: MoveDriver
   readonly balancer: Balancer
+  readonly loads: LoadKeeper
   readonly #journal: Journal
   readonly #ended: AbortSignal
   #state: ControllerState
@@ -117,8 +123,15 @@ export class ControllerTerm implements AsyncDisposable {
       ring: () => this.#ring(),
     })
     const repairer = new StandbyRepairer(parts)
+    this.loads = new LoadKeeper({
+      ...options,
+      journal: this.#journal,
+      held: () => this.balancer.held(),
+      onMeasured: () => this.balancer.measured(),
+    })
     this.balancer = new Balancer({
       ...parts,
+      measured: this.loads.survey,
       handOver: (shard, to, why, signal) => this.commands.handOver(shard, to, signal, why),
       move: (order, signal) => this.moves.begin(order, signal),
     })
@@ -145,6 +158,7 @@ export class ControllerTerm implements AsyncDisposable {
     this.#scope.start('renewals', () => this.#batcher.run(this.#ended))
     this.#scope.start('moves', () => this.moves.run(this.#ended))
     this.#scope.start('balance', () => this.balancer.run(this.#ended))
+    this.#scope.start('load', () => this.loads.run(this.#ended))
     this.#scope.start('standby repairs', () => repairer.run(this.#ended))
     this.#scope.start('decisions', () => this.#decide(this.#ended))
   }
@@ -159,7 +173,7 @@ export class ControllerTerm implements AsyncDisposable {
 
   health(): ControllerHealth {
     const { view, clock, wallMs } = this.#options
-    return healthOf(this.#state, view, clock.nowMs(), wallMs())
+    return healthOf(this.#state, view, this.loads, clock.nowMs(), wallMs())
   }
 
   /** Undefined until the first commit of this term. @param range also ask whether its holders know its present shards */
@@ -169,10 +183,15 @@ export class ControllerTerm implements AsyncDisposable {
   }
 
   /**
-   * Where a shard or a node is and why, and what was decided about it lately. Undefined if the region does not have it.
+   * Where a shard, a range or a node is and why, and what was decided about it lately. Undefined if the region does not have it.
    */
-  async explain(about: { readonly shard: ShardId } | { readonly node: NodeId }): Promise<Explanation | undefined> {
+  async explain(about: Subject): Promise<Explanation | undefined> {
     const { view, ranges, wallMs } = this.#options
+    if ('range' in about) {
+      const range = ranges.get(about.range)
+      const findings = range && explainRange(range, this.loads.ranges.get(about.range), this.balancer.held())
+      return findings && { findings, decisions: this.#journal.of(about) }
+    }
     const sight: ExplainSight = {
       view,
       nodes: view.nodeRecords(),
@@ -187,8 +206,16 @@ export class ControllerTerm implements AsyncDisposable {
     const isShard = 'shard' in about
     const findings = isShard ? explainShard(about.shard, sight) : explainNode(about.node, sight)
     if (findings === undefined) return undefined
+    findings.push(...(isShard ? this.#explainLoad(about.shard) : explainNodeLoad(about.node, this.loads.survey)))
     const decisions = [...moveDecisions(isShard ? about.shard : about.node, sight.moves), ...this.#journal.of(about)]
     return { findings, decisions: decisions.toSorted((a, b) => a.wallMs - b.wallMs) }
+  }
+
+  #explainLoad(shard: ShardId): Finding[] {
+    const { view, ranges } = this.#options
+    const page = view.shard(shard)?.stored.page
+    const range = page?.role === 'owner' ? ranges.get(page.rangeId) : undefined
+    return range === undefined ? [] : explainShardLoad(this.loads.survey.shards.get(shard), range, this.balancer.held())
   }
 
   /** Ends the work of this term. Running work is aborted. */

@@ -382,6 +382,7 @@ describe('two controllers (R1)', () => {
       ranges: rig.ranges,
       others: rig.others,
       positions: rig.positions,
+      load: rig.load,
       wallMs: () => 0,
       writer,
       leadership,

@@ -1,6 +1,6 @@
 import type { NodeOperationServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
-import { MeridianError, parseShardId } from '@meridian/topology'
+import { MeridianError, parseShardId, rangeId } from '@meridian/topology'
 import type { RegionController } from '../controller/controller.ts'
 import { knownNode } from '../known-node.ts'
 import type { KnownNodes } from '../known-node.ts'
@@ -13,10 +13,17 @@ export function explainHandlers(
   parts: () => ExplainParts,
 ): Pick<HandlersOf<typeof NodeOperationServiceDefinition>, 'explain'> {
   return {
-    explain: async ({ shardId, nodeId }) => {
+    explain: async ({ shardId, nodeId, rangeId: range }) => {
       const server = parts()
-      const about = shardId === '' ? { node: knownNode(server, nodeId) } : { shard: parseShardId(shardId) }
+      const about =
+        range > 0
+          ? { range: rangeId(range) }
+          : shardId === ''
+            ? { node: knownNode(server, nodeId) }
+            : { shard: parseShardId(shardId) }
       const explanation = await server.controller.acting((term) => term.explain(about))
+      if (explanation === undefined && range > 0)
+        throw new MeridianError('RANGE_UNKNOWN', `There is no range ${range}.`)
       if (explanation === undefined)
         throw new MeridianError('SHARD_UNKNOWN', `${server.region} has no shard ${shardId}.`)
       const { findings, decisions } = explanation

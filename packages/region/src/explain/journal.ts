@@ -1,13 +1,16 @@
-import type { NodeId, ShardId } from '@meridian/topology'
+import type { NodeId, RangeId, ShardId } from '@meridian/topology'
 
-/** Something that was decided about a shard or a node, and why. */
+/** Something that was decided about a shard, a range or a node, and why. */
 export interface Decision {
   readonly wallMs: number
   readonly what: string
   readonly why: string
 }
 
+export type Subject = { readonly shard: ShardId } | { readonly range: RangeId } | { readonly node: NodeId }
+
 export interface About {
+  readonly rangeId?: RangeId
   readonly shardId?: ShardId
   readonly nodes: readonly NodeId[]
 }
@@ -28,10 +31,13 @@ export class Journal {
     if (this.#entries.length > 2 * ENTRIES_MAX) this.#entries.splice(0, ENTRIES_MAX)
   }
 
-  /** Those about this shard or node, oldest first. */
-  of(asked: { readonly shard: ShardId } | { readonly node: NodeId }): Decision[] {
+  /** Those about this subject, oldest first. */
+  of(asked: Subject): Decision[] {
     return this.#entries
-      .filter(({ about }) => ('shard' in asked ? about.shardId === asked.shard : about.nodes.includes(asked.node)))
+      .filter(({ about }) => {
+        if ('range' in asked) return about.rangeId === asked.range
+        return 'shard' in asked ? about.shardId === asked.shard : about.nodes.includes(asked.node)
+      })
       .map(({ wallMs, what, why }) => ({ wallMs, what, why }))
   }
 }

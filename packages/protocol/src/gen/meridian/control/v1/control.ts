@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import { Position, Range, Record, ShardRecord } from "../../topology/v1/topology.ts";
+import { LoadPolicy, Position, Range, Record, ShardRecord } from "../../topology/v1/topology.ts";
 import { ProcessRelease } from "./upgrade.ts";
 
 /** Expected generation of the range that starts at `start`; a mismatch refuses the call. */
@@ -39,6 +39,7 @@ export interface SetReplicationRequest {
     | undefined;
   /** What replaces a standby region that is lost. Absent: as before. */
   spares: SpareRegions | undefined;
+  load: LoadPolicy | undefined;
 }
 
 export interface SpareRegions {
@@ -496,7 +497,15 @@ export const CreateKeyspaceResponse: MessageFns<CreateKeyspaceResponse> = {
 };
 
 function createBaseSetReplicationRequest(): SetReplicationRequest {
-  return { operation: "", keyspace: "", starts: [], replicas: 0, leaderZones: undefined, spares: undefined };
+  return {
+    operation: "",
+    keyspace: "",
+    starts: [],
+    replicas: 0,
+    leaderZones: undefined,
+    spares: undefined,
+    load: undefined,
+  };
 }
 
 export const SetReplicationRequest: MessageFns<SetReplicationRequest> = {
@@ -518,6 +527,9 @@ export const SetReplicationRequest: MessageFns<SetReplicationRequest> = {
     }
     if (message.spares !== undefined) {
       SpareRegions.encode(message.spares, writer.uint32(50).fork()).join();
+    }
+    if (message.load !== undefined) {
+      LoadPolicy.encode(message.load, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -581,6 +593,14 @@ export const SetReplicationRequest: MessageFns<SetReplicationRequest> = {
             }
 
             message.spares = SpareRegions.decode(reader, reader.uint32());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.load = LoadPolicy.decode(reader, reader.uint32());
             continue;
           }
         }

@@ -437,9 +437,39 @@ export interface Unevenness {
 }
 
 /** Either a shard or a node. */
+export interface ExplainPlacementRequest {
+  /** Empty: all. */
+  keyspace: string;
+}
+
+export interface ExplainPlacementResponse {
+  /** At most 1,000: those with a proposal, then the busiest. Ranges without requests are left out. */
+  ranges: RangeDemand[];
+}
+
+export interface RangeDemand {
+  range: Range | undefined;
+  requestsPerS: number;
+  bytes: number;
+  /** By the region of the client. */
+  writesPerS: { [key: string]: number };
+  /** A shard of it has more requests than its policy allows. */
+  hot: boolean;
+  /** The region that would be better. Empty: none. */
+  proposed: string;
+  /** Why it stays or moves, with the figures. */
+  why: string;
+}
+
+export interface RangeDemand_WritesPerSEntry {
+  key: string;
+  value: number;
+}
+
 export interface ExplainRequest {
   shardId: string;
   nodeId: string;
+  rangeId: number;
 }
 
 export interface ExplainResponse {
@@ -4485,8 +4515,272 @@ export const Unevenness: MessageFns<Unevenness> = {
   },
 };
 
+function createBaseExplainPlacementRequest(): ExplainPlacementRequest {
+  return { keyspace: "" };
+}
+
+export const ExplainPlacementRequest: MessageFns<ExplainPlacementRequest> = {
+  encode(message: ExplainPlacementRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExplainPlacementRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExplainPlacementRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseExplainPlacementResponse(): ExplainPlacementResponse {
+  return { ranges: [] };
+}
+
+export const ExplainPlacementResponse: MessageFns<ExplainPlacementResponse> = {
+  encode(message: ExplainPlacementResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.ranges) {
+      RangeDemand.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExplainPlacementResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExplainPlacementResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.ranges.push(RangeDemand.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRangeDemand(): RangeDemand {
+  return { range: undefined, requestsPerS: 0, bytes: 0, writesPerS: {}, hot: false, proposed: "", why: "" };
+}
+
+export const RangeDemand: MessageFns<RangeDemand> = {
+  encode(message: RangeDemand, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.range !== undefined) {
+      Range.encode(message.range, writer.uint32(10).fork()).join();
+    }
+    if (message.requestsPerS !== 0) {
+      writer.uint32(17).double(message.requestsPerS);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(25).double(message.bytes);
+    }
+    globalThis.Object.entries(message.writesPerS).forEach(([key, value]: [string, number]) => {
+      RangeDemand_WritesPerSEntry.encode({ key: key as any, value }, writer.uint32(34).fork()).join();
+    });
+    if (message.hot !== false) {
+      writer.uint32(40).bool(message.hot);
+    }
+    if (message.proposed !== "") {
+      writer.uint32(50).string(message.proposed);
+    }
+    if (message.why !== "") {
+      writer.uint32(58).string(message.why);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RangeDemand {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRangeDemand();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.range = Range.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.requestsPerS = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.bytes = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            const entry4 = RangeDemand_WritesPerSEntry.decode(reader, reader.uint32());
+            if (entry4.value !== undefined) {
+              message.writesPerS[entry4.key] = entry4.value;
+            }
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.hot = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.proposed = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.why = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRangeDemand_WritesPerSEntry(): RangeDemand_WritesPerSEntry {
+  return { key: "", value: 0 };
+}
+
+export const RangeDemand_WritesPerSEntry: MessageFns<RangeDemand_WritesPerSEntry> = {
+  encode(message: RangeDemand_WritesPerSEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== 0) {
+      writer.uint32(17).double(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RangeDemand_WritesPerSEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRangeDemand_WritesPerSEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.value = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseExplainRequest(): ExplainRequest {
-  return { shardId: "", nodeId: "" };
+  return { shardId: "", nodeId: "", rangeId: 0 };
 }
 
 export const ExplainRequest: MessageFns<ExplainRequest> = {
@@ -4496,6 +4790,9 @@ export const ExplainRequest: MessageFns<ExplainRequest> = {
     }
     if (message.nodeId !== "") {
       writer.uint32(18).string(message.nodeId);
+    }
+    if (message.rangeId !== 0) {
+      writer.uint32(24).uint32(message.rangeId);
     }
     return writer;
   },
@@ -4527,6 +4824,14 @@ export const ExplainRequest: MessageFns<ExplainRequest> = {
             }
 
             message.nodeId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.rangeId = reader.uint32();
             continue;
           }
         }
@@ -4980,12 +5285,21 @@ export const NodeOperationServiceDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Tells where a shard or node is and why, what was decided about it lately, and what holds further changes back. */
+    /** Tells where a shard, range or node is and why, what was decided about it lately, and what holds further changes back. */
     explain: {
       name: "Explain",
       requestType: ExplainRequest as typeof ExplainRequest,
       requestStream: false,
       responseType: ExplainResponse as typeof ExplainResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** The busiest ranges of this region, where their writes come from, and where they would be better. */
+    explainPlacement: {
+      name: "ExplainPlacement",
+      requestType: ExplainPlacementRequest as typeof ExplainPlacementRequest,
+      requestStream: false,
+      responseType: ExplainPlacementResponse as typeof ExplainPlacementResponse,
       responseStream: false,
       options: {},
     },

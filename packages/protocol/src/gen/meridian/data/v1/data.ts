@@ -32,6 +32,8 @@ export interface WriteRequest {
   /** The client's session, chosen at random by the client at its start. */
   session: string;
   items: Item[];
+  /** The region of the client, if it knows it. Only counted: ranges are placed near their writers. */
+  region?: string | undefined;
 }
 
 export interface ItemResult {
@@ -305,6 +307,38 @@ export interface ShardPosition {
   role: string;
 }
 
+export interface GetLoadRequest {
+  /** Shards whose `middle_by_size` is wanted. To find it, the node reads all their keys. */
+  largeShardIds: string[];
+}
+
+export interface GetLoadResponse {
+  /** The shards that this node leads. */
+  shards: ShardCounts[];
+  /** CPU time of the process since it began, ms. */
+  cpuMs: number;
+  /** How long the last test write to the disk took, ms. */
+  syncMs: number;
+}
+
+/** Requests are counted since the process began. */
+export interface ShardCounts {
+  shardId: string;
+  reads: number;
+  /** By the region of the client; "" if it did not say. */
+  writes: { [key: string]: number };
+  /** Of keys and values. */
+  bytes: number;
+  /** A key that divides the recent requests in two halves. Absent: there is none. */
+  middleByRequests?: Buffer | undefined;
+  middleBySize?: Buffer | undefined;
+}
+
+export interface ShardCounts_WritesEntry {
+  key: string;
+  value: number;
+}
+
 export interface GetBarriersRequest {
   operation: string;
   shardIds: string[];
@@ -503,7 +537,7 @@ export const Item: MessageFns<Item> = {
 };
 
 function createBaseWriteRequest(): WriteRequest {
-  return { shardId: "", token: undefined, session: "", items: [] };
+  return { shardId: "", token: undefined, session: "", items: [], region: undefined };
 }
 
 export const WriteRequest: MessageFns<WriteRequest> = {
@@ -519,6 +553,9 @@ export const WriteRequest: MessageFns<WriteRequest> = {
     }
     for (const v of message.items) {
       Item.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.region !== undefined) {
+      writer.uint32(42).string(message.region);
     }
     return writer;
   },
@@ -566,6 +603,14 @@ export const WriteRequest: MessageFns<WriteRequest> = {
             }
 
             message.items.push(Item.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.region = reader.string();
             continue;
           }
         }
@@ -3110,6 +3155,281 @@ export const ShardPosition: MessageFns<ShardPosition> = {
   },
 };
 
+function createBaseGetLoadRequest(): GetLoadRequest {
+  return { largeShardIds: [] };
+}
+
+export const GetLoadRequest: MessageFns<GetLoadRequest> = {
+  encode(message: GetLoadRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.largeShardIds) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetLoadRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetLoadRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.largeShardIds.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseGetLoadResponse(): GetLoadResponse {
+  return { shards: [], cpuMs: 0, syncMs: 0 };
+}
+
+export const GetLoadResponse: MessageFns<GetLoadResponse> = {
+  encode(message: GetLoadResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.shards) {
+      ShardCounts.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.cpuMs !== 0) {
+      writer.uint32(17).double(message.cpuMs);
+    }
+    if (message.syncMs !== 0) {
+      writer.uint32(25).double(message.syncMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetLoadResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetLoadResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.shards.push(ShardCounts.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.cpuMs = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.syncMs = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseShardCounts(): ShardCounts {
+  return { shardId: "", reads: 0, writes: {}, bytes: 0, middleByRequests: undefined, middleBySize: undefined };
+}
+
+export const ShardCounts: MessageFns<ShardCounts> = {
+  encode(message: ShardCounts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.shardId !== "") {
+      writer.uint32(10).string(message.shardId);
+    }
+    if (message.reads !== 0) {
+      writer.uint32(17).double(message.reads);
+    }
+    globalThis.Object.entries(message.writes).forEach(([key, value]: [string, number]) => {
+      ShardCounts_WritesEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+    });
+    if (message.bytes !== 0) {
+      writer.uint32(33).double(message.bytes);
+    }
+    if (message.middleByRequests !== undefined) {
+      writer.uint32(42).bytes(message.middleByRequests);
+    }
+    if (message.middleBySize !== undefined) {
+      writer.uint32(50).bytes(message.middleBySize);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ShardCounts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseShardCounts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.shardId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.reads = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const entry3 = ShardCounts_WritesEntry.decode(reader, reader.uint32());
+            if (entry3.value !== undefined) {
+              message.writes[entry3.key] = entry3.value;
+            }
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.bytes = reader.double();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.middleByRequests = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.middleBySize = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseShardCounts_WritesEntry(): ShardCounts_WritesEntry {
+  return { key: "", value: 0 };
+}
+
+export const ShardCounts_WritesEntry: MessageFns<ShardCounts_WritesEntry> = {
+  encode(message: ShardCounts_WritesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== 0) {
+      writer.uint32(17).double(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ShardCounts_WritesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseShardCounts_WritesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.value = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseGetBarriersRequest(): GetBarriersRequest {
   return { operation: "", shardIds: [] };
 }
@@ -3703,6 +4023,15 @@ export const ReplicaServiceDefinition = {
       requestType: GetPositionsRequest as typeof GetPositionsRequest,
       requestStream: false,
       responseType: GetPositionsResponse as typeof GetPositionsResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** What this node has served, and how fast it works. */
+    getLoad: {
+      name: "GetLoad",
+      requestType: GetLoadRequest as typeof GetLoadRequest,
+      requestStream: false,
+      responseType: GetLoadResponse as typeof GetLoadResponse,
       responseStream: false,
       options: {},
     },

@@ -53,6 +53,27 @@ export interface Range {
   leaderZones: string[];
   /** Regions that replace a standby region that is lost, the first choice first. */
   spares: string[];
+  load: LoadPolicy | undefined;
+}
+
+/** What a range lets its region do about its load. A field that is absent has its default, or stays as it is. */
+export interface LoadPolicy {
+  /** A shard with more bytes is split. 0: never. */
+  splitBytes?:
+    | bigint
+    | undefined;
+  /** A shard with more requests per second is split. 0: never. */
+  splitRequests?:
+    | number
+    | undefined;
+  /** Two quiet neighbours with fewer bytes together are merged. 0: never. */
+  mergeBytes?: bigint | undefined;
+  demand: DemandRegions | undefined;
+}
+
+export interface DemandRegions {
+  /** The range moves by itself to the one that is best for its writers. None: it does not move by itself. */
+  regions: string[];
 }
 
 /** One shard with all that a request to it needs; a refusal carries the newest one its sender holds. */
@@ -304,6 +325,7 @@ function createBaseRange(): Range {
     replicas: 0,
     leaderZones: [],
     spares: [],
+    load: undefined,
   };
 }
 
@@ -359,6 +381,9 @@ export const Range: MessageFns<Range> = {
     }
     for (const v of message.spares) {
       writer.uint32(122).string(v!);
+    }
+    if (message.load !== undefined) {
+      LoadPolicy.encode(message.load, writer.uint32(130).fork()).join();
     }
     return writer;
   },
@@ -494,6 +519,145 @@ export const Range: MessageFns<Range> = {
             }
 
             message.spares.push(reader.string());
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.load = LoadPolicy.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLoadPolicy(): LoadPolicy {
+  return { splitBytes: undefined, splitRequests: undefined, mergeBytes: undefined, demand: undefined };
+}
+
+export const LoadPolicy: MessageFns<LoadPolicy> = {
+  encode(message: LoadPolicy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.splitBytes !== undefined) {
+      if (BigInt.asUintN(64, message.splitBytes) !== message.splitBytes) {
+        throw new globalThis.Error("value provided for field message.splitBytes of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.splitBytes);
+    }
+    if (message.splitRequests !== undefined) {
+      writer.uint32(16).uint32(message.splitRequests);
+    }
+    if (message.mergeBytes !== undefined) {
+      if (BigInt.asUintN(64, message.mergeBytes) !== message.mergeBytes) {
+        throw new globalThis.Error("value provided for field message.mergeBytes of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.mergeBytes);
+    }
+    if (message.demand !== undefined) {
+      DemandRegions.encode(message.demand, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LoadPolicy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLoadPolicy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.splitBytes = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.splitRequests = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.mergeBytes = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.demand = DemandRegions.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDemandRegions(): DemandRegions {
+  return { regions: [] };
+}
+
+export const DemandRegions: MessageFns<DemandRegions> = {
+  encode(message: DemandRegions, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.regions) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DemandRegions {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDemandRegions();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.regions.push(reader.string());
             continue;
           }
         }

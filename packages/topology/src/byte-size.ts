@@ -6,3 +6,9 @@ export function parseByteSize(text: string): number | undefined {
   const match = SIZE.exec(text)
   return match === null ? undefined : Number(match[1]) * UNIT_BYTES[match[2] as keyof typeof UNIT_BYTES]
 }
+
+/** For people: `100 B`, `1.5 MiB`. */
+export function formatByteSize(bytes: number): string {
+  const [unit, size] = Object.entries(UNIT_BYTES).findLast(([, each]) => each <= bytes) ?? ['B', 1]
+  return `${Number((bytes / size).toFixed(1))} ${unit}`
+}

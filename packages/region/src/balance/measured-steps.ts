@@ -1,0 +1,67 @@
+import { canGetReplicas, chooseLeader, hostOf, nodesById } from '@meridian/topology'
+import type { NodeId, NodeRecord } from '@meridian/topology'
+import type { LoadSurvey } from '../load/load-survey.ts'
+import { WINDOW } from '../load/shard-load.ts'
+import { factsOf } from '../pages/page-facts.ts'
+import type { RegionView } from '../region-view.ts'
+import { endText } from './balance-plan.ts'
+import type { BalanceWorld } from './balance-plan.ts'
+import { BUSY_PER_S, requestStep, zoneRank } from './request-plan.ts'
+import type { LedShard, RequestStep } from './request-plan.ts'
+
+export type Measured = Pick<LoadSurvey, 'shards' | 'slow'>
+
+/** Nodes that may get leaderships. */
+export const fitNodes = (nodes: readonly NodeRecord[], { slow }: Measured): NodeRecord[] =>
+  nodes.filter((node) => canGetReplicas(node) && !slow.has(node.nodeId))
+
+/** Hand-overs that take leaderships off slow nodes (R31). */
+export function* slowSteps({ pages, nodes, load }: BalanceWorld, measured: Measured): Generator<RequestStep> {
+  const fit = fitNodes(nodes, measured)
+  for (const [from, { evidence }] of measured.slow) {
+    for (const page of pages) {
+      for (const place of factsOf(page).places.get(from) ?? []) {
+        const shard = page.shards[place]
+        if (shard?.status !== 'assigned' || shard.leader !== from || shard.change !== undefined) continue
+        const to = chooseLeader(shard.replicas, fit, load, from)?.nodeId
+        if (to !== undefined)
+          yield { what: 'leaders', shardId: shard.shardId, from, to, why: `${from} is slow: ${evidence}` }
+      }
+    }
+  }
+}
+
+/** The busy shards of `world.pages`. One whose leader is not yet in the zone where it is wanted is left to that rule. */
+export function busyShards(world: BalanceWorld, view: Pick<RegionView, 'shard'>, measured: Measured): LedShard[] {
+  const ranges = new Set(world.pages.map(({ rangeId }) => rangeId))
+  const fit = nodesById(fitNodes(world.nodes, measured))
+  const busy: LedShard[] = []
+  for (const [id, { requestsPerS, rates }] of measured.shards) {
+    const found = requestsPerS >= BUSY_PER_S && rates.length === WINDOW ? view.shard(id) : undefined
+    if (found?.shard.status !== 'assigned' || !ranges.has(found.stored.page.rangeId)) continue
+    const { shard } = found
+    const leaderZones = world.leaderZones(found.stored.page)
+    const rankOf = (node: NodeId): number => {
+      const zone = fit.get(node)?.zone
+      return zone === undefined ? Infinity : zoneRank(leaderZones, zone)
+    }
+    if (rankOf(shard.leader) === Math.min(...shard.replicas.map(rankOf)))
+      busy.push({ shard, requestsPerS, leaderZones })
+  }
+  return busy
+}
+
+/** See `requestStep`. A replica stays in its zone, shares no host, and is none of `world.moved`. */
+export function busyStep(world: BalanceWorld, busy: readonly LedShard[], measured: Measured): RequestStep | undefined {
+  const known = nodesById(world.nodes)
+  const host = (node: NodeId): string => hostOf(known.get(node)?.address ?? '')
+  return requestStep({
+    busy,
+    nodes: fitNodes(world.nodes, measured),
+    mayMove: ({ shardId, replicas }, from, { nodeId: to, zone }) =>
+      !world.suspects.has(to) &&
+      ![from, to].some((end) => world.moved.has(endText(shardId, end))) &&
+      known.get(from)?.zone === zone &&
+      (host(to) === host(from) || !replicas.map(host).includes(host(to))),
+  })
+}

@@ -1,0 +1,83 @@
+import { counted, formatByteSize, formatMs, loadPolicyOf } from '@meridian/topology'
+import type { NodeId, RangeDescriptor } from '@meridian/topology'
+import type { Finding } from '../explain/explain.ts'
+import type { RangeFigures } from './load-keeper.ts'
+import type { LoadSurvey } from './load-survey.ts'
+import { excessOf } from './resize-plan.ts'
+import { rateText } from './shard-load.ts'
+import type { ShardLoad } from './shard-load.ts'
+import { NORMAL_AFTER } from './slow-nodes.ts'
+
+const UNMEASURED: Finding = { about: 'load', says: 'not measured yet' }
+
+const loadOf = (requestsPerS: number, bytes: number): Finding => ({
+  about: 'load',
+  says: `${rateText(requestsPerS)}, ${formatByteSize(bytes)}`,
+})
+
+/** @param held why nothing may change by itself now */
+export function explainShardLoad(
+  load: ShardLoad | undefined,
+  range: RangeDescriptor,
+  held: string | undefined,
+): Finding[] {
+  if (load === undefined) return [UNMEASURED]
+  const splits = excessOf(load, range).map(({ by, key, why }) => {
+    const useless = by === 'requests' && key === undefined
+    const obstacle = useless ? 'most requests are for one key, or for keys that only rise' : held
+    return { about: 'split', says: obstacle === undefined ? `is next: ${why}` : `${why}; not split: ${obstacle}` }
+  })
+  return [loadOf(load.requestsPerS, load.counts.bytes), ...splits]
+}
+
+export function explainNodeLoad(id: NodeId, { nodes, slow }: Pick<LoadSurvey, 'nodes' | 'slow'>): Finding[] {
+  const [figures, slowness] = [nodes.get(id), slow.get(id)]
+  const findings: Finding[] = []
+  if (figures === undefined) findings.push(UNMEASURED)
+  else {
+    const { requestsPerS, bytes, cores, syncMs, answerMs } = figures
+    findings.push(
+      {
+        about: 'load',
+        says: `${loadOf(requestsPerS, bytes).says} in the shards that it leads; ${cores.toFixed(2)} cores`,
+      },
+      { about: 'speed', says: `a write to its disk took ${formatMs(syncMs)}, its answer ${formatMs(answerMs)}` },
+    )
+  }
+  if (slowness !== undefined) {
+    const until = counted(NORMAL_AFTER - slowness.normal, 'normal measurement')
+    findings.push({ about: 'slow', says: `${slowness.evidence}. It may lead again after ${until}` })
+  }
+  return findings
+}
+
+/** @param held why nothing may change by itself now */
+export function explainRange(
+  range: RangeDescriptor,
+  figures: RangeFigures | undefined,
+  held: string | undefined,
+): Finding[] {
+  const { owner, status, generation, operation, standbys } = range
+  const { splitBytes, splitRequests, mergeBytes, demandRegions } = loadPolicyOf(range)
+  const limits = [splitBytes > 0 && formatByteSize(splitBytes), splitRequests > 0 && rateText(splitRequests)].filter(
+    Boolean,
+  )
+  const findings: Finding[] = [
+    { about: 'owner', says: `${owner}, ${status}, generation ${generation}; last changed by ${operation}` },
+    { about: 'standbys', says: standbys.join(', ') || 'none' },
+    figures === undefined ? UNMEASURED : loadOf(figures.requestsPerS, figures.bytes),
+    { about: 'split', says: limits.length === 0 ? 'never by itself' : `shards above ${limits.join(' or ')}` },
+    {
+      about: 'merge',
+      says: mergeBytes === 0 ? 'never by itself' : `quiet neighbours below ${formatByteSize(mergeBytes)} together`,
+    },
+    {
+      about: 'transfer',
+      says: demandRegions.length === 0 ? 'never by itself' : `by demand, to ${demandRegions.join(' or ')}`,
+    },
+  ]
+  if (figures !== undefined) findings.push({ about: 'demand', says: figures.placement.why })
+  for (const shard of figures?.hot ?? []) findings.push({ about: 'hot', says: `see meridian explain shard ${shard}` })
+  if (held !== undefined) findings.push({ about: 'changes', says: `none by itself now: ${held}` })
+  return findings
+}

@@ -1,0 +1,210 @@
+import { setImmediate as turn } from 'node:timers/promises'
+import type { Clock, Logger } from '@meridian/loop'
+import { withTimeLimit } from '@meridian/loop'
+import { formatKey, messageOf, sameReplication } from '@meridian/topology'
+import type { Key, NodeId, Page, RangeDescriptor, RangeId, RegionId, Shard, ShardId } from '@meridian/topology'
+import type { Journal } from '../explain/journal.ts'
+import type { OwnedRanges } from '../owned-ranges.ts'
+import { settledPages } from '../pages/settled-pages.ts'
+import type { RegionTiming } from '../region-timing.ts'
+import type { RegionView } from '../region-view.ts'
+import { placementAfter } from './demand-plan.ts'
+import type { DemandWorld, Placement } from './demand-plan.ts'
+import { LoadSurvey } from './load-survey.ts'
+import type { AskLoad } from './load-survey.ts'
+import { excessOf, mergeReason } from './resize-plan.ts'
+import { sum, WINDOW } from './shard-load.ts'
+
+/** A change that the load asks for. The global tier decides it, by the same rules as for an operator. */
+export type LoadChange = { readonly range: RangeDescriptor; readonly why: string } & (
+  | { readonly kind: 'split' | 'merge'; readonly shardId: ShardId; readonly key: Key }
+  | { readonly kind: 'transfer'; readonly target: RegionId }
+)
+
+/** What the controller needs from outside of its tier to act on load. */
+export interface LoadPorts {
+  readonly ask: AskLoad
+  readonly demand: () => DemandWorld
+  /** @throws MeridianError if it is not possible now */
+  readonly change: (change: LoadChange, signal: AbortSignal) => Promise<void>
+}
+
+export interface LoadKeeperOptions {
+  readonly region: RegionId
+  readonly view: RegionView
+  readonly ranges: OwnedRanges
+  readonly load: LoadPorts
+  readonly journal: Journal
+  readonly timing: RegionTiming
+  readonly clock: Clock
+  readonly log: Logger
+  /** Why nothing may change by itself now. Undefined: it may. */
+  readonly held: () => string | undefined
+  readonly onMeasured: () => void
+}
+
+/** The measured load of a range that this region owns. */
+export interface RangeFigures {
+  readonly range: RangeDescriptor
+  readonly requestsPerS: number
+  readonly bytes: number
+  readonly writesPerS: ReadonlyMap<string, number>
+  /** Shards with more requests than the range allows. */
+  readonly hot: readonly ShardId[]
+  readonly placement: Placement
+}
+
+/** Changes after one measurement. Each is a commit at G, and a short pause for the writes of one range. */
+const CHANGES_MAX = 4
+/** Time limit for one change, ms. */
+const CHANGE_MS_MAX = 10_000
+/** Shards that are looked at between two pauses. */
+const SHARDS_PER_TURN = 4096
+
+/**
+ * Measures the load of a region, and splits, merges and transfers what is beyond the policy of its range (R30). It stores nothing, so
+ * a new controller measures again before it changes anything.
+ */
+export class LoadKeeper {
+  readonly survey: LoadSurvey
+  readonly #options: LoadKeeperOptions
+  #ranges: ReadonlyMap<RangeId, RangeFigures> = new Map()
+  /** Shards that are too large, by their leader. */
+  #large = new Map<NodeId, ShardId[]>()
+  /** Ranges whose last change was refused, and when they are tried again. Meanwhile others get their turn. */
+  readonly #retryMs = new Map<RangeId, number>()
+
+  constructor(options: LoadKeeperOptions) {
+    this.#options = options
+    this.survey = new LoadSurvey({ ...options, ask: options.load.ask })
+  }
+
+  get ranges(): ReadonlyMap<RangeId, RangeFigures> {
+    return this.#ranges
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, timing, onMeasured, held } = this.#options
+    if (timing.measureEveryMs === Infinity) return
+    try {
+      for (;;) {
+        await clock.sleep(timing.measureEveryMs, signal)
+        await this.survey.measure(this.#large, signal)
+        const changes = await this.#plan()
+        onMeasured()
+        for (const change of changes.slice(0, CHANGES_MAX)) if (held() === undefined) await this.#make(change, signal)
+      }
+    } catch (error) {
+      if (!signal.aborted) throw error
+    }
+  }
+
+  /** At most one change of each range. Splits come first, because they are urgent. */
+  async #plan(): Promise<LoadChange[]> {
+    const { region, view, ranges, load, clock } = this.#options
+    for (const [id, atMs] of this.#retryMs) if (atMs <= clock.nowMs()) this.#retryMs.delete(id)
+    const world = load.demand()
+    const measured = new Map<RangeId, RangeFigures>()
+    const changes: LoadChange[] = []
+    this.#large = new Map()
+    let looks = 0
+    for (const page of settledPages(view, ranges)) {
+      const range = ranges.get(page.rangeId)
+      if (range?.generation !== page.generation) continue
+      const figures = this.#figuresOf(range, page, world)
+      measured.set(range.rangeId, figures)
+      if (range.status === 'active' && !this.#retryMs.has(range.rangeId)) {
+        const change = this.#splitOf(range, page) ?? transferOf(figures) ?? this.#mergeOf(range, page)
+        if (change !== undefined) changes.push(change)
+      }
+      looks += page.shards.length
+      if (looks > SHARDS_PER_TURN) looks = await turn(0)
+    }
+    this.#ranges = measured
+    const { split = [], transfer = [], merge = [] } = Object.groupBy(changes, ({ kind }) => kind)
+    const isLeaving = ({ owner, status }: RangeDescriptor): boolean =>
+      owner === region && (status === 'moving' || status === 'frozen')
+    // One transfer at a time, because they share the links between regions.
+    const transfers = transfer.length > 0 && [...ranges.ranges()].some(isLeaving) ? 0 : 1
+    return [...split, ...transfer.slice(0, transfers), ...merge.slice(0, 1)]
+  }
+
+  #figuresOf(range: RangeDescriptor, { shards }: Page, world: DemandWorld): RangeFigures {
+    const loads = shards.flatMap(({ shardId }) => this.survey.shards.get(shardId) ?? [])
+    const writesPerS = new Map<string, number>()
+    for (const load of loads)
+      for (const [from, perS] of load.writesPerS) writesPerS.set(from, (writesPerS.get(from) ?? 0) + perS)
+    const before = this.#ranges.get(range.rangeId)?.placement
+    return {
+      range,
+      requestsPerS: sum(loads.map(({ requestsPerS }) => requestsPerS)),
+      bytes: sum(loads.map(({ counts }) => counts.bytes)),
+      writesPerS,
+      hot: loads
+        .filter((load) => excessOf(load, range).some(({ by }) => by === 'requests'))
+        .map(({ counts }) => counts.shardId as ShardId),
+      placement: placementAfter(before, range, writesPerS, world, this.#options.timing.measureEveryMs),
+    }
+  }
+
+  #splitOf(range: RangeDescriptor, { shards }: Page): LoadChange | undefined {
+    for (const [at, shard] of shards.entries()) {
+      const load = this.survey.shards.get(shard.shardId)
+      if (load === undefined || shard.status !== 'assigned' || shard.change !== undefined) continue
+      const { shardId, start, leader } = shard
+      const end = shards[at + 1]?.start ?? range.end
+      for (const { by, key, why } of excessOf(load, range)) {
+        if (key !== undefined && key > start && (end === '' || key < end))
+          return { kind: 'split', range, shardId, key, why }
+        if (by === 'size') this.#large.set(leader, [...(this.#large.get(leader) ?? []), shardId])
+      }
+    }
+    return undefined
+  }
+
+  #mergeOf(range: RangeDescriptor, page: Page): LoadChange | undefined {
+    if (!range.mergeBytes) return undefined
+    const shards = [...page.shards, ...this.#shardsAfter(range).slice(0, 1)]
+    const loads = shards.map(({ shardId }) => this.survey.shards.get(shardId))
+    for (const [at, { shardId, start }] of shards.entries()) {
+      const [left, right] = [loads[at - 1], loads[at]]
+      const why = left && right && mergeReason(left, right, range)
+      if (why !== undefined) return { kind: 'merge', range, shardId, key: start, why }
+    }
+    return undefined
+  }
+
+  /** The shards of the next range, if the two differ in nothing that somebody has declared. A split leaves two such ranges. */
+  #shardsAfter(range: RangeDescriptor): readonly Shard[] {
+    const { ranges, view } = this.#options
+    const next = range.end === '' ? undefined : ranges.find(range.keyspace, range.end)
+    if (next === undefined || !sameReplication(range, next)) return []
+    const declared = ({ owner, status, standbys, failover, budgetMs, returnTo = owner }: RangeDescriptor): string =>
+      [owner, status, standbys, failover, budgetMs, returnTo].join(' ')
+    return declared(range) === declared(next) ? (view.pages.get(next.rangeId)?.page.shards ?? []) : []
+  }
+
+  async #make(change: LoadChange, signal: AbortSignal): Promise<void> {
+    const { load, journal, clock, timing, log } = this.#options
+    const { rangeId } = change.range
+    const about = { rangeId, nodes: [], ...('shardId' in change && { shardId: change.shardId }) }
+    const what =
+      change.kind === 'transfer'
+        ? `transfer to ${change.target}`
+        : `${change.kind} of shard ${change.shardId} at ${formatKey(change.key)}`
+    try {
+      await withTimeLimit(clock, CHANGE_MS_MAX, (abort) => load.change(change, abort), signal)
+      journal.note(about, what, change.why)
+      log.info({ rangeId, what, why: change.why }, 'changed because of load')
+    } catch (error) {
+      signal.throwIfAborted()
+      this.#retryMs.set(rangeId, clock.nowMs() + WINDOW * timing.measureEveryMs)
+      journal.note(about, `no ${what} yet`, messageOf(error))
+      log.info({ rangeId, what, err: error }, 'change because of load postponed')
+    }
+  }
+}
+
+function transferOf({ range, placement: { moves, proposed, why } }: RangeFigures): LoadChange | undefined {
+  return moves && proposed !== undefined ? { kind: 'transfer', range, target: proposed, why } : undefined
+}

@@ -1,0 +1,126 @@
+import { withTimeLimit } from '@meridian/loop'
+import type { Clock, Logger } from '@meridian/loop'
+import type { GetLoadResponse } from '@meridian/protocol'
+import type { NodeId, NodeRecord, ShardId } from '@meridian/topology'
+import type { RegionView } from '../region-view.ts'
+import { loadAfter, sum } from './shard-load.ts'
+import type { ShardLoad, ShardLoads } from './shard-load.ts'
+import { isSlow, slownessAfter } from './slow-nodes.ts'
+import type { NodeSpeed, Slowness } from './slow-nodes.ts'
+
+/**
+ * Asks a node what it has served.
+ *
+ * @param large shards whose middle by size is wanted
+ * @throws MeridianError if the node does not answer, or does not know the request
+ */
+export type AskLoad = (node: NodeRecord, large: readonly ShardId[], signal: AbortSignal) => Promise<GetLoadResponse>
+
+export interface LoadSurveyOptions {
+  readonly view: Pick<RegionView, 'nodeRecords' | 'shard'>
+  readonly ask: AskLoad
+  readonly clock: Clock
+  readonly log: Logger
+}
+
+/** What a node reported last. Requests and bytes are those of the shards that it leads. */
+export interface NodeFigures extends NodeSpeed {
+  readonly atMs: number
+  readonly cpuMs: number
+  /** Cores that it used since the report before. */
+  readonly cores: number
+  readonly requestsPerS: number
+  readonly bytes: number
+}
+
+/** Time limit for the answer of one node, ms. */
+const ASKED_MS_MAX = 2000
+const NODES_AT_ONCE = 8
+/** Pause per node and per shard, ms. A large region is measured less often, and costs the controller no more CPU time. */
+const NODE_MS = 10
+const SHARD_MS = 0.2
+
+/** Measures the load of the shards and nodes of a region, outside of consensus. No safety depends on the figures. */
+export class LoadSurvey {
+  readonly #options: LoadSurveyOptions
+  readonly #shards = new Map<ShardId, ShardLoad>()
+  #nodes: ReadonlyMap<NodeId, NodeFigures> = new Map()
+  #slowness: ReadonlyMap<NodeId, Slowness> = new Map()
+  #beganMs = -Infinity
+
+  constructor(options: LoadSurveyOptions) {
+    this.#options = options
+  }
+
+  get shards(): ShardLoads {
+    return this.#shards
+  }
+
+  get nodes(): ReadonlyMap<NodeId, NodeFigures> {
+    return this.#nodes
+  }
+
+  get slow(): ReadonlyMap<NodeId, Slowness> {
+    return new Map([...this.#slowness].filter(([, slowness]) => isSlow(slowness)))
+  }
+
+  /** Asks every node that is up once. @param large by their leader, see `AskLoad` */
+  async measure(large: ReadonlyMap<NodeId, readonly ShardId[]>, signal: AbortSignal): Promise<void> {
+    const { view, clock, ask, log } = this.#options
+    const beganMs = clock.nowMs()
+    const up = view.nodeRecords().filter(({ status }) => status === 'up')
+    const nodes = new Map<NodeId, NodeFigures>()
+    const late = new Map<NodeId, NodeSpeed>()
+    /** @returns the number of shards */
+    const hear = async (node: NodeRecord): Promise<number> => {
+      const { nodeId } = node
+      const askedMs = clock.nowMs()
+      try {
+        const asking = (abort: AbortSignal) => ask(node, large.get(nodeId) ?? [], abort)
+        const report = await withTimeLimit(clock, ASKED_MS_MAX, asking, signal)
+        // It has read whole shards for this answer, so the time says nothing about its health.
+        const answerMs = large.has(nodeId) ? (this.#nodes.get(nodeId)?.answerMs ?? 0) : clock.nowMs() - askedMs
+        nodes.set(nodeId, this.#take(node, report, answerMs))
+        return report.shards.length
+      } catch (error) {
+        signal.throwIfAborted()
+        log.debug({ err: error, node: nodeId }, 'node does not report its load')
+        if (clock.nowMs() - askedMs >= ASKED_MS_MAX / 2) late.set(nodeId, { syncMs: 0, answerMs: ASKED_MS_MAX })
+        return 0
+      }
+    }
+    for (let at = 0; at < up.length; at += NODES_AT_ONCE) {
+      const shards = await Promise.all(up.slice(at, at + NODES_AT_ONCE).map(hear))
+      await clock.sleep(NODE_MS * shards.length + SHARD_MS * sum(shards), signal)
+    }
+    // A shard may be missing once, while its leader changes.
+    for (const [id, { atMs }] of this.#shards) if (atMs < this.#beganMs) this.#shards.delete(id)
+    this.#beganMs = beganMs
+    this.#nodes = nodes
+    this.#slowness = slownessAfter(this.#slowness, new Map([...nodes, ...late]))
+  }
+
+  #take({ nodeId, nodeEpoch }: NodeRecord, { shards, cpuMs, syncMs }: GetLoadResponse, answerMs: number): NodeFigures {
+    const { view, clock } = this.#options
+    const atMs = clock.nowMs()
+    const source = `${nodeId} ${nodeEpoch}`
+    const loads = shards.flatMap((counts) => {
+      // A node speaks only for the shards that it leads.
+      const shard = view.shard(counts.shardId as ShardId)?.shard
+      if (shard?.status !== 'assigned' || shard.leader !== nodeId) return []
+      const load = loadAfter(this.#shards.get(shard.shardId), { counts, source, atMs })
+      this.#shards.set(shard.shardId, load)
+      return load
+    })
+    const before = this.#nodes.get(nodeId)
+    return {
+      atMs,
+      syncMs,
+      answerMs,
+      cpuMs,
+      cores: before === undefined ? 0 : Math.max(0, cpuMs - before.cpuMs) / (atMs - before.atMs),
+      requestsPerS: sum(loads.map(({ requestsPerS }) => requestsPerS)),
+      bytes: sum(loads.map(({ counts }) => counts.bytes)),
+    }
+  }
+}
