@@ -2,6 +2,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { ZERO_TOKEN } from '@meridian/topology'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { eventsOf } from '../history/event.ts'
 import type { FaultStep } from './faults/fault-step.ts'
 import { mutantNamed } from './mutants/registry.ts'
 import { brokenOf, outcomeOf } from './outcome.ts'
@@ -64,6 +65,21 @@ describe('a cluster whose shards are cut in two while nodes and a region fail', 
     expect(run.counts['cuts']).toBeGreaterThan(5)
     expect(run.counts['regionTakeovers']).toBeGreaterThan(0)
   })
+})
+
+it('a cluster splits its busy shards by itself, and takes the leaders off a node with a slow disk', async () => {
+  const slow = { kind: 'disk-slow', target: 'us-east-n1', atMs: 15_000, forMs: 15_000, amount: 300 } as const
+  const profile = { ...PROFILES.load, operatorPauseMs: 3_600_000, faultyMs: 30_000, healedMs: 1000 }
+  const run = await runSeed(1, profile, { faults: [slow] })
+  expect(brokenOf(run)).toEqual([])
+  const commits = eventsOf(run.history, 'e.commit').filter(
+    ({ region, leader }) => region === 'us-east' && leader !== '',
+  )
+  expect(new Set(commits.map(({ range }) => range)).size).toBeGreaterThan(1)
+  expect(commits.map(({ leader }) => leader)).toContain(slow.target)
+  const lately = eventsOf(run.history, 'node.serve').slice(-100)
+  expect(lately.map(({ proc }) => proc)).not.toContain(slow.target)
+  expect(run.counts['nodeTakeovers']).toBe(0)
 })
 
 describe('a cluster in which a node of each region was down', () => {

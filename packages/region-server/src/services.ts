@@ -23,6 +23,7 @@ import { regionalHandlers } from '@meridian/region'
 import type { RegionalParts } from '@meridian/region'
 import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
+import type { RttMatrix } from '@meridian/tax'
 import { auditHandlers } from './audit/handlers.ts'
 import type { AuditParts } from './audit/handlers.ts'
 import { backupHandlers } from './backup/handlers.ts'
@@ -39,8 +40,9 @@ import { probeHandlers, taxHandlers } from './tax/handlers.ts'
 import type { ProbeParts, TaxParts } from './tax/handlers.ts'
 import type { ClockOffset } from './tax/rtt-prober.ts'
 
-/** What only metrics need. */
+/** What no handler needs. */
 interface SightParts {
+  readonly rtts: Pick<RttMatrix, 'lookupFresh'>
   readonly clockOffsets: () => readonly ClockOffset[]
 }
 

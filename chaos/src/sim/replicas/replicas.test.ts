@@ -71,10 +71,14 @@ describe('the replicas of one shard', () => {
 describe('what is not survived (docs/not-survived.md)', () => {
   it('with clocks that stand still, lease reads can be stale, but quorum reads and writes are correct', async () => {
     const clocks = { waitMs: LEASE_WAIT_MS, clocksStandStill: true }
-    // In one of some hundred seeds, writes are wrong too. That is not explained yet.
     expect(await violated({ leases: clocks })).toContain('registers')
     expect(await violated({ leases: { ...clocks, leaseReads: 0 } })).toEqual(new Set())
   }, 120_000)
+
+  it.each([465, 534])('a replica whose clock stands still catches up at the very end, with seed %i', async (seed) => {
+    const leases = { waitMs: LEASE_WAIT_MS, clocksStandStill: true, leaseReads: 0 }
+    expect(brokenOf(await runReplicas(seed, { leases }))).toEqual([])
+  })
 
   it('with replicas that come back without their disks, promises are broken and acknowledged writes are lost', async () => {
     const found = await violated({ bends: { losesDisk: true } })

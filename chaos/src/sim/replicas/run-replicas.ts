@@ -1,6 +1,6 @@
 import { REPLICA_BOUNDS } from '@meridian/data-node'
 import type { DurableShard, LogEntry, ReplicaBounds } from '@meridian/data-node/memory'
-import { formatToken, keyOfText, nodeId } from '@meridian/topology'
+import { formatToken, keyOfText, nodeId, tokensEqual } from '@meridian/topology'
 import type { ShardId, Token } from '@meridian/topology'
 import { checkerNamed, judgeAll } from '../../checkers/all-checkers.ts'
 import { valueMark } from '../../history/value-mark.ts'
@@ -272,7 +272,10 @@ export async function runReplicas(
   const fed = all.filter(({ id }) => controller.fed.has(id))
   const atRest = (): boolean => {
     const leader = fed.find(({ serving }) => serving !== undefined)?.host
-    return leader !== undefined && fed.every(({ host }) => host?.shard.appliedIndex === leader.position.last.index)
+    if (leader === undefined) return false
+    const { last } = leader.position
+    // The checkers read the disks. A replica that has just fetched the state may still have its old log there.
+    return fed.every(({ host, disk }) => host?.shard.appliedIndex === last.index && endsAt(disk.load(SHARD), last))
   }
   await scheduler.run(scheduler.nowMs + HEALED_MS_MAX, atRest)
   if (!atRest()) failures.push(`not at rest: ${fed.map(({ host }) => JSON.stringify(host?.status)).join(' ')}`)
@@ -304,6 +307,11 @@ export async function runReplicas(
     history,
     virtualMs: scheduler.nowMs,
   }
+}
+
+function endsAt(held: DurableShard | undefined, { index, token }: Pick<LogEntry, 'index' | 'token'>): boolean {
+  const last = held?.entries.at(-1) ?? held?.base
+  return last?.index === index && tokensEqual(last.token, token)
 }
 
 /**

@@ -11,7 +11,7 @@ export interface ProbeParts {
 
 /** What this server knows about distances and their cost. */
 export interface TaxParts {
-  readonly rtts: Pick<RttMatrix, 'rows' | 'lookupFresh'>
+  readonly rtts: Pick<RttMatrix, 'rows'>
   readonly tax: Pick<TaxMeter, 'rows'>
 }
 
