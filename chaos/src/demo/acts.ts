@@ -4,6 +4,7 @@ import { latencyAct } from './acts/latency.ts'
 import { lossAct } from './acts/loss.ts'
 import { loadAct } from './acts/load.ts'
 import { pauseAct } from './acts/pause.ts'
+import { repairAct } from './acts/repair.ts'
 import { staleAct } from './acts/stale.ts'
 import { taxAct } from './acts/tax.ts'
 import { transferAct } from './acts/transfer.ts'
@@ -12,7 +13,17 @@ import { VERDICTS } from './acts/verdicts.ts'
 import type { Act } from './demo-context.ts'
 
 /** Acts on a running world, in playing order. */
-export const ACTS: readonly Act[] = [loadAct, latencyAct, staleAct, failoverAct, pauseAct, transferAct, lossAct, taxAct]
+export const ACTS: readonly Act[] = [
+  loadAct,
+  latencyAct,
+  staleAct,
+  failoverAct,
+  pauseAct,
+  transferAct,
+  lossAct,
+  taxAct,
+  repairAct,
+]
 
 export const ACT_NAMES: readonly string[] = [UP.name, ...ACTS.map(({ name }) => name), VERDICTS.name]
 

@@ -1,7 +1,7 @@
 import type { World, WorldProgress } from '@meridian/lab'
 
 export interface DemoOptions {
-  /** Starts three regions with empty folders and nodes that stay dead when killed; reports its progress. */
+  /** Starts three regions with empty folders, a spare node, and nodes that stay dead when killed; reports its progress. */
   readonly startWorld: (progress: (event: WorldProgress) => void) => Promise<World>
   /** Print one JSON document on `out` at the end, and text for people on `err`. */
   readonly json: boolean

@@ -37,6 +37,9 @@ export function demo(options: DemoOptions, signal: AbortSignal): Promise<number>
         // Always start with empty data: keys of an earlier demo would change the counts.
         fresh: true,
         insecure: options.insecure ?? false,
+        spareNode: true,
+        // Nobody wants to watch the act `repair` for a quarter of an hour.
+        timing: { replaceAfterMs: 5000, balanceAfterMs: 2000, measureEveryMs: 1000 },
         nodeRestart: 'leave-dead',
         signal,
         progress,

@@ -9,6 +9,7 @@ import type { CountryPlan } from '../../cities/plan.ts'
 import { valueMark } from '../../history/value-mark.ts'
 import { formatCount, formatMs } from '../../report/figures.ts'
 import { formatTable } from '../../report/table.ts'
+import { balance } from '../balance.ts'
 import { clientIn } from '../demo-context.ts'
 import type { Act, DemoContext, Figures } from '../demo-context.ts'
 import { inParallel } from '../in-parallel.ts'
@@ -33,6 +34,8 @@ export const loadAct: Act = {
   shows:
     'Creates a range for every country of GeoNames, owned by the region nearest to its people. Writes every place once and reads the places back. A quorum acknowledges each write.',
   play: async (context) => {
+    // The acts before `repair` move leaders themselves, and count on them to stay.
+    await Promise.all(context.world.regions.map(({ id }) => balance(context, id, 'pause')))
     const ownership = await createRanges(context)
     const load = await loadPlaces(context)
     const readBack = await readSample(context)

@@ -1,5 +1,5 @@
 import { BASE_PORT_MAX, BASE_PORT_MIN, firstRegions, labPortBase, regionPortUses, regionPorts } from '@meridian/deploy'
-import type { PortUse, Topology } from '@meridian/deploy'
+import type { PortUse, Timing, Topology } from '@meridian/deploy'
 import { MeridianError } from '@meridian/topology'
 
 import { PortPlan } from '../lab-ports.ts'
@@ -11,6 +11,10 @@ export interface WorldShape {
   readonly regions: number
   /** Number of members of E in every region. */
   readonly etcdMembers: 1 | 3
+  /** Instead of that of the topology. */
+  readonly timing?: Partial<Timing>
+  /** The first region has one more data node, which runs only after `World.addNode`. */
+  readonly spareNode?: boolean
   /** Default: that of the topology. */
   readonly basePort?: number
   /** Folder of the certificate of a process, as `tls.folder` of a topology. Undefined: plain text. */
@@ -37,8 +41,10 @@ export function deriveTopology(topology: Topology, shape: WorldShape): Topology 
     basePort,
     // The certificates that the topology names are on other machines.
     tls: shape.certificates,
-    regions: world.regions.map((region) => ({
+    timing: { ...world.timing, ...shape.timing },
+    regions: world.regions.map((region, at) => ({
       ...region,
+      nodes: region.nodes + Number(at === 0 && shape.spareNode === true),
       hosts: [],
       address: wanHost(region.id),
       listen: LOOPBACK,

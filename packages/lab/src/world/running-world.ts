@@ -15,7 +15,8 @@ export interface WorldParts {
   readonly matrix: WanMatrix
   readonly dataDir: string
   readonly supervisor: Supervisor
-  readonly processes: readonly WorldProcessSpec[]
+  readonly processes: WorldProcessSpec[]
+  readonly spare: WorldProcessSpec | undefined
   readonly exits: ExitListeners
   /** Everything that was started; disposed in reverse order. */
   readonly owned: AsyncDisposableStack
@@ -68,6 +69,14 @@ export class RunningWorld implements World {
 
   restart(name: string): Promise<void> {
     return this.#parts.supervisor.restart(name)
+  }
+
+  async addNode(): Promise<void> {
+    const { spare, processes, supervisor } = this.#parts
+    if (spare === undefined || processes.includes(spare))
+      throw new MeridianError('INVALID_ARGUMENT', 'the world has no spare node')
+    processes.push(spare)
+    await supervisor.start([spare.spec])
   }
 
   logTail(name: string): string {

@@ -184,10 +184,13 @@ export async function startWorld(options: WorldOptions): Promise<World> {
     progress({ kind: 'process', event })
     exits.hear(event)
   }
-  const regions = topology.regions.map((region) =>
-    worldRegion(region, matched(folders, region.id), lab.egressUrl(region.id), tls),
-  )
   const processes = allProcesses(options, topology, folders, lab, dataDir, lock.mark)
+  const spareAt = processes.findLastIndex(({ kind, region }) => kind === 'node' && region === ids[0])
+  const [spare] = options.spareNode === true ? processes.splice(spareAt, 1) : []
+  const regions = topology.regions.map((each) => {
+    const region = worldRegion(each, matched(folders, each.id), lab.egressUrl(each.id), tls)
+    return { ...region, nodes: region.nodes.filter(({ processName }) => processName !== spare?.spec.name) }
+  })
   const supervisor = started.use(new Supervisor({ onEvent }))
   started.defer(() => stopInOrder(supervisor, processes, () => etcdLeaders(regions)))
   await steps.step('regions', 'starting all regions in parallel', async () => {
@@ -229,7 +232,7 @@ export async function startWorld(options: WorldOptions): Promise<World> {
   }
   unlessAborted()
   const owned = started.move()
-  return new RunningWorld({ regions, lab, calibration, matrix, dataDir, supervisor, processes, exits, owned })
+  return new RunningWorld({ regions, lab, calibration, matrix, dataDir, supervisor, processes, spare, exits, owned })
 }
 
 /** etcd members store each other's addresses with their data, so an existing world cannot change its ports. */

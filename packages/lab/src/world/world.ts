@@ -79,6 +79,8 @@ export interface World extends AsyncDisposable {
   resume(name: string): void
   /** Stops the process if it runs, starts it and waits until it is ready. */
   restart(name: string): Promise<void>
+  /** Starts the node of `spareNode`, and waits until it is ready. */
+  addNode(): Promise<void>
   /** The last lines of its log, with control characters escaped. */
   logTail(name: string): string
   /** Called for every exit that `stop` did not cause, including kills. Returns a function that ends the calls. */
