@@ -140,6 +140,7 @@ export class Operations {
       readonly reason: string
       readonly poweredOff: boolean
       readonly evenStranded: boolean
+      readonly evenAlive: boolean
       readonly dryRun: boolean
     },
     options?: CallOptions,

@@ -202,6 +202,7 @@ export async function openOperationRig() {
     authority: { regions: () => [...sights.values()], forecast },
     globalStore: store,
     nodesOf: () => [],
+    probes: { own: EU, fromHere: () => Promise.resolve([]), from: () => Promise.resolve([]) },
     copies: {
       ownerPage: () => page,
       standbyFacts,

@@ -111,6 +111,7 @@ export const ACCESS: AccessTable = {
     beginEvacuation: inRegion('region:evacuate'),
     getEvacuation: { permission: 'status:read' },
     failOverRegion: inRegion('region:failover'),
+    probeRegion: { processes: servers },
     predictRegionLoss: { permission: 'status:read' },
     listRegions: { permission: 'status:read' },
     removeRegion: { permission: 'region:remove' },

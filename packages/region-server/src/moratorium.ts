@@ -4,8 +4,9 @@ import type { TakePromise } from '@meridian/global'
 import { MoratoriumServiceDefinition } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool } from '@meridian/rpc'
-import { MeridianError, regionId } from '@meridian/topology'
+import { regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
+import { anyServer } from './any-server.ts'
 import type { RegionServerOptions } from './region-server.ts'
 import type { Tiers } from './tiers.ts'
 
@@ -45,6 +46,7 @@ export async function openMoratorium(
     ask: (asked, abort) => {
       if (asked === region) return promises.promise(region, abort)
       const servers = globalView.regions.get(asked)?.servers ?? []
+      // A promise of one server binds the whole region.
       return anyServer(asked, servers, (address) => askServer(pool, address, region, abort))
     },
     askBelowMs: () => timing().askBelowMs,
@@ -64,23 +66,4 @@ async function askServer(
   const client = clientOf(MoratoriumServiceDefinition, pool.channel(address))
   const { promiseMs, members } = await client.standStill({ region }, { timeoutMs: ASKED_MS_MAX, signal })
   return { promiseMs, members: members.map(regionId) }
-}
-
-/**
- * Asks all servers at once. A promise of one server binds the whole region, and there is no time to wait for a dead
- * server.
- *
- * @throws the error of one server if none promised
- */
-async function anyServer(
-  region: RegionId,
-  servers: readonly string[],
-  ask: (address: string) => Promise<TakePromise>,
-): Promise<TakePromise> {
-  if (servers.length === 0) throw new MeridianError('UNAVAILABLE', `no server of ${region} is known`)
-  try {
-    return await Promise.any(servers.map(ask))
-  } catch (error) {
-    throw error instanceof AggregateError ? error.errors[0] : error
-  }
 }

@@ -19,6 +19,7 @@ import type { Page, RangeId, RegionId } from '@meridian/topology'
 import type { Feed } from './map/feed.ts'
 import { askLogPositions } from './node-positions.ts'
 import { placesIn, RangeLoads } from './range-loads.ts'
+import { regionProbes } from './region-probes.ts'
 import { regionSights } from './region-sights.ts'
 import type { ServerParts } from './services.ts'
 import { standbyFactsOf } from './standby-facts.ts'
@@ -48,7 +49,10 @@ export interface OperationSources
 }
 
 export interface Operations {
-  readonly parts: Pick<ServerParts, 'transfers' | 'evacuations' | 'verbs' | 'removal' | 'authority' | 'copies'>
+  readonly parts: Pick<
+    ServerParts,
+    'transfers' | 'evacuations' | 'verbs' | 'removal' | 'authority' | 'copies' | 'probes'
+  >
   /** For the leader of the global tier. */
   readonly duties: readonly Duty[]
   /** Needs an election of its own, see `electForEvacuations`. */
@@ -132,6 +136,7 @@ export function composeOperations(sources: OperationSources): Operations {
       removal: new RegionRemoval({ store, view, ownership, verbs, hlc, log: log.child({ component: 'membership' }) }),
       authority,
       copies,
+      probes: regionProbes(sources, pool),
     },
     duties: [
       (...leading) => authority.lead(...leading),

@@ -37,12 +37,18 @@ const HealthDefinition = {
   },
 } as const
 
+/** Undefined if the other process does not answer in time. */
+const healthOf = (channel: Channel, timeoutMs: number) =>
+  clientOf(HealthDefinition, channel)
+    .check({}, { timeoutMs })
+    .catch(() => undefined)
+
 /** True if the other process reports SERVING. False also if it does not answer in time. */
 export async function isServing(channel: Channel, timeoutMs: number): Promise<boolean> {
-  return clientOf(HealthDefinition, channel)
-    .check({}, { timeoutMs })
-    .then(
-      ({ serving }) => serving,
-      () => false,
-    )
+  return (await healthOf(channel, timeoutMs))?.serving === true
+}
+
+/** True if the other process answers in time, also if it is not ready. */
+export async function isRunning(channel: Channel, timeoutMs: number): Promise<boolean> {
+  return (await healthOf(channel, timeoutMs)) !== undefined
 }

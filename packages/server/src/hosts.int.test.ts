@@ -190,7 +190,7 @@ describe.skipIf(forbidden !== '')(`regions on hosts of their own${forbidden}`, {
     const gone = world.region('ap-southeast')
     const [other = gone] = world.regions.filter((region) => region !== gone)
     // The region that was replaced needs some time until it has copies again.
-    await done(other, 'region', 'failover', gone.id, '--dry-run')
+    await done(other, 'region', 'failover', gone.id, '--even-alive', '--dry-run')
     await gone.down()
     // Its voter may have led the global tier, which then answers nobody for a moment.
     await done(other, 'region', 'failover', gone.id, '--powered-off', '--yes')

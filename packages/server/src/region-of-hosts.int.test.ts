@@ -224,6 +224,7 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
     ]
     const ofServers = [
       'MapService/getSnapshot',
+      'RegionService/probeRegion',
       'ReplicaService/getBarriers',
       'ReplicaService/getPositions',
       'TaxService/explainLeader',

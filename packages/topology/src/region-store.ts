@@ -149,7 +149,7 @@ export function lostRangeError({ rangeId }: Pick<RangeDescriptor, 'rangeId'>): M
   return new MeridianError(
     'RANGE_BUSY',
     `The shards of range ${rangeId} were lost with the regional store. The range is not opened, because it would be empty. Give it ` +
-      'to a standby (meridian region failover), or give up its data (meridian range mark-lost).',
+      'to a standby (meridian region failover --even-alive), or give up its data (meridian range mark-lost).',
   )
 }
 

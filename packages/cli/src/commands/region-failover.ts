@@ -19,6 +19,7 @@ interface FailoverOptions {
   readonly dryRun?: boolean
   readonly poweredOff?: boolean
   readonly evenStranded?: boolean
+  readonly evenAlive?: boolean
   readonly reason?: string
   readonly yes?: boolean
 }
@@ -30,12 +31,13 @@ export function addRegionFailover(group: Command): void {
     .description(
       'Ends the lease of a region that was not declared lost automatically, then gives its ranges to standby regions. ' +
         'Writes that no standby has copied are lost to them; the old region keeps these writes in quarantine when it ' +
-        'returns. Exits with 6 when ranges are left.',
+        'returns. Two regions have to confirm that nothing of it answers. Exits with 6 when ranges are left.',
     )
     .argument('<region>', 'the lost region', regionId)
     .option('--dry-run', 'only show which ranges would go where, and what prevents it')
     .option('--powered-off', 'you confirm that nothing in the region runs: do not wait for its lease')
     .option('--even-stranded', 'go on even if no region can take some of the ranges')
+    .option('--even-alive', 'go on even if the region may still run; has no effect with --powered-off')
     .addOption(reasonOption())
     .option('--yes', 'do not ask to type the name of the region')
     .action(async (region: RegionId, options: FailoverOptions, self: Command) => {
@@ -57,19 +59,22 @@ async function failover(
   options: FailoverOptions,
 ): Promise<void> {
   const { terminal, clock, signal } = context
-  const { reason = '', poweredOff = false, evenStranded = false } = options
+  const { reason = '', poweredOff = false, evenStranded = false, evenAlive = false } = options
   const ask = (dryRun: boolean): Promise<FailOverRegionResponse> =>
-    operations.failOver(region, { reason, poweredOff, evenStranded, dryRun }, callOptions(context))
+    operations.failOver(region, { reason, poweredOff, evenStranded, evenAlive, dryRun }, callOptions(context))
 
-  const plan = plannedOf((await ask(true)).takes)
+  const { takes, refusal } = await ask(true)
+  const plan = plannedOf(takes)
   if (options.dryRun === true) {
     terminal.show(
-      () => ({ takes: plan.map(plannedJson) }),
+      () => ({ takes: plan.map(plannedJson), refusal: refusal || null }),
       () => plannedLines(plan, terminal.layout),
     )
-    if (!plan.every(isFree)) context.exitWith(ERROR_TABLE.LINK_LEAK.exit)
+    if (refusal !== '') terminal.note(refusal)
+    if (refusal !== '' || !plan.every(isFree)) context.exitWith(ERROR_TABLE.LINK_LEAK.exit)
     return
   }
+  if (refusal !== '') throw new MeridianError('REGION_BUSY', refusal)
   if (!terminal.json && options.yes !== true) terminal.print(...plannedLines(plan, terminal.layout))
   const wait = poweredOff ? 'The takeover does not wait for its lease.' : 'The takeover waits for its lease to end.'
   const question = `${region} loses ${counted(plan.length, 'range')} and all writes that its standbys have not copied. ${wait}`

@@ -9,7 +9,14 @@ it('an operator can fail over a region, and can see the plan first', async () =>
   await opened.cities('FR')
   opened.sights.set(US, sightOf(US, { verdict: 'late', stillMs: 5000 }))
   opened.copied.set(2, new Set([AP]))
-  const request = { region: 'us', reason: 'fire', poweredOff: false, evenStranded: false, dryRun: true }
+  const request = {
+    region: 'us',
+    reason: 'fire',
+    poweredOff: false,
+    evenStranded: false,
+    evenAlive: false,
+    dryRun: true,
+  }
   const dry = await handlers.failOverRegion(request, call)
   expect(dry.operation).toBeUndefined()
   expect(dry.takes.map(({ target, obstacles }) => [target, obstacles])).toEqual([
@@ -32,6 +39,19 @@ it('an operator can fail over a region, and can see the plan first', async () =>
   await handlers.undrainRegion({ region: 'us' }, call)
   const lease = await opened.store.get(regionLeaseKey(US), { signal: call.signal })
   expect(Buffer.from(lease?.value ?? []).toString()).toContain('"status":"live"')
+})
+
+it('a region that another region still hears is never powered off, and is failed over only on demand', async () => {
+  await using opened = await openOperationRig()
+  const probes = { ...opened.parts().probes, from: () => Promise.resolve(['us-n1:1']) }
+  const { failOverRegion } = takeoverHandlers(() => ({ ...opened.parts(), probes }))
+  const request = { region: 'us', reason: '', poweredOff: false, evenStranded: true, evenAlive: false, dryRun: false }
+  const says = 'us still runs: us-n1:1 answers ap'
+  expect((await failOverRegion({ ...request, dryRun: true }, call)).refusal).toContain(says)
+  for (const how of [{}, { poweredOff: true }, { poweredOff: true, evenAlive: true }])
+    await expect(failOverRegion({ ...request, ...how }, call)).rejects.toThrow(says)
+  const { operation } = await failOverRegion({ ...request, evenAlive: true }, call)
+  expect(operation).toMatchObject({ operation: 'takeover:us:2', phase: 'taking' })
 })
 
 it('anybody who may read can see what the loss of a region would mean', async () => {

@@ -12,6 +12,8 @@ import { checkedReason, knownRegion } from '../request-checks.ts'
 import { planWorldOf, toWirePlanned } from '../transfer/plan-request.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 import type { Authority } from './authority.ts'
+import { doubtAboutSilence } from './confirm-silence.ts'
+import type { RegionProbes } from './confirm-silence.ts'
 import { regionLoss } from './region-loss.ts'
 import type { FailOverPlan, RegionVerbs } from './region-verbs.ts'
 
@@ -21,13 +23,14 @@ export interface TakeoverParts extends JournalParts {
   readonly authority: Pick<Authority, 'regions' | 'forecast'>
   readonly globalStore: Pick<Store, 'members'>
   readonly nodesOf: NodesOf
+  readonly probes: RegionProbes
 }
 
 export function takeoverHandlers(
   parts: () => TakeoverParts,
 ): Pick<
   HandlersOf<typeof RegionServiceDefinition>,
-  'drainRegion' | 'undrainRegion' | 'failOverRegion' | 'predictRegionLoss'
+  'drainRegion' | 'undrainRegion' | 'failOverRegion' | 'probeRegion' | 'predictRegionLoss'
 > {
   return {
     drainRegion: async (request, call) => {
@@ -51,15 +54,22 @@ export function takeoverHandlers(
       const server = parts()
       const region = knownRegion(server, request.region)
       const reason = checkedReason(request.reason)
-      const { dryRun, poweredOff, evenStranded } = request
+      const { dryRun, poweredOff, evenStranded, evenAlive } = request
+      const refusal = evenAlive && !poweredOff ? '' : await refusalOf(server, region, call.signal)
       if (dryRun) {
         await server.ownership.catchUp(call.signal)
         const plan = await server.verbs.planFailOver(region, call.signal)
-        return { operation: undefined, takes: takesOf(server, region, plan, poweredOff) }
+        return { operation: undefined, takes: takesOf(server, region, plan, poweredOff), refusal }
       }
+      if (refusal !== '') throw new MeridianError('REGION_BUSY', refusal)
       const { term } = await server.verbs.failOver({ region, reason, poweredOff, evenStranded }, call.signal)
       const entry = await remembered(server, takeoverOperation(region, term), call.signal)
-      return { operation: toldOperation(server, entry), takes: [] }
+      return { operation: toldOperation(server, entry), takes: [], refusal }
+    },
+
+    probeRegion: async (request) => {
+      const server = parts()
+      return { answering: [...(await server.probes.fromHere(knownRegion(server, request.region)))] }
     },
 
     predictRegionLoss: async (request, call) => {
@@ -81,6 +91,17 @@ export function takeoverHandlers(
       })
     },
   }
+}
+
+/** Why the region may not be treated as lost, and what to do. Empty if it may. */
+async function refusalOf({ probes, authority }: TakeoverParts, region: RegionId, signal: AbortSignal): Promise<string> {
+  const renewing = authority.regions().flatMap((sight) => (sight.verdict === 'renewing' ? [sight.region] : []))
+  const doubt = await doubtAboutSilence(probes, region, renewing, signal)
+  if (doubt === undefined) return ''
+  return (
+    `${doubt}. To move its ranges without a loss: meridian region evacuate ${region}. ` +
+    `To take them when its lease has ended: meridian region failover ${region} --even-alive`
+  )
 }
 
 /** Where each range of the region would go, or why no region can take it. */

@@ -91,7 +91,7 @@ export function regionHealth(facts: RegionFacts): RegionHealth {
     const rest = lost.length > LOST_MAX ? ', ...' : ''
     impaired.push(
       `${counted(lost.length, 'range')} not opened, since the shards were lost with its store (${named.join(', ')}${rest}): ` +
-        'meridian region failover, or meridian range mark-lost',
+        'meridian region failover --even-alive, or meridian range mark-lost',
     )
   }
   const frozen = open.filter(({ status }) => status === 'frozen').length

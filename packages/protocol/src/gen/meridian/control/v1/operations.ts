@@ -183,6 +183,8 @@ export interface FailOverRegionRequest {
   dryRun: boolean;
   /** Also when ranges would be left that nobody can take; refused with NOT_ENOUGH_NODES otherwise. */
   evenStranded: boolean;
+  /** Also when two regions do not confirm that it is silent; refused with REGION_BUSY otherwise. Counts only without powered_off. */
+  evenAlive: boolean;
 }
 
 export interface FailOverRegionResponse {
@@ -192,6 +194,17 @@ export interface FailOverRegionResponse {
     | undefined;
   /** Of a dry run. */
   takes: PlannedTransfer[];
+  /** Of a dry run: why the failover would be refused with REGION_BUSY. Else empty. */
+  refusal: string;
+}
+
+export interface ProbeRegionRequest {
+  region: string;
+}
+
+export interface ProbeRegionResponse {
+  /** Addresses of those that answered. */
+  answering: string[];
 }
 
 export interface PredictRegionLossRequest {
@@ -2035,7 +2048,7 @@ export const EvacuatedRange: MessageFns<EvacuatedRange> = {
 };
 
 function createBaseFailOverRegionRequest(): FailOverRegionRequest {
-  return { region: "", reason: "", poweredOff: false, dryRun: false, evenStranded: false };
+  return { region: "", reason: "", poweredOff: false, dryRun: false, evenStranded: false, evenAlive: false };
 }
 
 export const FailOverRegionRequest: MessageFns<FailOverRegionRequest> = {
@@ -2054,6 +2067,9 @@ export const FailOverRegionRequest: MessageFns<FailOverRegionRequest> = {
     }
     if (message.evenStranded !== false) {
       writer.uint32(40).bool(message.evenStranded);
+    }
+    if (message.evenAlive !== false) {
+      writer.uint32(320).bool(message.evenAlive);
     }
     return writer;
   },
@@ -2111,6 +2127,14 @@ export const FailOverRegionRequest: MessageFns<FailOverRegionRequest> = {
             message.evenStranded = reader.bool();
             continue;
           }
+          case 40: {
+            if (tag !== 320) {
+              break;
+            }
+
+            message.evenAlive = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2125,7 +2149,7 @@ export const FailOverRegionRequest: MessageFns<FailOverRegionRequest> = {
 };
 
 function createBaseFailOverRegionResponse(): FailOverRegionResponse {
-  return { operation: undefined, takes: [] };
+  return { operation: undefined, takes: [], refusal: "" };
 }
 
 export const FailOverRegionResponse: MessageFns<FailOverRegionResponse> = {
@@ -2135,6 +2159,9 @@ export const FailOverRegionResponse: MessageFns<FailOverRegionResponse> = {
     }
     for (const v of message.takes) {
       PlannedTransfer.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.refusal !== "") {
+      writer.uint32(322).string(message.refusal);
     }
     return writer;
   },
@@ -2166,6 +2193,106 @@ export const FailOverRegionResponse: MessageFns<FailOverRegionResponse> = {
             }
 
             message.takes.push(PlannedTransfer.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.refusal = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProbeRegionRequest(): ProbeRegionRequest {
+  return { region: "" };
+}
+
+export const ProbeRegionRequest: MessageFns<ProbeRegionRequest> = {
+  encode(message: ProbeRegionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.region !== "") {
+      writer.uint32(10).string(message.region);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProbeRegionRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProbeRegionRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.region = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProbeRegionResponse(): ProbeRegionResponse {
+  return { answering: [] };
+}
+
+export const ProbeRegionResponse: MessageFns<ProbeRegionResponse> = {
+  encode(message: ProbeRegionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.answering) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProbeRegionResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProbeRegionResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.answering.push(reader.string());
             continue;
           }
         }
@@ -5144,6 +5271,15 @@ export const RegionServiceDefinition = {
       requestType: FailOverRegionRequest as typeof FailOverRegionRequest,
       requestStream: false,
       responseType: FailOverRegionResponse as typeof FailOverRegionResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Calls the servers and nodes of a region. A server asks those of other regions for this before a failover by hand. */
+    probeRegion: {
+      name: "ProbeRegion",
+      requestType: ProbeRegionRequest as typeof ProbeRegionRequest,
+      requestStream: false,
+      responseType: ProbeRegionResponse as typeof ProbeRegionResponse,
       responseStream: false,
       options: {},
     },

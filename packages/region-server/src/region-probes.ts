@@ -1,0 +1,37 @@
+import type { RegionProbes } from '@meridian/global'
+import { RegionServiceDefinition } from '@meridian/protocol'
+import { clientOf, isRunning } from '@meridian/rpc'
+import type { ChannelPool } from '@meridian/rpc'
+import type { RegionId } from '@meridian/topology'
+import { anyServer } from './any-server.ts'
+import type { ServerParts } from './services.ts'
+
+/** Enough to open a connection with TLS to the other side of the earth, ms. */
+const PROBE_MS_MAX = 2000
+const ASKED_MS_MAX = 8000
+/** Most nodes that are called. */
+const NODES_MAX = 64
+
+/** Finds out whether anything of a region runs. Its nodes count too: they serve until their leases end, also without a server. */
+export function regionProbes(
+  { region: own, globalView, nodesOf }: Pick<ServerParts, 'region' | 'globalView' | 'nodesOf'>,
+  pool: ChannelPool,
+): RegionProbes {
+  const serversOf = (region: RegionId) => globalView.regions.get(region)?.servers ?? []
+  return {
+    own,
+    fromHere: async (region) => {
+      const nodes = [...(nodesOf(region) ?? [])].filter(({ status }) => status === 'up')
+      // Not the first ones: they may all be in one zone.
+      const spread = nodes.filter((_, i) => i % Math.ceil(nodes.length / NODES_MAX) === 0)
+      const addresses = [...serversOf(region), ...spread.map(({ address }) => address)]
+      const running = await Promise.all(addresses.map((address) => isRunning(pool.channel(address), PROBE_MS_MAX)))
+      return addresses.filter((_, i) => running[i])
+    },
+    from: (asked, region, signal) =>
+      anyServer(asked, serversOf(asked), async (address) => {
+        const client = clientOf(RegionServiceDefinition, pool.channel(address))
+        return (await client.probeRegion({ region }, { timeoutMs: ASKED_MS_MAX, signal })).answering
+      }),
+  }
+}
