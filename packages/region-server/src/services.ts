@@ -19,6 +19,7 @@ import {
   TaxServiceDefinition,
   UpgradeServiceDefinition,
 } from '@meridian/protocol'
+import type { FailOverRegionRequest } from '@meridian/protocol'
 import { regionalHandlers } from '@meridian/region'
 import type { RegionalParts } from '@meridian/region'
 import { implement } from '@meridian/rpc'
@@ -73,7 +74,7 @@ export function servicesOf(parts: () => ServerParts): Service[] {
       failOverRegion: withSecondPerson(
         parts,
         'region:failover',
-        ({ region, dryRun }) => (dryRun ? undefined : `fail over ${region}`),
+        (request) => (request.dryRun ? undefined : failOverText(request)),
         global.region.failOverRegion,
       ),
       removeRegion: withSecondPerson(
@@ -85,7 +86,8 @@ export function servicesOf(parts: () => ServerParts): Service[] {
       dropMember: withSecondPerson(
         parts,
         'member:change',
-        ({ name, dryRun }) => (dryRun ? undefined : `remove the etcd member ${name}`),
+        ({ name, regional, dryRun }) =>
+          dryRun ? undefined : `remove the etcd member ${name} of ${regional ? parts().region : 'the global tier'}`,
         global.region.dropMember,
       ),
     }),
@@ -107,4 +109,10 @@ export function servicesOf(parts: () => ServerParts): Service[] {
     implement(ProbeServiceDefinition, probeHandlers(parts)),
     implement(TaxServiceDefinition, { ...global.tax, ...taxHandlers(parts) }),
   ]
+}
+
+/** What a second person approves. Each option that adds to the harm is part of it. */
+function failOverText({ region, poweredOff, evenAlive, evenStranded }: FailOverRegionRequest): string {
+  const options = [poweredOff && '--powered-off', evenAlive && '--even-alive', evenStranded && '--even-stranded']
+  return ['fail over', region, ...options.filter(Boolean)].join(' ')
 }

@@ -4,7 +4,7 @@ import { call, openOperationRig } from '../../test/operation-rig.ts'
 import { grantRoles } from './access-changes.ts'
 import { changeAccess } from './access-store.ts'
 import { accessHandlers } from './handlers.ts'
-import { withSecondPerson } from './second-person.ts'
+import { propose, withSecondPerson } from './second-person.ts'
 
 const HOUR_MS = 3_600_000
 const as = (name: string) => {
@@ -61,4 +61,11 @@ it('an operation that needs two persons runs after another one with the permissi
   await access.setSecondPerson({ needed: false }, as('olga'))
   await remove('eu', as('alice'))
   expect(ran).toEqual(['alice eu'])
+})
+
+it('an approval does not count for another operation with the same id', () => {
+  const harmless = { id: '3f9a01bc', by: 'alice', what: 'remove x7', permission: 'region:remove', atMs: 0 } as const
+  const access = { grants: [], roles: [], secondPerson: true, proposals: [{ ...harmless, approvedBy: 'bob' }] }
+  expect(propose(access, harmless)).toBe(access)
+  expect(() => propose(access, { ...harmless, what: 'remove eu' })).toThrow('the proposal of alice to remove x7')
 })

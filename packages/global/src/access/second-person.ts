@@ -17,10 +17,17 @@ const PROPOSALS_MAX = 100
 export const waiting = ({ proposals = [] }: AccessRecord, nowMs: number): readonly Proposal[] =>
   proposals.filter(({ atMs }) => nowMs - atMs < PROPOSAL_MS)
 
-/** Adds the proposal, unless the same one still counts. */
+/** Adds the proposal, unless the same one still counts. @throws MeridianError FORBIDDEN if another one has its id */
 export function propose(access: AccessRecord, proposal: Proposal): AccessRecord {
   const counting = waiting(access, proposal.atMs)
-  if (counting.some(({ id }) => id === proposal.id)) return access
+  const known = counting.find(({ id }) => id === proposal.id)
+  if (known?.by === proposal.by && known.what === proposal.what) return access
+  // Ids are short, so somebody can search for a harmless operation that has the id of a harmful one.
+  if (known !== undefined)
+    throw new MeridianError(
+      'FORBIDDEN',
+      `${known.id} is the proposal of ${known.by} to ${known.what}: let another person give this command`,
+    )
   if (counting.length >= PROPOSALS_MAX) throw new MeridianError('OVERLOADED', 'too many operations wait for approval')
   return { ...access, proposals: [...counting, proposal] }
 }
