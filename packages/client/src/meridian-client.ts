@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto'
+import { FeedSignatures } from '@meridian/feed'
 import type { FeedBus } from '@meridian/feed'
 import { HybridClock, systemPhysicalClock } from '@meridian/hlc'
 import type { PhysicalClock } from '@meridian/hlc'
@@ -79,7 +80,8 @@ export class MeridianClient implements AsyncDisposable {
     // This clock issues no stamps. It passes on the greatest received stamp with the next request.
     const hlc = new HybridClock({ origin: 'client', physical: options.physical ?? systemPhysicalClock })
     this.#pool = new ChannelPool({ ...options.dialling, hlc })
-    const source = new RpcSnapshotSource(this.#pool, () => options.servers, clock)
+    const tls = options.dialling?.tls
+    const source = new RpcSnapshotSource(this.#pool, () => options.servers, clock, tls && new FeedSignatures(tls))
     this.router = new Router({ bus: options.bus, source, clock, hlc, log, random })
     this.calls = new RegionCalls(
       this.#pool,

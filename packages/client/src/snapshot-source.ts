@@ -1,4 +1,5 @@
-import type { Snapshot, SnapshotSource } from '@meridian/feed'
+import { SnapshotHash } from '@meridian/feed'
+import type { FeedSignatures, Snapshot, SnapshotSource } from '@meridian/feed'
 import { withTimeLimit } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { fromWirePosition, MapServiceDefinition } from '@meridian/protocol'
@@ -15,11 +16,14 @@ export class RpcSnapshotSource implements SnapshotSource {
   readonly #pool: ChannelPool
   readonly #servers: () => readonly string[]
   readonly #clock: Clock
+  readonly #signatures: FeedSignatures | undefined
 
-  constructor(pool: ChannelPool, servers: () => readonly string[], clock: Clock) {
+  /** @param signatures if given, a snapshot counts only if a region server has signed it */
+  constructor(pool: ChannelPool, servers: () => readonly string[], clock: Clock, signatures?: FeedSignatures) {
     this.#pool = pool
     this.#servers = servers
     this.#clock = clock
+    this.#signatures = signatures
   }
 
   async fetch(stream: StreamId, signal: AbortSignal): Promise<Snapshot> {
@@ -46,15 +50,25 @@ export class RpcSnapshotSource implements SnapshotSource {
     const records = new Map<string, Uint8Array>()
     let position: Position = START_POSITION
     let digest = ''
+    let signed = { signature: '', certificates: '' }
+    const hash = new SnapshotHash()
     for await (const chunk of clientOf(MapServiceDefinition, this.#pool.channel(server)).getSnapshot(
       { stream },
       { signal },
     )) {
       if (chunk.position !== undefined) position = fromWirePosition(chunk.position)
       if (chunk.digest !== '') digest = chunk.digest
-      for (const { key, value } of chunk.records) if (value !== undefined) records.set(key, value)
+      signed = chunk.signed ?? signed
+      for (const { key, value } of chunk.records) {
+        if (value === undefined) continue
+        records.set(key, value)
+        if (this.#signatures !== undefined) hash.add(key, value)
+      }
     }
     if (digest === '') throw new MeridianError('UNAVAILABLE', `${server}: the snapshot of ${stream} was cut short`)
+    const complaint = this.#signatures?.snapshotComplaint(stream, hash.end(position), signed, Date.now())
+    if (complaint !== undefined)
+      throw new MeridianError('UNAVAILABLE', `${server}: the snapshot of ${stream} is refused: ${complaint}`)
     return { stream, position, records, digest }
   }
 }

@@ -1,4 +1,4 @@
-import type { FeedBus } from '@meridian/feed'
+import type { FeedBus, FeedSignatures } from '@meridian/feed'
 import type { FetchIssuerKeys } from '@meridian/global'
 import type { BootClock, CeilingStore, ClockTap, PhysicalClock } from '@meridian/hlc'
 import type { Clock } from '@meridian/loop'
@@ -40,6 +40,8 @@ export interface RegionServerPorts {
   openStore(tier: 'global' | 'regional'): Promise<Store>
   /** The server closes it. */
   openBus(): Promise<FeedBus>
+  /** For snapshots. Absent in a world without TLS. */
+  readonly signatures?: FeedSignatures | undefined
   readonly fetchIssuerKeys: FetchIssuerKeys
   /** Opened before anything else, and closed last by the server. @throws MeridianError PORT_IN_USE */
   openMetrics(sources: MetricSources): Promise<OperationMetrics>

@@ -35,7 +35,7 @@ async function setup(getStatus: () => Promise<typeof status>) {
       implement(MapServiceDefinition, {
         getSnapshot: async function* ({ stream }) {
           for (let revision = 1n; revision <= 3n; revision += 1n) {
-            yield { position: { incarnation: 1n, revision }, records: [], digest: '' }
+            yield { position: { incarnation: 1n, revision }, records: [], digest: '', signed: undefined }
           }
           if (stream === 'breaks') throw new MeridianError('COMPACTED', 'gone')
         },
@@ -125,7 +125,7 @@ describe('rpc', () => {
           getSnapshot: async function* () {
             for (let revision = 1n; revision <= 2n; revision += 1n) {
               theirs.now()
-              yield { position: { incarnation: 1n, revision }, records: [], digest: '' }
+              yield { position: { incarnation: 1n, revision }, records: [], digest: '', signed: undefined }
               await firstSeen.promise
             }
           },

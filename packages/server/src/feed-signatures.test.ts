@@ -1,10 +1,16 @@
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { RpcSnapshotSource } from '@meridian/client'
 import { loadTopology } from '@meridian/deploy'
 import { initCerts, issueCerts, issueClient } from '@meridian/deploy/certs'
-import { FeedSignatures } from '@meridian/feed/nats'
-import { readPems } from '@meridian/loop'
+import { FeedSignatures } from '@meridian/feed'
+import { readPems, silentLogger, systemClock } from '@meridian/loop'
+import { MapServiceDefinition } from '@meridian/protocol'
+import type { GetSnapshotResponse } from '@meridian/protocol'
+import { mapHandlers } from '@meridian/region-server'
+import { ChannelPool, implement, serve } from '@meridian/rpc'
 import { tempDir } from '@meridian/testkit'
+import { GLOBAL_STREAM, parseStreamId, START_POSITION } from '@meridian/topology'
 import { beforeAll, describe, expect, it } from 'vitest'
 
 const TOPOLOGY = fileURLToPath(new URL('../../../regions/topology.yaml', import.meta.url))
@@ -113,5 +119,55 @@ describe('a message of the feed', () => {
     const bytes = signature.signature.length + signature.certificates.length
     process.stdout.write(`a signature: ${signing} µs of CPU time, its check: ${checking} µs, ${bytes} bytes\n`)
     expect(bytes).toBeLessThan(4_000)
+  })
+})
+
+describe('a snapshot', () => {
+  // The first record fills a chunk.
+  const records = new Map([
+    ['/a', Buffer.alloc(600_000)],
+    ['/b', message],
+  ])
+
+  /** What a router gets from a server with this certificate, if the last chunk is changed on its way. */
+  async function fetched(by: string, changed: Partial<GetSnapshotResponse> = {}, stream = GLOBAL_STREAM) {
+    const handlers = mapHandlers(() => ({
+      clock: systemClock,
+      followers: { report: () => {}, ended: () => {} },
+      snapshot: () => ({ stream, position: START_POSITION, records, digest: '1' }),
+      signatures: of(by),
+    }))
+    const map = implement(MapServiceDefinition, {
+      ...handlers,
+      getSnapshot: async function* (request, call) {
+        for await (const chunk of handlers.getSnapshot(request, call))
+          yield chunk.digest === '' ? chunk : { ...chunk, ...changed }
+      },
+    })
+    await using server = await serve({ listen: '127.0.0.1:0', log: silentLogger, services: [map] })
+    await using pool = new ChannelPool()
+    const source = new RpcSnapshotSource(pool, () => [server.address], systemClock, of('router'))
+    return await source.fetch(GLOBAL_STREAM, new AbortController().signal)
+  }
+
+  it('is believed from a region server', async () => {
+    expect([...(await fetched('server')).records.keys()]).toEqual(['/a', '/b'])
+  })
+
+  it.each<[string, Parameters<typeof fetched>, string]>([
+    ['from a node at the address of a server', ['node'], 'node us-east-n1 of us-east may not'],
+    ['from a NATS server', ['nats'], 'nats us-east-nats of us-east may not'],
+    ['with a certificate of another root', ['stranger'], 'not trusted'],
+    ['without a signature', ['server', { signed: undefined }], 'not signed'],
+    ['without one of its records', ['server', { records: [] }], 'signature is wrong'],
+    [
+      'with a changed record',
+      ['server', { records: [{ key: '/b', value: Buffer.alloc(message.length) }] }],
+      'signature is wrong',
+    ],
+    ['at a made-up revision', ['server', { position: { incarnation: 1n, revision: 2n ** 62n } }], 'signature is wrong'],
+    ['of another stream', ['server', {}, parseStreamId('e.us-east')], 'signature is wrong'],
+  ])('is refused %s', async (_, attempt, complaint) => {
+    await expect(fetched(...attempt)).rejects.toThrow(complaint)
   })
 })

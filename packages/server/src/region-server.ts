@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import type { ProcessConfig, ProcessPlace } from '@meridian/deploy'
+import { FeedSignatures } from '@meridian/feed'
 import { openNatsBus } from '@meridian/feed/nats'
 import { fileCeiling, procUptimeClock, systemPhysicalClock } from '@meridian/hlc'
 import { systemClock } from '@meridian/loop'
@@ -62,6 +63,7 @@ function systemPorts({ config, place, dataDir, log, tls }: ServerProcessOptions)
       }),
     openBus: () =>
       openNatsBus({ servers: config.nats.servers, name: place.id, log, tls, onRefused: metrics.events.feedRefused }),
+    signatures: tls && new FeedSignatures(tls),
     fetchIssuerKeys,
     openMetrics: (sources) => metrics.open(sources),
   }

@@ -14,7 +14,7 @@ import type {
 } from '@nats-io/transport-node'
 import { checkMessageBytes } from '../bus.ts'
 import type { FeedBus } from '../bus.ts'
-import { FeedSignatures } from './feed-signatures.ts'
+import { FeedSignatures } from '../feed-signatures.ts'
 
 export interface NatsBusOptions {
   /** Each as `nats://host:port`. The client connects only to these and ignores addresses that servers gossip. */

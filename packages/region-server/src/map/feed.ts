@@ -16,7 +16,7 @@ import { publish } from './publish.ts'
 export interface Feed {
   readonly router: Router
   readonly others: FedRegions
-  readonly parts: Pick<ServerParts, 'followers' | 'globalIncarnation' | 'snapshot' | 'reports'>
+  readonly parts: Pick<ServerParts, 'followers' | 'globalIncarnation' | 'snapshot' | 'signatures' | 'reports'>
   /** Publishes both tiers to all regions, until `signal` aborts. */
   readonly publish: (signal: AbortSignal) => Promise<void>
 }
@@ -29,7 +29,7 @@ export async function openFeed(
   hlc: HybridClock,
   running: AsyncDisposableStack,
 ): Promise<Feed> {
-  const { clock, random } = ports
+  const { clock, random, signatures } = ports
   const bus = running.use(await ports.openBus())
   const ownSnapshot = (stream: StreamId) =>
     [globalStream, regionStream].find((tier) => tier.stream === stream)?.snapshot()
@@ -41,7 +41,8 @@ export async function openFeed(
     new Router({
       bus,
       source: compositeSource(ownSnapshot, {
-        fetch: (stream, abort) => new RpcSnapshotSource(pool, () => elsewhere(stream), clock).fetch(stream, abort),
+        fetch: (stream, abort) =>
+          new RpcSnapshotSource(pool, () => elsewhere(stream), clock, signatures).fetch(stream, abort),
       }),
       clock,
       hlc,
@@ -56,6 +57,7 @@ export async function openFeed(
       followers: new FollowerRegistry(clock.nowMs()),
       globalIncarnation: globalStream.incarnation,
       snapshot: (stream) => ownSnapshot(stream) ?? router.follower(stream)?.view.snapshot(),
+      signatures,
       reports: () => router.reports(),
     },
     publish: (signal) =>

@@ -1,4 +1,5 @@
-import type { Snapshot } from '@meridian/feed'
+import { SnapshotHash } from '@meridian/feed'
+import type { FeedSignatures, Snapshot } from '@meridian/feed'
 import type { Clock } from '@meridian/loop'
 import { fromWirePosition, toWirePosition, toWireRecord } from '@meridian/protocol'
 import type { GetSnapshotResponse, MapServiceDefinition, WireRecord } from '@meridian/protocol'
@@ -18,6 +19,8 @@ export interface MapParts {
   readonly followers: Pick<FollowerRegistry, 'report' | 'ended'>
   /** Undefined for a stream this server does not hold. */
   readonly snapshot: (stream: StreamId) => Snapshot | undefined
+  /** Undefined in a world without TLS. */
+  readonly signatures: FeedSignatures | undefined
 }
 
 export function mapHandlers(parts: () => MapParts): HandlersOf<typeof MapServiceDefinition> {
@@ -29,16 +32,20 @@ export function mapHandlers(parts: () => MapParts): HandlersOf<typeof MapService
       const position = toWirePosition(snapshot.position)
       let records: WireRecord[] = []
       let bytes = 0
+      const { signatures } = parts()
+      const hash = new SnapshotHash()
       for (const [key, value] of snapshot.records) {
         records.push(toWireRecord(key, value))
+        if (signatures !== undefined) hash.add(key, value)
         bytes += key.length + value.length
         if (bytes < CHUNK_BYTES) continue
-        yield { position, records, digest: '' } satisfies GetSnapshotResponse
+        yield { position, records, digest: '', signed: undefined } satisfies GetSnapshotResponse
         records = []
         bytes = 0
       }
+      const signed = signatures?.signSnapshot(snapshot.stream, hash.end(snapshot.position))
       // The digest comes last, so that a receiver can recognise an incomplete stream.
-      yield { position, records, digest: snapshot.digest }
+      yield { position, records, digest: snapshot.digest, signed }
     },
 
     reportPositions: ({ follower: name, life, positions, ended }) => {

@@ -204,6 +204,16 @@ export interface GetSnapshotResponse {
   records: Record[];
   /** Digest of all records at the position; in the last chunk, empty before. */
   digest: string;
+  /** In the last chunk, in a world with TLS. */
+  signed: SnapshotSignature | undefined;
+}
+
+/** By the region server that sends the snapshot; covers stream, position and all records. */
+export interface SnapshotSignature {
+  /** Base64. */
+  signature: string;
+  /** That of the server, then those between it and its root: DER in Base64, with commas between them. */
+  certificates: string;
 }
 
 export interface StreamPosition {
@@ -2220,7 +2230,7 @@ export const GetSnapshotRequest: MessageFns<GetSnapshotRequest> = {
 };
 
 function createBaseGetSnapshotResponse(): GetSnapshotResponse {
-  return { position: undefined, records: [], digest: "" };
+  return { position: undefined, records: [], digest: "", signed: undefined };
 }
 
 export const GetSnapshotResponse: MessageFns<GetSnapshotResponse> = {
@@ -2233,6 +2243,9 @@ export const GetSnapshotResponse: MessageFns<GetSnapshotResponse> = {
     }
     if (message.digest !== "") {
       writer.uint32(26).string(message.digest);
+    }
+    if (message.signed !== undefined) {
+      SnapshotSignature.encode(message.signed, writer.uint32(322).fork()).join();
     }
     return writer;
   },
@@ -2272,6 +2285,71 @@ export const GetSnapshotResponse: MessageFns<GetSnapshotResponse> = {
             }
 
             message.digest = reader.string();
+            continue;
+          }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.signed = SnapshotSignature.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSnapshotSignature(): SnapshotSignature {
+  return { signature: "", certificates: "" };
+}
+
+export const SnapshotSignature: MessageFns<SnapshotSignature> = {
+  encode(message: SnapshotSignature, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.signature !== "") {
+      writer.uint32(10).string(message.signature);
+    }
+    if (message.certificates !== "") {
+      writer.uint32(18).string(message.certificates);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SnapshotSignature {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSnapshotSignature();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.signature = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.certificates = reader.string();
             continue;
           }
         }

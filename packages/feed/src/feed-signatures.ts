@@ -10,9 +10,9 @@ import {
   regionId,
   regionStream,
 } from '@meridian/topology'
-import type { Identity } from '@meridian/topology'
-import { SIGNATURE_BYTES_MAX } from '../bus.ts'
-import { feedSubject } from '../subject.ts'
+import type { Identity, StreamId } from '@meridian/topology'
+import { SIGNATURE_BYTES_MAX } from './bus.ts'
+import { feedSubject } from './subject.ts'
 
 /** Travels with a message, as text. */
 export interface FeedSignature {
@@ -31,7 +31,7 @@ interface Signer {
 const CHECKED_MS = 60_000
 
 /**
- * Signs messages of the feed with the key of the own certificate, and checks those of others. Only a region server may
+ * Signs messages and snapshots of the feed with the key of the own certificate, and checks those of others. Only a region server may
  * publish: the global stream, and that of its own region.
  */
 export class FeedSignatures {
@@ -55,16 +55,31 @@ export class FeedSignatures {
   }
 
   /** Why a message is not to be believed. Undefined if it is. */
-  complaint(
+  complaint(subject: string, payload: Uint8Array, signed: FeedSignature, nowMs: number): string | undefined {
+    return this.#complaint(subject, payload, signed, nowMs, (identity) => mayPublish(identity, subject))
+  }
+
+  /** @param hash of `SnapshotHash` */
+  signSnapshot(stream: StreamId, hash: Uint8Array): FeedSignature {
+    return this.sign(snapshotSubject(stream), hash)
+  }
+
+  /** As `complaint`. Every region server may send every stream: routers must be able to start while a region is away. */
+  snapshotComplaint(stream: StreamId, hash: Uint8Array, signed: FeedSignature, nowMs: number): string | undefined {
+    return this.#complaint(snapshotSubject(stream), hash, signed, nowMs, ({ role }) => role === 'server')
+  }
+
+  #complaint(
     subject: string,
     payload: Uint8Array,
     { signature, certificates }: FeedSignature,
     nowMs: number,
+    maySign: (identity: Identity) => boolean,
   ): string | undefined {
     if (signature === '') return 'it is not signed'
     try {
       const { identity, key } = this.#signer(certificates, nowMs)
-      if (!mayPublish(identity, subject)) return `${identityText(identity)} of ${identity.region} may not publish it`
+      if (!maySign(identity)) return `${identityText(identity)} of ${identity.region} may not publish it`
       const isRight = verify(undefined, signedBytes(subject, payload), key, Buffer.from(signature, 'base64'))
       return isRight ? undefined : 'its signature is wrong'
     } catch {
@@ -100,6 +115,9 @@ export class FeedSignatures {
 
 const mayPublish = ({ role, region }: Identity, subject: string): boolean =>
   role === 'server' && [GLOBAL_STREAM, regionStream(regionId(region))].map(feedSubject).includes(subject)
+
+/** No subject of the bus has a space. */
+const snapshotSubject = (stream: StreamId): string => `snapshot ${stream}`
 
 /** With the subject, a message counts on its own stream only. */
 const signedBytes = (subject: string, payload: Uint8Array): Buffer =>
