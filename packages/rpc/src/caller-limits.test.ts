@@ -2,9 +2,9 @@ import { Metadata } from '@grpc/grpc-js'
 import type { Permission } from '@meridian/protocol'
 import type { Identity } from '@meridian/topology'
 import { expect, it } from 'vitest'
-import { LIMITS, withLimits } from './caller-limits.ts'
+import { LIMITS, SHARED_LIMIT, withLimits } from './caller-limits.ts'
 
-it('somebody who calls too often waits, others and urgent calls do not', async () => {
+function limited() {
   let nowMs = 0
   const authorize = withLimits(
     (caller) => caller,
@@ -21,12 +21,35 @@ it('somebody who calls too often waits, others and urgent calls do not', async (
     const answers = await Promise.all(Array.from({ length: count }, () => call(name, permission)))
     return answers.filter(Boolean).length
   }
+  return { call, served, pass: (ms: number) => (nowMs += ms) }
+}
+
+it('somebody who calls too often waits, others and urgent calls do not', async () => {
+  const { call, served, pass } = limited()
   const { burst, perS } = LIMITS.changes
   expect(await served(2 * burst, 'alice', 'shard:move')).toBe(burst)
   expect(await call('alice', 'region:failover')).toBe(true)
   expect(await call('alice', 'status:read')).toBe(true)
   expect(await call('alice', 'data:write')).toBe(true)
   expect(await call('bob', 'shard:move')).toBe(true)
-  nowMs += 1000
+  pass(1000)
   expect(await served(2 * perS, 'alice', 'shard:move')).toBe(perS)
+})
+
+it('when many call too often, reads are refused first, then changes, and never a failover', async () => {
+  const { call, served, pass } = limited()
+  const flood = async (permission: Permission): Promise<number> => {
+    const counts = await Promise.all(Array.from({ length: 6 }, (_, i) => served(400, `thief-${i}`, permission)))
+    return counts.reduce((sum, count) => sum + count)
+  }
+  const wanted = ['region:failover', 'identity:read', 'map:read', 'shard:move', 'status:read'] as const
+  const answers = () => Promise.all(wanted.map((permission) => call('alice', permission)))
+  expect(await flood('status:read')).toBe(SHARED_LIMIT.burst / 2)
+  expect(await answers()).toEqual([true, true, true, true, false])
+  await flood('shard:move')
+  expect(await answers()).toEqual([true, true, true, false, false])
+  pass(1000)
+  expect(await answers()).toEqual([true, true, true, true, false])
+  pass(4000)
+  expect(await answers()).not.toContain(false)
 })

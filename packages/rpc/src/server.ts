@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events'
+import type { Http2SecureServer } from 'node:http2'
 import { experimental, Server, ServerCredentials } from '@grpc/grpc-js'
 import type { sendUnaryData, ServerUnaryCall, ServerWritableStream, UntypedServiceImplementation } from '@grpc/grpc-js'
 import type { MessageClock } from '@meridian/hlc'
@@ -7,6 +8,7 @@ import type { Logger } from '@meridian/loop'
 import { ruleOf } from '@meridian/protocol'
 import { hostOf, identityText, isMeridianError, MeridianError } from '@meridian/topology'
 import { AccessControl } from './access-control.ts'
+import { CONNECTION_LIMITS, limitConnections } from './connection-limits.ts'
 import { CutShort, cutShort } from './cut-short.ts'
 import { methodPath } from './definition.ts'
 import type { MethodDefinition } from './definition.ts'
@@ -48,6 +50,9 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
   health.addTo(server)
   if (options.protoDir !== undefined) addReflection(server, options.protoDir, names)
   const port = await bindAddress(server, options)
+  if (options.tls !== undefined)
+    for (const each of listenersOf(server))
+      limitConnections(each, { ...CONNECTION_LIMITS, ...options.limits }, options.log)
   health.setServing(true)
   let closed: Promise<void> | undefined
   return {
@@ -57,6 +62,10 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
       (closed ??= drain(server, closing, options.drainMs ?? 2000, () => health.setServing(false))),
   }
 }
+
+/** grpc-js does not tell them. If a later version renames this field, no server with TLS starts. */
+const listenersOf = (server: object): Iterable<Http2SecureServer> =>
+  (server as { readonly http2Servers: ReadonlyMap<Http2SecureServer, unknown> }).http2Servers.keys()
 
 async function drain(server: Server, closing: AbortController, drainMs: number, announce: () => void): Promise<void> {
   announce()

@@ -2,6 +2,7 @@ import type { MessageClock } from '@meridian/hlc'
 import type { Logger, TlsIdentity } from '@meridian/loop'
 import type { Authorize } from './access-control.ts'
 import type { Channel } from './channel.ts'
+import type { ConnectionLimits } from './connection-limits.ts'
 import type { Service } from './service.ts'
 
 export interface ServeOptions {
@@ -19,6 +20,8 @@ export interface ServeOptions {
   readonly tls?: TlsIdentity | undefined
   /** Used only with TLS. Default: people and applications may do everything. */
   readonly authorize?: Authorize
+  /** Used only with TLS. Default: `CONNECTION_LIMITS`. */
+  readonly limits?: Partial<ConnectionLimits>
 }
 
 export interface RpcServer extends AsyncDisposable {

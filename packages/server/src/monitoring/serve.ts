@@ -8,6 +8,7 @@ import type { ProcessPlace } from '@meridian/deploy'
 import { lifeLeftMs, whileOpen } from '@meridian/loop'
 import type { TlsIdentity } from '@meridian/loop'
 import type { Readiness } from '@meridian/region-server'
+import { limitHandshakes } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
 import { Registry } from 'prom-client'
 
@@ -34,8 +35,7 @@ export interface Monitored {
 export async function serveMonitoring(place: ProcessPlace, monitored: Monitored): Promise<AsyncDisposable> {
   const { metrics: listen, advertise } = place
   if (listen === undefined) return { [Symbol.asyncDispose]: () => Promise.resolve() }
-  const server = serverFor(monitored.tls, monitoringListener(monitored, splitHostPort(advertise).host))
-  server.maxConnections = CONNECTIONS_MAX
+  const server = serverFor(monitored.tls, CONNECTIONS_MAX, monitoringListener(monitored, splitHostPort(advertise).host))
   await listening(server, listen, 'monitoring')
   return {
     async [Symbol.asyncDispose]() {
@@ -46,10 +46,19 @@ export async function serveMonitoring(place: ProcessPlace, monitored: Monitored)
 }
 
 /** With TLS, only those are answered who show a certificate of a trusted root, until it expires. */
-export function serverFor(tls: TlsIdentity | undefined, listener: RequestListener): Server | SecureServer {
-  if (tls === undefined) return createServer(LIMITS, listener)
-  const options = { ...tls.pems, ...LIMITS, requestCert: true, rejectUnauthorized: true, handshakeTimeout: HEAD_MS_MAX }
-  const server = createSecureServer(options, listener)
+export function serverFor(
+  tls: TlsIdentity | undefined,
+  maxConnections: number,
+  listener: RequestListener,
+): Server | SecureServer {
+  if (tls === undefined) return Object.assign(createServer(LIMITS, listener), { maxConnections })
+  const options = { ...tls.pems, ...LIMITS, requestCert: true, rejectUnauthorized: true }
+  const server = Object.assign(createSecureServer(options, listener), { maxConnections })
+  limitHandshakes(server, {
+    handshakeMs: HEAD_MS_MAX,
+    handshakes: maxConnections / 2,
+    handshakesPerAddress: maxConnections / 4,
+  })
   tls.listen((pems) => server.setSecureContext({ ...pems, minVersion: 'TLSv1.3' }))
   server.on('secureConnection', (socket) =>
     whileOpen(socket, lifeLeftMs(socket.getPeerCertificate()), () => socket.destroy()),

@@ -100,11 +100,10 @@ export async function startRouterProcess(options: RouterProcessOptions): Promise
 
   const ending = new AbortController()
   const tls = insecure ? undefined : place.dialling.tls
-  const server = serverFor(tls, (request, response) => {
+  const server = serverFor(tls, CONNECTIONS_MAX, (request, response) => {
     if (request.url?.startsWith('/v1/') === true) void api.answer(request, response, ending.signal)
     else monitoring(request, response)
   })
-  server.maxConnections = CONNECTIONS_MAX
   if (grpc !== undefined) {
     const services = [routeService(router.map, lookups)]
     started.use(await serve({ listen: grpc, log, services, protoDir: PROTO_DIR, tls }))
