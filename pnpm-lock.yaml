@@ -751,9 +751,6 @@ importers:
 
   packages/testkit:
     dependencies:
-      jose:
-        specifier: 'catalog:'
-        version: 6.3.1
       toxiproxy-node-client:
         specifier: 'catalog:'
         version: 4.1.0

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { addBenchCommands } from './commands/bench.ts'
 import { addDemoCommand } from './commands/demo.ts'
+import { addIssuerCommand } from './commands/issuer.ts'
 import { addSimCommand } from './commands/sim.ts'
 import { addUpCommand } from './commands/up.ts'
 
@@ -10,6 +11,7 @@ export function addLabCommands(program: Command): void {
   addDemoCommand(program)
   addBenchCommands(program)
   addSimCommand(program)
+  addIssuerCommand(program)
   program.addHelpText(
     'after',
     [

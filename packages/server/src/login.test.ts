@@ -5,11 +5,12 @@ import { addClientCommands, createProgram, runProgram } from '@meridian/cli'
 import { loadTopology } from '@meridian/deploy'
 import { initCerts, issueCerts, issueClient } from '@meridian/deploy/certs'
 import { accessHandlers, authorizeBy } from '@meridian/global'
+import { startIssuer } from '@meridian/global/lab-issuer'
 import { openOperationRig } from '@meridian/global/testing'
 import { silentLogger, TlsIdentity } from '@meridian/loop'
 import { AccessServiceDefinition, MapServiceDefinition } from '@meridian/protocol'
 import { implement, serve } from '@meridian/rpc'
-import { startIssuer, tempDir, waitFor } from '@meridian/testkit'
+import { tempDir, waitFor } from '@meridian/testkit'
 import { expect, it } from 'vitest'
 import { fetchIssuerKeys } from './issuer-keys.ts'
 
@@ -58,10 +59,16 @@ it('somebody who has logged in has the roles of his name and groups, also while 
     return { ended, out: () => out }
   }
   const run = (line: string): Promise<string> => begin(line).ended
-  const logIn = async (claims: Record<string, unknown>): Promise<string> => {
+  const logIn = async (person: Record<string, string>): Promise<string> => {
     const command = begin('login')
     const code = await waitFor('the code', () => / and enter (\S+)/.exec(command.out())?.[1])
-    issuer.approve(code, claims)
+    const enter = async (entered: string, origin: string): Promise<number> => {
+      const body = new URLSearchParams({ ...person, code: entered })
+      return (await fetch(`${issuer.url}/approve`, { method: 'POST', body, headers: { origin } })).status
+    }
+    expect(await enter(code, 'https://example.com')).toBe(403)
+    expect(await enter('guessed', issuer.url)).toBe(404)
+    expect(await enter(code, issuer.url)).toBe(200)
     return command.ended
   }
 
@@ -69,7 +76,7 @@ it('somebody who has logged in has the roles of his name and groups, also while 
   expect(await run(`access issuer ${issuer.url}`)).toContain('people log in at')
   await run('access grant group:sre region-operator')
   await run('access grant client:alice security-officer')
-  const bob = { email: 'bob@example.com', groups: ['sre'] }
+  const bob = { email: 'bob@example.com', groups: 'sre' }
   expect(await logIn(bob)).toContain('logged in')
   expect((await stat(login)).mode & 0o777).toBe(0o600)
   expect(await run('whoami')).toContain('names: user:bob@example.com group:sre\nroles: region-operator')

@@ -1,14 +1,14 @@
-import { startIssuer } from '@meridian/testkit'
-import type { TestIssuer } from '@meridian/testkit'
 import { SignJWT } from 'jose'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import type { Issuer } from './access-record.ts'
+import { startIssuer } from './lab-issuer.ts'
+import type { LabIssuer } from './lab-issuer.ts'
 import { personOf } from './tokens.ts'
 
 const BOB = { email: 'bob@example.com' }
 const nowS = Math.floor(Date.now() / 1000)
-let issuer: TestIssuer
-let stranger: TestIssuer
+let issuer: LabIssuer
+let stranger: LabIssuer
 let known: Issuer
 
 beforeAll(async () => {

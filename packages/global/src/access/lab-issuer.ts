@@ -3,36 +3,47 @@ import { createServer } from 'node:http'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
+import { MeridianError, messageOf } from '@meridian/topology'
 import { exportJWK, generateKeyPair, SignJWT } from 'jose'
 
 /** What a token says about somebody. */
 type Claims = Readonly<Record<string, unknown>>
 
-/** An issuer of OpenID Connect with the device flow, on 127.0.0.1. */
-export interface TestIssuer extends AsyncDisposable {
+/** An issuer of OpenID Connect with the device flow, on 127.0.0.1. For the lab and for tests: it believes every name. */
+export interface LabIssuer extends AsyncDisposable {
   readonly url: string
   /** The client that its tokens are for. */
   readonly clientId: string
-  /** What somebody does in his browser: he logs in as this person, and enters the code. */
-  approve(userCode: string, claims: Claims): void
   /** Signs a token. `claims` may replace those that a valid one has. */
   sign(claims: Claims): Promise<string>
   /** Signs with a new key from now on, and publishes only that one. */
   rotate(): Promise<void>
 }
 
-export async function startIssuer({ clientId = 'meridian', lifeS = 600 } = {}): Promise<TestIssuer> {
+const LOGIN_PAGE = `<!doctype html>
+<title>Log in to the lab of Meridian</title>
+<form method="post">
+  <p><label>Code <input name="code" required autofocus></label>
+  <p><label>E-mail <input name="email" value="bob@example.com" required></label>
+  <p><label>Groups <input name="groups" placeholder="sre dba"></label>
+  <p><button>Log in</button>
+</form>
+`
+
+/** @throws MeridianError PORT_IN_USE */
+export async function startIssuer({ clientId = 'meridian', lifeS = 600, port = 0 } = {}): Promise<LabIssuer> {
   const newKey = async () => ({ ...(await generateKeyPair('ES256')), kid: crypto.randomUUID() })
   let key = await newKey()
   /** The claims that somebody approved, by the device code. */
   const devices = new Map<string, { readonly userCode: string; claims?: Claims }>()
   const refreshes = new Map<string, Claims>()
 
-  const server = createServer((request, response) => void answer(request, response))
-  server.listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  const url = `http://127.0.0.1:${port}`
+  const server = createServer((request, response) => void answer(request, response).catch(() => response.destroy()))
+  server.listen(port, '127.0.0.1')
+  await once(server, 'listening').catch((cause: unknown) => {
+    throw new MeridianError('PORT_IN_USE', `${messageOf(cause)}: name another port with --port`, { cause })
+  })
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 
   const sign = (claims: Claims): Promise<string> => {
     const nowS = Math.floor(Date.now() / 1000)
@@ -50,6 +61,11 @@ export async function startIssuer({ clientId = 'meridian', lifeS = 600 } = {}): 
     const send = (status: number, body: object): void => {
       response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body))
     }
+    const show = (status: number, page: string): void => {
+      response.writeHead(status, { 'content-type': 'text/html; charset=utf-8', 'x-frame-options': 'deny' }).end(page)
+    }
+    const { host, origin = url } = request.headers
+    if (`http://${host}` !== url || origin !== url) return show(403, `Other web pages are refused. Use ${url}\n`)
     const form = new URLSearchParams(await text(request))
     switch (request.url) {
       case '/.well-known/openid-configuration':
@@ -70,14 +86,23 @@ export async function startIssuer({ clientId = 'meridian', lifeS = 600 } = {}): 
           device_code: deviceCode,
           user_code: userCode,
           verification_uri: `${url}/approve`,
-          expires_in: 60,
+          expires_in: 600,
           interval: 1,
         })
+      }
+      case '/approve': {
+        if (request.method !== 'POST') return show(200, LOGIN_PAGE)
+        const device = [...devices.values()].find(({ userCode }) => userCode === form.get('code')?.trim())
+        if (device === undefined) return show(404, 'Nobody waits with this code. Enter the one of: meridian login\n')
+        const email = form.get('email') ?? ''
+        device.claims = { sub: email, email, groups: form.get('groups')?.match(/[^\s,]+/g) ?? [] }
+        return show(200, 'You are logged in. Go back to the terminal.\n')
       }
       case '/token': {
         const refresh = form.get('refresh_token') ?? ''
         const claims = refreshes.get(refresh) ?? devices.get(form.get('device_code') ?? '')?.claims
         refreshes.delete(refresh)
+        if (claims !== undefined) devices.delete(form.get('device_code') ?? '')
         return claims === undefined
           ? send(400, { error: refresh === '' ? 'authorization_pending' : 'invalid_grant' })
           : send(200, await tokens(claims))
@@ -91,11 +116,6 @@ export async function startIssuer({ clientId = 'meridian', lifeS = 600 } = {}): 
     url,
     clientId,
     sign,
-    approve: (userCode, claims) => {
-      const device = [...devices.values()].find((each) => each.userCode === userCode)
-      if (device === undefined) throw new Error(`nobody waits with the code ${userCode}`)
-      device.claims = claims
-    },
     rotate: async () => {
       key = await newKey()
     },
