@@ -26,9 +26,10 @@ import { addUpgrade } from './commands/upgrade.ts'
 import { addWait } from './commands/wait.ts'
 import { addWatch } from './commands/watch.ts'
 import { addDelete, addPut } from './commands/write.ts'
+import type { OpenBucket } from './export-place.ts'
 
-/** Adds the commands that talk to a running world. */
-export function addClientCommands(program: Command): void {
+/** Adds the commands that talk to a running world. @param openBucket without it, audit logs go to folders only */
+export function addClientCommands(program: Command, openBucket?: OpenBucket): void {
   program.commandsGroup('Talk to a running world:')
   addStatus(program)
   addKeyspace(program)
@@ -41,7 +42,7 @@ export function addClientCommands(program: Command): void {
   addRebalance(program)
   addPlacement(program)
   addExplain(program)
-  addAudit(program)
+  addAudit(program, openBucket)
   addQuarantine(program)
   addRoute(program)
   addGet(program)

@@ -103,6 +103,14 @@ it('a backup of a running world is complete, and replaces an interrupted one', a
   expect((await told(`backup verify ${join(backups, made.backup)}`, 6)).problems).toHaveLength(1)
 })
 
+it('the audit log is exported to a bucket, and verified there', async () => {
+  const place = `${await bucket()}-audit`
+  const { files } = await told(`audit export ${place}`)
+  expect(files).toContainEqual({ file: `${WEST}-s1.global.jsonl`, lines: expect.any(Number) })
+  expect(await told(`audit verify ${place}`)).toMatchObject({ copies: { length: files.length }, findings: [] })
+  expect((await told(`audit export ${place}`, 2)).error.message).toContain('has logs already')
+})
+
 it('a region whose store is empty opens no range as new, and standbys take over the ranges that they copied', async () => {
   const before = { a: await routed('a'), m: await routed('m') }
   await killRegion(world, EAST)

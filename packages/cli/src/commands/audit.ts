@@ -1,11 +1,11 @@
-import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import type { Command } from 'commander'
 import { ERROR_TABLE } from '@meridian/protocol'
 import { AuditVerifier, MeridianError } from '@meridian/topology'
 import { readLogs, readRecords, SINCE, sinceMs, tellSilent } from '../audit-logs.ts'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
+import { exportFolder } from '../export-place.ts'
+import type { ExportPlace, OpenBucket } from '../export-place.ts'
 import { parseKeyPath } from '../key-path.ts'
 import type { KeyPath } from '../key-path.ts'
 import { auditJson, auditLines, verifiedLines } from '../print/audit.ts'
@@ -14,7 +14,12 @@ import { callOptions } from './range-results.ts'
 
 const SUFFIX = '.jsonl'
 
-export function addAudit(program: Command): void {
+export function addAudit(program: Command, openBucket: OpenBucket | undefined): void {
+  const open: OpenBucket = async (text, context) => {
+    if (!text.includes('://')) return exportFolder(text)
+    if (openBucket === undefined) throw new MeridianError('INVALID_ARGUMENT', `${text}: name a folder`)
+    return await openBucket(text, context)
+  }
   const group = program
     .command('audit')
     .summary('Show who changed what, when and why.')
@@ -24,8 +29,8 @@ export function addAudit(program: Command): void {
     )
   withExamples(group, 'meridian audit log --key cities/FR', 'meridian audit verify')
   addLog(group)
-  addVerify(group)
-  addExport(group)
+  addVerify(group, open)
+  addExport(group, open)
 }
 
 interface LogOptions {
@@ -65,7 +70,7 @@ function addLog(group: Command): void {
   withExamples(command, 'meridian audit log --key cities/FR', 'meridian audit log --person alice --since 2d --json')
 }
 
-function addVerify(group: Command): void {
+function addVerify(group: Command, open: OpenBucket): void {
   const command = group
     .command('verify')
     .summary('Check that nothing was removed or changed.')
@@ -74,7 +79,7 @@ function addVerify(group: Command): void {
         'that the other regions have of it, and whether the servers have the same records. Exits with 6 when something is wrong ' +
         'or a server gives no answer.',
     )
-    .argument('[folder]', 'written by audit export')
+    .argument('[folder]', 'or s3://BUCKET/PREFIX; written by audit export')
     .action(async (folder: string | undefined, _: object, self: Command) => {
       const context = contextOf(self)
       let silent: readonly string[] = []
@@ -83,7 +88,7 @@ function addVerify(group: Command): void {
         await using connection = await connect(context, { need: 'regions' })
         verifier = new AuditVerifier(connection.place.dialling.tls?.pems.ca)
         silent = await readLogs(context, connection, 0, (server, store, line) => verifier.copy(server, store).add(line))
-      } else verifier = await verifyFolder(folder)
+      } else verifier = await verifyExport(await open(folder, context))
       const { copies, findings } = verifier.result()
       context.terminal.show(
         () => ({ copies, findings, silent }),
@@ -94,20 +99,21 @@ function addVerify(group: Command): void {
   withExamples(command, 'meridian audit verify', 'meridian audit verify /backup/audit-2026-12')
 }
 
-function addExport(group: Command): void {
+function addExport(group: Command, open: OpenBucket): void {
   const command = group
     .command('export')
-    .summary('Copy the logs of all servers to a folder.')
+    .summary('Copy the logs of all servers to a folder or a bucket.')
     .description(
       'Writes the log of each server to its own file, as it is on the disk of the server: SERVER.LOG.jsonl, one JSON record a ' +
-        'line. Keep the folder where no administrator of the world can change it. `audit verify FOLDER` checks it.',
+        'line. Keep the folder where no administrator of the world can change it. `audit verify FOLDER` checks it. ' +
+        'A bucket needs the same variables as `backup create`.',
     )
-    .argument('<folder>', 'is created; must have no logs yet')
+    .argument('<folder>', 'or s3://BUCKET/PREFIX; must have no logs yet')
     .action(async (folder: string, _: object, self: Command) => {
       const context = contextOf(self)
       await using connection = await connect(context, { need: 'regions' })
-      await mkdir(folder, { recursive: true })
-      if ((await readdir(folder)).some((name) => name.endsWith(SUFFIX)))
+      const place = await open(folder, context)
+      if ((await place.list()).some((name) => name.endsWith(SUFFIX)))
         throw new MeridianError('INVALID_ARGUMENT', `${folder} has logs already; name another folder`)
       const files = new Map<string, string[]>()
       const silent = await readLogs(context, connection, 0, (server, store, line) => {
@@ -117,26 +123,29 @@ function addExport(group: Command): void {
         lines.push(line)
       })
       const ca = connection.place.dialling.tls?.pems.ca
-      if (ca !== undefined) await writeFile(join(folder, 'ca.crt'), ca)
-      for (const [name, lines] of files) await writeFile(join(folder, name), lines.map((line) => `${line}\n`).join(''))
+      if (ca !== undefined) await place.put('ca.crt', ca)
+      for (const [name, lines] of files) await place.put(name, Buffer.from(lines.map((line) => `${line}\n`).join('')))
       const written = [...files].map(([file, { length: lines }]) => ({ file, lines }))
       context.terminal.show(
         () => ({ folder, files: written, silent }),
-        () => written.map(({ file, lines }) => `${join(folder, file)}: ${lines} lines`),
+        () => written.map(({ file, lines }) => `${place.name.replace(/\/$/, '')}/${file}: ${lines} lines`),
       )
       tellSilent(context, silent)
     })
-  withExamples(command, 'meridian audit export /backup/audit-2026-12')
+  withExamples(command, 'meridian audit export /backup/audit-2026-12', 'meridian audit export s3://audit/2026-12')
 }
 
-async function verifyFolder(folder: string): Promise<AuditVerifier> {
-  const names = (await readdir(folder)).toSorted()
-  const logs = names.filter((name) => name.endsWith(SUFFIX))
-  if (logs.length === 0) throw new MeridianError('INVALID_ARGUMENT', `${folder} has no logs of: meridian audit export`)
-  const verifier = new AuditVerifier(names.includes('ca.crt') ? await readFile(join(folder, 'ca.crt')) : undefined)
+async function verifyExport(place: ExportPlace): Promise<AuditVerifier> {
+  const names = (await place.list()).toSorted()
+  const logs = names.filter((name) => name.endsWith(SUFFIX) && !name.includes('/'))
+  if (logs.length === 0)
+    throw new MeridianError('INVALID_ARGUMENT', `${place.name} has no logs of: meridian audit export`)
+  const verifier = new AuditVerifier(names.includes('ca.crt') ? await place.get('ca.crt') : undefined)
   for (const name of logs) {
     const [server = '', store = ''] = name.slice(0, -SUFFIX.length).split('.')
-    const lines = (await readFile(join(folder, name), 'utf8')).split('\n').slice(0, -1)
+    const lines = String((await place.get(name)) ?? '')
+      .split('\n')
+      .slice(0, -1)
     for (const line of lines) verifier.copy(server, store).add(line)
   }
   return verifier
