@@ -88,7 +88,7 @@ async function runStages(stages: readonly Stage[], root: string, signal: AbortSi
     }
     for (const complaint of outcome.complaints) print(`== ${stage.name}: ${complaint}`)
     const elapsed = ((performance.now() - beganMs) / 1000).toFixed(1)
-    const verdict = outcome.failed === 0 ? 'ok' : 'FAILED'
+    const verdict = outcome.failed > 0 ? 'FAILED' : outcome.passed === 0 && outcome.skipped > 0 ? 'skipped' : 'ok'
     const skipped = outcome.skipped === 0 ? '' : `, ${outcome.skipped} skipped`
     print(`== ${stage.name}: ${verdict} in ${elapsed} s (${totalsLine(outcome)}${skipped})`)
     outcomes.push(outcome)

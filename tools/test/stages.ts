@@ -1,8 +1,10 @@
+import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
+import { countAudit } from './audit-report.ts'
 import { runProgram } from './program.ts'
 import type { Tally, TimedTest } from './tally.ts'
 import { countReport } from './vitest-report.ts'
@@ -34,6 +36,7 @@ export const STAGES: readonly Stage[] = [
   },
   { name: 'types', purpose: 'every project type-checks', run: check('tsc', '-b', '.', 'tools') },
   { name: 'proto', purpose: 'the protocol is well-formed and its generated code is current', run: checkProto },
+  { name: 'audit', purpose: 'no package of the program has a severe known weakness', run: auditPackages },
   { name: 'model', purpose: 'the models hold, and each of their mutants is refuted', run: checkModels },
   { name: 'unit', purpose: 'tables, properties, simulations', run: vitest('--project', 'unit', '--maxWorkers=100%') },
   { name: 'int', purpose: 'against real servers', run: vitest('--project', 'int') },
@@ -64,6 +67,18 @@ async function checkModels({ root, signal }: StageContext): Promise<StageOutcome
     return { passed: 0, failed: 0, skipped: 1, tests: [], complaints: [complaint] }
   }
   return one((await runProgram(join(root, 'meridian'), ['model'], { cwd: root, signal })) === 0)
+}
+
+const AUDIT_MS_MAX = 20_000
+
+function auditPackages({ root, signal }: StageContext): Promise<StageOutcome> {
+  const pnpm = process.env['MERIDIAN_PNPM'] ?? 'pnpm'
+  const args = ['audit', '--prod', '--json', '--config.fetch-retries=0']
+  return new Promise((resolve) => {
+    execFile(pnpm, args, { cwd: root, signal, timeout: AUDIT_MS_MAX, maxBuffer: Infinity }, (error, stdout, stderr) =>
+      resolve({ ...countAudit(stdout, error?.code === 'ENOENT' ? error.message : stderr), tests: [] }),
+    )
+  })
 }
 
 function onPath(command: string): boolean {
