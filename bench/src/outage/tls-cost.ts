@@ -24,6 +24,10 @@ export interface TlsCostLine {
   /** One key, stored by a quorum of nodes. */
   readonly writeMs: Distribution
   readonly readMs: Distribution
+  /** The range of a key, asked of a region server. */
+  readonly lookupMs: Distribution
+  /** Mean time for a route from the map in memory, ns. */
+  readonly routeNs: number
 }
 
 export interface TlsCostResult {
@@ -39,11 +43,14 @@ export interface TlsCostFigures {
   readonly commitP50: number
   readonly writeP50: number
   readonly readP50: number
+  readonly lookupP50: number
+  readonly routeNs: number
 }
 
 const ROUTED_MS_MAX = 60_000
+const ROUTES = 500_000
 
-/** Compares worlds with and without TLS: how long they take to start, to commit, to write and to read. */
+/** Compares worlds with and without TLS: how long they take to start, to commit, to write, to read and to route. */
 export async function runTlsCost(
   options: TlsCostOptions,
 ): Promise<{ readonly lines: readonly TlsCostLine[]; readonly result: TlsCostResult }> {
@@ -63,6 +70,8 @@ export async function runTlsCost(
       commitP50: mean(({ commitMs }) => commitMs.p50),
       writeP50: mean(({ writeMs }) => writeMs.p50),
       readP50: mean(({ readMs }) => readMs.p50),
+      lookupP50: mean(({ lookupMs }) => lookupMs.p50),
+      routeNs: mean(({ routeNs }) => routeNs),
     }
   }
   const result = {
@@ -98,6 +107,11 @@ async function measure(options: TlsCostOptions): Promise<TlsCostLine> {
     }
     return rounded(distributionOf(tookMs))
   }
+  const routeNs = (): number => {
+    const fromMs = clock.nowMs()
+    for (let i = 0; i < ROUTES; i += 1) if (!client.router.route(KEYSPACE, key).ok) throw new Error('the route is gone')
+    return Math.round(((clock.nowMs() - fromMs) * 1e6) / ROUTES)
+  }
   return {
     bench: 'tls-cost',
     tls: !options.insecure,
@@ -105,5 +119,7 @@ async function measure(options: TlsCostOptions): Promise<TlsCostLine> {
     commitMs: await times(() => raw.commit(signal)),
     writeMs: await times(() => client.write(KEYSPACE, [{ key, value }])),
     readMs: await times(() => client.get(KEYSPACE, key)),
+    lookupMs: await times(() => client.control.lookup(KEYSPACE, key, true)),
+    routeNs: routeNs(),
   }
 }

@@ -8,7 +8,7 @@ import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { loadTopology } from '@meridian/deploy'
 import { initCerts, issueClient, LOOPBACK_HOSTS } from '@meridian/deploy/certs'
-import { silentLogger, TlsIdentity } from '@meridian/loop'
+import { silentLogger, systemClock, TlsIdentity } from '@meridian/loop'
 import { GrpcChannel, isServing, limitConnects } from '@meridian/rpc'
 import type { Channel } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
@@ -18,7 +18,9 @@ import { wholeNumber } from '../world.ts'
 const SERVER = fileURLToPath(new URL('reconnect-server.ts', import.meta.url))
 const CLIENTS_MAX = 20_000
 const ANSWER_MS_MAX = 10_000
+/** Clients that connect at once before the measurement. */
 const AT_ONCE = 50
+const AGAIN_MS = 500
 const LIFE_MS = 24 * 3_600_000
 
 export interface ReconnectOptions {
@@ -30,7 +32,8 @@ type Server = ChildProcessByStdio<null, Readable, null>
 
 /**
  * `meridian bench reconnect`: kills a server to which many clients are connected, starts it again, and measures the CPU time that
- * the server needs until each client has an answer. First with plain text, then with TLS.
+ * the server needs until each client has an answer. First with plain text, then with TLS. All clients come back at once. One
+ * process does the work of them all, so the time is longer than it is with real nodes.
  *
  * @returns the exit code
  */
@@ -48,10 +51,10 @@ export async function benchReconnect(options: ReconnectOptions, signal: AbortSig
       const result = { tls: certificate !== undefined, ...(await comeBack(clients, certificate, signal)) }
       if (options.json === true) process.stdout.write(`${JSON.stringify(result)}\n`)
       else {
-        const { tls, serverCpuMs } = result
+        const { tls, tookMs, serverCpuMs } = result
         process.stdout.write(
-          `${tls ? 'TLS       ' : 'plain text'}  ${clients} clients back; the server needed ${(serverCpuMs / 1000).toFixed(1)} s ` +
-            `of a core, ${(serverCpuMs / clients).toFixed(1)} ms for each\n`,
+          `${tls ? 'TLS       ' : 'plain text'}  ${clients} clients back in ${(tookMs / 1000).toFixed(1)} s; ` +
+            `the server needed ${(serverCpuMs / 1000).toFixed(1)} s of a core, ${(serverCpuMs / clients).toFixed(1)} ms for each\n`,
         )
       }
     }
@@ -78,8 +81,10 @@ async function comeBack(clients: number, certificate: string | undefined, signal
   const second = await start(first.port, certificate)
   open.defer(() => void second.server.kill('SIGKILL'))
   const beforeMs = await cpuMs(second.server)
-  await allAnswered(channels, signal)
-  return { clients, serverCpuMs: (await cpuMs(second.server)) - beforeMs }
+  const begunMs = systemClock.nowMs()
+  await Promise.all(channels.map((channel) => answered(channel, signal)))
+  const tookMs = systemClock.nowMs() - begunMs
+  return { clients, tookMs, serverCpuMs: (await cpuMs(second.server)) - beforeMs }
 }
 
 function cpuMs(server: Server): Promise<number> {
@@ -87,7 +92,6 @@ function cpuMs(server: Server): Promise<number> {
   return line(server).then(Number)
 }
 
-/** This machine also does the work of all clients. With more at once, it would measure only how long they wait for each other. */
 async function allAnswered(channels: readonly Channel[], signal: AbortSignal): Promise<void> {
   const left = channels.values()
   const one = async (): Promise<void> => {
@@ -97,7 +101,7 @@ async function allAnswered(channels: readonly Channel[], signal: AbortSignal): P
 }
 
 async function answered(channel: Channel, signal: AbortSignal): Promise<void> {
-  while (!(await isServing(channel, ANSWER_MS_MAX))) signal.throwIfAborted()
+  while (!(await isServing(channel, ANSWER_MS_MAX))) await systemClock.sleep(AGAIN_MS, signal)
 }
 
 async function start(port: string, certificate: string | undefined): Promise<{ server: Server; port: string }> {

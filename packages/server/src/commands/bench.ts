@@ -85,7 +85,7 @@ export function addBenchCommands(program: Command): void {
   outage(
     bench
       .command('tls')
-      .summary('Measure what TLS costs: starts, commits, writes and reads.')
+      .summary('Measure what TLS costs: starts, commits, writes, reads and routes.')
       .option('--rounds <n>', 'worlds with and without TLS, in turns (default 3)')
       .option('--samples <n>', 'operations of each kind in each world (default 1000)'),
     async (options, signal) => (await import('../bench/outage.ts')).benchTls(options, signal),
@@ -94,8 +94,8 @@ export function addBenchCommands(program: Command): void {
     .command('reconnect')
     .summary('Measure what it costs a server when many clients come back.')
     .description(
-      'Connects clients to one server, kills it, starts it again, and measures its CPU time until each client has an answer: first ' +
-        'with plain text, then with TLS.',
+      'Connects clients to one server, kills it, starts it again, and lets all come back at once. Measures the time and its CPU time ' +
+        'until each client has an answer: first with plain text, then with TLS.',
     )
     .option('--clients <n>', 'number of clients, each with a connection of its own', '5000')
     .addHelpText('after', '\nExample:\n  meridian bench reconnect --clients 1000')
