@@ -57,3 +57,9 @@ it('every key that the code stores in etcd is listed in docs/architecture.md', (
   expect(keys.length).toBeGreaterThan(15)
   expect(keys.filter((key) => !page.includes(`\`${key}`))).toEqual([])
 })
+
+it('the commands in docs/security.md name tests that exist', () => {
+  const files = readFileSync(join(ROOT, 'docs/security.md'), 'utf8').match(/(?<=meridian test )\S+\.ts/g) ?? []
+  expect(files.length).toBeGreaterThan(20)
+  expect(files.filter((file) => !existsSync(join(ROOT, file)))).toEqual([])
+})

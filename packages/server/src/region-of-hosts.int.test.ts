@@ -1,19 +1,22 @@
 import { once } from 'node:events'
-import { writeFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { eventsOf } from '@meridian/chaos'
 import { parseTopology } from '@meridian/deploy'
 import { initCerts, issueCerts, issueClient } from '@meridian/deploy/certs'
+import { BUILT_IN_ROLES } from '@meridian/global'
 import { startHosts, tempDir, waitFor, whyNoHosts } from '@meridian/testkit'
 import type { Host } from '@meridian/testkit'
+import type { Role } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import { stringify } from 'yaml'
 import { HostClient } from '../test/host-client.ts'
 import { HostRegion } from '../test/host-region.ts'
 import { HostUnits } from '../test/host-units.ts'
 import type { Caller, Listener, Questions, Reply } from '../test/listener-probe.ts'
+import type { MainAttacks } from '../test/main-attacks.ts'
 import { THIS_SOURCE } from '../test/program.ts'
 import type { Loot, Theft } from '../test/stolen-certificate.ts'
 
@@ -23,6 +26,23 @@ const PREFIX = 'a'
 const HOUR_MS = 3_600_000
 const PROBE = fileURLToPath(new URL('../test/listener-probe.ts', import.meta.url))
 const STOLEN = fileURLToPath(new URL('../test/stolen-certificate.ts', import.meta.url))
+const MAIN_ATTACKS = fileURLToPath(new URL('../test/main-attacks.ts', import.meta.url))
+
+/** What docs/security.md says that the main attacks get, by the role of the certificate. */
+async function documentedOutcomes(): Promise<Record<string, readonly string[]>> {
+  const page = await readFile(new URL('../../../docs/security.md', import.meta.url), 'utf8')
+  const [table = ''] = /^\| stolen certificate .*?(?=\n\n)/ms.exec(page) ?? []
+  const rows = table
+    .split('\n')
+    .slice(2)
+    .map((line) =>
+      line
+        .split('|')
+        .slice(1, -1)
+        .map((cell) => cell.replaceAll(/[`*]/g, '').trim()),
+    )
+  return Object.fromEntries(rows.map(([role = '', ...outcomes]) => [role, outcomes]))
+}
 
 /** Every listener of a host that runs one process of each kind. */
 const listenersOf = ({ name, address: host }: Host): readonly Listener[] =>
@@ -211,6 +231,7 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
         targets: [server, node],
         attacks: [{ target: server, method: 'MoratoriumService/standStill', request: { region: 'eu-west' } }],
       },
+      { folder: certificate('us-east-h2-nats'), targets: [server, node] },
       { folder: certificate('us-east-h2-etcd-1'), targets: [server, node] },
       { folder: certificate('eu-west-etcd-global'), targets: [server, node] },
     ]
@@ -236,6 +257,7 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
       [...asked, ...ofServers].toSorted(),
       asked,
       asked,
+      asked,
     ])
     expect(stolen.flatMap(({ answers }) => answers)).toEqual(Array(7).fill('FORBIDDEN'))
 
@@ -254,14 +276,23 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
     const during = eventsOf(writer.events, 'write').filter(({ t0 }) => t0 > renewedAt)
     expect(during.filter(({ status }) => status !== 'ok')).toEqual([])
 
-    await client('bob', authorities)
+    // One person for each role, with the name of the role.
+    const people = BUILT_IN_ROLES.map(({ name }) => name)
+    for (const name of ['bob', ...people]) await client(name, authorities)
     const as = async (who: string, line: string): Promise<string> => {
       const { out, err } = await second.meridian('--tls', certificate(who), ...line.split(' '))
       return out + err
     }
     expect(await as('bob', 'access grant client:bob viewer')).toContain('everybody may do everything until')
+    const grants = people.map((name) => ({ subject: `client:${name}`, roles: [name] }))
+    const granting: Theft = {
+      folder: certificate('operator'),
+      targets: [],
+      attacks: grants.map((request) => ({ target: server, method: 'AccessService/grantRoles', request })),
+    }
     const roles = 'application global-operator security-officer'
     expect(await as('operator', `access grant client:operator ${roles}`)).toBe(`client:operator: ${roles}\n`)
+    expect(JSON.parse(await runOn(rest, STOLEN, [granting]))[0].answers).toEqual(people.map(() => 'OK'))
     expect(await as('bob', 'range list')).toContain('us-east')
     expect(await as('bob', 'access revoke client:operator')).toContain(
       'FORBIDDEN: client:bob needs the permission access',
@@ -277,6 +308,31 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
     expect(await as('operator', 'audit log --since 2m')).toContain('operator (security-officer)')
     // There is only one operator here.
     expect(await as('operator', 'access second-person off')).toBe('one person is enough\n')
+
+    const { shardId, token, leader } = JSON.parse((await second.meridian('--json', 'route', 'k/a')).out)
+    const processes: Record<Exclude<Role, 'client'>, string> = {
+      node: leader === 'us-east-h2-n1' ? 'us-east-h3-n1' : 'us-east-h2-n1',
+      nats: 'us-east-h2-nats',
+      etcd: 'us-east-h2-etcd-1',
+      'etcd-global': 'eu-west-etcd-global',
+      server: 'us-east-h2-s1',
+    }
+    const attacks: MainAttacks = {
+      folders: [...people, ...Object.values(processes)].map(certificate),
+      at: {
+        server,
+        node,
+        globalEtcd: `${first.host.address}:${BASE_PORT}`,
+        nats: `${first.host.address}:${BASE_PORT + 2}`,
+      },
+      region: 'us-east',
+      nodeId: victim.nodeId,
+      shardId,
+      token,
+    }
+    const rows: readonly string[][] = JSON.parse(await runOn(rest, MAIN_ATTACKS, attacks))
+    const outcomes = [...people, ...Object.keys(processes)].map((role, i) => [role, rows[i]])
+    expect(Object.fromEntries(outcomes)).toEqual(await documentedOutcomes())
     await written(Number(process.hrtime.bigint()))
     const tookS = ((performance.now() - begunMs) / 1000).toFixed(1)
     process.stdout.write(`listeners tried, certificates renewed and roles given in ${tookS} s\n`)

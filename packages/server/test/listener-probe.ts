@@ -16,6 +16,10 @@ const KINDS = {
     isAnswer: (text: string) => text[3] === '\x04',
   },
   nats: { question: 'CONNECT {"verbose":false}\r\nPING\r\n', isAnswer: (text: string) => text.includes('PONG') },
+  'nats-publish': {
+    question: 'CONNECT {"verbose":false}\r\nPUB meridian.feed.g 1\r\nx\r\nPING\r\n',
+    isAnswer: (text: string) => text.includes('PONG'),
+  },
   'nats-server': { question: '', isAnswer: (text: string) => text.startsWith('INFO ') },
 } as const
 
@@ -55,7 +59,9 @@ export async function probe({ kind, host, port }: Listener, caller: Caller): Pro
     let text = ''
     socket.on('data', (chunk: Buffer) => {
       text += chunk.toString('latin1')
-      if (isAnswer(text)) resolve({ served: true, certificate })
+      // NATS refuses a message, and goes on.
+      if (text.includes('-ERR ') && kind === 'nats-publish') resolve({ served: false, certificate })
+      else if (isAnswer(text)) resolve({ served: true, certificate })
     })
     socket.write(question, 'latin1')
   }
@@ -79,7 +85,7 @@ export async function probe({ kind, host, port }: Listener, caller: Caller): Pro
   end(plain)
   if (caller === 'plain') plain.once('connect', () => ask(plain))
   // NATS begins in plain text, and says there that it wants TLS.
-  else plain.once(kind === 'nats' ? 'data' : 'connect', secure)
+  else plain.once(kind === 'nats' || kind === 'nats-publish' ? 'data' : 'connect', secure)
   const late = setTimeout(() => resolve({ served: false, certificate }), ANSWER_MS_MAX)
   const reply = await promise
   clearTimeout(late)

@@ -61,12 +61,10 @@ async function steal({ folder, targets, attacks = [] }: Theft): Promise<Loot> {
     // Each service is only in one kind of process; the other answers VERSION_MISMATCH.
     return codes.every((code) => code === 'FORBIDDEN' || code === 'VERSION_MISMATCH') ? [] : [name]
   })
-  return {
-    possible: (await Promise.all(tried)).flat().toSorted(),
-    answers: await Promise.all(
-      attacks.map(({ target, method, request }) => codeOf(pool.channel(target), method, request)),
-    ),
-  }
+  const possible = (await Promise.all(tried)).flat().toSorted()
+  const answers: string[] = []
+  for (const { target, method, request } of attacks) answers.push(await codeOf(pool.channel(target), method, request))
+  return { possible, answers }
 }
 
 // A program for a host of its own. Prints the loot of each theft. Text like `5n` stands for a bigint.
