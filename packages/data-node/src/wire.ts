@@ -56,6 +56,7 @@ export function fromWireRecord(wire: WireShardRecord): ShardRecord {
     freeze: wire.freezeOperation === '' ? undefined : operationId(wire.freezeOperation),
     learners: wire.learners.map(fromWireReplica),
     ownerToken: wire.ownerToken && fromWireToken(wire.ownerToken),
+    ownerLeader: wire.ownerLeader === undefined ? undefined : nodeId(wire.ownerLeader),
     origin: wire.origin === '' ? undefined : parseShardId(wire.origin),
   }
 }
@@ -84,6 +85,7 @@ export function toWireRecordOfShard(record: ShardRecord): WireShardRecord {
     freezeOperation: record.freeze ?? '',
     learners: record.learners.map(toWireReplica),
     ownerToken: record.ownerToken && toWireToken(record.ownerToken),
+    ownerLeader: record.ownerLeader,
     origin: record.origin ?? '',
     prior: (record.prior ?? []).map(toWireReplica),
     replicas: record.replicas.map(toWireReplica),

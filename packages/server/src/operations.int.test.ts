@@ -7,8 +7,9 @@ import type { ProcessPlace } from '@meridian/deploy'
 import { EVACUATION_ROLE } from '@meridian/global'
 import type { World } from '@meridian/lab'
 import { silentLogger, systemClock } from '@meridian/loop'
+import { AppendRequest, ReplicaServiceDefinition } from '@meridian/protocol'
 import type { Route } from '@meridian/router'
-import { ChannelPool } from '@meridian/rpc'
+import { ChannelPool, clientOf } from '@meridian/rpc'
 import { observeLeader } from '@meridian/store'
 import { openEtcdStore } from '@meridian/store/etcd'
 import { tempDir, waitFor } from '@meridian/testkit'
@@ -103,6 +104,20 @@ describe('a range', () => {
       { obstacles: ['us-east owns it already'] },
     ])
     expect(await decided()).toEqual(before)
+  })
+
+  it('gets no entries in its standby region from a node that does not lead it', async () => {
+    const [thief, replica] = regionOf(WEST).nodes
+    if (thief === undefined || replica === undefined) throw new Error('too few nodes')
+    // This world has plain text. With TLS, `from` is the name in the certificate.
+    const { append } = clientOf(ReplicaServiceDefinition, pool.channel(replica.address))
+    // Until the replica knows the token, it refuses for that reason.
+    const isForbidden = async (): Promise<boolean> => {
+      const { shardId, token, leader } = await routed('a')
+      const forged = { ...AppendRequest.decode(new Uint8Array()), shardId, token, from: thief.id }
+      return (await append(forged, { timeoutMs: 10_000 }).then(() => '', String)).endsWith(`${leader} does`)
+    }
+    await waitFor('the refusal', isForbidden, { timeoutMs: 30_000 })
   })
 
   it('is transferred with its data, and its old token is refused', async () => {

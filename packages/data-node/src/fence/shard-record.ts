@@ -42,6 +42,8 @@ export interface ShardRecord {
    * the owner region, and from region servers of 0.2.0.
    */
   readonly ownerToken?: Token | undefined
+  /** Who leads under `ownerToken`. Undefined if that is not known. */
+  readonly ownerLeader?: NodeId | undefined
   /** The shard that this one was cut out of. Undefined if it was not. */
   readonly origin?: ShardId | undefined
 }

@@ -224,8 +224,9 @@ export class AssignmentBook {
     const record = shardRecordOf(page, index, region, { get: (id) => view.nodes.get(id)?.node })
     if (page.role === 'standby') {
       if (!this.#owners.has(page.rangeId)) this.#owners.set(page.rangeId, others.ownerPage(page.rangeId)?.page)
-      const epoch = sameShardOf(page, index, this.#owners.get(page.rangeId))?.epoch ?? 0n
-      return { ...record, ownerToken: { generation: page.generation, epoch } }
+      const theirs = sameShardOf(page, index, this.#owners.get(page.rangeId))
+      const ownerLeader = theirs?.status === 'assigned' ? theirs.leader : undefined
+      return { ...record, ownerToken: { generation: page.generation, epoch: theirs?.epoch ?? 0n }, ownerLeader }
     }
     if (!this.#learners.has(page.rangeId)) this.#learners.set(page.rangeId, this.#learnersOf(page.rangeId))
     const away = others.standbyPages(page.rangeId).flatMap((standby) => learnersOf(page, index, standby))

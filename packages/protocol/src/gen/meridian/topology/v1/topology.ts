@@ -113,6 +113,10 @@ export interface ShardRecord {
   ownerToken:
     | Token
     | undefined;
+  /** Who leads under owner_token. Absent if that is not known. */
+  ownerLeader?:
+    | string
+    | undefined;
   /**
    * The shard that this one was cut out of; empty if it was not. A replica without data begins with what its node has of
    * that one.
@@ -691,6 +695,7 @@ function createBaseShardRecord(): ShardRecord {
     learners: [],
     prior: [],
     ownerToken: undefined,
+    ownerLeader: undefined,
     origin: "",
   };
 }
@@ -747,6 +752,9 @@ export const ShardRecord: MessageFns<ShardRecord> = {
     }
     if (message.ownerToken !== undefined) {
       Token.encode(message.ownerToken, writer.uint32(130).fork()).join();
+    }
+    if (message.ownerLeader !== undefined) {
+      writer.uint32(322).string(message.ownerLeader);
     }
     if (message.origin !== "") {
       writer.uint32(138).string(message.origin);
@@ -893,6 +901,14 @@ export const ShardRecord: MessageFns<ShardRecord> = {
             }
 
             message.ownerToken = Token.decode(reader, reader.uint32());
+            continue;
+          }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.ownerLeader = reader.string();
             continue;
           }
           case 17: {
