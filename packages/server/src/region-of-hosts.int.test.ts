@@ -247,6 +247,7 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
       'MapService/getSnapshot',
       'RegionService/probeRegion',
       'ReplicaService/getBarriers',
+      'ReplicaService/getLoad',
       'ReplicaService/getPositions',
       'TaxService/explainLeader',
       'TaxService/getRtt',
