@@ -1,5 +1,5 @@
 import type { MeridianClient } from '@meridian/client'
-import { rangeIsOpen, replicasOf } from '@meridian/topology'
+import { domainOf, rangeIsOpen, replicasOf } from '@meridian/topology'
 import type { KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
 
 /** The replicas of a range in one region. */
@@ -14,6 +14,8 @@ export interface RegionReplicas {
   readonly changing: number
   /** Shards whose leader is in the best zone that the range names and the region has. All, if it names none. */
   readonly wellLed: number
+  /** For each label that the range names: shards with two replicas in one domain, and nodes with replicas that lack the label. */
+  readonly domains: readonly { readonly label: string; readonly crowded: number; readonly unlabelled: number }[]
   /** The least and the most replicas of a shard that are on nodes that are up. */
   readonly there: readonly [number, number]
 }
@@ -49,6 +51,7 @@ function regionReplicas(
   const page = pages.get(range.rangeId)
   const shards = page?.generation === range.generation ? page.shards : []
   const there = shards.map(({ replicas }) => replicas.filter((node) => nodes.get(node)?.status === 'up').length)
+  const placed = shards.map(({ replicas }) => replicas.flatMap((node) => nodes.get(node) ?? []))
   return {
     region,
     role: region === range.owner ? 'owner' : 'standby',
@@ -58,6 +61,11 @@ function regionReplicas(
     wellLed: shards.filter(
       (shard) => zone === undefined || (shard.status === 'assigned' && nodes.get(shard.leader)?.zone === zone),
     ).length,
+    domains: (range.spread ?? []).map((label) => ({
+      label,
+      crowded: placed.filter((own) => new Set(own.map((node) => domainOf(node, label))).size < own.length).length,
+      unlabelled: new Set(placed.flat().flatMap((node) => (domainOf(node, label) === '' ? [node.nodeId] : []))).size,
+    })),
     there: there.length === 0 ? [0, 0] : [Math.min(...there), Math.max(...there)],
   }
 }

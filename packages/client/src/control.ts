@@ -143,10 +143,11 @@ export class Control {
     operation: OperationId,
     keyspace: KeyspaceName,
     starts: readonly Key[],
-    { replicas = 0, leaderZones, spares: regions, ...load }: ReplicationPolicy,
+    { replicas = 0, leaderZones, spares: regions, spread: labels, ...load }: ReplicationPolicy,
     options?: CallOptions,
   ) {
     const zones = leaderZones === undefined ? undefined : { zones: [...leaderZones] }
+    const spread = labels === undefined ? undefined : { labels: [...labels] }
     const spares = regions === undefined ? undefined : { regions: [...regions] }
     const request = {
       operation,
@@ -155,6 +156,7 @@ export class Control {
       replicas,
       leaderZones: zones,
       spares,
+      spread,
       load: toWireLoadPolicy(load),
     }
     return mutated(await this.#calls.of(OwnershipServiceDefinition, options).setReplication(request))

@@ -1,6 +1,14 @@
 import { isIP } from 'node:net'
 import { isAbsolute } from 'node:path'
-import { isAddress, MeridianError, nodeId, regionComplaint, regionId, zoneId } from '@meridian/topology'
+import {
+  isAddress,
+  labelsComplaint,
+  MeridianError,
+  nodeId,
+  regionComplaint,
+  regionId,
+  zoneId,
+} from '@meridian/topology'
 import { z } from 'zod'
 import { parseByteSize } from '@meridian/topology'
 import { parseDuration } from './duration.ts'
@@ -42,6 +50,14 @@ const plain = (accepts: (text: string) => boolean, what: string) =>
 export const regionIdField = constructed(regionId)
 export const zoneIdField = constructed(zoneId)
 export const nodeIdField = constructed(nodeId)
+
+/** Failure domains of a node, such as `{ rack: r7 }`. */
+export const labelsField = z
+  .record(z.string(), z.string().or(z.int().transform(String)))
+  .superRefine((labels, context) => {
+    const message = labelsComplaint(labels)
+    if (message !== undefined) context.addIssue({ code: 'custom', message })
+  })
 
 /** The name of a host in its region. */
 export const hostNameField = plain(

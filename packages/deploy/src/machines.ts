@@ -1,4 +1,4 @@
-import type { ZoneId } from '@meridian/topology'
+import type { NodeLabels, ZoneId } from '@meridian/topology'
 import { dialHost } from './host.ts'
 import { countOf } from './region-hosts.ts'
 import type { TopologyRegion } from './topology.ts'
@@ -24,6 +24,7 @@ export interface Machine {
   readonly nats: boolean
   /** The zone of each node. */
   readonly nodeZones: readonly ZoneId[]
+  readonly labels?: NodeLabels | undefined
 }
 
 const LOOPBACK = '127.0.0.1'
@@ -74,6 +75,7 @@ export function machinesOf(region: OnMachines): readonly Machine[] {
     servers: countOf(host.runs, 'server'),
     nats: countOf(host.runs, 'server') > 0,
     nodeZones: Array<ZoneId>(countOf(host.runs, 'node')).fill(host.zone),
+    labels: host.labels,
   }))
 }
 

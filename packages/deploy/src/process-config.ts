@@ -1,10 +1,11 @@
 import { REGION_SERVERS_MAX } from '@meridian/topology'
-import type { NodeId, RegionId, ZoneId } from '@meridian/topology'
+import type { NodeId, NodeLabels, RegionId, ZoneId } from '@meridian/topology'
 import { z } from 'zod'
 import {
   displayNameField,
   hostPortField,
   etcdEndpointField,
+  labelsField,
   listenField,
   natsEndpointField,
   nodeIdField,
@@ -69,6 +70,7 @@ export interface ProcessPlace {
 
 export interface NodePlace extends ProcessPlace {
   readonly zone: ZoneId
+  readonly labels?: NodeLabels | undefined
   readonly capacity: number
 }
 
@@ -103,7 +105,9 @@ const local = z.strictObject({
   tls: tlsFolderField.optional(),
   hosts: z.record(z.string(), listenField),
   servers: z.array(z.strictObject(place)),
-  nodes: z.array(z.strictObject({ ...place, zone: zoneIdField, capacity: z.int().min(1).max(1000) })),
+  nodes: z.array(
+    z.strictObject({ ...place, zone: zoneIdField, labels: labelsField.optional(), capacity: z.int().min(1).max(1000) }),
+  ),
 })
 
 const schema = z.strictObject({ shared, local }).transform((file, context): Omit<ProcessConfig, 'file'> => {

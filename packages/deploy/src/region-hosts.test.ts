@@ -124,3 +124,13 @@ it('there is a warning if the loss of one zone would stop the region', () => {
   const text = world(hosts(3)).replace('zone: y', 'zone: x')
   expect(warnings(parseTopology(text, 't'))).toContain('a stops when x is lost: 2 of its 3 members of E are there')
 })
+
+const nodesWith = (settings: string) =>
+  parseProcessConfig(render(parseTopology(world(settings), 't')).get('a/h1/meridian.yaml') ?? '', 'm').nodes
+
+it('the nodes of a host have its labels', () => {
+  const labelled = (labels: string) => nodesWith(`hosts: [${host(1, `, labels: {${labels}}`)}]`)
+  expect(labelled('rack: r7, room: 2')[0]?.labels).toEqual({ rack: 'r7', room: '2' })
+  expect(() => labelled('zone: y')).toThrow('every node has the label zone already')
+  expect(() => labelled('Rack: r7')).toThrow('"Rack" is no name of a label')
+})

@@ -1,6 +1,6 @@
 import { REGION_SERVERS_MAX } from '@meridian/topology'
 import { z } from 'zod'
-import { hostField, hostNameField, listenField, zoneIdField } from './config-fields.ts'
+import { hostField, hostNameField, labelsField, listenField, zoneIdField } from './config-fields.ts'
 import { NODES_MAX, SERVERS_MAX } from './ports.ts'
 import { HOST_WORK } from './topology.ts'
 import type { HostWork, TopologyHost, TopologyRegion } from './topology.ts'
@@ -14,6 +14,7 @@ export const hostsField = z
         listen: listenField.optional(),
         metrics: listenField.optional(),
         zone: zoneIdField,
+        labels: labelsField.optional(),
         runs: z
           .array(z.enum(HOST_WORK, { error: `must be ${HOST_WORK.join(', ')}` }))
           .min(1)

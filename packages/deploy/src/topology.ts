@@ -1,4 +1,4 @@
-import type { RegionId, ZoneId } from '@meridian/topology'
+import type { NodeLabels, RegionId, ZoneId } from '@meridian/topology'
 import type { LeaderSettings } from './leader-settings.ts'
 import type { Timing } from './timing.ts'
 
@@ -24,6 +24,8 @@ export interface TopologyHost {
   readonly listen: string
   readonly metrics?: string | undefined
   readonly zone: ZoneId
+  /** Of all its nodes. */
+  readonly labels?: NodeLabels | undefined
   /** One word for each process. */
   readonly runs: readonly HostWork[]
 }

@@ -1,5 +1,14 @@
-import { replicasOf } from '@meridian/topology'
-import type { Key, KeyspaceName, OpeningBounds, Page, RangeDescriptor, RangeId, Revision } from '@meridian/topology'
+import { replicasOf, spreadOf } from '@meridian/topology'
+import type {
+  Key,
+  KeyspaceName,
+  OpeningBounds,
+  Page,
+  RangeDescriptor,
+  RangeId,
+  Revision,
+  Spread,
+} from '@meridian/topology'
 
 /**
  * The ranges of the global tier as this server has applied them, including those of other regions. The view may be
@@ -31,4 +40,9 @@ export interface OwnedRanges {
 /** Replicas that each shard of a page is to have. */
 export function replicasWanted(ranges: Pick<OwnedRanges, 'get'>, { rangeId }: Pick<Page, 'rangeId'>): number {
   return replicasOf(ranges.get(rangeId) ?? {})
+}
+
+/** Failure domains over which the replicas of each shard of a page are to be spread. */
+export function spreadWanted(ranges: Pick<OwnedRanges, 'get'>, { rangeId }: Pick<Page, 'rangeId'>): Spread {
+  return spreadOf(ranges.get(rangeId))
 }

@@ -30,6 +30,7 @@ export async function startDataNode(options: DataNodeOptions): Promise<AsyncDisp
     nodeId: place.id,
     region: config.region,
     zone: place.zone,
+    labels: place.labels,
     listen: place.listen,
     advertise: place.advertise,
     capacity: place.capacity,

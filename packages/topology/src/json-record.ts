@@ -163,6 +163,15 @@ export function list<T>(item: Field<T>): Field<readonly T[]> {
   }
 }
 
+/** Texts under names that an operator chooses. */
+export const textsByName: Field<Readonly<Record<string, string>>> = {
+  write: (value) => value,
+  read: (value) => {
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) throw new Error('is no object')
+    return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, text().read(each)]))
+  },
+}
+
 /** An object inside a record. Its values are stored as they are, so none may be a counter. Keeps fields of a newer version. */
 export function object<T extends object>(fields: Fields<T>): Field<T> {
   return {

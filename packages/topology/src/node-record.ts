@@ -1,4 +1,6 @@
 import { isAddress } from './address.ts'
+import { labelsComplaint } from './failure-domains.ts'
+import type { NodeLabels } from './failure-domains.ts'
 import type { NodeId, RegionId, ZoneId } from './ids.ts'
 import type { ReportedRelease } from './release.ts'
 import type { NodeEpoch } from './token.ts'
@@ -26,6 +28,7 @@ export interface NodeRecord {
   readonly nodeId: NodeId
   readonly region: RegionId
   readonly zone: ZoneId
+  readonly labels?: NodeLabels
   /** `host:port` that clients and replicas dial. */
   readonly address: string
   /** Relative share of leaders and replicas, 1 to 1000. */
@@ -72,7 +75,7 @@ export function nodeComplaint(node: NodeRecord): string | undefined {
   if (!Number.isInteger(node.capacity) || node.capacity < 1 || node.capacity > NODE_CAPACITY_MAX) {
     return `its capacity ${node.capacity} is no integer from 1 to ${NODE_CAPACITY_MAX}`
   }
-  return undefined
+  return node.labels && labelsComplaint(node.labels)
 }
 
 /** Says what is wrong with `record`; undefined if it is valid. */

@@ -1,4 +1,5 @@
 import { MeridianError } from './errors.ts'
+import { spreadOf } from './failure-domains.ts'
 import type { OperationId, ShardId } from './ids.ts'
 import type { NodeRecord } from './node-record.ts'
 import type { Page, Shard } from './page.ts'
@@ -58,7 +59,7 @@ export function standbyPage(
   }
   if (source.role !== 'owner') return refused(`the source page of range ${range.rangeId} is not an owner page`)
   const held = heldShards(source, own)
-  const up = nodesOfPage(nodes, load)
+  const up = nodesOfPage(nodes, load, spreadOf(range))
   const count = Math.min(replicaCount, up.length)
   const tally = new LoadTally(load)
   const shards: Shard[] = []
@@ -66,7 +67,7 @@ export function standbyPage(
     const { replicas: kept, origin } = held.get(shardId) ?? {}
     if (kept === undefined && count === 0)
       return refused('no node is up that can have a standby copy', 'NOT_ENOUGH_NODES')
-    const replicas = kept ?? placeReplicas(up, count, tally.loads)
+    const replicas = kept ?? placeReplicas(up, count, tally.loads, spreadOf(range))
     if (kept === undefined) for (const node of replicas) tally.add(node, { replicas: 1 })
     shards.push({ shardId, start, epoch: FIRST_EPOCH, replicas, ...(origin && { origin }), status: 'leaderless' })
   }

@@ -120,3 +120,26 @@ test('placing replicas does not change the given load', () => {
   expect(tally.loads.get(nodeId('a'))).toEqual({ replicas: 1, leaders: 2 })
   expect(load.get(nodeId('a'))).toEqual({ replicas: 1, leaders: 1 })
 })
+
+/** The last character of a node's id is its rack. */
+const racked = (text: string) => nodesOf(text).map((node) => ({ ...node, labels: { rack: node.nodeId.slice(-1) } }))
+
+test.each([
+  ['zone', 'a1 d1 b1'],
+  ['zone rack', 'a1 d1 c2'],
+  ['rack', 'a1 c2 b1'],
+  ['rack zone', 'a1 c2 d1'],
+  ['constructor', 'a1 b1 c2'],
+])('replicas that are spread by %s are on %s', (spread, expected) => {
+  expect(placeReplicas(racked('a1@a b1@a c2@a d1@b'), 3, new Map(), spread.split(' ')).join(' ')).toBe(expected)
+})
+
+test('labels count before load when a replica is replaced or removed, and when a page gets its nodes', () => {
+  const nodes = racked('a1@a b1@a c2@a')
+  const load = loadOf('c2:9/0')
+  const [a, b, c] = [nodeId('a1'), nodeId('b1'), nodeId('c2')]
+  expect(chooseReplacement([a], nodes, load, ['rack'])?.nodeId).toBe(c)
+  expect(chooseSurplus([a, b, c], nodes, load, a, ['rack'])).toBe(b)
+  const many = [...nodes, ...racked(Array.from({ length: 30 }, (_, at) => `n${at}1@a`).join(' '))]
+  expect(nodesOfPage(many, load, ['rack']).map((node) => node.nodeId)).toContain(c)
+})

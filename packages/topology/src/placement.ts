@@ -1,5 +1,6 @@
-import { hostOf } from './address.ts'
 import { MeridianError } from './errors.ts'
+import { crowding, DEFAULT_SPREAD } from './failure-domains.ts'
+import type { Spread } from './failure-domains.ts'
 import type { NodeId } from './ids.ts'
 import { canGetReplicas } from './node-record.ts'
 import type { NodeRecord } from './node-record.ts'
@@ -34,37 +35,44 @@ export function nodesById(nodes: readonly NodeRecord[]): ReadonlyMap<NodeId, Nod
  */
 const NODES_PER_PAGE = 24
 
-/** The nodes to lay a page out on: up and serving, as many from each zone as possible, the least loaded first. */
-export function nodesOfPage(nodes: readonly NodeRecord[], load: NodeLoads): readonly NodeRecord[] {
+/** The nodes to lay a page out on: up and serving, as many from each failure domain as possible, the least loaded first. */
+export function nodesOfPage(
+  nodes: readonly NodeRecord[],
+  load: NodeLoads,
+  spread = DEFAULT_SPREAD,
+): readonly NodeRecord[] {
   const free = nodes.filter(canGetReplicas)
   if (free.length <= NODES_PER_PAGE) return free
-  const zones = new Map<string, { readonly node: NodeRecord; readonly share: number }[]>()
-  for (const node of free) {
-    const weighed = { node, share: ((load.get(node.nodeId) ?? NO_LOAD).replicas + 1) / node.capacity }
-    const others = zones.get(node.zone)
-    if (others === undefined) zones.set(node.zone, [weighed])
-    else others.push(weighed)
-  }
-  for (const zone of zones.values()) zone.sort((a, b) => a.share - b.share || (a.node.nodeId < b.node.nodeId ? -1 : 1))
+  // So many nodes are on several hosts anyway.
+  const labels = spread.filter((label) => label !== 'host')
+  const left = free
+    .map((node) => ({ node, crowded: 0, share: ((load.get(node.nodeId) ?? NO_LOAD).replicas + 1) / node.capacity }))
+    .toSorted((a, b) => a.share - b.share || (a.node.nodeId < b.node.nodeId ? -1 : 1))
   const chosen: NodeRecord[] = []
-  for (let place = 0; chosen.length < NODES_PER_PAGE; place += 1) {
-    for (const zone of zones.values()) {
-      const next = zone[place]
-      if (next !== undefined && chosen.length < NODES_PER_PAGE) chosen.push(next.node)
-    }
+  while (chosen.length < NODES_PER_PAGE) {
+    const best = left.reduce((one, other) => (other.crowded < one.crowded ? other : one))
+    best.crowded = Infinity
+    const added = [best.node]
+    for (const each of left) each.crowded += crowding(each.node, added, labels)
+    chosen.push(best.node)
   }
   return chosen
 }
 
 /**
- * Chooses `count` distinct nodes for the replicas of a shard, among those that are up and serving. First by zone: a zone gets
- * another replica only if every other zone with a free node has as many. Then by host in the same way, then by the fewest replicas
+ * Chooses `count` distinct nodes for the replicas of a shard, among those that are up and serving. First by the labels of
+ * `spread`, in order: a domain gets another replica only if every other one with a free node has as many. Then by the fewest replicas
  * for the capacity, then by node id.
  *
  * @throws MeridianError NOT_ENOUGH_NODES if there are fewer than `count` such nodes. A shorter list would silently make the write
  *   quorum smaller.
  */
-export function placeReplicas(nodes: readonly NodeRecord[], count: number, load: NodeLoads): NodeId[] {
+export function placeReplicas(
+  nodes: readonly NodeRecord[],
+  count: number,
+  load: NodeLoads,
+  spread = DEFAULT_SPREAD,
+): NodeId[] {
   const free = nodes.filter(canGetReplicas)
   if (free.length < count) {
     throw new MeridianError(
@@ -79,7 +87,7 @@ export function placeReplicas(nodes: readonly NodeRecord[], count: number, load:
   while (chosen.length < count) {
     const best = least(
       free.filter((node) => !chosen.includes(node)),
-      (a, b) => byNeighbours(a, b, chosen) || byShare(a, b, load, 'replicas'),
+      (a, b) => byNeighbours(a, b, chosen, spread) || byShare(a, b, load, 'replicas'),
     )
     if (best === undefined) throw new Error('fewer nodes than counted')
     chosen.push(best)
@@ -109,32 +117,34 @@ export function chooseLeader(
 }
 
 /**
- * Chooses the node that replaces a replica, among those that are up, serving and not in `staying`. First by the zone with the
- * fewest of `staying`, then by the host with the fewest, then by the fewest replicas for the capacity, then by node id. Undefined if
+ * Chooses the node that replaces a replica, among those that are up, serving and not in `staying`. First by the failure
+ * domains with the fewest of `staying`, then by the fewest replicas for the capacity, then by node id. Undefined if
  * there is none.
  */
 export function chooseReplacement(
   staying: readonly NodeId[],
   nodes: readonly NodeRecord[],
   load: NodeLoads,
+  spread = DEFAULT_SPREAD,
 ): NodeRecord | undefined {
   const byId = nodesById(nodes)
   const others = staying.flatMap((node) => byId.get(node) ?? [])
   return least(
     nodes.filter((node) => canGetReplicas(node) && !staying.includes(node.nodeId)),
-    (a, b) => byNeighbours(a, b, others) || byShare(a, b, load, 'replicas'),
+    (a, b) => byNeighbours(a, b, others, spread) || byShare(a, b, load, 'replicas'),
   )
 }
 
 /**
- * Chooses the replica that a shard can do without best, never its leader: first one that is not up, then one in the zone with the
- * most replicas, then on the host with the most, then by the most replicas on the node for its capacity.
+ * Chooses the replica that a shard can do without best, never its leader: first one that is not up, then one in the failure
+ * domains with the most replicas, then by the most replicas on the node for its capacity.
  */
 export function chooseSurplus(
   replicas: readonly NodeId[],
   nodes: readonly NodeRecord[],
   load: NodeLoads,
   leader?: NodeId,
+  spread = DEFAULT_SPREAD,
 ): NodeId | undefined {
   const byId = nodesById(nodes)
   const known = replicas.flatMap((id) => byId.get(id) ?? [])
@@ -142,7 +152,7 @@ export function chooseSurplus(
     known.filter(({ nodeId }) => nodeId !== leader),
     (a, b) =>
       Number(canGetReplicas(a)) - Number(canGetReplicas(b)) ||
-      byNeighbours(b, a, known) ||
+      byNeighbours(b, a, known, spread) ||
       byShare(b, a, load, 'replicas'),
   )
   return best?.nodeId ?? replicas.find((node) => node !== leader)
@@ -174,14 +184,8 @@ export class LoadTally {
   }
 }
 
-/** Compares how many of `others` can fail together with a node: first those in its zone, then those on its host. */
-function byNeighbours(a: NodeRecord, b: NodeRecord, others: readonly NodeRecord[]): number {
-  let [zones, hosts] = [0, 0]
-  for (const { zone, address } of others) {
-    zones += Number(zone === a.zone) - Number(zone === b.zone)
-    hosts += Number(hostOf(address) === hostOf(a.address)) - Number(hostOf(address) === hostOf(b.address))
-  }
-  return zones || hosts
+function byNeighbours(a: NodeRecord, b: NodeRecord, others: readonly NodeRecord[], spread: Spread): number {
+  return crowding(a, others, spread) - crowding(b, others, spread)
 }
 
 /** Compares the load per capacity that each node would have with one more. Uses integers, so that equal shares compare as equal. */

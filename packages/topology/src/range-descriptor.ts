@@ -1,4 +1,6 @@
 import type { Timestamp } from '@meridian/hlc'
+import { spreadComplaint, spreadOf } from './failure-domains.ts'
+import type { Spread } from './failure-domains.ts'
 import { formatKeyRange, rangeIsEmpty } from './key.ts'
 import type { KeyRange } from './key.ts'
 import type { KeyspaceName, OperationId, RangeId, RegionId, ZoneId } from './ids.ts'
@@ -31,6 +33,8 @@ export type FailoverPolicy = (typeof FAILOVER_POLICIES)[number]
 export interface ReplicationPolicy extends LoadPolicy {
   /** Replicas of each shard, in the owner region and in each standby region. Absent: see `replicasOf`. */
   readonly replicas?: number
+  /** Empty or absent: see `spreadOf`. */
+  readonly spread?: Spread
   /**
    * Zones in which the leaders are wanted, the best first. Each region uses those that it has. Empty or absent: all zones are equal.
    */
@@ -98,6 +102,7 @@ export function sameReplication(a: ReplicationPolicy, b: ReplicationPolicy): boo
   const same = (one: readonly string[] = [], other: readonly string[] = []): boolean => one.join() === other.join()
   return (
     replicasOf(a) === replicasOf(b) &&
+    same(spreadOf(a), spreadOf(b)) &&
     same(a.leaderZones, b.leaderZones) &&
     same(a.spares, b.spares) &&
     sameLoadPolicy(a, b)
@@ -114,7 +119,9 @@ export function replicationComplaint(policy: ReplicationPolicy): string | undefi
     return `leaders are wanted in ${leaderZones.length} zones of at most ${LEADER_ZONES_MAX}`
   if (new Set(leaderZones).size !== leaderZones.length) return 'it names a zone twice'
   if (spares.length > STANDBYS_MAX) return `it names ${spares.length} spares of at most ${STANDBYS_MAX}`
-  return new Set(spares).size === spares.length ? loadPolicyComplaint(policy) : 'it names a spare twice'
+  return new Set(spares).size === spares.length
+    ? (spreadComplaint(policy.spread ?? []) ?? loadPolicyComplaint(policy))
+    : 'it names a spare twice'
 }
 
 /** Says what is wrong with a failover policy; undefined if it is valid. */

@@ -1,7 +1,7 @@
 import { formatTimestamp, parseTimestamp } from '@meridian/hlc'
 import type { Timestamp } from '@meridian/hlc'
 import { keyspaceName, nodeId, operationId, rangeId, regionId, zoneId } from './ids.ts'
-import { counter, integer, list, object, oneOf, optional, RecordCodec, text } from './json-record.ts'
+import { counter, integer, list, object, oneOf, optional, RecordCodec, text, textsByName } from './json-record.ts'
 import type { Field } from './json-record.ts'
 import { keyBytes, keyOfBytes } from './key.ts'
 import type { Key } from './key.ts'
@@ -47,6 +47,7 @@ const ranges = new RecordCodec<RangeDescriptor>(
     failover: oneOf(FAILOVER_POLICIES),
     budgetMs: integer(),
     replicas: optional(integer()),
+    spread: optional(list(text())),
     leaderZones: optional(list(text(zoneId))),
     spares: optional(list(text(regionId))),
     splitBytes: optional(integer()),
@@ -66,6 +67,7 @@ const nodes = new RecordCodec<NodeRecord>(
     nodeId: text(nodeId),
     region: text(regionId),
     zone: text(zoneId),
+    labels: optional(textsByName),
     address: text(),
     capacity: integer(),
     nodeEpoch: counter(nodeEpoch),

@@ -1,3 +1,4 @@
+import { spreadOf } from './failure-domains.ts'
 import { shardId } from './ids.ts'
 import { shardIdParts } from './ids.ts'
 import type { NodeId, RangeId, ShardId } from './ids.ts'
@@ -39,9 +40,9 @@ export function openPage(
     }
     const starts = shardStarts(range, bounds)
     const tally = new LoadTally(load)
-    const few = nodesOfPage(nodes, load)
+    const few = nodesOfPage(nodes, load, spreadOf(range))
     const shards = starts.map((start, ordinal) => {
-      const replicas = placeReplicas(few, replicaCount, tally.loads)
+      const replicas = placeReplicas(few, replicaCount, tally.loads, spreadOf(range))
       for (const node of replicas) tally.add(node, { replicas: 1 })
       return withNewLeader({ shardId: shardId(range.rangeId, ordinal), start, replicas }, FIRST_EPOCH, nodes, tally)
     })

@@ -125,6 +125,7 @@ export class Processes {
       nodeId: place.id,
       region: config.region,
       zone: place.zone,
+      labels: place.labels,
       listen: place.listen,
       advertise: place.advertise,
       capacity: place.capacity,

@@ -87,6 +87,7 @@ function addShow(group: Command): void {
 
 interface SetOptions {
   readonly replicas?: string
+  readonly spread?: readonly string[]
   readonly leaders?: readonly ZoneId[]
   readonly standbys?: readonly RegionId[]
   readonly spares?: readonly RegionId[]
@@ -102,12 +103,18 @@ function addSet(group: Command): void {
     .summary('Set how many replicas a shard has, and where they are.')
     .description(
       'Sets what a keyspace, or the range of a key, wants of its replicas. The regions bring it about by themselves, while ' +
-        'clients write: replicas are added and removed one by one, and leaders move when nothing else has changed for a ' +
+        'clients write: replicas are added and removed one by one. They and their leaders move when nothing else has changed for a ' +
         'minute. What you do not name stays as it is. An even number of replicas survives no more losses than the odd one ' +
         'below it.',
     )
     .argument('<keyspace[/key]>', 'a keyspace, or the range of a key', parsePlace)
     .addOption(new Option('--replicas <n>', 'replicas of each shard, in each region of the range').choices(COUNTS))
+    .addOption(
+      new Option(
+        '--spread <label,...>',
+        'labels of nodes over whose values the replicas of a shard are spread, the most important first; "default" for zone,host',
+      ).argParser((text) => listed(text, 'default')),
+    )
     .addOption(
       new Option('--leaders <zone,...>', 'zones for the leaders, the best first; "any" if all are equal').argParser(
         (text) => listed(text, 'any').map(zoneId),
@@ -134,7 +141,7 @@ function addSet(group: Command): void {
       (text) => listed(text, 'none').map(regionId),
     )
     .action(async (place: Place, options: SetOptions, self: Command) => {
-      const { replicas, leaders, standbys, spares, splitSize, splitRequests, mergeSize, followDemand } = options
+      const { replicas, spread, leaders, standbys, spares, splitSize, splitRequests, mergeSize, followDemand } = options
       if (Object.keys(options).length === 0)
         throw new MeridianError(
           'INVALID_ARGUMENT',
@@ -142,6 +149,7 @@ function addSet(group: Command): void {
         )
       const policy: ReplicationPolicy = {
         ...(replicas !== undefined && { replicas: Number(replicas) }),
+        ...(spread !== undefined && { spread }),
         ...(leaders !== undefined && { leaderZones: leaders }),
         ...(spares !== undefined && { spares }),
         ...(splitSize !== undefined && { splitBytes: splitSize }),
@@ -194,6 +202,7 @@ function addSet(group: Command): void {
   withExamples(
     command,
     'meridian replication set cities --replicas 5 --standbys us-east,eu-west',
+    'meridian replication set cities --spread zone,rack',
     'meridian replication set cities/FR --leaders eu-west-a,eu-west-b',
     'meridian replication set cities --split-size 16MiB --merge-size 1MiB',
   )

@@ -1,5 +1,5 @@
 import { formatTimestamp } from '@meridian/hlc'
-import { EMPTY_KEY, formatKey, formatMs, loadPolicyOf, rangeIsOpen, replicasOf } from '@meridian/topology'
+import { EMPTY_KEY, formatKey, formatMs, loadPolicyOf, rangeIsOpen, replicasOf, spreadOf } from '@meridian/topology'
 import type { Key, KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
 import { tableLines } from './table.ts'
 import type { Layout } from './table.ts'
@@ -22,6 +22,7 @@ export function rangeJson(range: RangeDescriptor) {
     failover,
     budgetMs,
     replicas: replicasOf(range),
+    spread: spreadOf(range),
     leaderZones: range.leaderZones ?? [],
     spares: range.spares ?? [],
     ...loadPolicyOf(range),

@@ -1,4 +1,4 @@
-import { formatKey } from '@meridian/topology'
+import { counted, formatKey, spreadOf } from '@meridian/topology'
 import type { RangeDescriptor } from '@meridian/topology'
 import type { RangeReplicas, RegionReplicas } from '../replication-view.ts'
 import { endJson } from './ranges.ts'
@@ -13,6 +13,7 @@ export function replicationJson({ range, wanted, regions }: RangeReplicas) {
     start: formatKey(start),
     end: endJson(end),
     wanted,
+    spread: spreadOf(range),
     leaderZones,
     regions: regions.map(({ there: [least, most], ...region }) => ({ ...region, least, most })),
   }
@@ -56,6 +57,12 @@ function stateText(replicas: RegionReplicas, { leaderZones = [] }: RangeDescript
   if (shards === 0) return 'its shards are not known yet'
   const texts = [complete === shards ? 'complete' : `${complete} of ${shards} shards are complete`]
   if (changing > 0) texts.push(`${changing} ${changing === 1 ? 'is' : 'are'} changing`)
+  for (const { label, crowded, unlabelled } of replicas.domains) {
+    texts.push(
+      crowded === 0 ? `one replica per ${label}` : `${counted(crowded, 'shard')} with two replicas in one ${label}`,
+    )
+    if (unlabelled > 0) texts.push(`${counted(unlabelled, 'node')} without the label ${label}`)
+  }
   if (role === 'owner' && leaderZones.length > 0)
     texts.push(`${wellLed} of ${shards} leaders are where they are wanted`)
   return texts.join(', ')

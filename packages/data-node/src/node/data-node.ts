@@ -234,6 +234,7 @@ export class DataNode implements AsyncDisposable {
     return new Membership({
       nodeId,
       zone,
+      labels: this.#config.labels ?? {},
       address: this.#config.advertise ?? address,
       capacity,
       release: this.#config.release ?? RELEASE,

@@ -2,7 +2,7 @@ import { backoffMs, LoopScope, tracedFrom, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger, SpanFacts } from '@meridian/loop'
 import type { WatchAssignmentsResponse } from '@meridian/protocol'
 import { generation, isMeridianError, MeridianError, nodeEpoch, rangeId } from '@meridian/topology'
-import type { NodeEpoch, NodeId, Release, ZoneId } from '@meridian/topology'
+import type { NodeEpoch, NodeId, NodeLabels, Release, ZoneId } from '@meridian/topology'
 import type { ClockGuardLoop } from '@meridian/hlc'
 import type { LeaseClock, RangeGeneration, RegionLeases } from '../fence/lease-clock.ts'
 import type { NodeIdentity } from '../storage/node-storage.ts'
@@ -14,6 +14,7 @@ import type { RegionApi } from './region-api.ts'
 export interface MembershipOptions {
   readonly nodeId: NodeId
   readonly zone: ZoneId
+  readonly labels: NodeLabels
   /** `host:port` that clients and replicas connect to. */
   readonly address: string
   readonly capacity: number
@@ -143,9 +144,19 @@ export class Membership {
       await this.#options.storeIdentity(identity, signal)
     }
     const { attempt } = identity
+    const labels = Object.entries(this.#options.labels).map(([name, value]) => ({ name, value }))
     for (let failures = 0; ; failures++) {
       try {
-        const request = { nodeId, zone, address, capacity, previousEpoch: identity.nodeEpoch, attempt, ...release }
+        const request = {
+          nodeId,
+          zone,
+          labels,
+          address,
+          capacity,
+          previousEpoch: identity.nodeEpoch,
+          attempt,
+          ...release,
+        }
         const answer = await api.ask((client) =>
           client.registerNode(request, { timeoutMs: NODE_LIMITS.regionCallMs, signal }),
         )

@@ -1,7 +1,7 @@
 import type { BootClock, PhysicalClock } from '@meridian/hlc'
 import type { Clock, Logger } from '@meridian/loop'
 import type { Authorize, Dialling, Service, Transport } from '@meridian/rpc'
-import type { NodeId, RegionId, Release, ZoneId } from '@meridian/topology'
+import type { NodeId, NodeLabels, RegionId, Release, ZoneId } from '@meridian/topology'
 import type { ReplicaBounds } from '../replica/bounds.ts'
 import type { Rules } from '../replica/rules.ts'
 import type { OpenNodeStorage } from '../storage/node-storage.ts'
@@ -10,6 +10,7 @@ export interface DataNodeConfig {
   readonly nodeId: NodeId
   readonly region: RegionId
   readonly zone: ZoneId
+  readonly labels?: NodeLabels | undefined
   /** `host:port` to listen on; port 0 selects a free port. */
   readonly listen: string
   /** `host:port` that clients and replicas connect to. Default: the address that the node listens on. */

@@ -74,6 +74,7 @@ function localPart(topology: Topology, region: TopologyRegion, machine: Machine)
     nodes: machine.nodeZones.map((zone, i) => ({
       id: nodeName(machine.name, i + 1),
       zone,
+      ...(machine.labels && { labels: machine.labels }),
       listen: hostPort(listen, ports.node(i + 1)),
       advertise: hostPort(address, ports.node(i + 1)),
       capacity: region.nodeCapacity,

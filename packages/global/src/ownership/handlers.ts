@@ -154,12 +154,13 @@ export function ownershipHandlers(parts: () => OwnershipParts): HandlersOf<typeo
     setReplication: async (request, call) => {
       const keyspace = keyspaceName(request.keyspace)
       const starts = bounded('ranges', request.starts, OWNERSHIP_BATCH_MAX).map(keyOfBytes)
-      const { replicas, leaderZones, spares } = request
+      const { replicas, leaderZones, spares, spread } = request
       const load = fromWireLoadPolicy(request.load)
       for (const region of load.demandRegions ?? []) knownRegion(parts(), region)
       const policy = {
         ...load,
         ...(replicas > 0 && { replicas }),
+        ...(spread !== undefined && { spread: spread.labels }),
         ...(leaderZones !== undefined && { leaderZones: leaderZones.zones.map(zoneId) }),
         ...(spares !== undefined && { spares: spares.regions.map((region) => knownRegion(parts(), region)) }),
       }

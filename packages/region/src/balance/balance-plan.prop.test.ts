@@ -250,3 +250,18 @@ it('leaders go to the best zone that their range names, and are evened out there
   expect(Math.max(...counts('z2')) - Math.min(...counts('z2'))).toBeLessThanOrEqual(4)
   expect(stepsOf(new BalancePlan('leaders', { ...worldOf(now), leaderZones: () => zones }))).toEqual([])
 })
+
+it('spreads replicas over the values of any label, and no later step takes that back', () => {
+  fc.assert(
+    fc.property(small, fc.integer({ min: 1, max: 4 }), (region, racks) => {
+      const nodes = region.nodes.map((node, at) => ({ ...node, labels: { rack: `r${Math.floor(at / 2) % racks}` } }))
+      const rackOf = new Map(nodes.map((node) => [node.nodeId, node.labels.rack]))
+      const plan = new BalancePlan('replicas', { ...worldOf({ ...region, nodes }), spread: () => ['rack', 'host'] })
+      stepsOf(plan)
+      const used = region.pages
+        .flatMap((page) => plan.after(page).shards)
+        .map(({ replicas }) => new Set(replicas.map((node) => rackOf.get(node))).size)
+      expect(Math.min(...used)).toBe(Math.min(3, new Set(rackOf.values()).size))
+    }),
+  )
+})

@@ -1,4 +1,4 @@
-import { canGetReplicas, hostOf, nodesById, nodesOfShard } from '@meridian/topology'
+import { canGetReplicas, crowding, DEFAULT_SPREAD, domainOf, nodesById, nodesOfShard } from '@meridian/topology'
 import type {
   AssignedShard,
   NodeId,
@@ -8,6 +8,7 @@ import type {
   Page,
   Shard,
   ShardId,
+  Spread,
   ZoneId,
 } from '@meridian/topology'
 import { factsOf } from '../pages/page-facts.ts'
@@ -21,6 +22,8 @@ export interface BalanceWorld {
   readonly suspects: ReadonlySet<NodeId>
   /** Zones in which the leaders of a page are wanted, the best first. Empty: all zones are equal. */
   readonly leaderZones: (page: Page) => readonly ZoneId[]
+  /** Absent: zones, then hosts. */
+  readonly spread?: (page: Page) => Spread
   /** Both ends of each move of this run, see `endText`. What came to a node stays, and what left it does not return. */
   readonly moved: ReadonlySet<string>
 }
@@ -72,15 +75,18 @@ const burden = ({ count, weight }: Share): number => (2 * count + 1) / weight
 /**
  * The steps that even out the leaderships or the replicas of a region, one by one, without side effects. Only nodes that
  * are up and serving take part. A leadership goes to another replica of its shard. A replica goes to a node without
- * one. First, replicas that share a zone go to zones without one, as when shards are placed, and leaderships go to the
- * zones where their ranges want them. All other steps lower the cost, and no replica goes to a zone or host that has more of
- * the shard's other replicas than the one that it leaves.
+ * one. First, replicas that share a failure domain go to emptier ones, as when shards are placed, and leaderships go to the
+ * zones where their ranges want them. All other steps lower the cost, and no replica goes where more of the shard's other
+ * replicas can fail together with it.
  */
 export class BalancePlan {
   readonly #world: BalanceWorld
   readonly #what: keyof NodeLoad
   readonly #shares: ReadonlyMap<NodeId, Share>
-  readonly #hosts: ReadonlyMap<NodeId, string>
+  /** The values of each label. */
+  readonly #domains = new Map<string, readonly string[]>()
+  /** Only of shards whose ranges name labels. */
+  readonly #spreads = new Map<ShardId, Spread>()
   /** Those that gain the most by giving come first. */
   readonly #givers: Share[]
   /** Those that take at the least cost come first. */
@@ -103,7 +109,6 @@ export class BalancePlan {
     this.#what = what
     this.#world = world
     this.#moved = new Set(world.moved)
-    this.#hosts = new Map(world.nodes.map(({ nodeId, address }) => [nodeId, hostOf(address)]))
     const nodes = world.nodes.filter(canGetReplicas)
     const capacity = nodes.reduce((sum, node) => sum + node.capacity, 0) / nodes.length
     this.#givers = nodes.map((node) => ({
@@ -176,36 +181,54 @@ export class BalancePlan {
 
   *#spread(): Generator<BalanceStep | undefined, void> {
     for (const page of this.#world.pages) {
+      const spread = this.#world.spread?.(page) ?? DEFAULT_SPREAD
       for (const shard of page.shards) {
         this.#looks += 1
         if (this.#isPauseDue()) yield undefined
         if (shard.status !== 'assigned' || shard.change !== undefined) continue
-        for (let step = this.#spreadOf(shard); step !== undefined; step = this.#spreadOf(shard)) yield step
+        if (spread !== DEFAULT_SPREAD) this.#spreads.set(shard.shardId, spread)
+        for (let step = this.#spreadOf(shard, spread); step !== undefined; step = this.#spreadOf(shard, spread))
+          yield step
       }
     }
   }
 
-  /** A step to a zone that has no replica of the shard, from one that has two. The leader stays if possible. */
-  #spreadOf(shard: AssignedShard): BalanceStep | undefined {
-    const replicas = this.#replicasOf(shard)
-    const zones = replicas.map((node) => this.#zoneOf(node))
-    if (zones.every((zone, at) => zones.indexOf(zone) === at)) return undefined
-    const givers = replicas.flatMap((node, at) => {
-      const isAlone = zones.indexOf(zones[at]) === zones.lastIndexOf(zones[at])
-      const share = isAlone || this.#hasMoved(shard, node) ? undefined : this.#shares.get(node)
-      return share ?? []
-    })
-    const [giver] = givers.toSorted(
-      (a, b) => Number(a.node.nodeId === shard.leader) - Number(b.node.nodeId === shard.leader) || byRelief(a, b),
-    )
-    const [taker] = [...this.#takers]
-      .flatMap(([zone, takers]) =>
-        zones.includes(zone) ? [] : (takers.find(({ node }) => !this.#hasMoved(shard, node.nodeId)) ?? []),
+  /** The step after which the fewest replicas of the shard can fail together. The leader stays if possible. */
+  #spreadOf(shard: AssignedShard, spread: Spread): BalanceStep | undefined {
+    const replicas = this.#recordsOf(shard)
+    if (spread.every((label) => this.#isEven(replicas, label))) return undefined
+    const givers = replicas
+      .flatMap(({ nodeId }) => (this.#hasMoved(shard, nodeId) ? [] : (this.#shares.get(nodeId) ?? [])))
+      .toSorted(
+        (a, b) => Number(a.node.nodeId === shard.leader) - Number(b.node.nodeId === shard.leader) || byRelief(a, b),
       )
+    const takers = [...this.#takers.values()]
+      .flat()
+      .filter(({ node }) => !replicas.includes(node) && !this.#hasMoved(shard, node.nodeId))
       .toSorted(byBurden)
-    return giver === undefined || taker === undefined
-      ? undefined
-      : this.#move(shard, giver, taker, 'its shard gets spread over more zones')
+    this.#looks += takers.length
+    let best: { readonly giver: Share; readonly taker: Share; readonly gain: number } | undefined
+    for (const giver of givers) {
+      const others = replicas.filter((node) => node !== giver.node)
+      const now = crowding(giver.node, others, spread)
+      for (const taker of takers) {
+        if (now <= (best?.gain ?? 0)) break
+        const gain = now - crowding(taker.node, others, spread)
+        if (gain > (best?.gain ?? 0)) best = { giver, taker, gain }
+      }
+    }
+    return best && this.#move(shard, best.giver, best.taker, `its shard gets spread better by ${spread.join(', ')}`)
+  }
+
+  /** Whether no domain of the label has two replicas more than another. This spares most shards a look at every node. */
+  #isEven(replicas: readonly NodeRecord[], label: string): boolean {
+    const own = replicas.map((node) => domainOf(node, label))
+    if (own.every((domain, at) => own.indexOf(domain) === at)) return true
+    const all = this.#domains.get(label) ?? [...new Set(this.#givers.map(({ node }) => domainOf(node, label)))]
+    this.#domains.set(label, all)
+    if (all.length >= own.length) return false
+    const counts = all.map((domain) => own.filter((each) => each === domain).length)
+    return Math.max(...counts) - Math.min(...counts) <= 1
   }
 
   /** Leaderships go to the best zone that has a replica of the shard. */
@@ -236,8 +259,11 @@ export class BalancePlan {
     return rank < 0 ? zones.length : rank
   }
 
-  #zoneOf(node: NodeId): ZoneId | undefined {
-    return nodesById(this.#world.nodes).get(node)?.zone
+  #recordsOf(shard: Shard): NodeRecord[] {
+    const nodes = nodesById(this.#world.nodes)
+    return this.#replicasOf(shard)
+      .map((node) => nodes.get(node))
+      .filter((node) => node !== undefined)
   }
 
   /** The page after all steps so far, if they move replicas. Another replica leads a shard whose leader gave it away. */
@@ -314,20 +340,6 @@ export class BalancePlan {
     return movable
   }
 
-  #inZone(replicas: readonly NodeId[], zone: ZoneId, except: NodeId): number {
-    let count = 0
-    for (const node of replicas) if (node !== except && this.#zoneOf(node) === zone) count += 1
-    return count
-  }
-
-  /** Replicas on the host of `on`. */
-  #onHost(replicas: readonly NodeId[], on: NodeId, except: NodeId): number {
-    const host = this.#hosts.get(on)
-    let count = 0
-    for (const node of replicas) if (node !== except && this.#hosts.get(node) === host) count += 1
-    return count
-  }
-
   #takerOf(shard: Shard, giver: Share): Share | undefined {
     let best: Share | undefined
     const consider = (taker: Share | undefined): void => {
@@ -340,16 +352,17 @@ export class BalancePlan {
       for (const share of others) if (this.#rankOf(shard, share) <= this.#rankOf(shard, giver)) consider(share)
       return best
     }
-    const replicas = this.#replicasOf(shard)
-    const { nodeId, zone: left } = giver.node
-    const now = this.#inZone(replicas, left, nodeId)
-    const onHost = this.#onHost(replicas, nodeId, nodeId)
+    const spread = this.#spreads.get(shard.shardId) ?? DEFAULT_SPREAD
+    const others = this.#recordsOf(shard).filter((node) => node !== giver.node)
+    const now = crowding(giver.node, others, spread)
     const canTake = ({ node }: Share): boolean =>
-      !replicas.includes(node.nodeId) &&
-      this.#onHost(replicas, node.nodeId, nodeId) <= onHost &&
+      node !== giver.node &&
+      !others.includes(node) &&
+      crowding(node, others, spread) <= now &&
       !this.#hasMoved(shard, node.nodeId)
-    for (const [zone, takers] of this.#takers)
-      if (this.#inZone(replicas, zone, nodeId) <= now) consider(takers.find(canTake))
+    const inZone = (zone: ZoneId): number => others.reduce((sum, node) => sum + Number(node.zone === zone), 0)
+    const inZoneMax = spread[0] === 'zone' ? inZone(giver.node.zone) : Infinity
+    for (const [zone, takers] of this.#takers) if (inZone(zone) <= inZoneMax) consider(takers.find(canTake))
     return best
   }
 }

@@ -9,6 +9,7 @@ import { busyShards, busyStep, fitNodes, slowSteps } from './measured-steps.ts'
 import type { Measured } from './measured-steps.ts'
 import type { RequestStep } from './request-plan.ts'
 import { unrestOf } from './unrest.ts'
+import { spreadWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { loadOf } from '../pages/page-world.ts'
 import { settledPages } from '../pages/settled-pages.ts'
@@ -277,6 +278,7 @@ export class Balancer {
       load: tally.loads,
       suspects,
       leaderZones: ({ rangeId }) => ranges.get(rangeId)?.leaderZones ?? [],
+      spread: (page) => spreadWanted(ranges, page),
       moved: this.#moved[what],
     }
   }

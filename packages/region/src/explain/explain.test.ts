@@ -49,7 +49,7 @@ it('says where a shard and a node are, why, what was decided, and why nothing is
   expect(shard).toContain('replicas: 3 wanted, 2 up: a, b, c')
   expect(shard).toContainEqual(expect.stringMatching(/^replicas: node a is down: its replicas move .* in 5\d\.\d s$/))
   expect(shard).toContain('zones: 3 replicas in 2 zones: z3 would be free')
-  expect(shard).toContain('balance: its replica would go from c to e: its shard gets spread over more zones')
+  expect(shard).toContain('balance: its replica would go from c to e: its shard gets spread better by zone, host')
   expect(shard).toContain('balance: not balanced now: node a is down and has 6 replicas')
   expect(shard).toContain('node a leads it no longer (its process ended, or it was declared dead)')
   expect(await told(server, 'a')).toContain('node a declared dead (no renewal for 6.4 s)')

@@ -34,6 +34,9 @@ export function nodeHandlers(
       const registration = {
         nodeId: nodeId(request.nodeId),
         zone: zoneId(request.zone),
+        ...(request.labels.length > 0 && {
+          labels: Object.fromEntries(request.labels.map(({ name, value }) => [name, value])),
+        }),
         address: request.address,
         capacity: request.capacity,
         previousEpoch: nodeEpoch(request.previousEpoch),

@@ -12,12 +12,22 @@ import {
   nodeEpochFloor,
   nodeKey,
 } from '@meridian/topology'
-import type { NodeEpoch, NodeId, NodeRecord, RegionId, Revision, ReportedRelease, ZoneId } from '@meridian/topology'
+import type {
+  NodeEpoch,
+  NodeId,
+  NodeLabels,
+  NodeRecord,
+  RegionId,
+  Revision,
+  ReportedRelease,
+  ZoneId,
+} from '@meridian/topology'
 import { RegionLimits } from '../region-timing.ts'
 
 export interface Registration {
   readonly nodeId: NodeId
   readonly zone: ZoneId
+  readonly labels?: NodeLabels
   /** `host:port` that clients and replicas dial. */
   readonly address: string
   readonly capacity: number
@@ -170,7 +180,7 @@ export type RegistrationDecision =
  */
 export function decideRegistration(
   region: RegionId,
-  { nodeId: id, zone, address, capacity, previousEpoch, attempt, release }: Registration,
+  { nodeId: id, zone, labels, address, capacity, previousEpoch, attempt, release }: Registration,
   known: NodeRecord | undefined,
   last: RegistrationAttempt | undefined,
   floor = 0n,
@@ -192,7 +202,18 @@ export function decideRegistration(
   const duty = known?.duty ?? 'serving'
   return {
     kind: 'registered',
-    node: { nodeId: id, region, zone, address, capacity, nodeEpoch: next, status: 'up', duty, ...release },
+    node: {
+      nodeId: id,
+      region,
+      zone,
+      address,
+      capacity,
+      nodeEpoch: next,
+      status: 'up',
+      duty,
+      ...release,
+      ...(labels && { labels }),
+    },
   }
 }
 

@@ -20,7 +20,7 @@ import { freeShards, isServed } from './release.ts'
 import type { ReleasedShard } from './release.ts'
 import { encodeMove, isOver, moveKey } from './move-record.ts'
 import type { ReplicaMove } from './move-record.ts'
-import { replicasWanted } from '../owned-ranges.ts'
+import { replicasWanted, spreadWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { haveReplicas } from '../pages/page-facts.ts'
 import { loadOf } from '../pages/page-world.ts'
@@ -111,7 +111,8 @@ export class MoveDriver {
         throw new MeridianError('OVERLOADED', `${RegionLimits.movesMax} replicas are moving already.`)
       const nodes = view.nodeRecords()
       const load = loadOf({ pages: view.pages, nodes })
-      const to = order.to ?? targetOf(found.shard, order.from, { nodes, moves, load, wallMs: wallMs() })
+      const spread = spreadWanted(this.#options.ranges, found.stored.page)
+      const to = order.to ?? targetOf(found.shard, order.from, { nodes, moves, load, wallMs: wallMs() }, spread)
       if (to === undefined) throw new MeridianError('NOT_ENOUGH_NODES', 'No node is there to take the replica.')
       if (suspectsOf(moves, wallMs()).has(to))
         throw new MeridianError(
@@ -264,13 +265,14 @@ export class MoveDriver {
   async #complete(signal: AbortSignal): Promise<void> {
     const { view, ranges, writer, timing, isBraked, log } = this.#options
     const wanted = (page: Page): number => replicasWanted(ranges, page)
+    const spread = (page: Page) => spreadWanted(ranges, page)
     await this.#noteDown(signal)
     const nodes = view.nodeRecords()
     const wallMs = this.#options.wallMs()
     const lost = lostNodes({ nodes, wallMs, replaceAfterMs: timing.replaceAfterMs, isBraked: isBraked() })
     const load = loadOf({ pages: view.pages, nodes })
     const pages = settledPages(view, ranges)
-    for (const planned of movesToBegin({ pages, nodes, lost, wanted, moves: this.#moves(), load, wallMs })) {
+    for (const planned of movesToBegin({ pages, nodes, lost, wanted, spread, moves: this.#moves(), load, wallMs })) {
       const operation = operationId(`${planned.why}${planned.shardId}.${view.revision}`)
       await this.#begin(planned, operation, signal)
     }

@@ -1,5 +1,5 @@
 import { canGetReplicas, chooseReplacement, chooseSurplus, LoadTally, REPLICAS_MAX } from '@meridian/topology'
-import type { AssignedShard, NodeId, NodeRecord, Page, ReplicaStep, Shard, ShardId } from '@meridian/topology'
+import type { AssignedShard, NodeId, NodeRecord, Page, ReplicaStep, Shard, ShardId, Spread } from '@meridian/topology'
 import { COUNT_MOVE, isOver, LEAVE_MOVE } from './move-record.ts'
 import type { ReplicaMove } from './move-record.ts'
 import { factsOf, haveReplicas } from '../pages/page-facts.ts'
@@ -19,6 +19,8 @@ export interface MovePlanWorld {
   readonly lost: ReadonlySet<NodeId>
   /** Replicas that each shard of a page is to have. */
   readonly wanted: (page: Page) => number
+  /** Absent: zones, then hosts. */
+  readonly spread?: (page: Page) => Spread
   readonly moves: readonly ReplicaMove[]
   readonly load: LoadTally['loads']
   readonly wallMs: number
@@ -39,16 +41,17 @@ export function targetOf(
   shard: Shard,
   from: NodeId | undefined,
   { nodes, moves, load, wallMs }: Pick<MovePlanWorld, 'nodes' | 'moves' | 'load' | 'wallMs'>,
+  spread?: Spread,
 ): NodeId | undefined {
   const suspects = suspectsOf(moves, wallMs)
   const staying = shard.replicas.filter((node) => node !== from)
   const able = nodes.filter(({ nodeId }) => nodeId !== from && !suspects.has(nodeId))
-  return chooseReplacement(staying, able, load)?.nodeId
+  return chooseReplacement(staying, able, load, spread)?.nodeId
 }
 
 /** What one replica move changes in a shard, and how urgent it is. */
 interface NeededMove {
-  readonly shard: Shard
+  readonly shard: AssignedShard
   /** Undefined: the shard gets one more replica. */
   readonly from: NodeId | undefined
   /** Undefined: the best node without a replica of the shard. */
@@ -69,31 +72,32 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
   const suspects = suspectsOf(moves, wallMs)
   const targets = nodes.filter((node) => canGetReplicas(node) && !suspects.has(node.nodeId))
   /** By the number of nodes that the shard can still lose. */
-  const waiting: NeededMove[][] = []
+  const waiting: (NeededMove & { readonly spread: Spread | undefined })[][] = []
   // A page does not show that a replica is about to be removed.
   const losing = new Set(running.map(({ shardId }) => shardId))
   for (const page of pages) {
     const { places } = factsOf(page)
     const count = wanted(page)
     if (haveReplicas(page, count) && ![...lost].some((node) => places.has(node))) continue
+    const spread = world.spread?.(page)
     for (const shard of page.shards) {
       const { replicas } = shard
       if (shard.change !== undefined || shard.status !== 'assigned') continue
       const spare = replicas.filter((node) => up.has(node)).length - Math.floor(replicas.length / 2) - 1
       // Only a leader with a write quorum can feed a new replica, or do without an old one.
       if (spare < 0) continue
-      const needed = neededMove(shard, count, { nodes, lost, up, load })
+      const needed = neededMove(shard, count, spread, { nodes, lost, up, load })
       if (needed === undefined || (needed.to !== undefined && losing.has(shard.shardId))) continue
       if (needed.to === undefined && targets.every(({ nodeId }) => replicas.includes(nodeId))) continue
       // Nothing is in danger while a shard has too many replicas.
       const others = (waiting[needed.to === undefined ? spare : REPLICAS_MAX] ??= [])
-      if (others.length < room) others.push(needed)
+      if (others.length < room) others.push({ ...needed, spread })
     }
   }
   const tally = new LoadTally(load)
   const planned: PlannedMove[] = []
-  for (const { shard, from, to: known, why } of waiting.flat().slice(0, room)) {
-    const to = known ?? targetOf(shard, from, { ...world, load: tally.loads })
+  for (const { shard, from, to: known, why, spread } of waiting.flat().slice(0, room)) {
+    const to = known ?? targetOf(shard, from, { ...world, load: tally.loads }, spread)
     if (to === undefined) continue
     if (known === undefined) tally.add(to, { replicas: 1 })
     planned.push({ shardId: shard.shardId, from: from ?? to, to, why })
@@ -104,13 +108,14 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
 function neededMove(
   shard: AssignedShard,
   wanted: number,
+  spread: Spread | undefined,
   { nodes, lost, up, load }: Pick<MovePlanWorld, 'nodes' | 'lost' | 'load'> & { readonly up: ReadonlySet<NodeId> },
 ): NeededMove | undefined {
   const { replicas, leader } = shard
   const leaving = replicas.filter((node) => lost.has(node))
   const gone = leaving.find((node) => !up.has(node)) ?? leaving[0]
   if (replicas.length > wanted) {
-    const from = gone ?? chooseSurplus(replicas, nodes, load, leader)
+    const from = gone ?? chooseSurplus(replicas, nodes, load, leader, spread)
     const to = from === leader ? replicas.find((node) => node !== from) : leader
     return { shard, from, to, why: COUNT_MOVE }
   }

@@ -1,5 +1,5 @@
 import { chooseReplacement, chooseSurplus, LoadTally } from '@meridian/topology'
-import type { NodeId, NodeRecord, Page, ShardId } from '@meridian/topology'
+import type { NodeId, NodeRecord, Page, ShardId, Spread } from '@meridian/topology'
 import type { ShardPosition } from '../replica-move/replica-positions.ts'
 
 /** A shard that this region follows, and that needs a new replica in place of a lost one, one more, or one fewer. */
@@ -20,6 +20,8 @@ export interface RepairWorld {
   readonly lost: ReadonlySet<NodeId>
   /** Replicas that each shard of a page is to have. */
   readonly wanted: (page: Page) => number
+  /** Absent: zones, then hosts. */
+  readonly spread?: (page: Page) => Spread
   readonly load: LoadTally['loads']
   /** Whether a shard was repaired within the last `standbyRepairMs`. */
   readonly isRecent: (shard: ShardId) => boolean
@@ -38,15 +40,17 @@ export function repairsOf(world: RepairWorld): Repair[] {
   const repairs: Repair[] = []
   for (const page of pages) {
     const count = wanted(page)
+    const spread = world.spread?.(page)
     for (const { shardId, replicas } of page.shards) {
       if (repairs.length >= repairsMax) return repairs
       const gone = replicas.find((node) => lost.has(node))
       if (gone === undefined && replicas.length === count) continue
-      const leaving = gone ?? (replicas.length > count ? chooseSurplus(replicas, nodes, tally.loads) : undefined)
+      const leaving =
+        gone ?? (replicas.length > count ? chooseSurplus(replicas, nodes, tally.loads, undefined, spread) : undefined)
       const staying = replicas.filter((node) => node !== leaving)
       if (isRecent(shardId) || !staying.every((node) => up.has(node))) continue
       const isAdded = staying.length < count
-      const added = isAdded ? chooseReplacement(staying, nodes, tally.loads)?.nodeId : undefined
+      const added = isAdded ? chooseReplacement(staying, nodes, tally.loads, spread)?.nodeId : undefined
       if (isAdded && added === undefined) continue
       if (added !== undefined) tally.add(added, { replicas: 1 })
       repairs.push({ page, shardId, staying, added })

@@ -2,7 +2,7 @@ import type { Clock, Logger } from '@meridian/loop'
 import { isMeridianError } from '@meridian/topology'
 import type { NodeId, Page, RangeId, RegionId, Revision, Shard, ShardId } from '@meridian/topology'
 import type { OtherRegions } from '../other-regions.ts'
-import { replicasWanted } from '../owned-ranges.ts'
+import { replicasWanted, spreadWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { loadOf } from '../pages/page-world.ts'
 import { lostNodes } from '../replica-move/lost-nodes.ts'
@@ -109,6 +109,7 @@ export class StandbyRepairer {
       nodes,
       lost,
       wanted: (page) => replicasWanted(ranges, page),
+      spread: (page) => spreadWanted(ranges, page),
       load: loadOf({ pages: view.pages, nodes }),
       isRecent: (shard) => this.#repairedMs.has(shard),
       repairsMax: RegionLimits.standbyRepairsMax,

@@ -39,7 +39,16 @@ export interface SetReplicationRequest {
     | undefined;
   /** What replaces a standby region that is lost. Absent: as before. */
   spares: SpareRegions | undefined;
-  load: LoadPolicy | undefined;
+  load:
+    | LoadPolicy
+    | undefined;
+  /** Over which failure domains the replicas of a shard are spread. Absent: as before. */
+  spread: SpreadLabels | undefined;
+}
+
+export interface SpreadLabels {
+  /** Names of labels of nodes, the most important first. */
+  labels: string[];
 }
 
 export interface SpareRegions {
@@ -505,6 +514,7 @@ function createBaseSetReplicationRequest(): SetReplicationRequest {
     leaderZones: undefined,
     spares: undefined,
     load: undefined,
+    spread: undefined,
   };
 }
 
@@ -530,6 +540,9 @@ export const SetReplicationRequest: MessageFns<SetReplicationRequest> = {
     }
     if (message.load !== undefined) {
       LoadPolicy.encode(message.load, writer.uint32(58).fork()).join();
+    }
+    if (message.spread !== undefined) {
+      SpreadLabels.encode(message.spread, writer.uint32(482).fork()).join();
     }
     return writer;
   },
@@ -601,6 +614,60 @@ export const SetReplicationRequest: MessageFns<SetReplicationRequest> = {
             }
 
             message.load = LoadPolicy.decode(reader, reader.uint32());
+            continue;
+          }
+          case 60: {
+            if (tag !== 482) {
+              break;
+            }
+
+            message.spread = SpreadLabels.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSpreadLabels(): SpreadLabels {
+  return { labels: [] };
+}
+
+export const SpreadLabels: MessageFns<SpreadLabels> = {
+  encode(message: SpreadLabels, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.labels) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SpreadLabels {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSpreadLabels();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.labels.push(reader.string());
             continue;
           }
         }

@@ -24,6 +24,13 @@ export interface RegisterNodeRequest {
   version: string;
   format: number;
   oldestFormat: number;
+  /** Failure domains of the node besides its zone and host. */
+  labels: NodeLabel[];
+}
+
+export interface NodeLabel {
+  name: string;
+  value: string;
 }
 
 export interface RegisterNodeResponse {
@@ -124,6 +131,7 @@ function createBaseRegisterNodeRequest(): RegisterNodeRequest {
     version: "",
     format: 0,
     oldestFormat: 0,
+    labels: [],
   };
 }
 
@@ -158,6 +166,9 @@ export const RegisterNodeRequest: MessageFns<RegisterNodeRequest> = {
     }
     if (message.oldestFormat !== 0) {
       writer.uint32(72).uint32(message.oldestFormat);
+    }
+    for (const v of message.labels) {
+      NodeLabel.encode(v!, writer.uint32(482).fork()).join();
     }
     return writer;
   },
@@ -245,6 +256,71 @@ export const RegisterNodeRequest: MessageFns<RegisterNodeRequest> = {
             }
 
             message.oldestFormat = reader.uint32();
+            continue;
+          }
+          case 60: {
+            if (tag !== 482) {
+              break;
+            }
+
+            message.labels.push(NodeLabel.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNodeLabel(): NodeLabel {
+  return { name: "", value: "" };
+}
+
+export const NodeLabel: MessageFns<NodeLabel> = {
+  encode(message: NodeLabel, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeLabel {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeLabel();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
             continue;
           }
         }

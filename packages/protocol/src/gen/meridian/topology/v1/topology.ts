@@ -53,6 +53,8 @@ export interface Range {
   leaderZones: string[];
   /** Regions that replace a standby region that is lost, the first choice first. */
   spares: string[];
+  /** Labels of nodes over whose values the replicas of a shard are spread. None: zone, then host. */
+  spread: string[];
   load: LoadPolicy | undefined;
 }
 
@@ -325,6 +327,7 @@ function createBaseRange(): Range {
     replicas: 0,
     leaderZones: [],
     spares: [],
+    spread: [],
     load: undefined,
   };
 }
@@ -381,6 +384,9 @@ export const Range: MessageFns<Range> = {
     }
     for (const v of message.spares) {
       writer.uint32(122).string(v!);
+    }
+    for (const v of message.spread) {
+      writer.uint32(482).string(v!);
     }
     if (message.load !== undefined) {
       LoadPolicy.encode(message.load, writer.uint32(130).fork()).join();
@@ -519,6 +525,14 @@ export const Range: MessageFns<Range> = {
             }
 
             message.spares.push(reader.string());
+            continue;
+          }
+          case 60: {
+            if (tag !== 482) {
+              break;
+            }
+
+            message.spread.push(reader.string());
             continue;
           }
           case 16: {
