@@ -38,6 +38,8 @@ export interface NodeRecord {
   readonly duty: NodeDuty
   /** When the region noted that the node is down, wall clock, ms. Absent while it is up. */
   readonly downSinceMs?: number
+  /** The node is down, and tried to come back with an empty disk. So nobody waits for its replicas. */
+  readonly diskLost?: boolean
   /** Release that registered: see `reportedRelease`. */
   readonly version?: string
   readonly format?: number

@@ -1,7 +1,7 @@
 import { formatTimestamp, parseTimestamp } from '@meridian/hlc'
 import type { Timestamp } from '@meridian/hlc'
 import { keyspaceName, nodeId, operationId, rangeId, regionId, zoneId } from './ids.ts'
-import { counter, integer, list, object, oneOf, optional, RecordCodec, text, textsByName } from './json-record.ts'
+import { counter, flag, integer, list, object, oneOf, optional, RecordCodec, text, textsByName } from './json-record.ts'
 import type { Field } from './json-record.ts'
 import { keyBytes, keyOfBytes } from './key.ts'
 import type { Key } from './key.ts'
@@ -73,6 +73,7 @@ const nodes = new RecordCodec<NodeRecord>(
     nodeEpoch: counter(nodeEpoch),
     status: oneOf(NODE_STATUSES),
     duty: oneOf(NODE_DUTIES),
+    diskLost: optional(flag),
     downSinceMs: optional(integer()),
     version: optional(text()),
     format: optional(integer()),

@@ -84,6 +84,7 @@ export class NodeRegistry {
       const last = await store.get(attemptsKey, { signal })
       const held = await store.get(INCARNATION_KEY, { signal })
       if (held === undefined) throw new MeridianError('UNAVAILABLE', 'the regional store is empty')
+      if (stored !== undefined && registration.previousEpoch === 0n) await this.#noteEmptyDisk(stored, signal)
       const decided = decideRegistration(
         this.#options.region,
         registration,
@@ -121,6 +122,18 @@ export class NodeRegistry {
       'UNAVAILABLE',
       `The record of node ${id} changed under ${RegionLimits.registerAttemptsMax} registrations.`,
     )
+  }
+
+  /**
+   * Notes that a node that is down has lost its disk (R22). One that is up may be another process with the same id. If it is
+   * not, it is down when it tries again. The note ends if the node registers with its old disk after all.
+   */
+  async #noteEmptyDisk({ key, value, modRevision }: StoreRecord, signal: AbortSignal): Promise<void> {
+    const node = decodeNode(value)
+    if (node.status === 'up' || node.diskLost === true) return
+    const guards = [{ kind: 'mod-revision' as const, key, equals: modRevision }]
+    const operations = [{ kind: 'put' as const, key, value: encodeNode({ ...node, diskLost: true }) }]
+    await this.#options.writer.commit({ guards, operations }, undefined, signal)
   }
 
   /**
@@ -194,7 +207,8 @@ export function decideRegistration(
   if (known === undefined ? previousEpoch > floor : previousEpoch !== handedOut) {
     throw new MeridianError(
       'NODE_ID_TAKEN',
-      `Node ${id} reports node epoch ${previousEpoch}, but the last one that it was given is ${handedOut}.`,
+      `Node ${id} reports node epoch ${previousEpoch}, but the last one that it was given is ${handedOut}. ` +
+        'Start it with its own disk, or decommission it and start one with another id.',
       { details: { presented: String(previousEpoch), last: String(handedOut) } },
     )
   }

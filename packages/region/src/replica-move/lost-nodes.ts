@@ -23,15 +23,15 @@ export function downNodes({ nodes, wallMs, replaceAfterMs, isBraked }: LossSight
   const present = nodes.filter(({ duty }) => duty !== 'decommissioned')
   const down = present.filter(({ status }) => status === 'down')
   const isTooMany = isBraked || isPartition(down.length, present.length)
-  return down.map(({ nodeId, downSinceMs = wallMs }) => ({
+  return down.map(({ nodeId, downSinceMs = wallMs, diskLost = false }) => ({
     nodeId,
-    replacedInMs: isTooMany ? Infinity : Math.max(0, downSinceMs + replaceAfterMs - wallMs),
+    replacedInMs: isTooMany ? Infinity : diskLost ? 0 : Math.max(0, downSinceMs + replaceAfterMs - wallMs),
   }))
 }
 
 /**
  * The nodes whose replicas move to other nodes: those that are leaving or decommissioned, and those that were down for
- * too long.
+ * too long or have lost their disk.
  */
 export function lostNodes(sight: LossSight): ReadonlySet<NodeId> {
   const going = sight.nodes.filter(({ duty }) => duty === 'leaving' || duty === 'decommissioned')

@@ -1,5 +1,5 @@
 import { movesOf } from './move-driver.ts'
-import { nodeId, operationId, rangeId, shardId } from '@meridian/topology'
+import { nodeEpoch, nodeId, operationId, rangeId, shardId } from '@meridian/topology'
 import type { OperationId } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import { missingReplicas } from '../node-leases/node-leases.ts'
@@ -273,6 +273,25 @@ describe('a node that is down (R22)', () => {
     expect(server.view.nodes.get(nodeId('c'))?.node.downSinceMs).toBeUndefined()
     expect(movesOf(server.view)).toEqual([])
     expect(shardText(server)).toMatch(/^abc /)
+  })
+
+  it('loses them at once if it comes back with an empty disk', async () => {
+    const { rig, server } = await opened()
+    await using _ = rig
+    const node = rig.node('c')
+    const { epoch } = node
+    node.kill()
+    await rig.pass(2 * NODE_WAIT_MS)
+    node.epoch = nodeEpoch(0)
+    await expect(node.register(server, rig.signal)).rejects.toMatchObject({ code: 'NODE_ID_TAKEN' })
+    await rig.pass(4000)
+    expect(shardText(server)).toMatch(/^abd /)
+    // Its disk was only not mounted.
+    node.epoch = epoch
+    await node.register(server, rig.signal)
+    await rig.pass(100)
+    expect(server.view.nodes.get(node.id)?.node).not.toHaveProperty('diskLost')
+    expect(rig.violations()).toEqual([])
   })
 
   it('keeps them while half of the nodes are down', async () => {
