@@ -98,7 +98,7 @@ export function recentOperations(
   for (const entry of journal.values()) {
     add(entry.kind, entry.phase, entry.updatedWallMs, entry.kind === 'transfer' && entry.abortCause === 'requested')
   }
-  for (const { move } of moves.values()) add('move', move.phase, move.updatedWallMs, false)
+  for (const { move } of moves.values()) add('move', move.phase, move.updatedWallMs, move.withdrawn === true)
   return [...counts.values()]
 }
 

@@ -15,9 +15,12 @@ const LOOK_EVERY_MS = 500
 /** To plan for a large region takes seconds of CPU time, so the command pauses this many times as long as an answer took. */
 const PAUSE_FACTOR = 10
 
+const ORDERS = ['pause', 'abort', 'resume'] as const
+
 interface RebalanceOptions {
   readonly dryRun?: boolean
   readonly pause?: boolean
+  readonly abort?: boolean
   readonly resume?: boolean
   readonly wait: boolean
 }
@@ -29,11 +32,14 @@ export function addRebalance(program: Command): void {
     .description(
       'Moves replicas and leaderships until each node has its share, a few at a time. A region does this by itself when ' +
         'nothing else has changed there for a minute; this command does not wait for that. If you interrupt it, the ' +
-        'region goes on. --pause stops it until --resume.',
+        'region goes on. --pause and --abort stop it until --resume.',
     )
     .argument('<region>', 'the region', regionId)
     .addOption(new Option('--dry-run', 'only show what would move').conflicts(['pause', 'resume']))
     .addOption(new Option('--pause', 'move nothing for balance from now on').conflicts('resume'))
+    .addOption(
+      new Option('--abort', 'pause, and take back the copies that run').conflicts(['dryRun', 'pause', 'resume']),
+    )
     .option('--resume', 'end the pause')
     .option('--no-wait', 'return as soon as it has begun')
     .action(async (region: RegionId, options: RebalanceOptions, self: Command) => {
@@ -44,7 +50,7 @@ export function addRebalance(program: Command): void {
       if (!client.router.map.global.regions.has(region))
         throw new MeridianError('REGION_UNKNOWN', `there is no region ${region}`)
       const server = client.calls.of(NodeOperationServiceDefinition, callOptions(context), region)
-      const order = options.dryRun ? 'look' : options.pause ? 'pause' : options.resume ? 'resume' : 'begin'
+      const order = options.dryRun ? 'look' : (ORDERS.find((each) => options[each]) ?? 'begin')
       const ask = () => persistently(context, () => server.balanceRegion({ order }))
       let beganMs = clock.nowMs()
       const first = await ask()

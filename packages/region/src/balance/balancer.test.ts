@@ -193,6 +193,24 @@ describe('an operator', () => {
     expect(held(server)).toMatch(/g0$/)
   })
 
+  it('aborts it: copies that run are taken back, and their target is not blamed', async () => {
+    const { rig, server } = await opened()
+    await using _ = rig
+    await rig.join('d@z1')
+    rig.positions.stuck.add('d')
+    await balancer(server, async (present) => present.begin())
+    await rig.pass(3000)
+    expect(held(server)).toBe('a9 b9 c9 d4')
+    await balancer(server, (present) => present.pause(true, rig.signal))
+    await server.controller.acting(({ moves }) => moves.abortBalancing(rig.signal))
+    rig.positions.stuck.clear()
+    await rig.pass(3000)
+    expect(held(server)).toBe('a9 b9 c9 d0')
+    await balancer(server, (present) => present.pause(false, rig.signal))
+    await rig.pass(AFTER_MS)
+    expect(held(server)).toBe('a5 b9 c9 d4')
+  })
+
   it('pauses it, also for the next controller, and resumes it', async () => {
     const { rig, server } = await opened()
     await using _ = rig

@@ -13,10 +13,13 @@ export function balanceHandlers(
 ): Pick<HandlersOf<typeof NodeOperationServiceDefinition>, 'balanceRegion'> {
   return {
     balanceRegion: ({ order }, { signal }) =>
-      parts().controller.acting(async ({ balancer }) => {
+      parts().controller.acting(async ({ balancer, moves }) => {
         if (order === 'begin') balancer.begin()
         else if (order === 'pause' || order === 'resume') await balancer.pause(order === 'pause', signal)
-        else if (order !== 'look') throw new MeridianError('INVALID_ARGUMENT', `there is no order ${order}`)
+        else if (order === 'abort') {
+          await balancer.pause(true, signal)
+          await moves.abortBalancing(signal)
+        } else if (order !== 'look') throw new MeridianError('INVALID_ARGUMENT', `there is no order ${order}`)
         const { paused, waits = '', moving, replicas, leaders } = await balancer.outlook()
         return { paused, waits, moving, replicas: toWire(replicas), leaders: toWire(leaders) }
       }),

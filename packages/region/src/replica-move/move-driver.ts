@@ -18,7 +18,7 @@ import type { MoveSight, MoveStep } from './move-core.ts'
 import { gone, movesToBegin, suspectsOf, targetOf } from './move-planner.ts'
 import { freeShards, isServed } from './release.ts'
 import type { ReleasedShard } from './release.ts'
-import { encodeMove, isOver, moveKey } from './move-record.ts'
+import { BALANCE_MOVE, encodeMove, isOver, moveKey } from './move-record.ts'
 import type { ReplicaMove } from './move-record.ts'
 import { replicasWanted, spreadWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
@@ -98,6 +98,9 @@ export class MoveDriver {
         if (same) return known
         throw new MeridianError('OPERATION_REUSED', `Operation ${order.operation} is another move.`)
       }
+      // The balancer may have planned this move just before the pause.
+      if (order.operation.startsWith(BALANCE_MOVE) && view.balance?.record.paused === true)
+        throw new MeridianError('REGION_BUSY', 'Balancing is paused.')
       const found = view.shard(order.shardId)
       if (found === undefined) throw new MeridianError('SHARD_UNKNOWN', `No page here has shard ${order.shardId}.`)
       if (!found.shard.replicas.includes(order.from)) {
@@ -135,9 +138,21 @@ export class MoveDriver {
       const found = view.shard(stored.move.shardId)
       const decision = found === undefined ? undefined : abortMove(found.stored.page, stored.move.shardId)
       if (decision?.ok === false) throw decision.error
-      const aborted = { ...stored.move, phase: 'aborted' as const, note: 'aborted by request' }
+      const aborted = { ...stored.move, phase: 'aborted' as const, note: 'aborted by request', withdrawn: true }
       return this.#commit(stored.modRevision, aborted, found?.stored, decision, either)
     })
+  }
+
+  /** Takes back the moves for balance that still copy. The others are about to end. */
+  async abortBalancing(signal: AbortSignal): Promise<void> {
+    for (const { operation } of this.#moves().filter((move) => move.operation.startsWith(BALANCE_MOVE))) {
+      const isCopying = (): boolean => this.#options.view.moves.get(operation)?.move.phase === 'joining'
+      try {
+        if (isCopying()) await this.abort(operation, signal)
+      } catch (error) {
+        if (isCopying()) throw error
+      }
+    }
   }
 
   /**

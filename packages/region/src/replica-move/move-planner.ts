@@ -29,8 +29,8 @@ export interface MovePlanWorld {
 /** Nodes to which `suspectFailures` moves failed within `suspectMs`. They are no targets for a while. */
 export function suspectsOf(moves: readonly ReplicaMove[], wallMs: number): ReadonlySet<NodeId> {
   const failed = new Map<NodeId, number>()
-  for (const { phase, to, updatedWallMs } of moves) {
-    if (phase !== 'aborted' || wallMs - updatedWallMs >= RegionLimits.suspectMs) continue
+  for (const { phase, to, updatedWallMs, withdrawn } of moves) {
+    if (phase !== 'aborted' || withdrawn === true || wallMs - updatedWallMs >= RegionLimits.suspectMs) continue
     failed.set(to, (failed.get(to) ?? 0) + 1)
   }
   return new Set([...failed].filter(([, times]) => times >= RegionLimits.suspectFailures).map(([node]) => node))

@@ -1,4 +1,14 @@
-import { integer, nodeId, oneOf, operationId, parseShardId, RecordCodec, text } from '@meridian/topology'
+import {
+  flag,
+  integer,
+  nodeId,
+  oneOf,
+  operationId,
+  optional,
+  parseShardId,
+  RecordCodec,
+  text,
+} from '@meridian/topology'
 import type { OperationId, ReplicaStep, ShardId } from '@meridian/topology'
 
 /**
@@ -22,6 +32,8 @@ export interface ReplicaMove extends ReplicaStep {
   readonly phase: MovePhase
   /** What the move waits for, or why it ended. */
   readonly note: string
+  /** An operator aborted it, so it says nothing about its target. */
+  readonly withdrawn?: boolean
   readonly startedWallMs: number
   readonly updatedWallMs: number
 }
@@ -48,6 +60,7 @@ const moves = new RecordCodec<ReplicaMove>('move', {
   to: text(nodeId),
   phase: oneOf(MOVE_PHASES),
   note: text(),
+  withdrawn: optional(flag),
   startedWallMs: integer(),
   updatedWallMs: integer(),
 })

@@ -414,7 +414,10 @@ export interface AbortMoveResponse {
 }
 
 export interface BalanceRegionRequest {
-  /** "look"; "begin": do not wait until the region was at rest for a while; "pause"; "resume". */
+  /**
+   * "look"; "begin": do not wait until the region was at rest for a while; "pause"; "resume";
+   * "abort": pause, and take back the copies that run.
+   */
   order: string;
 }
 
