@@ -3,6 +3,8 @@ import type { NodeId, Page, RangeId, RegionId } from '@meridian/topology'
 export interface OwnerPage {
   readonly region: RegionId
   readonly page: Page
+  /** As in `StandbyPage`. */
+  readonly addressOf?: (node: NodeId) => string | undefined
 }
 
 export interface StandbyPage {

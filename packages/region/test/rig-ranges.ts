@@ -148,7 +148,8 @@ export class RigOthers implements OtherRegions {
    */
   put(region: string, page: Page): void {
     const name = regionId(region)
-    if (page.role === 'owner') this.#owners.set(page.rangeId, { region: name, page })
+    if (page.role === 'owner')
+      this.#owners.set(page.rangeId, { region: name, page, addressOf: (id) => `${id}.${region}:7001` })
     else
       this.#standbys.set(`${page.rangeId}@${region}`, { region: name, page, addressOf: (id) => `${id}.${region}:7001` })
     this.#changed([page.rangeId])

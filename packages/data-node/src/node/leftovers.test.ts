@@ -13,7 +13,7 @@ const DELETE_AFTER_MS = 60_000
 const G2 = token(2, 1)
 
 /** A node with one entry of one shard, which its region then takes from it. */
-async function leftover() {
+async function leftover(entries = 1) {
   const clock = new ManualClock()
   const storage = new MemoryStorage(new MemoryDisk(), (flush) => queueMicrotask(flush))
   const host = new ShardHost({
@@ -41,7 +41,7 @@ async function leftover() {
       install: false,
     })
   }
-  await append(1)
+  if (entries > 0) await append(1)
   const record = {
     shardId: ID,
     rangeId: rangeId(1),
@@ -161,4 +161,23 @@ it('data of a shard stays while a leader uses it, and while entries are in quara
   node.host.countQuarantine()
   await node.pass(3 * DELETE_AFTER_MS)
   expect([node.asked, node.entries()]).toEqual([[], 7])
+})
+
+it('what a copy leaves that broke off is deleted', async () => {
+  await using node = await leftover(0)
+  const previous = { index: 50, token: G2 }
+  await node.host.replicaRequest(nodeId('n2'), {
+    kind: 'append',
+    token: G2,
+    previous,
+    entries: [],
+    commitIndex: 50,
+    install: true,
+  })
+  expect(node.host.position.installing).toBe(true)
+  await node.host.replicaRequest(nodeId('n3'), { kind: 'seal', token: token(2, 2) })
+  expect(node.host.position.installing).toBe(false)
+  node.region.released = [{ shardId: ID, generation: 2n }]
+  await node.pass(1.5 * DELETE_AFTER_MS)
+  expect(node.hosts.size).toBe(0)
 })

@@ -1,5 +1,5 @@
 import type { Clock, Logger } from '@meridian/loop'
-import { generation, MeridianError, parseShardId } from '@meridian/topology'
+import { generation, keyBytes, MeridianError, parseShardId } from '@meridian/topology'
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import type { NodeStorage } from '../storage/node-storage.ts'
 import { NODE_LIMITS } from './node-config.ts'
@@ -86,7 +86,10 @@ export class Leftovers {
     for (const shard of this.#asked.keys()) hosts.delete(shard)
     try {
       await storage.settled()
-      const request = { nodeId, shardIds: [...this.#asked.keys()] }
+      const keys = [...this.#asked.values()].flatMap(({ someKey }) =>
+        someKey === undefined ? [] : [Buffer.from(keyBytes(someKey))],
+      )
+      const request = { nodeId, shardIds: [...this.#asked.keys()], keys }
       const { shards } = await api.ask((client) =>
         client.releaseShards(request, { timeoutMs: NODE_LIMITS.releaseMs, signal }),
       )

@@ -263,9 +263,15 @@ export class ShardHost {
 
   /** Whether there is data here that nobody has used for `ms`. Entries in quarantine keep it. */
   isLeftover(ms: number): boolean {
-    const { log, incoming } = this.#state
+    // A copy that broke off has no log, but its parts are on disk.
+    const { log, installs } = this.#state
     if (this.#unusedSinceMs === undefined || this.#quarantined > 0) return false
-    return this.#options.clock.nowMs() - this.#unusedSinceMs >= ms && (log.lastIndex > 0 || incoming !== undefined)
+    return this.#options.clock.nowMs() - this.#unusedSinceMs >= ms && (log.lastIndex > 0 || installs > 0)
+  }
+
+  /** A key of this shard, if one is known. */
+  get someKey(): Key | undefined {
+    return this.#newest?.start ?? this.#state.shard.someKey
   }
 
   /** Waits anew before the data counts as a leftover. */

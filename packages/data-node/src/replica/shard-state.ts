@@ -95,6 +95,10 @@ export class ShardState {
     return stored === undefined ? 0 : key.length + stored.value.length
   }
 
+  get someKey(): Key | undefined {
+    return this.#values.keys().next().value
+  }
+
   get(key: Key): StoredValue | undefined {
     return this.#values.get(key)
   }

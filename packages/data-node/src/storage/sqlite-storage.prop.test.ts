@@ -273,6 +273,28 @@ describe('the store of a node', () => {
     expect(storage.load(other)?.entries).toHaveLength(10)
   })
 
+  it.each(['is forgotten', 'ends with its process'])('gives the space of half a copy back that %s', async (how) => {
+    await using dir = await tempDir()
+    const [shard] = SHARDS
+    const open = () => new SqliteStorage({ dataDir: dir.path, nodeId: self })
+    const size = () => statSync(`${dir.path}/node.sqlite`).size
+    const values = Array.from(
+      { length: 600 },
+      (_, at) => [keyOfText(`k${at}`), { value: Buffer.alloc(16_384), index: 1 }] as const,
+    )
+    let storage = open()
+    await storage.stage(shard, 1, { values, sessions: [] })
+    expect(size()).toBeGreaterThan(9_000_000)
+    if (how === 'is forgotten') await storage.forget(shard)
+    else {
+      await storage[Symbol.asyncDispose]()
+      storage = open()
+    }
+    for (let probes = 0; probes < 12; probes += 1) await storage.probe(probes)
+    await storage[Symbol.asyncDispose]()
+    expect(size()).toBeLessThan(900_000)
+  })
+
   it('returns a quarantine in pages, and keeps it until an operator drops it', async () => {
     await using dir = await tempDir()
     await using storage = new SqliteStorage({ dataDir: dir.path, nodeId: self })

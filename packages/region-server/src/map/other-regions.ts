@@ -34,10 +34,10 @@ export class FedRegions implements OtherRegions, Disposable {
 
   ownerPage(id: RangeId): OwnerPage | undefined {
     let best: OwnerPage | undefined
-    for (const { region, pages } of this.#others()) {
+    for (const { region, pages, nodes } of this.#others()) {
       const page = pages.get(id)
       if (page?.role !== 'owner' || (best !== undefined && best.page.generation >= page.generation)) continue
-      best = { region, page }
+      best = { region, page, addressOf: (node) => nodes.get(node)?.address }
     }
     return best
   }

@@ -2,6 +2,7 @@ import type { NodeServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
   checkRelease,
+  keyOfBytes,
   MeridianError,
   nodeEpoch,
   nodeId,
@@ -66,11 +67,11 @@ export function nodeHandlers(
       return {}
     },
 
-    releaseShards: async ({ nodeId: id, shardIds }, call) => {
-      if (shardIds.length > RegionLimits.releasesMax)
+    releaseShards: async ({ nodeId: id, shardIds, keys }, call) => {
+      if (Math.max(shardIds.length, keys.length) > RegionLimits.releasesMax)
         throw new MeridianError('REQUEST_TOO_LARGE', `a request names at most ${RegionLimits.releasesMax} shards`)
-      const [node, shards] = [nodeId(id), shardIds.map(parseShardId)]
-      return { shards: await parts().controller.acting(({ moves }) => moves.release(node, shards, call.signal)) }
+      const question = { node: nodeId(id), shards: shardIds.map(parseShardId), keys: keys.map(keyOfBytes) }
+      return { shards: await parts().controller.acting(({ moves }) => moves.release(question, call.signal)) }
     },
   }
 }

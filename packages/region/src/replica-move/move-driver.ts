@@ -16,10 +16,11 @@ import { lostNodes } from './lost-nodes.ts'
 import { nextStep, progressOf } from './move-core.ts'
 import type { MoveSight, MoveStep } from './move-core.ts'
 import { gone, movesToBegin, suspectsOf, targetOf } from './move-planner.ts'
-import { freeShards, isServed } from './release.ts'
-import type { ReleasedShard } from './release.ts'
+import { releasedShards } from './release.ts'
+import type { ReleasedShard, ReleaseQuestion } from './release.ts'
 import { BALANCE_MOVE, encodeMove, isOver, moveKey } from './move-record.ts'
 import type { ReplicaMove } from './move-record.ts'
+import type { OtherRegions } from '../other-regions.ts'
 import { replicasWanted, spreadWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { haveReplicas } from '../pages/page-facts.ts'
@@ -37,6 +38,7 @@ import type { Turns } from '../controller/turns.ts'
 export interface MoveDriverOptions {
   readonly view: RegionView
   readonly ranges: OwnedRanges
+  readonly others: OtherRegions
   readonly positions: ReplicaPositions
   readonly writer: TermWriter
   readonly turns: Turns
@@ -156,24 +158,14 @@ export class MoveDriver {
   }
 
   /**
-   * Which of these shards the other nodes have without `node`, with their generations. The node deletes what it has of
+   * Which of these shards the other nodes have without the node, with their generations. The node deletes what it has of
    * them (R23).
    */
-  async release(node: NodeId, asked: readonly ShardId[], signal: AbortSignal): Promise<ReleasedShard[]> {
-    const { view, ranges, writer, turns } = this.#options
+  async release(question: ReleaseQuestion, signal: AbortSignal): Promise<ReleasedShard[]> {
+    const { writer, turns } = this.#options
     // An empty commit: then this server has applied everything that was committed before the node asked.
     if (!(await turns.take(signal, (either) => writer.commit([], [], either)))) return []
-    const pages = [...view.pages.values()].map(({ page }) => page)
-    const found = pages
-      .filter((page) => ranges.get(page.rangeId)?.generation === page.generation)
-      .flatMap((page) => freeShards(pages, page, node, asked).map((shard) => ({ page, shard, also: [] })))
-    const survey = await this.#survey.ask(found, signal)
-    return found
-      .filter(({ page, shard }) => isServed(page, shard, survey.get(shard.shardId) ?? new Map()))
-      .map(({ page, shard }) => {
-        const leader = shard.status === 'assigned' ? view.nodes.get(shard.leader)?.node : undefined
-        return { shardId: shard.shardId, generation: page.generation, leaderAddress: leader?.address ?? '' }
-      })
+    return releasedShards({ ...this.#options, survey: this.#survey }, question, signal)
   }
 
   /** What a running move waits for. Empty if it does not wait. */

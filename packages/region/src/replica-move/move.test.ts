@@ -1,7 +1,16 @@
 import { movesOf } from './move-driver.ts'
-import { nodeEpoch, nodeId, operationId, rangeId, shardId } from '@meridian/topology'
+import {
+  generation as generationOf,
+  keyOfText,
+  nodeEpoch,
+  nodeId,
+  operationId,
+  rangeId,
+  shardId,
+  token,
+} from '@meridian/topology'
 import type { OperationId } from '@meridian/topology'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { missingReplicas } from '../node-leases/node-leases.ts'
 import { REGION_TIMING, RegionLimits } from '../region-timing.ts'
 import { NODE_WAIT_MS, Rig } from '../../test/rig.ts'
@@ -193,7 +202,10 @@ describe('the data that a moved replica leaves (R23)', () => {
   const release = async (server: RigServer, node: string, rig: Rig) =>
     (
       await server.controller.acting(({ moves }) =>
-        moves.release(nodeId(node), [SHARD, shardId(rangeId(9), 9)], rig.signal),
+        moves.release(
+          { node: nodeId(node), shards: [SHARD, shardId(rangeId(9), 9)], keys: [keyOfText('a')] },
+          rig.signal,
+        ),
       )
     ).map(({ shardId: id, generation }) => `${id} g${generation}`)
 
@@ -214,6 +226,33 @@ describe('the data that a moved replica leaves (R23)', () => {
     await release(server, 'c', rig)
     expect([await release(server, 'c', rig), await release(server, 'd', rig)]).toEqual([['1.0 g1'], []])
   })
+
+  it.each([1, 7])(
+    'may be deleted once another region serves the shard in range %i, unless this node has a standby copy',
+    async (id) => {
+      const { rig, server } = await opened()
+      await using _ = rig
+      const page = server.view.pages.get(rangeId(1))?.page
+      if (page === undefined) throw new Error('no page')
+      const shards = page.shards.map((shard) => ({ ...shard, replicas: [nodeId('u')], leader: nodeId('u') }))
+      const leaderIs = (role: 'serving' | 'sealing') => {
+        const log = { lastIndex: 1, commitIndex: 1, lastToken: token(2, 1), installing: false }
+        vi.spyOn(rig.positions, 'positions').mockResolvedValue([
+          { ...log, shardId: SHARD, promised: token(2, 1), role },
+        ])
+      }
+      rig.ranges.set(`${id}:-@us/eu#2`)
+      rig.others.put('us', { ...page, rangeId: rangeId(id), generation: generationOf(2), shards })
+      await rig.pass(1000)
+      leaderIs('serving')
+      expect([await release(server, 'c', rig), await release(server, 'd', rig)]).toEqual([[], ['1.0 g2']])
+      rig.ranges.set(`${id}:-@us#2`)
+      await rig.pass(REGION_TIMING.unfollowGraceMs + 3000)
+      expect(await release(server, 'c', rig)).toEqual(['1.0 g2'])
+      leaderIs('sealing')
+      expect(await release(server, 'c', rig)).toEqual([])
+    },
+  )
 
   it.each<[string, (rig: Rig) => void]>([
     ['the others have no write quorum', (rig) => ['b', 'c'].forEach((id) => rig.node(id).kill())],

@@ -43,20 +43,32 @@ export class PositionSurvey {
     }
     const found = new Map<ShardId, Map<NodeId, ShardPosition>>()
     for (const asked of [leaders, others]) {
-      await Promise.all([...asked].map(([node, ids]) => this.#askOne(node, ids, found, signal)))
+      await Promise.all(
+        [...asked].map(async ([node, ids]) => {
+          const record = this.#options.view.nodes.get(node)?.node
+          if (record?.status === 'up') await this.#askOne(node, record.address, ids, found, signal)
+        }),
+      )
     }
+    return found
+  }
+
+  /** Asks one node, of any region. */
+  async askAt(node: NodeId, address: string, shards: readonly ShardId[], signal: AbortSignal): Promise<Survey> {
+    const found = new Map<ShardId, Map<NodeId, ShardPosition>>()
+    await this.#askOne(node, address, shards, found, signal)
     return found
   }
 
   async #askOne(
     node: NodeId,
+    address: string,
     shards: readonly ShardId[],
     into: Map<ShardId, Map<NodeId, ShardPosition>>,
     signal: AbortSignal,
   ): Promise<void> {
-    const { view, positions, clock, log } = this.#options
-    const record = view.nodes.get(node)?.node
-    if (record?.status !== 'up') return
+    const { positions, clock, log } = this.#options
+    const record = { nodeId: node, address }
     const late = new AbortController()
     const timer = clock.sleep(ASKED_MS_MAX, AbortSignal.any([late.signal, signal])).then(
       () => late.abort(new Error('late')),

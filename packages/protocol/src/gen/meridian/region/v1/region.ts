@@ -106,6 +106,8 @@ export interface WatchAssignmentsResponse {
 export interface ReleaseShardsRequest {
   nodeId: string;
   shardIds: string[];
+  /** One key of each of these shards that has any. It finds the range, if another region owns it. */
+  keys: Buffer[];
 }
 
 export interface ReleasedShard {
@@ -939,7 +941,7 @@ export const WatchAssignmentsResponse: MessageFns<WatchAssignmentsResponse> = {
 };
 
 function createBaseReleaseShardsRequest(): ReleaseShardsRequest {
-  return { nodeId: "", shardIds: [] };
+  return { nodeId: "", shardIds: [], keys: [] };
 }
 
 export const ReleaseShardsRequest: MessageFns<ReleaseShardsRequest> = {
@@ -949,6 +951,9 @@ export const ReleaseShardsRequest: MessageFns<ReleaseShardsRequest> = {
     }
     for (const v of message.shardIds) {
       writer.uint32(18).string(v!);
+    }
+    for (const v of message.keys) {
+      writer.uint32(482).bytes(v!);
     }
     return writer;
   },
@@ -980,6 +985,14 @@ export const ReleaseShardsRequest: MessageFns<ReleaseShardsRequest> = {
             }
 
             message.shardIds.push(reader.string());
+            continue;
+          }
+          case 60: {
+            if (tag !== 482) {
+              break;
+            }
+
+            message.keys.push(Buffer.from(reader.bytes()));
             continue;
           }
         }
