@@ -86,6 +86,12 @@ export const byteSizeField = parsed((text) => {
     : { value: bytes }
 })
 
+const copyRate = byteSizeField.refine((bytes) => bytes >= 2 ** 20, 'must be at least 1MiB').optional()
+
+/** Bytes per second that a node sends for copies of shards: in all, and to one other node. */
+export const copyBudgetField = z.strictObject({ perNode: copyRate, perLink: copyRate })
+export type CopyBudget = Readonly<z.output<typeof copyBudgetField>>
+
 const HOST_NAME =
   /^(?=.{1,253}$)[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?(\.[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*$/
 

@@ -2,6 +2,7 @@ import { REGION_SERVERS_MAX } from '@meridian/topology'
 import type { NodeId, NodeLabels, RegionId, ZoneId } from '@meridian/topology'
 import { z } from 'zod'
 import {
+  copyBudgetField,
   displayNameField,
   hostPortField,
   etcdEndpointField,
@@ -13,6 +14,7 @@ import {
   tlsFolderField,
   zoneIdField,
 } from './config-fields.ts'
+import type { CopyBudget } from './config-fields.ts'
 import { leaderField } from './leader-settings.ts'
 import type { LeaderSettings } from './leader-settings.ts'
 import { moratoriumComplaint, timingField } from './timing.ts'
@@ -72,6 +74,7 @@ export interface NodePlace extends ProcessPlace {
   readonly zone: ZoneId
   readonly labels?: NodeLabels | undefined
   readonly capacity: number
+  readonly copyBudget?: CopyBudget | undefined
 }
 
 /** `host:port` of all servers of this region, on whatever machine. Equal everywhere. */
@@ -106,7 +109,13 @@ const local = z.strictObject({
   hosts: z.record(z.string(), listenField),
   servers: z.array(z.strictObject(place)),
   nodes: z.array(
-    z.strictObject({ ...place, zone: zoneIdField, labels: labelsField.optional(), capacity: z.int().min(1).max(1000) }),
+    z.strictObject({
+      ...place,
+      zone: zoneIdField,
+      labels: labelsField.optional(),
+      capacity: z.int().min(1).max(1000),
+      copyBudget: copyBudgetField.optional(),
+    }),
   ),
 })
 

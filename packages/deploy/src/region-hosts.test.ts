@@ -134,3 +134,8 @@ it('the nodes of a host have its labels', () => {
   expect(() => labelled('zone: y')).toThrow('every node has the label zone already')
   expect(() => labelled('Rack: r7')).toThrow('"Rack" is no name of a label')
 })
+
+it('the nodes of a region have its budget for copies', () => {
+  expect(nodesWith(`${hosts(1)}, copyBudget: {perLink: 2GiB}`)[0]?.copyBudget).toEqual({ perLink: 2 ** 31 })
+  expect(() => nodesWith(`${hosts(1)}, copyBudget: {perNode: 5KiB}`)).toThrow('must be at least 1MiB')
+})

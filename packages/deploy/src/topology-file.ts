@@ -5,6 +5,7 @@ import { DISPLAY_NAME_CHARS_MAX, NODE_CAPACITY_MAX } from '@meridian/topology'
 import { z } from 'zod'
 import {
   byteSizeField,
+  copyBudgetField,
   displayNameField,
   durationField,
   hostField,
@@ -83,6 +84,7 @@ const regionField = z
     servers: z.int().min(1).max(SERVERS_MAX).optional(),
     nodes: z.int().min(1).max(NODES_MAX).optional(),
     nodeCapacity: z.int().min(1).max(NODE_CAPACITY_MAX).default(100),
+    copyBudget: copyBudgetField.optional(),
     slot: z
       .int()
       .min(0)

@@ -1,4 +1,5 @@
 import type { NodeLabels, RegionId, ZoneId } from '@meridian/topology'
+import type { CopyBudget } from './config-fields.ts'
 import type { LeaderSettings } from './leader-settings.ts'
 import type { Timing } from './timing.ts'
 
@@ -55,6 +56,7 @@ export interface TopologyRegion {
   readonly nodes: number
   /** Relative share of leaders and replicas for each node of this region. */
   readonly nodeCapacity: number
+  readonly copyBudget?: CopyBudget | undefined
   /** Position in the port plan. */
   readonly slot: number
 }

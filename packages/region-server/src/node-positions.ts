@@ -1,7 +1,8 @@
+import { withTimeLimit } from '@meridian/loop'
 import { fromWireToken, ReplicaServiceDefinition } from '@meridian/protocol'
 import type { ShardPosition as WirePosition } from '@meridian/protocol'
-import { isServed } from '@meridian/region'
-import type { RegionView, ReplicaPositions, ShardPosition } from '@meridian/region'
+import { copyingShards, copyProgress, isServed, PositionSurvey } from '@meridian/region'
+import type { PositionSurveyOptions, RegionView, ReplicaPositions, ShardPosition } from '@meridian/region'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool } from '@meridian/rpc'
 import { parseShardId, ZERO_TOKEN } from '@meridian/topology'
@@ -9,6 +10,8 @@ import type { Page, Shard, ShardId } from '@meridian/topology'
 
 /** Time limit for one answer, ms. The caller may have a shorter one. */
 const ASKED_MS_MAX = 5000
+/** A status is shown without the progress of a copy rather than late. */
+const PROGRESS_MS_MAX = 500
 const ROLES = ['serving', 'sealing', 'follower', 'none'] as const
 
 /** What the data node at `address` reports about its logs, unchanged. */
@@ -36,6 +39,21 @@ export async function leaderServes(
   return isServed(page, shard, new Map(answer.map((position) => [leader.nodeId, position])))
 }
 
+/** How far the copies of this region are. Any server can ask, not only the controller. */
+export function askCopyProgress(
+  options: PositionSurveyOptions,
+  signal: AbortSignal,
+): Promise<ReadonlyMap<ShardId, number>> {
+  const shards = copyingShards(options.view)
+  if (shards.length === 0) return Promise.resolve(new Map())
+  return withTimeLimit(
+    options.clock,
+    PROGRESS_MS_MAX,
+    (late) => copyProgress(shards, new PositionSurvey(options), late),
+    signal,
+  )
+}
+
 /** Asks the data nodes themselves. */
 export function nodePositions(pool: ChannelPool): ReplicaPositions {
   return {
@@ -47,6 +65,7 @@ export function nodePositions(pool: ChannelPool): ReplicaPositions {
         lastIndex: Number(wire.lastIndex),
         lastToken: wire.lastToken === undefined ? ZERO_TOKEN : fromWireToken(wire.lastToken),
         commitIndex: Number(wire.commitIndex),
+        replicas: wire.replicas,
         installing: wire.installing,
         role: ROLES.find((role) => role === wire.role) ?? 'none',
       }))

@@ -23,7 +23,7 @@ import { loadPorts } from './load-ports.ts'
 import { openFeed } from './map/feed.ts'
 import { whileMember } from './membership.ts'
 import { openMoratorium } from './moratorium.ts'
-import { leaderServes, nodePositions } from './node-positions.ts'
+import { askCopyProgress, leaderServes, nodePositions } from './node-positions.ts'
 import { composeOperations } from './operations.ts'
 import { ownedRanges } from './owned-ranges.ts'
 import type { OperationMetrics, RegionServerPorts } from './ports.ts'
@@ -292,6 +292,7 @@ async function open(
     registry: new NodeRegistry({ region, store: regionStore, writer }),
     assignments: (node, abort) => assignments.follow(node, AbortSignal.any([abort, closing])),
     clusterVersion: () => globalView.clusterVersion,
+    copyProgress: (abort) => askCopyProgress({ view: regionView, positions, clock, log }, abort),
     isServed: (page, shard, abort) => leaderServes(positions, regionView.nodes, page, shard, abort),
     nodesOf,
     hasStopped: stopped,

@@ -66,9 +66,12 @@ export const RegionLimits = {
   /** Shards in one request of a node that wants to delete their data. */
   releasesMax: 256,
   /** Replica moves that run at once. */
-  movesMax: 8,
+  movesMax: 16,
   /** Of these, moves that even out replicas. */
   balanceMovesMax: 4,
+  /** No repair begins while one of its nodes sends and gets this many copies, or this many go from the one to the other. */
+  copiesPerNodeMax: 8,
+  copiesPerLinkMax: 4,
   /** After this many failed moves to one node within `suspectMs`, it is no target for the rest of that time. */
   suspectFailures: 2,
   suspectMs: 600_000,

@@ -34,6 +34,7 @@ export async function startDataNode(options: DataNodeOptions): Promise<AsyncDisp
     listen: place.listen,
     advertise: place.advertise,
     capacity: place.capacity,
+    copyBudget: place.copyBudget,
     dataDir,
     regionServers,
     clock: systemClock,

@@ -13,6 +13,7 @@ import type { NodeStorage, OpenNodeStorage } from '../storage/node-storage.ts'
 import { SqliteStorage } from '../storage/sqlite-storage.ts'
 import { fromWireRecord } from '../wire.ts'
 import { LeadershipStartLimiter } from './leadership-start-limiter.ts'
+import { CopyBudget } from './copy-budget.ts'
 import { dataService } from './data-service.ts'
 import { confirmedIndex } from './read-modes.ts'
 import { LagMeter } from './lag-meter.ts'
@@ -51,6 +52,7 @@ export class DataNode implements AsyncDisposable {
   readonly #peers: ReplicaPeers
   readonly #hosts = new Map<ShardId, ShardHost>()
   readonly #leftovers: Leftovers
+  readonly #copies: CopyBudget
   readonly #nodeLease = new LeaseClock()
   readonly #regionLeases = new RegionLeases()
   readonly #leases: DoorLeases = { node: this.#nodeLease, region: this.#regionLeases }
@@ -97,6 +99,7 @@ export class DataNode implements AsyncDisposable {
         log.warn({ pair, byMs }, 'clocks disagree; all leases were dropped')
       },
     })
+    this.#copies = new CopyBudget(clock, config.copyBudget)
     this.#leftovers = new Leftovers({
       nodeId: config.nodeId,
       hosts: this.#hosts,
@@ -374,6 +377,7 @@ export class DataNode implements AsyncDisposable {
       log,
       bounds,
       rules,
+      budget: { take: (shard, to, bytes) => this.#copies.take(shard, to, bytes, this.#loops.signal) },
       confirm: (host) => confirmedIndex({ clock, leases: this.#leases }, host),
       onBroken: (error) => this.#broken(error),
     })

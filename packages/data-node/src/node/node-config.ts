@@ -5,6 +5,7 @@ import type { NodeId, NodeLabels, RegionId, Release, ZoneId } from '@meridian/to
 import type { ReplicaBounds } from '../replica/bounds.ts'
 import type { Rules } from '../replica/rules.ts'
 import type { OpenNodeStorage } from '../storage/node-storage.ts'
+import type { CopyRates } from './copy-budget.ts'
 
 export interface DataNodeConfig {
   readonly nodeId: NodeId
@@ -49,6 +50,8 @@ export interface DataNodeConfig {
   /** Called when an invariant is broken or a commit failed. It must end the process. Default: an uncaught exception. */
   readonly onBroken?: (error: unknown) => void
   readonly bounds?: ReplicaBounds
+  /** Default: `COPY_RATES`. */
+  readonly copyBudget?: CopyRates | undefined
   /** What is left of shards that moved to other nodes is deleted after this time, ms. Default 10 minutes. */
   readonly deleteAfterMs?: number
   /** For simulations that break a rule to test the checker. All other uses need the default, `RULES`. */

@@ -52,6 +52,7 @@ export function positionHandlers({ hosts, storage }: PositionOptions) {
           installing,
           quarantinedEntries: BigInt(quarantined),
           role,
+          replicas: host.replicas.map((sync) => ({ ...sync, lagEntries: BigInt(sync.lagEntries) })),
         }
       })
       // Everything that the answer reports must be on disk.

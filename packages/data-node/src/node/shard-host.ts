@@ -24,11 +24,15 @@ import type { ItemOutcome, ShardState } from '../replica/shard-state.ts'
 import { barrierOf, isEarly, step, wantsTicks } from '../replica/step.ts'
 import { roleName } from '../replica/turn.ts'
 import type { NodeStorage } from '../storage/node-storage.ts'
+import { backlogBytes, stateBytes } from './copy-budget.ts'
+import type { CopyBudget } from './copy-budget.ts'
 import { NODE_LIMITS } from './node-config.ts'
 import type { ReplicaPeers } from './replica-peers.ts'
 import { RequestCounter } from './request-counter.ts'
 import type { ShardPosition, ShardStatus } from './shard-status.ts'
 import { StaleReads } from './stale-reads.ts'
+import { SyncMeter } from './sync-meter.ts'
+import type { ReplicaSync } from './sync-meter.ts'
 
 export interface ShardHostOptions {
   readonly shardId: ShardId
@@ -39,6 +43,8 @@ export interface ShardHostOptions {
   readonly log: Logger
   readonly bounds: ReplicaBounds | undefined
   readonly rules: Rules | undefined
+  /** Absent: copies are not paced. */
+  readonly budget?: Pick<CopyBudget, 'take'>
   /** `confirmedIndex` of a shard that this node leads, with a check of the region lease, as for a quorum read. */
   readonly confirm: (host: ShardHost) => Promise<ConfirmedIndex>
   /** Called for a broken invariant. It must end the process. */
@@ -76,6 +82,7 @@ export class ShardHost {
   /** The node that sends appends to this replica, with its token, the highest so far. */
   #feeder: { readonly nodeId: string; readonly token: Token } | undefined
   readonly #staleReads: StaleReads
+  readonly #sync: SyncMeter
   #ids = 0
   readonly #waiting = new Map<number, Waiting>()
   readonly #replies = new Map<number, (response: ReplicaResponse) => void>()
@@ -91,6 +98,7 @@ export class ShardHost {
     })
     this.#quarantined = options.storage.quarantined(options.shardId)
     this.#unusedSinceMs = options.clock.nowMs()
+    this.#sync = new SyncMeter(this.#state)
     this.#staleReads = new StaleReads({
       clock: options.clock,
       ask: () => this.#askLeader(),
@@ -131,7 +139,13 @@ export class ShardHost {
       keys: shard.size,
       installing: this.#state.incoming !== undefined,
       quarantined: this.#quarantined,
+      replicas: this.replicas,
     }
+  }
+
+  /** How far the other replicas are. Empty unless this node leads the shard. */
+  get replicas(): readonly ReplicaSync[] {
+    return this.#sync.report(this.#options.clock.nowMs())
   }
 
   get position(): ShardPosition {
@@ -327,6 +341,23 @@ export class ShardHost {
 
   replicaRequest(from: NodeId | undefined, request: ReplicaRequest): Promise<ReplicaResponse> {
     this.used()
+    const answer = this.#answer(from, request)
+    if (request.kind !== 'state' || from === undefined) return answer
+    this.#sync.fetches(from, request.part)
+    return answer.then(async (response) => {
+      await this.#turnToCopy(from, stateBytes(response))
+      return response
+    })
+  }
+
+  /** See `CopyBudget.take`. Writes may be waiting for a replica that votes, or for the copy of a frozen shard. */
+  #turnToCopy(to: NodeId, bytes: number): Promise<void> | undefined {
+    const { replicas = [], prior = [], freeze } = this.#newest ?? {}
+    const isUrgent = freeze !== undefined || [...replicas, ...prior].some((replica) => replica.nodeId === to)
+    return isUrgent ? undefined : this.#options.budget?.take(this.shardId, to, bytes)
+  }
+
+  #answer(from: NodeId | undefined, request: ReplicaRequest): Promise<ReplicaResponse> {
     return new Promise((resolve) => {
       const id = ++this.#ids
       this.#replies.set(id, resolve)
@@ -458,15 +489,27 @@ export class ShardHost {
   }
 
   #send(to: NodeId, request: ReplicaRequest): void {
+    const bytes = backlogBytes(request)
+    const turn = bytes === 0 ? undefined : this.#turnToCopy(to, bytes)
+    if (turn === undefined) this.#ask(to, request)
+    else void turn.then(() => this.#ask(to, request))
+  }
+
+  #ask(to: NodeId, request: ReplicaRequest): void {
+    if (this.#ended) return
+    const settle = (event: ReplicaEvent): void => {
+      this.#step(event)
+      if (request.kind === 'append') this.#sync.appended(to, event.kind === 'response', this.#options.clock.nowMs())
+    }
     const address = this.#addressOf(to)
     this.#options.peers.ask(address, this.shardId, request).then(
-      (response) => this.#step({ kind: 'response', from: to, request, response }),
+      (response) => settle({ kind: 'response', from: to, request, response }),
       (error: unknown) => {
         this.#options.log.debug(
           { shard: this.shardId, to, request: request.kind, err: error },
           'replica did not answer',
         )
-        this.#step({ kind: 'unanswered', from: to, request })
+        settle({ kind: 'unanswered', from: to, request })
       },
     )
   }

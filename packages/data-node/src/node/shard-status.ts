@@ -1,6 +1,7 @@
 import type { RangeId, ShardId, Token } from '@meridian/topology'
 import type { ShardRole } from '../fence/admit.ts'
 import type { LogPosition } from '../replica/log-entry.ts'
+import type { ReplicaSync } from './sync-meter.ts'
 
 export interface ShardStatus {
   readonly shardId: ShardId
@@ -17,6 +18,8 @@ export interface ShardStatus {
   readonly installing: boolean
   /** Entries of this shard that a higher generation does not have. They are kept until a person deletes them. */
   readonly quarantined: number
+  /** The other replicas, if this node leads the shard. */
+  readonly replicas: readonly ReplicaSync[]
 }
 
 /** Where the log of a replica ends. */

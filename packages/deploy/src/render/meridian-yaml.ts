@@ -51,6 +51,7 @@ function sharedPart(topology: Topology): object {
   }
 }
 
+const kibibytes = (bytes?: number) => (bytes === undefined ? undefined : `${Math.ceil(bytes / 1024)}KiB`)
 const durationOrNever = (ms: number): string => (ms === Infinity ? NEVER : formatDuration(ms))
 
 function localPart(topology: Topology, region: TopologyRegion, machine: Machine): object {
@@ -78,6 +79,10 @@ function localPart(topology: Topology, region: TopologyRegion, machine: Machine)
       listen: hostPort(listen, ports.node(i + 1)),
       advertise: hostPort(address, ports.node(i + 1)),
       capacity: region.nodeCapacity,
+      copyBudget: region.copyBudget && {
+        perNode: kibibytes(region.copyBudget.perNode),
+        perLink: kibibytes(region.copyBudget.perLink),
+      },
       metrics: hostPort(machine.metrics, ports.nodeMetrics(i + 1)),
     })),
   }

@@ -17,6 +17,7 @@ async function rig(change: Partial<HealthParts> = {}) {
     regionView,
     regionalAgeMs: () => 300,
     stores: () => [],
+    copyProgress: () => Promise.resolve(new Map()),
     hasStopped: () => false,
     agent: {
       globalAgeMs: () => 400,

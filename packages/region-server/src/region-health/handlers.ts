@@ -4,7 +4,7 @@ import { missingReplicas, nodeStatuses, replicaCounts } from '@meridian/region'
 import type { OtherRegions, RegionController, RegionView } from '@meridian/region'
 import type { HandlersOf } from '@meridian/rpc'
 import { isLostRange, rangeIsOpen } from '@meridian/topology'
-import type { RangeId, RegionId } from '@meridian/topology'
+import type { RangeId, RegionId, ShardId } from '@meridian/topology'
 import { canWrite, regionHealth } from './region-health.ts'
 import type { OwnRegion, Readiness, RegionFacts } from './region-health.ts'
 import { isCrowded } from '../space-keeper.ts'
@@ -21,6 +21,8 @@ export interface HealthParts {
   readonly others: Pick<OtherRegions, 'ageMs'>
   /** For how long the promises of all regions still hold while G is away. Only if the configuration enables them. */
   readonly moratorium?: Pick<Moratorium, 'remainingMs'>
+  /** See `copyProgress`. */
+  readonly copyProgress: (signal: AbortSignal) => Promise<ReadonlyMap<ShardId, number>>
   readonly stores: () => readonly StoreSight[]
   /** The region cannot write, and renews no lease. */
   readonly hasStopped: () => boolean
@@ -32,16 +34,17 @@ export function healthHandlers(
   parts: () => HealthParts,
 ): Pick<HandlersOf<typeof RegionServiceDefinition>, 'listRegions'> {
   return {
-    listRegions: () => {
+    listRegions: async (_, { signal }) => {
       const server = parts()
+      const progress = await server.copyProgress(signal)
       const regions = [...server.globalView.regions.values()].toSorted((a, b) => (a.region < b.region ? -1 : 1))
       const factsOf = factsFrom(server)
-      return Promise.resolve({
+      return {
         regions: regions.map(({ region, displayName }) => {
-          const own = region === server.region ? ownRegion(server, region) : undefined
+          const own = region === server.region ? ownRegion(server, region, progress) : undefined
           return regionHealth({ ...factsOf(region), displayName, own })
         }),
-      })
+      }
     },
   }
 }
@@ -73,6 +76,7 @@ function factsFrom(server: HealthParts): (region: RegionId) => Omit<RegionFacts,
 function ownRegion(
   { globalView, regionView, agent, controller, moratorium, regionalAgeMs, stores, hasStopped }: HealthParts,
   region: RegionId,
+  progress?: ReadonlyMap<ShardId, number>,
 ): OwnRegion {
   const store = globalView.regionStores.get(region)
   const open = globalView.ranges
@@ -100,7 +104,7 @@ function ownRegion(
     hasController: (controller.controllerAddress ?? '') !== '',
     nodesUp: nodes.length - nodesDown - nodesGone,
     nodesDown,
-    missing: missingReplicas(regionView, ranges),
+    missing: missingReplicas(regionView, ranges, progress),
     shardsLeaderless: replicaCounts(regionView, ranges).leaderless,
     isBalancePaused: regionView.balance?.record.paused ?? false,
     controller: controller.health(),

@@ -168,8 +168,10 @@ function ownWords(own: OwnRegion, open: readonly RangeDescriptor[]): Words {
   if (open.length === 0 && own.leaseMs <= 0) impaired.push('the region has no lease')
   if (own.nodesUp === 0 && own.nodesDown === 0) impaired.push('no data node has registered')
   if (own.nodesDown > 0) impaired.push(`${own.nodesDown} of ${counted(own.nodesUp + own.nodesDown, 'node')} down`)
-  for (const { shards, wanted, there, copying } of own.missing) {
-    const next = copying === 0 ? '' : `, ${counted(copying, 'replica')} being copied`
+  for (const { shards, wanted, there, copying, copied = [] } of own.missing) {
+    const mean = copied.reduce((sum, share) => sum + share, 0) / copied.length
+    const far = copied.length === 0 ? '' : `: ${Math.floor(100 * mean)} %`
+    const next = copying === 0 ? '' : `, ${counted(copying, 'replica')} being copied${far}`
     impaired.push(`${counted(shards, 'shard')}: ${counted(wanted, 'replica')} wanted, ${there} there${next}`)
   }
   for (const { nodeId, held, replacedInMs } of own.controller?.down.slice(0, NODES_MAX) ?? [])

@@ -1,5 +1,5 @@
 import type { NodeStatus } from '@meridian/protocol'
-import type { NodeId, NodeRecord } from '@meridian/topology'
+import type { NodeId, NodeRecord, ShardId } from '@meridian/topology'
 import { replicasWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { factsOf, haveReplicas } from '../pages/page-facts.ts'
@@ -34,12 +34,15 @@ export interface MissingReplicas {
   readonly shards: number
   /** Of these shards, those for which a replica is being copied. */
   readonly copying: number
+  /** How far these copies are, 0 to 1 each, as far as that is known. */
+  readonly copied?: readonly number[] | undefined
 }
 
 /** Counts the shards that the region owns and that have fewer replicas on nodes that are up than their ranges want. */
 export function missingReplicas(
   view: Pick<RegionView, 'pages' | 'nodeRecords'>,
   ranges: Pick<OwnedRanges, 'get'>,
+  progress?: ReadonlyMap<ShardId, number>,
 ): MissingReplicas[] {
   const down = new Set(view.nodeRecords().flatMap(({ status, nodeId }) => (status === 'down' ? [nodeId] : [])))
   const found = new Map<string, MissingReplicas>()
@@ -48,12 +51,19 @@ export function missingReplicas(
     const wanted = replicasWanted(ranges, page)
     const isComplete = haveReplicas(page, wanted) && ![...down].some((node) => places.has(node))
     if (page.role === 'standby' || isComplete) continue
-    for (const { replicas, change } of page.shards) {
+    for (const { shardId, replicas, change } of page.shards) {
       const there = replicas.filter((node) => !down.has(node)).length
       if (there >= wanted) continue
-      const { shards, copying } = found.get(`${wanted} ${there}`) ?? { shards: 0, copying: 0 }
+      const { shards, copying, copied } = found.get(`${wanted} ${there}`) ?? { shards: 0, copying: 0 }
+      const share = progress?.get(shardId)
       const more = Number(change?.kind === 'joining')
-      found.set(`${wanted} ${there}`, { wanted, there, shards: shards + 1, copying: copying + more })
+      found.set(`${wanted} ${there}`, {
+        wanted,
+        there,
+        shards: shards + 1,
+        copying: copying + more,
+        copied: share === undefined ? copied : [...(copied ?? []), share],
+      })
     }
   }
   return [...found.values()].toSorted((a, b) => a.there - b.there)

@@ -224,6 +224,18 @@ describe('the choice of replicas to move', () => {
     expect(planned === undefined ? '' : `${from}${from === to ? '+' : '-'} ${to}`).toBe(expected)
   })
 
+  it('keeps to the budgets of each link and node, and counts the copies that run', () => {
+    const sight = { ...world(['a', 'b', 'c', 'd'].map((id) => node(id))), wanted: () => 4 }
+    const begun = (leaders: string, running: readonly string[] = []): number => {
+      const shards = Array.from({ length: 30 }, (_, at) => shard(`abc ${leaders[at % leaders.length]}`))
+      const copying = running.map(shard).filter((each) => each.status === 'assigned')
+      return movesToBegin({ ...sight, pages: [{ ...page('abc a'), shards }], copying }).length
+    }
+    expect([begun('a'), begun('abc')]).toEqual([RegionLimits.copiesPerLinkMax, RegionLimits.copiesPerNodeMax])
+    expect(begun('a', ['abc+d a'])).toBe(RegionLimits.copiesPerLinkMax - 1)
+    expect(begun('a', Array<string>(RegionLimits.copiesPerNodeMax).fill('abc+e a'))).toBe(0)
+  })
+
   it('removes no second replica while the first removal goes on', () => {
     const nodes = ['a', 'b', 'c'].map((id) => node(id))
     const sight = { ...world(nodes, [{ ...MOVE, from: nodeId('c'), to: nodeId('a') }]), wanted: () => 1 }

@@ -42,6 +42,13 @@ export function nextStep(sight: MoveSight): MoveStep {
   return { kind: 'close', phase: 'aborted', note: `node ${move.to} does not join the shard any more` }
 }
 
+/** How much of the shard the node that joins it has, 0 to 1. Undefined if no node joins, or the leader does not tell. */
+export function copiedOf(positions: MoveSight['positions'], shard: Shard): number | undefined {
+  const { change } = shard
+  if (shard.status !== 'assigned' || change?.kind !== 'joining') return undefined
+  return positions.get(shard.leader)?.replicas?.find(({ nodeId }) => nodeId === change.node)?.copied
+}
+
 /** A text that changes whenever the move makes progress. */
 export function progressOf({ move, found, positions }: MoveSight): string {
   const target = positions.get(move.to)

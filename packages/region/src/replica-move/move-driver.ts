@@ -12,8 +12,9 @@ import {
   operationId,
 } from '@meridian/topology'
 import type { NodeId, OperationId, Page, PageDecision, Revision, ShardId } from '@meridian/topology'
+import { copyingShards } from './copies.ts'
 import { lostNodes } from './lost-nodes.ts'
-import { nextStep, progressOf } from './move-core.ts'
+import { copiedOf, nextStep, progressOf } from './move-core.ts'
 import type { MoveSight, MoveStep } from './move-core.ts'
 import { gone, movesToBegin, suspectsOf, targetOf } from './move-planner.ts'
 import { releasedShards } from './release.ts'
@@ -71,7 +72,7 @@ export class MoveDriver {
   readonly #survey: PositionSurvey
   readonly #progress = new Map<
     OperationId,
-    { readonly seen: string; readonly sinceMs: number; readonly waits: string }
+    { readonly seen: string; readonly copied: number; readonly sinceMs: number; readonly waits: string }
   >()
   readonly #handing = new Set<ShardId>()
 
@@ -236,9 +237,12 @@ export class MoveDriver {
     const nowMs = clock.nowMs()
     const seen = progressOf(sight)
     const before = this.#progress.get(move.operation)
-    const sinceMs = before?.seen === seen ? before.sinceMs : nowMs
+    // The log of the target does not grow while it fetches a state, which takes minutes for a large shard.
+    const most = before?.seen === seen ? before.copied : 0
+    const copied = Math.max(most, (owned && copiedOf(sight.positions, owned.shard)) ?? 0)
+    const sinceMs = before?.seen === seen && copied === most ? before.sinceMs : nowMs
     const step = nextStep({ ...sight, stalledMs: nowMs - sinceMs })
-    this.#progress.set(move.operation, { seen, sinceMs, waits: step.kind === 'wait' ? step.note : '' })
+    this.#progress.set(move.operation, { seen, copied, sinceMs, waits: step.kind === 'wait' ? step.note : '' })
     if (step.kind === 'wait' || step.kind === 'hand-over') return step.kind
     const page = owned?.stored.page
     const decision = page === undefined || step.kind === 'close' ? undefined : decide(step.kind, page, stored.move)
@@ -279,7 +283,18 @@ export class MoveDriver {
     const lost = lostNodes({ nodes, wallMs, replaceAfterMs: timing.replaceAfterMs, isBraked: isBraked() })
     const load = loadOf({ pages: view.pages, nodes })
     const pages = settledPages(view, ranges)
-    for (const planned of movesToBegin({ pages, nodes, lost, wanted, spread, moves: this.#moves(), load, wallMs })) {
+    const copying = copyingShards(view)
+    for (const planned of movesToBegin({
+      pages,
+      nodes,
+      lost,
+      wanted,
+      spread,
+      copying,
+      moves: this.#moves(),
+      load,
+      wallMs,
+    })) {
       const operation = operationId(`${planned.why}${planned.shardId}.${view.revision}`)
       await this.#begin(planned, operation, signal)
     }

@@ -1,5 +1,6 @@
 import { canGetReplicas, chooseReplacement, chooseSurplus, LoadTally, REPLICAS_MAX } from '@meridian/topology'
 import type { AssignedShard, NodeId, NodeRecord, Page, ReplicaStep, Shard, ShardId, Spread } from '@meridian/topology'
+import { CopySlots } from './copies.ts'
 import { COUNT_MOVE, isOver, LEAVE_MOVE } from './move-record.ts'
 import type { ReplicaMove } from './move-record.ts'
 import { factsOf, haveReplicas } from '../pages/page-facts.ts'
@@ -22,6 +23,8 @@ export interface MovePlanWorld {
   /** Absent: zones, then hosts. */
   readonly spread?: (page: Page) => Spread
   readonly moves: readonly ReplicaMove[]
+  /** See `copyingShards`. Absent: none. */
+  readonly copying?: readonly AssignedShard[]
   readonly load: LoadTally['loads']
   readonly wallMs: number
 }
@@ -91,14 +94,17 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
       if (needed.to === undefined && targets.every(({ nodeId }) => replicas.includes(nodeId))) continue
       // Nothing is in danger while a shard has too many replicas.
       const others = (waiting[needed.to === undefined ? spare : REPLICAS_MAX] ??= [])
-      if (others.length < room) others.push({ ...needed, spread })
+      if (others.length < RegionLimits.movesMax) others.push({ ...needed, spread })
     }
   }
   const tally = new LoadTally(load)
+  const slots = new CopySlots(world.copying ?? [])
   const planned: PlannedMove[] = []
-  for (const { shard, from, to: known, why, spread } of waiting.flat().slice(0, room)) {
+  for (const { shard, from, to: known, why, spread } of waiting.flat().slice(0, RegionLimits.movesMax)) {
+    if (planned.length === room) break
     const to = known ?? targetOf(shard, from, { ...world, load: tally.loads }, spread)
-    if (to === undefined) continue
+    // A shard waits for its best target: from a worse one it would have to move again.
+    if (to === undefined || (known === undefined && !slots.take(shard.leader, to))) continue
     if (known === undefined) tally.add(to, { replicas: 1 })
     planned.push({ shardId: shard.shardId, from: from ?? to, to, why })
   }

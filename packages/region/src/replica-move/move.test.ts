@@ -1,3 +1,6 @@
+import { silentLogger } from '@meridian/loop'
+import { copyingShards, copyProgress } from './copies.ts'
+import { PositionSurvey } from './position-survey.ts'
 import { movesOf } from './move-driver.ts'
 import {
   generation as generationOf,
@@ -116,6 +119,23 @@ describe('moving a replica (R18)', () => {
     for (let ms = 0; ms <= RegionLimits.suspectMs; ms += 1000) await rig.clock.advance(1000)
     await expect(move('m4', 'b', 'd')).resolves.toMatchObject({ to: 'd' })
     expect(rig.violations()).toEqual([])
+  })
+
+  it('goes on for as long as a large state is being fetched, and tells how far it is', async () => {
+    const { rig, server } = await opened()
+    await using _ = rig
+    const { positions, clock } = rig
+    const { view } = server
+    positions.stuck.add('d')
+    rig.ranges.want(rangeId(1), { replicas: 4 })
+    for (const copied of [0.2, 0.3, 0.4]) {
+      positions.copied = copied
+      await rig.pass(REGION_TIMING.moveDeadlineMs / 2)
+    }
+    const survey = new PositionSurvey({ view, positions, clock, log: silentLogger })
+    const progress = await copyProgress(copyingShards(view), survey, rig.signal)
+    expect(missingReplicas(view, rig.ranges, progress)).toMatchObject([{ copying: 2, copied: [0.4, 0.4] }])
+    expect(movesOf(view).map(({ phase }) => phase)).toEqual(['joining', 'joining'])
   })
 
   it('never lets the new set count before it holds all committed entries (I40)', async () => {

@@ -11,6 +11,8 @@ export interface ShardPosition {
   /** A snapshot of the state is being installed. Until it is done, the log does not count. */
   readonly installing: boolean
   readonly role: 'serving' | 'sealing' | 'follower' | 'none'
+  /** From a leader: the share of the shard that each other replica has, 0 to 1. */
+  readonly replicas?: readonly { readonly nodeId: string; readonly copied: number }[]
 }
 
 /** Asks the nodes of this region for the state of their replicas. */

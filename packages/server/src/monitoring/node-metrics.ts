@@ -1,3 +1,4 @@
+import { SYNC_STATES } from '@meridian/data-node'
 import type { DataNode, DataNodeStatus } from '@meridian/data-node'
 import type { NodePlace } from '@meridian/deploy'
 import type { TlsIdentity } from '@meridian/loop'
@@ -8,6 +9,8 @@ import { serveMonitoring } from './serve.ts'
 export interface NodeFacts extends DataNodeStatus {
   readonly isReady: boolean
 }
+
+const fedBy = ({ shards }: NodeFacts) => shards.flatMap(({ replicas }) => replicas)
 
 export const NODE_GAUGES: readonly GaugeRow<NodeFacts>[] = [
   {
@@ -29,6 +32,23 @@ export const NODE_GAUGES: readonly GaugeRow<NodeFacts>[] = [
       for (const { role } of shards) if (role !== 'none') counts.set(role, (counts.get(role) ?? 0) + 1)
       return [...counts].map(([role, count]) => [{ role }, count])
     },
+  },
+  {
+    name: 'meridian_node_replicas',
+    help: 'The other replicas of the shards that this node leads, by their sync state.',
+    labels: ['state'],
+    read: (facts) =>
+      SYNC_STATES.map((state) => [{ state }, fedBy(facts).filter((each) => each.state === state).length]),
+  },
+  {
+    name: 'meridian_node_replica_lag_entries',
+    help: 'Committed entries that the replica furthest behind lacks, of the shards that this node leads.',
+    read: (facts) => fedBy(facts).reduce((most, { lagEntries }) => Math.max(most, lagEntries), 0),
+  },
+  {
+    name: 'meridian_node_replica_catch_up_seconds',
+    help: 'Longest estimated time until a replica has caught up, of the shards that this node leads.',
+    read: (facts) => fedBy(facts).reduce((most, { remainingMs = 0 }) => Math.max(most, remainingMs / 1000), 0),
   },
   {
     name: 'meridian_node_quarantined_entries',

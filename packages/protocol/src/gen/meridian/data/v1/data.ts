@@ -305,6 +305,20 @@ export interface ShardPosition {
   quarantinedEntries: bigint;
   /** "serving", "sealing", "follower" or "none". Under "serving" the barrier of the leadership is committed. */
   role: string;
+  /** From a leader: how far the other replicas are, those of standby regions too. */
+  replicas: ReplicaSync[];
+}
+
+export interface ReplicaSync {
+  nodeId: string;
+  /** "in-sync", "catching-up" or "offline". */
+  state: string;
+  /** Committed entries that it lacks. The parts of a state count as their share of its entries. */
+  lagEntries: bigint;
+  /** Share of the committed entries that it has, 0 to 1. */
+  copied: number;
+  /** Until it is in sync, at its speed so far. Absent: not known, or its lag does not fall. */
+  remainingMs?: number | undefined;
 }
 
 export interface GetLoadRequest {
@@ -3024,6 +3038,7 @@ function createBaseShardPosition(): ShardPosition {
     installing: false,
     quarantinedEntries: 0n,
     role: "",
+    replicas: [],
   };
 }
 
@@ -3061,6 +3076,9 @@ export const ShardPosition: MessageFns<ShardPosition> = {
     }
     if (message.role !== "") {
       writer.uint32(66).string(message.role);
+    }
+    for (const v of message.replicas) {
+      ReplicaSync.encode(v!, writer.uint32(482).fork()).join();
     }
     return writer;
   },
@@ -3140,6 +3158,107 @@ export const ShardPosition: MessageFns<ShardPosition> = {
             }
 
             message.role = reader.string();
+            continue;
+          }
+          case 60: {
+            if (tag !== 482) {
+              break;
+            }
+
+            message.replicas.push(ReplicaSync.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReplicaSync(): ReplicaSync {
+  return { nodeId: "", state: "", lagEntries: 0n, copied: 0, remainingMs: undefined };
+}
+
+export const ReplicaSync: MessageFns<ReplicaSync> = {
+  encode(message: ReplicaSync, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.state !== "") {
+      writer.uint32(18).string(message.state);
+    }
+    if (message.lagEntries !== 0n) {
+      if (BigInt.asUintN(64, message.lagEntries) !== message.lagEntries) {
+        throw new globalThis.Error("value provided for field message.lagEntries of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.lagEntries);
+    }
+    if (message.copied !== 0) {
+      writer.uint32(33).double(message.copied);
+    }
+    if (message.remainingMs !== undefined) {
+      writer.uint32(41).double(message.remainingMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReplicaSync {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplicaSync();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.lagEntries = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.copied = reader.double();
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.remainingMs = reader.double();
             continue;
           }
         }

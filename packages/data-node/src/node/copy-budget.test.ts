@@ -1,0 +1,21 @@
+import { ManualClock } from '@meridian/loop/testing'
+import { nodeId, rangeId, shardId } from '@meridian/topology'
+import { expect, it } from 'vitest'
+import { CopyBudget } from './copy-budget.ts'
+
+it.each([
+  ['one link is the limit', 'a1 a2 a3', [0, 2, 4]],
+  ['the node is the limit', 'a1 b2 c3', [0, 1, 2]],
+  ['a busy link does not hold up another', 'a1 a2 a3 b4', [0, 2, 4, 3]],
+  ['who asks again keeps its turn', 'a1 a2 a2 a3', [0, 2, 2, 4]],
+])('%s: parts for the nodes and shards %s are sent after %j s', async (_, parts, expected) => {
+  const clock = new ManualClock()
+  const budget = new CopyBudget(clock, { perNode: 1000, perLink: 500 })
+  const beganMs = clock.nowMs()
+  const sent = parts.split(' ').map(async ([to = '', shard]) => {
+    await budget.take(shardId(rangeId(1), Number(shard)), nodeId(to), 1000)
+    return (clock.nowMs() - beganMs) / 1000
+  })
+  for (const ms of [0, 1000, 1000, 1000, 1000]) await clock.advance(ms)
+  expect(await Promise.all(sent)).toEqual(expected)
+})

@@ -1,0 +1,74 @@
+import { silentLogger } from '@meridian/loop'
+import { ManualClock } from '@meridian/loop/testing'
+import { keyOfText, nodeEpoch, nodeId, rangeId, shardId, token } from '@meridian/topology'
+import { expect, it } from 'vitest'
+import { TOLD_OF_ALL } from '../../test/test-trio.ts'
+import { REPLICA_BOUNDS } from '../replica/bounds.ts'
+import { MemoryDisk, MemoryStorage } from '../storage/memory-storage.ts'
+import { CopyBudget } from './copy-budget.ts'
+import { ShardHost } from './shard-host.ts'
+
+const ID = shardId(rangeId(1), 0)
+
+/** Node a leads a shard of 100 kB. It may send 10 kB per second to the learner b. */
+async function copying(logEntriesMax: number) {
+  const clock = new ManualClock()
+  const hosts = new Map<string, ShardHost>()
+  const open = (id: string): ShardHost =>
+    new ShardHost({
+      shardId: ID,
+      self: nodeId(id),
+      storage: new MemoryStorage(new MemoryDisk(), (flush) => queueMicrotask(flush)),
+      peers: {
+        ask: (to, _, request) =>
+          hosts.get(to)?.replicaRequest(nodeId(id), request) ?? Promise.reject(new Error('down')),
+        confirmedIndex: () => new Promise(() => {}),
+      },
+      clock,
+      log: silentLogger,
+      bounds: { ...REPLICA_BOUNDS, logEntriesMax, logEntriesKept: 1, appendBytesMax: 2200, installBytesMax: 2200 },
+      rules: TOLD_OF_ALL,
+      budget: new CopyBudget(clock, { perLink: 10_000 }),
+      confirm: () => new Promise(() => {}),
+      onBroken: (error) => {
+        throw error
+      },
+    })
+  const leader = open('a')
+  hosts.set('a', leader).set('b', open('b'))
+  const [a, b] = ['a', 'b'].map((id) => ({ nodeId: id, address: id, nodeEpoch: 1n }))
+  const record = { shardId: ID, token: token(1, 1), leader: a, replicas: [a], learners: [] }
+  const pass = async (ms: number) => {
+    for (let left = ms; left > 0; left -= 50) {
+      await clock.advance(50)
+      for (const host of hosts.values()) host.tick()
+    }
+    return leader.replicas[0]
+  }
+  const write = (at: number) =>
+    leader.write('s', [{ sequence: BigInt(at), key: keyOfText(`k${at}`), value: Buffer.alloc(1000) }], () => undefined)
+  leader.learn(record as never, nodeEpoch(1))
+  await pass(100)
+  for (let at = 1; at <= 100; at += 1) await write(at)
+  await pass(200)
+  for (const host of hosts.values()) host.learn({ ...record, learners: [b] } as never, nodeEpoch(1))
+  return { hosts, pass, write }
+}
+
+it.each([
+  ['its log', 1000, false],
+  ['its state', 10, true],
+])(
+  'a leader that copies %s keeps to its budget, and tells how far the copy is',
+  async (_, logEntriesMax, installing) => {
+    const { hosts, pass, write } = await copying(logEntriesMax)
+    const half = await pass(5000)
+    expect(hosts.get('b')?.position.installing).toBe(installing)
+    expect(half).toMatchObject({ nodeId: 'b', state: 'catching-up', copied: expect.closeTo(0.47, 1) })
+    expect(await pass((half?.remainingMs ?? 0) - 1000)).toMatchObject({ state: 'catching-up' })
+    expect(await pass(2000)).toMatchObject({ state: 'in-sync', lagEntries: 0, copied: 1, remainingMs: undefined })
+    hosts.delete('b')
+    await write(101)
+    expect(await pass(100)).toMatchObject({ state: 'offline', remainingMs: undefined })
+  },
+)
