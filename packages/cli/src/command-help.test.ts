@@ -79,6 +79,7 @@ test('the help lists these commands', () => {
     'region return',
     'region what-if',
     'replication',
+    'replication list',
     'replication set',
     'replication show',
     'route',

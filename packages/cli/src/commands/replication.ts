@@ -29,8 +29,10 @@ import { parseKeyPath } from '../key-path.ts'
 import { mutate } from '../mutation.ts'
 import { rangeJson } from '../print/ranges.ts'
 import { replicationJson, replicationLines } from '../print/replication.ts'
+import { syncLines } from '../print/sync.ts'
 import { contextOf } from '../program.ts'
 import { replicationOf } from '../replication-view.ts'
+import { replicaRows } from '../sync-view.ts'
 import { showing, WATCH_HELP } from '../watching.ts'
 import { callOptions } from './range-results.ts'
 
@@ -53,6 +55,7 @@ export function addReplication(program: Command): void {
     .description('Show and set how many replicas shards have, and where their leaders are.')
   withExamples(group, 'meridian replication show cities')
   addShow(group)
+  addList(group)
   addSet(group)
 }
 
@@ -83,6 +86,32 @@ function addShow(group: Command): void {
       })
     })
   withExamples(command, 'meridian replication show', 'meridian replication show cities/FR --watch')
+}
+
+function addList(group: Command): void {
+  const command = group
+    .command('list')
+    .summary('List every replica: in sync, catching up or offline.')
+    .description(
+      'Asks the leaders how far each replica of their shards is, also in standby regions. The lag is the number of committed ' +
+        'log entries that a replica lacks. The time left is an estimate from its speed so far.',
+    )
+    .argument('[keyspace[/key]]', 'a keyspace, or the range of a key; default: all ranges', parsePlace)
+    .option('--watch', WATCH_HELP)
+    .action(async (place: Place | undefined, { watch = false }: { watch?: boolean }, self: Command) => {
+      const context = contextOf(self)
+      await using connection = await connect(context, { need: 'map', follow: watch })
+      const { client } = connection
+      await showing(context, watch, async () => {
+        const all = client.router.map.global.ranges.list(place?.keyspace)
+        if (place !== undefined && all.length === 0)
+          throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${place.keyspace}`)
+        const ranges = all.filter((range) => place === undefined || isIn(place, range))
+        const replicas = await replicaRows(context, client, ranges)
+        return { json: { replicas }, lines: syncLines(replicas, context.terminal.layout) }
+      })
+    })
+  withExamples(command, 'meridian replication list', 'meridian replication list cities/FR --watch')
 }
 
 interface SetOptions {
