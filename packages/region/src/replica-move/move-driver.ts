@@ -438,7 +438,9 @@ function decide(step: 'join' | 'finish' | 'abort', page: StoredPage['page'], mov
   }
 }
 
-function outcomeOf(step: Exclude<MoveStep, { kind: 'wait' | 'hand-over' }>): Pick<ReplicaMove, 'phase' | 'note'> {
+function outcomeOf(
+  step: Exclude<MoveStep, { kind: 'wait' | 'hand-over' }>,
+): Pick<ReplicaMove, 'phase' | 'note' | 'withdrawn'> {
   switch (step.kind) {
     case 'join':
       return { phase: 'joint', note: '' }
@@ -447,6 +449,6 @@ function outcomeOf(step: Exclude<MoveStep, { kind: 'wait' | 'hand-over' }>): Pic
     case 'abort':
       return { phase: 'aborted', note: step.note }
     case 'close':
-      return { phase: step.phase, note: step.note }
+      return { phase: step.phase, note: step.note, ...(step.phase === 'aborted' && { withdrawn: true }) }
   }
 }

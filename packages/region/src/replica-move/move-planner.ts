@@ -48,7 +48,8 @@ export function targetOf(
 ): NodeId | undefined {
   const suspects = suspectsOf(moves, wallMs)
   const staying = shard.replicas.filter((node) => node !== from)
-  const able = nodes.filter(({ nodeId }) => nodeId !== from && !suspects.has(nodeId))
+  // The failure domains of the replicas that stay count, even if their nodes are suspect.
+  const able = nodes.filter(({ nodeId }) => staying.includes(nodeId) || (nodeId !== from && !suspects.has(nodeId)))
   return chooseReplacement(staying, able, load, spread)?.nodeId
 }
 

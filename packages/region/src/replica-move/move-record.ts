@@ -32,7 +32,7 @@ export interface ReplicaMove extends ReplicaStep {
   readonly phase: MovePhase
   /** What the move waits for, or why it ended. */
   readonly note: string
-  /** An operator aborted it, so it says nothing about its target. */
+  /** An operator aborted it, or its shard was transferred or cut. So it says nothing about its target. */
   readonly withdrawn?: boolean
   readonly startedWallMs: number
   readonly updatedWallMs: number

@@ -203,7 +203,11 @@ describe('moving a replica (R18)', () => {
     rig.ranges.set('1:-@us/eu#2')
     await rig.pass(2000)
     expect(shardText(server)).toBe('abc - e1')
-    expect(moveOf(server, 'm1')).toMatchObject({ phase: 'aborted', note: expect.stringContaining('does not own') })
+    expect(moveOf(server, 'm1')).toMatchObject({
+      phase: 'aborted',
+      note: expect.stringContaining('does not own'),
+      withdrawn: true,
+    })
   })
 
   it.each([
