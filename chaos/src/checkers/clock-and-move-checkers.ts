@@ -3,6 +3,8 @@ import { checkAtomicMoves } from './atomic-moves.ts'
 import { checkCausality } from './causality.ts'
 import type { Checker } from './checker.ts'
 import { checkClockSanity } from './clock-sanity.ts'
+import { checkDeletions } from './deletions.ts'
+import { checkReplicaPolicy } from './replica-policy.ts'
 
 /** Checkers for hybrid clocks and planned moves. */
 export const CLOCK_AND_MOVE_CHECKERS: readonly Checker[] = [
@@ -33,5 +35,19 @@ export const CLOCK_AND_MOVE_CHECKERS: readonly Checker[] = [
     says: 'an aborted move changes nothing',
     needs: [['move.abort']],
     check: checkAbortedMoves,
+  },
+  {
+    invariant: 'I40',
+    name: 'replica-policy',
+    says: 'a replica move keeps the zones, and a write quorum in sync',
+    needs: [['e.commit'], ['disk.log'], ['node.final']],
+    check: checkReplicaPolicy,
+  },
+  {
+    invariant: 'I46',
+    name: 'deletions',
+    says: 'no replica deletes its log',
+    needs: [['e.commit'], ['disk.log'], ['node.final']],
+    check: checkDeletions,
   },
 ]

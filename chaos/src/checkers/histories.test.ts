@@ -81,9 +81,14 @@ describe('judging by all checkers', () => {
       'I32',
       'I33',
       'I34',
+      'I40',
+      'I46',
       'J15',
       'J16',
       'J17',
+      'J18',
+      'J19',
+      'J20',
       ...[...Array(8).keys()].map((i) => `J${i + 1}`),
     )
     expect([...invariants].filter((each) => each !== '').toSorted()).toEqual(due.toSorted())

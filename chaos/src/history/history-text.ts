@@ -58,6 +58,8 @@ const KINDS: Readonly<Record<EventKind, true>> = {
   'rep.seal': true,
   'log.entry': true,
   'log.end': true,
+  'disk.log': true,
+  'node.final': true,
   'move.prepare': true,
   'move.follow': true,
   'move.freeze': true,

@@ -11,6 +11,8 @@ export type ShardEvent =
   | ReplicaSealEvent
   | LogEntryEvent
   | LogEndEvent
+  | DiskLogEvent
+  | NodeFinalEvent
 
 /** `write-q`: the write quorum spans regions. `write-l`: it is inside one region, and the region lease must be valid. */
 export type ServeMode = 'write-q' | 'write-l' | 'read-quorum' | 'read-lease' | 'read-stale'
@@ -117,4 +119,24 @@ export interface LogEndEvent {
   readonly entries: number
   /** The leaders that wrote the log: each from index `first` on, under `token`. Includes trimmed entries. Absent if not known. */
   readonly lineage?: readonly { readonly token: string; readonly first: string }[]
+}
+
+/** The log of a shard on a node's disk has another end than before. 0: it was deleted. */
+export interface DiskLogEvent {
+  readonly kind: 'disk.log'
+  readonly replica: string
+  readonly shard: string
+  readonly last: string
+}
+
+/** A node after the run. */
+export interface NodeFinalEvent {
+  readonly kind: 'node.final'
+  readonly node: string
+  readonly region: string
+  readonly zone: string
+  /** Its process runs, with the disk that it began with. */
+  readonly works: boolean
+  /** Shards of which it has a log, in memory or on disk, and no entry in quarantine. */
+  readonly holds: readonly string[]
 }

@@ -10,6 +10,7 @@ import { GLOBAL_TIER } from '../history/store-event.ts'
 import { drawForgeries, drawSchedule, drawUpgrades } from './faults/schedule.ts'
 import type { FaultKind, FaultStep } from './faults/fault-step.ts'
 import { Nemesis } from './faults/nemesis.ts'
+import { drawUpkeep } from './faults/upkeep.ts'
 import { forgettableSignals } from './kernel/forgettable-signals.ts'
 import { clockOf } from './kernel/machine-clock.ts'
 import { Machine } from './kernel/machine.ts'
@@ -17,6 +18,7 @@ import type { Life } from './kernel/process.ts'
 import { SimRandom } from './kernel/random.ts'
 import type { Mutant } from './mutants/mutant.ts'
 import { clockTapOf } from './record/clock-recording.ts'
+import { DiskRecording } from './record/disk-recording.ts'
 import { hasFinalState, newestGenerations, recordFinalState } from './record/final-state.ts'
 import { MoveRecording } from './record/move-recording.ts'
 import { NetRecording } from './record/net-recording.ts'
@@ -54,6 +56,10 @@ const ALL_OF_REGION_MS = 24_000
 const BALANCED_MS = 12_000
 /** Shards are small, so copies are made at once. */
 const REPLICATED_MS = 15_000
+/** In the profile `upkeep`, a node is replaced after 15 s. A copy to it that ran is given up after 30 s. */
+const REPAIRED_MS = 45_000
+/** Then replicas are evened out, and what they leave is deleted after 5 s. */
+const SETTLED_MS = 75_000
 const CHECKERS = [
   ...ALL_CHECKERS.filter(({ invariant }) => !invariant.startsWith('J')),
   ...livenessCheckers({
@@ -64,6 +70,8 @@ const CHECKERS = [
     allOfRegionMs: ALL_OF_REGION_MS,
     balancedMs: BALANCED_MS,
     replicatedMs: REPLICATED_MS,
+    repairedMs: REPAIRED_MS,
+    settledMs: SETTLED_MS,
   }),
 ]
 /** Requests of clients that still run when the run ends. */
@@ -84,6 +92,9 @@ export const EXERCISED = [
   'quarantined',
   'finalizedUpgrades',
 ] as const
+
+/** The same for the profile `upkeep`, in which no region fails. */
+export const UPKEEP_EXERCISED = ['nodeTakeovers', 'transfers', 'deletions'] as const
 
 export interface SimOptions {
   /** Used instead of the schedule drawn from the seed. */
@@ -131,11 +142,13 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
   const recorder = new SimRecorder(sim.scheduler)
   const { timing } = sim.plans[0]?.config ?? { timing: undefined }
   if (timing === undefined) throw new Error('assertion: a cluster without regions')
-  const drawn = [
-    ...drawSchedule(sim, sim.random('nemesis')),
-    ...drawUpgrades(sim, sim.random('upgrades')),
-    ...drawForgeries(sim, sim.random('forger')),
-  ]
+  const drawn = profile.upkeep
+    ? drawUpkeep(sim, sim.random('nemesis'))
+    : [
+        ...drawSchedule(sim, sim.random('nemesis')),
+        ...drawUpgrades(sim, sim.random('upgrades')),
+        ...drawForgeries(sim, sim.random('forger')),
+      ]
   const faults = options.faults ?? options.mutant?.faults?.(sim, sim.random('nemesis')) ?? drawn
   const longestMs = (setting: 'regionLeaseMs' | 'nodeLeaseMs'): number =>
     Math.max(timing[setting], ...faults.flatMap(({ target, amount }) => (target === setting ? [amount] : [])))
@@ -172,19 +185,23 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
     },
   })
   sim.network.tap = net
+  const disks = profile.upkeep ? new DiskRecording(sim, recorder) : undefined
   processes.tap = {
     begun: (life) => recorder.begin(life),
     gaveUp: (life) => recorder.end(life),
     clock: (life) => clockTapOf(recorder, life),
     ceiling: (life, ceilingMs) => recorder.by(life, { kind: 'hlc.ceil', ceilingMs }),
-    synced: (life, shard, before, promised, lastIndex) => net.synced(life, shard, before, promised, lastIndex),
+    synced: (life, shard, before, promised, lastIndex) => {
+      net.synced(life, shard, before, promised, lastIndex)
+      disks?.synced(life.process.name, shard, lastIndex)
+    },
   }
   recordLeaders(sim.store(GLOBAL_TIER), recorder)
   const trueClock = clockOf(new Machine(sim.scheduler, 'witnesses', 0, 0), (event) => event())
   const witnesses = new SimWitnesses(sim.stores.values(), recorder, trueClock)
   options.trace?.(sim, processes)
 
-  processes.startAll()
+  processes.startAll(faults.flatMap(({ kind, target }) => (kind === 'node-joins' ? [target] : [])))
   const clients = sim.plans.map((plan) => {
     const client = processes.startClient(plan, () => {})
     const life = lifeOf(sim, plan.client)
@@ -223,6 +240,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
       nemesis.begin(faults)
       await sim.scheduler.run(sim.nowMs + profile.faultyMs + 1)
       nemesis.healAll()
+      if (profile.upkeep) for (const operator of operators) operator.stop()
       const isUpgraded = sim.plans.every(({ region }) => processes.releases.get(region) === NEXT_RELEASE)
       if (isUpgraded) void first.finalizeUpgrade().then((version) => (finalized = version))
       await sim.scheduler.run(sim.nowMs + profile.healedMs)
@@ -244,6 +262,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
       requestOf: ({ value }) => requestOfValue(value),
       answeredAt,
     })
+    disks?.finish(processes)
     let finished = false
     void witnesses.finish(new AbortController().signal).then(() => {
       finished = true
@@ -262,6 +281,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
   const counts = {
     events: sim.scheduler.fired,
     ...work,
+    ...disks?.counts,
     metadata: operators.reduce((sum, { counts: { done } }) => sum + done, 0),
     handOvers: operators.reduce((sum, { counts: { handOvers } }) => sum + handOvers, 0),
     cuts: operators.reduce((sum, { counts: { cuts } }) => sum + cuts, 0),

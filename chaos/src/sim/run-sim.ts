@@ -7,7 +7,7 @@ import type { FaultStep } from './faults/fault-step.ts'
 import { mutantNamed } from './mutants/registry.ts'
 import { runMutants } from './mutants/run-mutants.ts'
 import { brokenOf, lineOf, outcomeOf } from './outcome.ts'
-import { EXERCISED, runSeed } from './run-seed.ts'
+import { EXERCISED, runSeed, UPKEEP_EXERCISED } from './run-seed.ts'
 import type { SimRun } from './run-seed.ts'
 import { shrink } from './shrink.ts'
 import { loadRun, profileNamed, saveRun } from './sim-file.ts'
@@ -97,7 +97,8 @@ async function runSeeds(options: SimCommandOptions, profile: Profile, printer: P
   )
   if (signal.aborted) return INTERRUPTED
   // Only events that this profile counts.
-  const never = done < TELLING_SEEDS ? [] : EXERCISED.filter((what) => totals.get(what) === 0)
+  const expected: readonly string[] = profile.upkeep ? UPKEEP_EXERCISED : EXERCISED
+  const never = done < TELLING_SEEDS ? [] : expected.filter((what) => totals.get(what) === 0)
   if (never.length > 0)
     printer.text(`The whole result is void: these events did not occur in ${done} seeds: ${never.join(', ')}.`)
   return outcomes.fail + outcomes.void + never.length === 0 ? OK : FAILED

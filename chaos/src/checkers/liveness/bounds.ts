@@ -24,6 +24,10 @@ export interface Bounds {
   readonly balancedMs: number
   /** J17: a shard has as many replicas as its range wants. The time to copy large shards comes on top. */
   readonly replicatedMs: number
+  /** J18: the replicas of a lost node are replaced. The time to copy large shards comes on top. */
+  readonly repairedMs: number
+  /** J19, J20: after that, replicas are even, and what they left is deleted. */
+  readonly settledMs: number
 }
 
 export const BOUNDS: Bounds = {
@@ -41,4 +45,6 @@ export const BOUNDS: Bounds = {
   thawMs: 10_000,
   balancedMs: 90_000,
   replicatedMs: 30_000,
+  repairedMs: 660_000,
+  settledMs: 1_500_000,
 }

@@ -9,6 +9,7 @@ import { checkOneLink } from './one-link.ts'
 import { checkRedirects } from './redirects.ts'
 import { checkReplicated } from './replicated.ts'
 import { checkNodeFailover, checkRegionFailover, checkTransferGap } from './reopened-shards.ts'
+import { checkCleaned, checkEvenReplicas, checkRepaired } from './upkeep.ts'
 
 /** Checkers for liveness. @param bounds those for the constants of the run */
 export function livenessCheckers(bounds: Bounds = BOUNDS): readonly Checker[] {
@@ -92,6 +93,27 @@ export function livenessCheckers(bounds: Bounds = BOUNDS): readonly Checker[] {
       says: 'each shard has as many replicas as its range wants',
       needs: [['g.commit'], ['e.commit']],
       check: (history) => checkReplicated(history, bounds),
+    },
+    {
+      invariant: 'J18',
+      name: 'repaired',
+      says: 'the replicas of a lost node are replaced in time',
+      needs: [['e.commit'], ['disk.log'], ['node.final']],
+      check: (history) => checkRepaired(history, bounds),
+    },
+    {
+      invariant: 'J19',
+      name: 'cleaned',
+      says: 'what a replica leaves is deleted in the end',
+      needs: [['e.commit'], ['disk.log'], ['node.final']],
+      check: (history) => checkCleaned(history, bounds),
+    },
+    {
+      invariant: 'J20',
+      name: 'even-replicas',
+      says: 'a region at rest has even replicas',
+      needs: [['e.commit'], ['disk.log'], ['node.final']],
+      check: (history) => checkEvenReplicas(history, bounds),
     },
   ]
 }

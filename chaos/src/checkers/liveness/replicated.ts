@@ -7,7 +7,7 @@ import type { Bounds } from './bounds.ts'
 import { Calm, msBetween } from './calm.ts'
 
 /** Replicas of a shard if its range does not say how many it wants. */
-const USUAL_REPLICAS = 3
+export const USUAL_REPLICAS = 3
 
 /**
  * Liveness J17: some time after the last fault, and after the last change of owner or policy, each shard has as many replicas as its range

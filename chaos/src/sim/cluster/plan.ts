@@ -30,6 +30,8 @@ export interface Profile {
   readonly replicaCounts?: readonly number[]
   /** What all ranges let their regions do about load. */
   readonly loadPolicy?: LoadPolicy
+  /** Nodes come and go (`faults/upkeep.ts`), disks are recorded, and operators end with the faults. */
+  readonly upkeep?: boolean
   /** How long faults occur after the start of the cluster. */
   readonly faultyMs: number
   /** Instead of the defaults. */
@@ -58,7 +60,7 @@ const SMALL: Profile = {
   timing: BALANCED_SOON,
 }
 
-export const PROFILES: Readonly<Record<'small' | 'large' | 'cuts' | 'load' | 'replicas', Profile>> = {
+export const PROFILES: Readonly<Record<'small' | 'large' | 'cuts' | 'load' | 'upkeep' | 'replicas', Profile>> = {
   small: SMALL,
   large: {
     name: 'large',
@@ -88,6 +90,17 @@ export const PROFILES: Readonly<Record<'small' | 'large' | 'cuts' | 'load' | 're
     transferShare: 0.02,
     loadPolicy: { splitRequests: 2 },
     timing: { ...BALANCED_SOON, measureEveryMs: 1000 },
+  },
+  /** Nodes die for good, join, fill up and slow down. Then the regions are left to themselves. */
+  upkeep: {
+    ...SMALL,
+    name: 'upkeep',
+    upkeep: true,
+    nodesPerRegion: 6,
+    shardsPerRange: 4,
+    pauseMs: 1000,
+    healedMs: 85_000,
+    timing: { ...BALANCED_SOON, replaceAfterMs: 15_000, deleteAfterMs: 5000 },
   },
   /** Only the replicas of one shard. Their number and the length of a run are set in `replicas/`. */
   replicas: { ...SMALL, name: 'replicas' },

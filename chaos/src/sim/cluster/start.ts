@@ -23,6 +23,9 @@ const RESTART_MS = 1000
 /** How long one sync of a disk takes, ms. */
 const SYNC_MS = [0.2, 6] as const
 
+/** Pause before a sync is tried again on a full disk, as in the real storage. */
+const SPACE_RETRY_MS = 500
+
 /** Tells the recorder about the lives of processes and the content of their disks. */
 export interface LifeTap {
   begun(life: Life): void
@@ -41,6 +44,8 @@ export class Processes {
   readonly #servers = new Map<string, AsyncDisposable>()
   /** Extra time for a sync of a disk, ms. */
   readonly diskDelayMs = new Map<string, number>()
+  /** Nodes whose syncs wait until there is space again. */
+  readonly fullDisks = new Set<string>()
   /** The release that a region's processes run from their next start on. Default: the release of this source. */
   readonly releases = new Map<string, Release>()
   log: (life: Life) => Logger = () => silentLogger
@@ -50,10 +55,11 @@ export class Processes {
     this.#sim = sim
   }
 
-  startAll(): void {
+  /** @param late nodes that are started later */
+  startAll(late: readonly string[] = []): void {
     for (const plan of this.#sim.plans) {
       for (const name of plan.servers) this.startServer(plan, name)
-      for (const name of plan.nodes) this.startNode(plan, name)
+      for (const name of plan.nodes) if (!late.includes(name)) this.startNode(plan, name)
     }
   }
 
@@ -116,7 +122,11 @@ export class Processes {
     const { machine } = life.process
     const storage = new MemoryStorage(disk, (flush) => {
       const ms = life.random.between(...SYNC_MS) + (this.diskDelayMs.get(name) ?? 0)
-      sim.scheduler.after(ms, `sync ${name}`, () => life.deliver(() => this.#sync(life, disk, flush)))
+      const sync = (): void => {
+        if (this.fullDisks.has(name)) sim.scheduler.after(SPACE_RETRY_MS, `sync ${name}`, sync)
+        else life.deliver(() => this.#sync(life, disk, flush))
+      }
+      sim.scheduler.after(ms, `sync ${name}`, sync)
     })
     this.#storages.set(name, storage)
     let attempts = 0

@@ -56,9 +56,18 @@ export const FAULT_KINDS = [
   'upgrade',
   /** Somebody sends leaders' requests with tokens that nobody committed to a node. */
   'forge',
+  /** A node dies for good; amount 1: its machine comes back with an empty disk. */
+  'node-lost',
+  /** A node starts for the first time. */
+  'node-joins',
+  /** A node's disk takes no writes. */
+  'disk-full',
 ] as const
 
 export type FaultKind = (typeof FAULT_KINDS)[number]
+
+/** Those of `upkeep.ts` are left out. */
+export type CommonFault = Exclude<FaultKind, 'node-lost' | 'node-joins' | 'disk-full'>
 
 /** Faults that may excuse a delay. A forger must not cause any, so histories do not tell of it. */
 export type RecordedFault = Exclude<FaultKind, 'forge'>
@@ -85,4 +94,7 @@ export const FAULT_NAMES: Readonly<Record<RecordedFault, FaultName>> = {
   'region-replaced': 'kill',
   setting: 'setting',
   upgrade: 'kill',
+  'node-lost': 'kill',
+  'node-joins': 'setting',
+  'disk-full': 'disk-full',
 }

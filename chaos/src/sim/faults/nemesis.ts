@@ -28,6 +28,8 @@ const SETTLING: ReadonlySet<RecordedFault> = new Set([
   'lossy-link',
   'slow-link',
   'upgrade',
+  'node-lost',
+  'disk-full',
 ])
 
 /** Carries out a schedule, and records when each fault took effect and when it ended. */
@@ -119,6 +121,19 @@ export class Nemesis {
         this.#processes.releases.set(target, amount === 0 ? RELEASE : NEXT_RELEASE)
         return this.#end(kind, [...servers, ...nodes], (name) => this.#processes.stop(name))
       }
+      case 'node-joins':
+        this.#processes.start(target)
+        return this.#told(kind, this.#nameOf(target), {})
+      case 'node-lost':
+        this.#processes.kill(target)
+        return this.#told(kind, this.#nameOf(target), {}, () => {
+          if (amount === 0) return
+          this.#replaceMachine(target)
+          this.#processes.start(target)
+        })
+      case 'disk-full':
+        this.#processes.fullDisks.add(target)
+        return this.#told(kind, this.#nameOf(target), {}, () => this.#processes.fullDisks.delete(target))
       case 'disk-slow':
         this.#processes.diskDelayMs.set(target, amount)
         return this.#told(kind, this.#nameOf(target), { ms: amount }, () => this.#processes.diskDelayMs.delete(target))

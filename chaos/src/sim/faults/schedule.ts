@@ -1,10 +1,10 @@
 import type { SimRandom } from '../kernel/random.ts'
 import type { SimCluster } from '../cluster/sim-cluster.ts'
-import type { FaultKind, FaultStep } from './fault-step.ts'
+import type { CommonFault, FaultStep } from './fault-step.ts'
 import { drawOrdeal, goesWith } from './ordeal.ts'
 
 /** Relative frequency of each kind. */
-const WEIGHTS: Readonly<Record<FaultKind, number>> = {
+const WEIGHTS: Readonly<Record<CommonFault, number>> = {
   kill: 6,
   pause: 6,
   'cut-one-way': 4,
@@ -45,7 +45,7 @@ export function drawSchedule(sim: SimCluster, random: SimRandom): FaultStep[] {
   const steps: FaultStep[] = ordeal === undefined ? [] : [ordeal.fault]
   const gapMs = random.between(...GAP_MS)
   // Each run uses only some kinds: a few kinds at a time find bugs that many kinds would hide.
-  const kinds = (Object.entries(WEIGHTS) as [FaultKind, number][]).flatMap(([kind, weight]) =>
+  const kinds = (Object.entries(WEIGHTS) as [CommonFault, number][]).flatMap(([kind, weight]) =>
     random.chance(0.6) ? Array.from({ length: weight }, () => kind) : [],
   )
   if (kinds.length === 0) kinds.push('kill', 'pause')
@@ -88,7 +88,7 @@ export function upgrades({ plans, profile: { faultyMs } }: SimCluster, random: S
   })
 }
 
-function stepOf(sim: SimCluster, random: SimRandom, kind: FaultKind, atMs: number): FaultStep {
+function stepOf(sim: SimCluster, random: SimRandom, kind: CommonFault, atMs: number): FaultStep {
   const regions = sim.plans.map(({ region }) => region)
   const processes = [...sim.processes.values()]
   const nodes = processes.filter((process) => process.kind === 'node').map(({ name }) => name)

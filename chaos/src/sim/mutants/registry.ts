@@ -6,6 +6,7 @@ import { REGION_MUTANTS } from './region-mutants.ts'
 import { REPLICA_MUTANTS } from './replica-mutants.ts'
 import { SHARD_MUTANTS } from './shard-mutants.ts'
 import { TIER_MUTANTS } from './tier-mutants.ts'
+import { UPKEEP_MUTANTS } from './upkeep-mutants.ts'
 
 /** All bugs that the checkers must notice in the simulation. */
 export const MUTANTS: readonly Mutant[] = [
@@ -15,6 +16,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MOVE_MUTANTS,
   ...TIER_MUTANTS,
   ...SHARD_MUTANTS,
+  ...UPKEEP_MUTANTS,
 ]
 
 /** @throws MeridianError INVALID_ARGUMENT */

@@ -130,6 +130,14 @@ export const ROWS: readonly Row[] = [
   { mistake: 'merge gen = left + 1', caughtBy: ['I2'], mutants: ['merge-left-plus-one'] },
   { mistake: 'an empty store taken for a new one', caughtBy: ['I19', 'I7'], mutants: ['empty-store-is-new'] },
   { mistake: 'replicas not added', caughtBy: ['J17'], mutants: ['replicas-never-added'] },
+  {
+    mistake: 'move without a quorum in sync; without zones',
+    caughtBy: ['I40'],
+    mutants: ['counted-before-copied', 'zones-ignored'],
+  },
+  { mistake: 'dead node not replaced', caughtBy: ['J18'], mutants: ['dead-never-replaced'] },
+  { mistake: 'deletion by guess; none', caughtBy: ['I46', 'J19'], mutants: ['deleted-by-guess', 'never-deleted'] },
+  { mistake: 'new node not filled', caughtBy: ['J20'], mutants: ['new-node-stays-empty'] },
   { mistake: 'quarantine truncated', caughtBy: ['I22'], mutants: ['quarantine-truncated'] },
   { mistake: 'an old version drops what a new one wrote', caughtBy: [], mutants: ['unknown-fields-dropped'] },
   {

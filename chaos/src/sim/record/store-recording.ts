@@ -149,8 +149,8 @@ export class StoreRecording implements StoreTap {
 
   #nodeWritten(life: Life, { guards }: Txn, value: Uint8Array, sentLocalMs: number, rev: string): void {
     const node = decodeNode(value)
-    // With a time, the record was only amended: the life had ended before.
-    if (node.status !== 'down' || node.downSinceMs !== undefined) return
+    // With a time or a lost disk, the record was only amended: the life had ended before.
+    if (node.status !== 'down' || node.downSinceMs !== undefined || node.diskLost === true) return
     const what: Holding = `node:${node.nodeId}`
     const under = String(node.nodeEpoch - 1n)
     // Only a controller declares nodes dead. Without its election key, a server ended the life at the node's request.

@@ -85,7 +85,7 @@ export class Operator {
     const bounds = regions.map((_, at) => boundsOf(this.#profile, at))
     await this.#until('create', () => control.createKeyspace(operationId('create'), KEYSPACE, first, []))
     const starts = bounds.slice(1).map(({ start }) => start)
-    await this.#until('split', () => control.split(operationId('split'), KEYSPACE, starts))
+    if (starts.length > 0) await this.#until('split', () => control.split(operationId('split'), KEYSPACE, starts))
     const assignments = regions.map((owner, at) => ({
       start: bounds[at]?.start ?? keyOfText(''),
       owner,
@@ -126,7 +126,7 @@ export class Operator {
 
   start(): void {
     this.#idle = false
-    this.#running = Promise.all([this.#work(), this.#changeReplicas()]).then(() => {
+    this.#running = Promise.all([this.#work(), this.#changeReplicas(), this.#dropStandbys()]).then(() => {
       this.#idle = true
     })
     void this.#running
@@ -181,6 +181,18 @@ export class Operator {
         this.#client.control.setReplication(this.#operation(), KEYSPACE, [start], { replicas }),
       )
     }
+  }
+
+  /** In the end the first range has no standbys, so that whole regions have leftovers: perhaps its former owner. */
+  async #dropStandbys(): Promise<void> {
+    const { upkeep = false, standbys, faultyMs } = this.#profile
+    if (!upkeep || standbys === 0 || this.#plans[0]?.client !== this.#life.process.name) return
+    await this.#life.clock.sleep(faultyMs)
+    await this.#until('drop standbys', () => {
+      const ranges = this.#client.router.map.global.ranges.list(KEYSPACE).slice(0, 1)
+      const assignments = ranges.map(({ start, owner }) => ({ start, owner, standbys: [] }))
+      return this.#client.control.assign(this.#operation(), KEYSPACE, assignments, ranges)
+    })
   }
 
   async #handOver(): Promise<void> {
