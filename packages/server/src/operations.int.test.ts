@@ -329,6 +329,17 @@ describe('a node', () => {
     }
     const [{ wanted, regions }] = (await told('replication show k/m')).ranges
     expect([wanted, regions[0]]).toMatchObject([3, { region: EAST, role: 'owner', shards: 1 }])
+    expect(await told('replication set k/m --spread zone,rack')).toMatchObject({
+      changed: [{ spread: ['zone', 'rack', 'host'] }],
+    })
+    await waitFor(
+      'replicas in sync',
+      async () => {
+        const replicas: { state: string }[] = (await told('replication list k/m')).replicas
+        return replicas.length >= 3 && replicas.every(({ state }) => state === 'in-sync')
+      },
+      { timeoutMs: 60_000 },
+    )
     await told('put k/m 1')
   })
 

@@ -89,6 +89,7 @@ async function startWorld() {
       zone: ZONES[i - 1] ?? zoneId('a'),
       listen: address(i),
       capacity: 1,
+      labels: { rack: `r${i}` },
       dataDir: join(dir.path, `n${i}`),
       regionServers: [place.advertise],
       deleteAfterMs: 3000,
@@ -336,6 +337,7 @@ describe('one region', () => {
     })
     expect((await held()).get('n6')).toBeGreaterThan(0)
     expect(await health()).not.toContain('wanted')
+    expect(client.router.map.region(EAST).nodes.get(nodeId('n1'))?.labels).toEqual({ rack: 'r1' })
     const back = await startNode(4)
     nodes.set('n4', back)
     const left = () => back.status().shards
