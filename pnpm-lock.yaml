@@ -185,6 +185,9 @@ importers:
       '@meridian/loop':
         specifier: workspace:*
         version: link:../packages/loop
+      '@meridian/protocol':
+        specifier: workspace:*
+        version: link:../packages/protocol
       '@meridian/router':
         specifier: workspace:*
         version: link:../packages/router

@@ -65,8 +65,15 @@ export class OutageWorld implements AsyncDisposable {
     this.#open = open
   }
 
-  /** @param timing durations that replace those of the topology file, in the same format */
-  static async open(options: OutageOptions, timing: Readonly<Record<string, string>> = {}): Promise<OutageWorld> {
+  /**
+   * @param timing durations that replace those of the topology file, in the same format
+   * @param regions the same for the settings of its first regions
+   */
+  static async open(
+    options: OutageOptions,
+    timing: Readonly<Record<string, string>> = {},
+    regions: readonly object[] = [],
+  ): Promise<OutageWorld> {
     await using open = new AsyncDisposableStack()
     const topologyFile = join(options.dataDir, 'topology.yaml')
     const topology = parse(await readFile(options.topologyFile, 'utf8')) as Record<string, unknown>
@@ -78,6 +85,7 @@ export class OutageWorld implements AsyncDisposable {
       stringify({
         ...topology,
         timing: { ...(topology['timing'] as object), ...timing },
+        regions: (topology['regions'] as object[]).map((region, at) => ({ ...region, ...regions[at] })),
       }),
     )
     const world = open.use(
@@ -128,10 +136,10 @@ export class OutageWorld implements AsyncDisposable {
    * Creates `ranges` ranges of `owner`, each with `shards` shards and a copy in `standby`, and waits until they are open and
    * routed. The first one starts at the empty key.
    */
-  async createRanges(owner: string, standby: string, ranges: number, shards: number): Promise<void> {
+  async createRanges(owner: string, standby: string | undefined, ranges: number, shards: number): Promise<void> {
     const { signal, progress } = this.#options
     const { control } = this.client(owner)
-    const standbys: RegionId[] = [regionId(standby)]
+    const standbys: RegionId[] = standby === undefined ? [] : [regionId(standby)]
     await this.#once('create', (id) => control.createKeyspace(id, KEYSPACE, regionId(owner), standbys, { signal }))
     const starts = Array.from({ length: ranges }, (_, i) => rangeStart(i))
     for (const some of chunks(starts.slice(1))) {

@@ -12,6 +12,7 @@ export interface Ack {
   readonly slot: number
   /** Scheduled time. A write belongs to the outage in which it was due, whenever it was sent. */
   readonly dueMs: number
+  readonly sentMs: number
   readonly endMs: number
 }
 
@@ -99,8 +100,9 @@ export class OutageWriter implements AsyncDisposable {
     this.#issued += 1
     const slot = number % slots
     const write = { key: keyOf(slot, number), value: Buffer.from(String(number)) }
+    const sentMs = clock.nowMs()
     const sent = client.write(KEYSPACE, [write], { timeoutMs: PATIENCE_MS, signal }).then(([outcome]) => {
-      if (outcome?.status === 'ok') this.acks.push({ slot, dueMs, endMs: clock.nowMs() })
+      if (outcome?.status === 'ok') this.acks.push({ slot, dueMs, sentMs, endMs: clock.nowMs() })
       else if (outcome?.status === 'failed') this.failed += 1
       else this.unknown += 1
     })

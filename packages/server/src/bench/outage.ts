@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { join, relative } from 'node:path'
-import { runFailover, runRegionLoss, runTlsCost, runTransfer } from '@meridian/bench'
+import { repairGoals, runFailover, runRegionLoss, runRepair, runTlsCost, runTransfer } from '@meridian/bench'
 import type { OutageOptions } from '@meridian/bench'
 import { makeFolder } from '@meridian/deploy'
 import { waitMsOf } from '@meridian/topology'
@@ -25,6 +25,10 @@ export interface OutageBenchOptions {
   readonly samples?: string
   readonly ranges?: string
   readonly withLeader?: boolean
+  readonly shards?: string
+  readonly megabytes?: string
+  readonly copyBudget?: string
+  readonly balance?: boolean
 }
 
 /** Separate from the ports of `up`, `demo` and the latency tax, and below the ephemeral ports of common systems. */
@@ -104,6 +108,25 @@ export async function benchRegionLoss(options: OutageBenchOptions, signal: Abort
     writesPerS: number('--writes', options.writes, 100, 2000),
   })
   return publish(options, `region-loss-${ranges}${withLeader ? '-leader' : ''}`, [result], result)
+}
+
+/** `meridian bench repair`. @returns the exit code */
+export async function benchRepair(options: OutageBenchOptions, signal: AbortSignal): Promise<number> {
+  const copyBudget =
+    options.copyBudget === undefined ? undefined : wholeNumber('--copy-budget', options.copyBudget, 1, 10_000)
+  const result = await runRepair({
+    shards: wholeNumber('--shards', options.shards ?? '1000', 20, 2000),
+    megabytes: number('--megabytes', options.megabytes, 1000, 100_000),
+    writesPerS: number('--writes', options.writes, 100, 2000),
+    copyBudget,
+    balance: options.balance ?? true,
+    ...(await common(options, signal)),
+  })
+  const goals = repairGoals(result)
+  const name = `repair-${result.shards}-${result.megabytes}${copyBudget === undefined ? '' : `-${copyBudget}`}`
+  const code = await publish(options, name, [{ ...result, copyBudget, goals }], result)
+  if (options.json !== true) process.stdout.write(`${goals.join('\n')}\n`)
+  return code
 }
 
 async function publish(

@@ -112,6 +112,16 @@ export function addBenchCommands(program: Command): void {
       .option('--with-leader', 'kill the region that has the global leader'),
     async (options, signal) => (await import('../bench/outage.ts')).benchRegionLoss(options, signal),
   )
+  outage(
+    bench
+      .command('repair')
+      .summary('Measure the repair after the loss of a node, and the balancing.')
+      .option('--shards <n>', 'number of shards (default 1000)')
+      .option('--megabytes <n>', 'their data; the nodes need four times as much memory (default 1000)')
+      .option('--copy-budget <n>', 'MiB per second that a node may send for copies (default 64)')
+      .option('--no-balance', 'add no node after the repair'),
+    async (options, signal) => (await import('../bench/outage.ts')).benchRepair(options, signal),
+  )
 }
 
 /** Options of all outage benchmarks. */

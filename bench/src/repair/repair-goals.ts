@@ -1,0 +1,58 @@
+import type { Distribution } from '../distribution.ts'
+
+/** The loss of a node. A megabyte is 10^6 bytes of values. */
+export interface RepairFigures {
+  readonly replicas: number
+  readonly megabytes: number
+  /** From SIGKILL until every shard has three replicas again. */
+  readonly fromKillMs: number
+  /** The same from the start of the first copy. */
+  readonly copyMs: number
+  /** What one link needs for so many bytes. */
+  readonly linkMs: number
+  /** Aborted ones too. */
+  readonly moves: number
+}
+
+/** A node is added. An imbalance is the most replicas of a node, divided by the mean. */
+export interface BalanceFigures {
+  readonly imbalanceBefore: number
+  readonly imbalanceAfter: number
+  readonly moves: number
+  /** No plan reaches the same numbers of replicas with fewer moves. */
+  readonly leastMoves: number
+  readonly tookMs: number
+}
+
+export interface RepairResult {
+  readonly bench: 'repair'
+  readonly shards: number
+  /** Of all shards, without their copies. */
+  readonly megabytes: number
+  readonly linkMBps: number
+  readonly repair: RepairFigures
+  /** Latency of writes to shards without a replica on the lost node: before the loss, and during the copies. */
+  readonly calmMs: Distribution
+  readonly duringMs: Distribution
+  /** Of these writes, those that were not acknowledged. */
+  readonly unanswered: number
+  readonly balance?: BalanceFigures
+}
+
+/** One line for each goal: met, missed or not measured. */
+export function repairGoals({ shards, megabytes, repair, calmMs, duringMs, balance }: RepairResult): string[] {
+  const atMost = (what: string, ratio: number | undefined, goal: number): string =>
+    ratio === undefined
+      ? `not measured: ${what}`
+      : `${ratio <= goal ? 'met' : 'MISSED'}: ${what}: ${ratio.toFixed(2)}x (goal: at most ${goal}x)`
+  const isLarge = megabytes >= 10_000 && shards >= 1000
+  return [
+    `${isLarge ? 'met' : 'MISSED'}: size: ${megabytes} MB in ${shards} shards (goal: 10000 MB in 1000)`,
+    atMost('write latency of other shards, median', duringMs.p50 / calmMs.p50, 1.2),
+    atMost('write latency of other shards, p99', duringMs.p99 / calmMs.p99, 1.2),
+    atMost('moves of the repair against the least', repair.moves / repair.replicas, 1.3),
+    atMost('imbalance after a node was added', balance?.imbalanceAfter, 1.1),
+    atMost('moves for balance against the least', balance && balance.moves / balance.leastMoves, 1.3),
+    `no goal: time of the copies against the link: ${(repair.copyMs / repair.linkMs).toFixed(0)}x`,
+  ]
+}
