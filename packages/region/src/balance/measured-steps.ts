@@ -1,5 +1,5 @@
-import { canGetReplicas, chooseLeader, hostOf, nodesById } from '@meridian/topology'
-import type { NodeId, NodeRecord } from '@meridian/topology'
+import { canGetReplicas, chooseLeader, crowding, DEFAULT_SPREAD, nodesById } from '@meridian/topology'
+import type { AssignedShard, NodeId, NodeRecord } from '@meridian/topology'
 import type { LoadSurvey } from '../load/load-survey.ts'
 import { WINDOW } from '../load/shard-load.ts'
 import { factsOf } from '../pages/page-facts.ts'
@@ -46,22 +46,28 @@ export function busyShards(world: BalanceWorld, view: Pick<RegionView, 'shard'>,
       return zone === undefined ? Infinity : zoneRank(leaderZones, zone)
     }
     if (rankOf(shard.leader) === Math.min(...shard.replicas.map(rankOf)))
-      busy.push({ shard, requestsPerS, leaderZones })
+      busy.push({ shard, requestsPerS, leaderZones, spread: world.spread?.(found.stored.page) })
   }
   return busy
 }
 
-/** See `requestStep`. A replica stays in its zone, shares no host, and is none of `world.moved`. */
+/** See `requestStep`. A replica stays in its zone, keeps its shard as well spread, and is none of `world.moved`. */
 export function busyStep(world: BalanceWorld, busy: readonly LedShard[], measured: Measured): RequestStep | undefined {
   const known = nodesById(world.nodes)
-  const host = (node: NodeId): string => hostOf(known.get(node)?.address ?? '')
+  const spreads = new Map(busy.map(({ shard, spread }) => [shard.shardId, spread]))
+  const keepsSpread = (shard: AssignedShard, from: NodeId, to: NodeRecord): boolean => {
+    const left = known.get(from)
+    if (left?.zone !== to.zone) return false
+    const spread = spreads.get(shard.shardId) ?? DEFAULT_SPREAD
+    const others = shard.replicas.flatMap((node) => (node === from ? [] : (known.get(node) ?? [])))
+    return crowding(to, others, spread) <= crowding(left, others, spread)
+  }
   return requestStep({
     busy,
     nodes: fitNodes(world.nodes, measured),
-    mayMove: ({ shardId, replicas }, from, { nodeId: to, zone }) =>
-      !world.suspects.has(to) &&
-      ![from, to].some((end) => world.moved.has(endText(shardId, end))) &&
-      known.get(from)?.zone === zone &&
-      (host(to) === host(from) || !replicas.map(host).includes(host(to))),
+    mayMove: (shard, from, to) =>
+      !world.suspects.has(to.nodeId) &&
+      ![from, to.nodeId].some((end) => world.moved.has(endText(shard.shardId, end))) &&
+      keepsSpread(shard, from, to),
   })
 }

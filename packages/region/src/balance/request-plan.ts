@@ -1,4 +1,4 @@
-import type { AssignedShard, NodeId, NodeRecord, ShardId, ZoneId } from '@meridian/topology'
+import type { AssignedShard, NodeId, NodeRecord, ShardId, Spread, ZoneId } from '@meridian/topology'
 import { rateText, sum } from '../load/shard-load.ts'
 
 /** A shard with at least this many requests per second is busy. It is placed by its requests, and all others by their number. */
@@ -13,6 +13,8 @@ export interface LedShard {
   readonly requestsPerS: number
   /** Zones in which its leader is wanted, the best first. */
   readonly leaderZones: readonly ZoneId[]
+  /** Undefined: zones, then hosts. */
+  readonly spread?: Spread | undefined
 }
 
 export interface RequestWorld {
