@@ -1,6 +1,14 @@
 import { isIP } from 'node:net'
 import { isAbsolute } from 'node:path'
-import { isAddress, MeridianError, nodeId, regionComplaint, regionId, zoneId } from '@meridian/topology'
+import {
+  isAddress,
+  labelsComplaint,
+  MeridianError,
+  nodeId,
+  regionComplaint,
+  regionId,
+  zoneId,
+} from '@meridian/topology'
 import { z } from 'zod'
 import { parseByteSize } from '@meridian/topology'
 import { parseDuration } from './duration.ts'
@@ -43,6 +51,14 @@ export const regionIdField = constructed(regionId)
 export const zoneIdField = constructed(zoneId)
 export const nodeIdField = constructed(nodeId)
 
+/** Failure domains of a node, such as `{ rack: r7 }`. */
+export const labelsField = z
+  .record(z.string(), z.string().or(z.int().transform(String)))
+  .superRefine((labels, context) => {
+    const message = labelsComplaint(labels)
+    if (message !== undefined) context.addIssue({ code: 'custom', message })
+  })
+
 /** The name of a host in its region. */
 export const hostNameField = plain(
   (text) => /^[a-z][a-z0-9-]*$/.test(text),
@@ -69,6 +85,12 @@ export const byteSizeField = parsed((text) => {
     ? { complaint: `${JSON.stringify(text.slice(0, 80))} is not a size such as 512MiB or 2GiB` }
     : { value: bytes }
 })
+
+const copyRate = byteSizeField.refine((bytes) => bytes >= 2 ** 20, 'must be at least 1MiB').optional()
+
+/** Bytes per second that a node sends for copies of shards: in all, and to one other node. */
+export const copyBudgetField = z.strictObject({ perNode: copyRate, perLink: copyRate })
+export type CopyBudget = Readonly<z.output<typeof copyBudgetField>>
 
 const HOST_NAME =
   /^(?=.{1,253}$)[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?(\.[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*$/

@@ -29,8 +29,10 @@ import { parseKeyPath } from '../key-path.ts'
 import { mutate } from '../mutation.ts'
 import { rangeJson } from '../print/ranges.ts'
 import { replicationJson, replicationLines } from '../print/replication.ts'
+import { syncLines } from '../print/sync.ts'
 import { contextOf } from '../program.ts'
 import { replicationOf } from '../replication-view.ts'
+import { replicaRows } from '../sync-view.ts'
 import { showing, WATCH_HELP } from '../watching.ts'
 import { callOptions } from './range-results.ts'
 
@@ -53,6 +55,7 @@ export function addReplication(program: Command): void {
     .description('Show and set how many replicas shards have, and where their leaders are.')
   withExamples(group, 'meridian replication show cities')
   addShow(group)
+  addList(group)
   addSet(group)
 }
 
@@ -85,8 +88,35 @@ function addShow(group: Command): void {
   withExamples(command, 'meridian replication show', 'meridian replication show cities/FR --watch')
 }
 
+function addList(group: Command): void {
+  const command = group
+    .command('list')
+    .summary('List every replica: in sync, catching up or offline.')
+    .description(
+      'Asks the leaders how far each replica of their shards is, also in standby regions. The lag is the number of committed ' +
+        'log entries that a replica lacks. The time left is an estimate from its speed so far.',
+    )
+    .argument('[keyspace[/key]]', 'a keyspace, or the range of a key; default: all ranges', parsePlace)
+    .option('--watch', WATCH_HELP)
+    .action(async (place: Place | undefined, { watch = false }: { watch?: boolean }, self: Command) => {
+      const context = contextOf(self)
+      await using connection = await connect(context, { need: 'map', follow: watch })
+      const { client } = connection
+      await showing(context, watch, async () => {
+        const all = client.router.map.global.ranges.list(place?.keyspace)
+        if (place !== undefined && all.length === 0)
+          throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${place.keyspace}`)
+        const ranges = all.filter((range) => place === undefined || isIn(place, range))
+        const replicas = await replicaRows(context, client, ranges)
+        return { json: { replicas }, lines: syncLines(replicas, context.terminal.layout) }
+      })
+    })
+  withExamples(command, 'meridian replication list', 'meridian replication list cities/FR --watch')
+}
+
 interface SetOptions {
   readonly replicas?: string
+  readonly spread?: readonly string[]
   readonly leaders?: readonly ZoneId[]
   readonly standbys?: readonly RegionId[]
   readonly spares?: readonly RegionId[]
@@ -102,12 +132,18 @@ function addSet(group: Command): void {
     .summary('Set how many replicas a shard has, and where they are.')
     .description(
       'Sets what a keyspace, or the range of a key, wants of its replicas. The regions bring it about by themselves, while ' +
-        'clients write: replicas are added and removed one by one, and leaders move when nothing else has changed for a ' +
+        'clients write: replicas are added and removed one by one. They and their leaders move when nothing else has changed for a ' +
         'minute. What you do not name stays as it is. An even number of replicas survives no more losses than the odd one ' +
         'below it.',
     )
     .argument('<keyspace[/key]>', 'a keyspace, or the range of a key', parsePlace)
     .addOption(new Option('--replicas <n>', 'replicas of each shard, in each region of the range').choices(COUNTS))
+    .addOption(
+      new Option(
+        '--spread <label,...>',
+        'labels of nodes over whose values the replicas of a shard are spread, the most important first; "default" for zone,host',
+      ).argParser((text) => listed(text, 'default')),
+    )
     .addOption(
       new Option('--leaders <zone,...>', 'zones for the leaders, the best first; "any" if all are equal').argParser(
         (text) => listed(text, 'any').map(zoneId),
@@ -134,7 +170,7 @@ function addSet(group: Command): void {
       (text) => listed(text, 'none').map(regionId),
     )
     .action(async (place: Place, options: SetOptions, self: Command) => {
-      const { replicas, leaders, standbys, spares, splitSize, splitRequests, mergeSize, followDemand } = options
+      const { replicas, spread, leaders, standbys, spares, splitSize, splitRequests, mergeSize, followDemand } = options
       if (Object.keys(options).length === 0)
         throw new MeridianError(
           'INVALID_ARGUMENT',
@@ -142,6 +178,7 @@ function addSet(group: Command): void {
         )
       const policy: ReplicationPolicy = {
         ...(replicas !== undefined && { replicas: Number(replicas) }),
+        ...(spread !== undefined && { spread }),
         ...(leaders !== undefined && { leaderZones: leaders }),
         ...(spares !== undefined && { spares }),
         ...(splitSize !== undefined && { splitBytes: splitSize }),
@@ -194,6 +231,7 @@ function addSet(group: Command): void {
   withExamples(
     command,
     'meridian replication set cities --replicas 5 --standbys us-east,eu-west',
+    'meridian replication set cities --spread zone,rack',
     'meridian replication set cities/FR --leaders eu-west-a,eu-west-b',
     'meridian replication set cities --split-size 16MiB --merge-size 1MiB',
   )

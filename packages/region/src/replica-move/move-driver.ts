@@ -12,15 +12,17 @@ import {
   operationId,
 } from '@meridian/topology'
 import type { NodeId, OperationId, Page, PageDecision, Revision, ShardId } from '@meridian/topology'
+import { copyingShards } from './copies.ts'
 import { lostNodes } from './lost-nodes.ts'
-import { nextStep, progressOf } from './move-core.ts'
+import { copiedOf, nextStep, progressOf } from './move-core.ts'
 import type { MoveSight, MoveStep } from './move-core.ts'
 import { gone, movesToBegin, suspectsOf, targetOf } from './move-planner.ts'
-import { freeShards, isServed } from './release.ts'
-import type { ReleasedShard } from './release.ts'
-import { encodeMove, isOver, moveKey } from './move-record.ts'
+import { releasedShards } from './release.ts'
+import type { ReleasedShard, ReleaseQuestion } from './release.ts'
+import { BALANCE_MOVE, encodeMove, isOver, moveKey } from './move-record.ts'
 import type { ReplicaMove } from './move-record.ts'
-import { replicasWanted } from '../owned-ranges.ts'
+import type { OtherRegions } from '../other-regions.ts'
+import { replicasWanted, spreadWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { haveReplicas } from '../pages/page-facts.ts'
 import { loadOf } from '../pages/page-world.ts'
@@ -37,6 +39,7 @@ import type { Turns } from '../controller/turns.ts'
 export interface MoveDriverOptions {
   readonly view: RegionView
   readonly ranges: OwnedRanges
+  readonly others: OtherRegions
   readonly positions: ReplicaPositions
   readonly writer: TermWriter
   readonly turns: Turns
@@ -69,7 +72,7 @@ export class MoveDriver {
   readonly #survey: PositionSurvey
   readonly #progress = new Map<
     OperationId,
-    { readonly seen: string; readonly sinceMs: number; readonly waits: string }
+    { readonly seen: string; readonly copied: number; readonly sinceMs: number; readonly waits: string }
   >()
   readonly #handing = new Set<ShardId>()
 
@@ -98,6 +101,9 @@ export class MoveDriver {
         if (same) return known
         throw new MeridianError('OPERATION_REUSED', `Operation ${order.operation} is another move.`)
       }
+      // The balancer may have planned this move just before the pause.
+      if (order.operation.startsWith(BALANCE_MOVE) && view.balance?.record.paused === true)
+        throw new MeridianError('REGION_BUSY', 'Balancing is paused.')
       const found = view.shard(order.shardId)
       if (found === undefined) throw new MeridianError('SHARD_UNKNOWN', `No page here has shard ${order.shardId}.`)
       if (!found.shard.replicas.includes(order.from)) {
@@ -111,7 +117,8 @@ export class MoveDriver {
         throw new MeridianError('OVERLOADED', `${RegionLimits.movesMax} replicas are moving already.`)
       const nodes = view.nodeRecords()
       const load = loadOf({ pages: view.pages, nodes })
-      const to = order.to ?? targetOf(found.shard, order.from, { nodes, moves, load, wallMs: wallMs() })
+      const spread = spreadWanted(this.#options.ranges, found.stored.page)
+      const to = order.to ?? targetOf(found.shard, order.from, { nodes, moves, load, wallMs: wallMs() }, spread)
       if (to === undefined) throw new MeridianError('NOT_ENOUGH_NODES', 'No node is there to take the replica.')
       if (suspectsOf(moves, wallMs()).has(to))
         throw new MeridianError(
@@ -134,30 +141,32 @@ export class MoveDriver {
       const found = view.shard(stored.move.shardId)
       const decision = found === undefined ? undefined : abortMove(found.stored.page, stored.move.shardId)
       if (decision?.ok === false) throw decision.error
-      const aborted = { ...stored.move, phase: 'aborted' as const, note: 'aborted by request' }
+      const aborted = { ...stored.move, phase: 'aborted' as const, note: 'aborted by request', withdrawn: true }
       return this.#commit(stored.modRevision, aborted, found?.stored, decision, either)
     })
   }
 
+  /** Takes back the moves for balance that still copy. The others are about to end. */
+  async abortBalancing(signal: AbortSignal): Promise<void> {
+    for (const { operation } of this.#moves().filter((move) => move.operation.startsWith(BALANCE_MOVE))) {
+      const isCopying = (): boolean => this.#options.view.moves.get(operation)?.move.phase === 'joining'
+      try {
+        if (isCopying()) await this.abort(operation, signal)
+      } catch (error) {
+        if (isCopying()) throw error
+      }
+    }
+  }
+
   /**
-   * Which of these shards the other nodes have without `node`, with their generations. The node deletes what it has of
+   * Which of these shards the other nodes have without the node, with their generations. The node deletes what it has of
    * them (R23).
    */
-  async release(node: NodeId, asked: readonly ShardId[], signal: AbortSignal): Promise<ReleasedShard[]> {
-    const { view, ranges, writer, turns } = this.#options
+  async release(question: ReleaseQuestion, signal: AbortSignal): Promise<ReleasedShard[]> {
+    const { writer, turns } = this.#options
     // An empty commit: then this server has applied everything that was committed before the node asked.
     if (!(await turns.take(signal, (either) => writer.commit([], [], either)))) return []
-    const pages = [...view.pages.values()].map(({ page }) => page)
-    const found = pages
-      .filter((page) => ranges.get(page.rangeId)?.generation === page.generation)
-      .flatMap((page) => freeShards(pages, page, node, asked).map((shard) => ({ page, shard, also: [] })))
-    const survey = await this.#survey.ask(found, signal)
-    return found
-      .filter(({ page, shard }) => isServed(page, shard, survey.get(shard.shardId) ?? new Map()))
-      .map(({ page, shard }) => {
-        const leader = shard.status === 'assigned' ? view.nodes.get(shard.leader)?.node : undefined
-        return { shardId: shard.shardId, generation: page.generation, leaderAddress: leader?.address ?? '' }
-      })
+    return releasedShards({ ...this.#options, survey: this.#survey }, question, signal)
   }
 
   /** What a running move waits for. Empty if it does not wait. */
@@ -228,9 +237,12 @@ export class MoveDriver {
     const nowMs = clock.nowMs()
     const seen = progressOf(sight)
     const before = this.#progress.get(move.operation)
-    const sinceMs = before?.seen === seen ? before.sinceMs : nowMs
+    // The log of the target does not grow while it fetches a state, which takes minutes for a large shard.
+    const most = before?.seen === seen ? before.copied : 0
+    const copied = Math.max(most, (owned && copiedOf(sight.positions, owned.shard)) ?? 0)
+    const sinceMs = before?.seen === seen && copied === most ? before.sinceMs : nowMs
     const step = nextStep({ ...sight, stalledMs: nowMs - sinceMs })
-    this.#progress.set(move.operation, { seen, sinceMs, waits: step.kind === 'wait' ? step.note : '' })
+    this.#progress.set(move.operation, { seen, copied, sinceMs, waits: step.kind === 'wait' ? step.note : '' })
     if (step.kind === 'wait' || step.kind === 'hand-over') return step.kind
     const page = owned?.stored.page
     const decision = page === undefined || step.kind === 'close' ? undefined : decide(step.kind, page, stored.move)
@@ -264,13 +276,25 @@ export class MoveDriver {
   async #complete(signal: AbortSignal): Promise<void> {
     const { view, ranges, writer, timing, isBraked, log } = this.#options
     const wanted = (page: Page): number => replicasWanted(ranges, page)
+    const spread = (page: Page) => spreadWanted(ranges, page)
     await this.#noteDown(signal)
     const nodes = view.nodeRecords()
     const wallMs = this.#options.wallMs()
     const lost = lostNodes({ nodes, wallMs, replaceAfterMs: timing.replaceAfterMs, isBraked: isBraked() })
     const load = loadOf({ pages: view.pages, nodes })
     const pages = settledPages(view, ranges)
-    for (const planned of movesToBegin({ pages, nodes, lost, wanted, moves: this.#moves(), load, wallMs })) {
+    const copying = copyingShards(view)
+    for (const planned of movesToBegin({
+      pages,
+      nodes,
+      lost,
+      wanted,
+      spread,
+      copying,
+      moves: this.#moves(),
+      load,
+      wallMs,
+    })) {
       const operation = operationId(`${planned.why}${planned.shardId}.${view.revision}`)
       await this.#begin(planned, operation, signal)
     }
@@ -414,7 +438,9 @@ function decide(step: 'join' | 'finish' | 'abort', page: StoredPage['page'], mov
   }
 }
 
-function outcomeOf(step: Exclude<MoveStep, { kind: 'wait' | 'hand-over' }>): Pick<ReplicaMove, 'phase' | 'note'> {
+function outcomeOf(
+  step: Exclude<MoveStep, { kind: 'wait' | 'hand-over' }>,
+): Pick<ReplicaMove, 'phase' | 'note' | 'withdrawn'> {
   switch (step.kind) {
     case 'join':
       return { phase: 'joint', note: '' }
@@ -423,6 +449,6 @@ function outcomeOf(step: Exclude<MoveStep, { kind: 'wait' | 'hand-over' }>): Pic
     case 'abort':
       return { phase: 'aborted', note: step.note }
     case 'close':
-      return { phase: step.phase, note: step.note }
+      return { phase: step.phase, note: step.note, ...(step.phase === 'aborted' && { withdrawn: true }) }
   }
 }

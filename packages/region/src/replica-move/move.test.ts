@@ -1,7 +1,19 @@
+import { silentLogger } from '@meridian/loop'
+import { copyingShards, copyProgress } from './copies.ts'
+import { PositionSurvey } from './position-survey.ts'
 import { movesOf } from './move-driver.ts'
-import { nodeId, operationId, rangeId, shardId } from '@meridian/topology'
+import {
+  generation as generationOf,
+  keyOfText,
+  nodeEpoch,
+  nodeId,
+  operationId,
+  rangeId,
+  shardId,
+  token,
+} from '@meridian/topology'
 import type { OperationId } from '@meridian/topology'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { missingReplicas } from '../node-leases/node-leases.ts'
 import { REGION_TIMING, RegionLimits } from '../region-timing.ts'
 import { NODE_WAIT_MS, Rig } from '../../test/rig.ts'
@@ -109,6 +121,23 @@ describe('moving a replica (R18)', () => {
     expect(rig.violations()).toEqual([])
   })
 
+  it('goes on for as long as a large state is being fetched, and tells how far it is', async () => {
+    const { rig, server } = await opened()
+    await using _ = rig
+    const { positions, clock } = rig
+    const { view } = server
+    positions.stuck.add('d')
+    rig.ranges.want(rangeId(1), { replicas: 4 })
+    for (const copied of [0.2, 0.3, 0.4]) {
+      positions.copied = copied
+      await rig.pass(REGION_TIMING.moveDeadlineMs / 2)
+    }
+    const survey = new PositionSurvey({ view, positions, clock, log: silentLogger })
+    const progress = await copyProgress(copyingShards(view), survey, rig.signal)
+    expect(missingReplicas(view, rig.ranges, progress)).toMatchObject([{ copying: 2, copied: [0.4, 0.4] }])
+    expect(movesOf(view).map(({ phase }) => phase)).toEqual(['joining', 'joining'])
+  })
+
   it('never lets the new set count before it holds all committed entries (I40)', async () => {
     const { rig, server, move } = await opened()
     await using _ = rig
@@ -174,7 +203,11 @@ describe('moving a replica (R18)', () => {
     rig.ranges.set('1:-@us/eu#2')
     await rig.pass(2000)
     expect(shardText(server)).toBe('abc - e1')
-    expect(moveOf(server, 'm1')).toMatchObject({ phase: 'aborted', note: expect.stringContaining('does not own') })
+    expect(moveOf(server, 'm1')).toMatchObject({
+      phase: 'aborted',
+      note: expect.stringContaining('does not own'),
+      withdrawn: true,
+    })
   })
 
   it.each([
@@ -193,7 +226,10 @@ describe('the data that a moved replica leaves (R23)', () => {
   const release = async (server: RigServer, node: string, rig: Rig) =>
     (
       await server.controller.acting(({ moves }) =>
-        moves.release(nodeId(node), [SHARD, shardId(rangeId(9), 9)], rig.signal),
+        moves.release(
+          { node: nodeId(node), shards: [SHARD, shardId(rangeId(9), 9)], keys: [keyOfText('a')] },
+          rig.signal,
+        ),
       )
     ).map(({ shardId: id, generation }) => `${id} g${generation}`)
 
@@ -214,6 +250,33 @@ describe('the data that a moved replica leaves (R23)', () => {
     await release(server, 'c', rig)
     expect([await release(server, 'c', rig), await release(server, 'd', rig)]).toEqual([['1.0 g1'], []])
   })
+
+  it.each([1, 7])(
+    'may be deleted once another region serves the shard in range %i, unless this node has a standby copy',
+    async (id) => {
+      const { rig, server } = await opened()
+      await using _ = rig
+      const page = server.view.pages.get(rangeId(1))?.page
+      if (page === undefined) throw new Error('no page')
+      const shards = page.shards.map((shard) => ({ ...shard, replicas: [nodeId('u')], leader: nodeId('u') }))
+      const leaderIs = (role: 'serving' | 'sealing') => {
+        const log = { lastIndex: 1, commitIndex: 1, lastToken: token(2, 1), installing: false }
+        vi.spyOn(rig.positions, 'positions').mockResolvedValue([
+          { ...log, shardId: SHARD, promised: token(2, 1), role },
+        ])
+      }
+      rig.ranges.set(`${id}:-@us/eu#2`)
+      rig.others.put('us', { ...page, rangeId: rangeId(id), generation: generationOf(2), shards })
+      await rig.pass(1000)
+      leaderIs('serving')
+      expect([await release(server, 'c', rig), await release(server, 'd', rig)]).toEqual([[], ['1.0 g2']])
+      rig.ranges.set(`${id}:-@us#2`)
+      await rig.pass(REGION_TIMING.unfollowGraceMs + 3000)
+      expect(await release(server, 'c', rig)).toEqual(['1.0 g2'])
+      leaderIs('sealing')
+      expect(await release(server, 'c', rig)).toEqual([])
+    },
+  )
 
   it.each<[string, (rig: Rig) => void]>([
     ['the others have no write quorum', (rig) => ['b', 'c'].forEach((id) => rig.node(id).kill())],
@@ -273,6 +336,25 @@ describe('a node that is down (R22)', () => {
     expect(server.view.nodes.get(nodeId('c'))?.node.downSinceMs).toBeUndefined()
     expect(movesOf(server.view)).toEqual([])
     expect(shardText(server)).toMatch(/^abc /)
+  })
+
+  it('loses them at once if it comes back with an empty disk', async () => {
+    const { rig, server } = await opened()
+    await using _ = rig
+    const node = rig.node('c')
+    const { epoch } = node
+    node.kill()
+    await rig.pass(2 * NODE_WAIT_MS)
+    node.epoch = nodeEpoch(0)
+    await expect(node.register(server, rig.signal)).rejects.toMatchObject({ code: 'NODE_ID_TAKEN' })
+    await rig.pass(4000)
+    expect(shardText(server)).toMatch(/^abd /)
+    // Its disk was only not mounted.
+    node.epoch = epoch
+    await node.register(server, rig.signal)
+    await rig.pass(100)
+    expect(server.view.nodes.get(node.id)?.node).not.toHaveProperty('diskLost')
+    expect(rig.violations()).toEqual([])
   })
 
   it('keeps them while half of the nodes are down', async () => {
