@@ -3,7 +3,16 @@ import type { Clock } from '@meridian/loop'
 import { ReplicaServiceDefinition } from '@meridian/protocol'
 import type { FetchStateResponse, ShardPart } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
-import { compareEnds, GLOBAL_STREAM, isMeridianError, keyBytes, MeridianError, regionStream } from '@meridian/topology'
+import {
+  compareEnds,
+  GLOBAL_STREAM,
+  isMeridianError,
+  keyBytes,
+  keyOfBytes,
+  MeridianError,
+  rangeContains,
+  regionStream,
+} from '@meridian/topology'
 import type { KeyRange, KeyspaceName } from '@meridian/topology'
 
 const CALL_MS_MAX = 30_000
@@ -35,12 +44,12 @@ export async function* readShard(
     try {
       if (!found.ok) throw new MeridianError('NO_ROUTE', `no leader is known: ${found.reason}`)
       const { address, shardId } = found.route
+      const end = compareEnds(found.route.end, keys.end) < 0 ? found.route.end : keys.end
       for await (const state of stateOf(client, address, shardId, signal)) {
         untilMs = clock.nowMs() + patienceMs
-        yield { shardId, state, start: Buffer.from(keyBytes(start)) }
+        yield { shardId, state: within(state, { start, end }), start: Buffer.from(keyBytes(start)) }
       }
-      const { end } = found.route
-      if (compareEnds(end, keys.end) >= 0) return
+      if (end === keys.end) return
       start = end
       continue
     } catch (error) {
@@ -52,6 +61,13 @@ export async function* readShard(
     }
     await clock.sleep(AGAIN_AFTER_MS, signal)
   }
+}
+
+/** A merged shard has more keys than were asked for. And a cut may leave old values of a neighbour in a shard. */
+export function within(state: FetchStateResponse, keys: KeyRange): FetchStateResponse {
+  const isOwn = ({ key }: { readonly key: Uint8Array }): boolean => rangeContains(keys, keyOfBytes(key))
+  const entries = state.entries.map((entry) => ({ ...entry, items: entry.items.filter(isOwn) }))
+  return { ...state, values: state.values.filter(isOwn), entries }
 }
 
 async function* stateOf(

@@ -1,9 +1,11 @@
 import { ShardPart } from '@meridian/protocol'
 import type { FetchStateResponse } from '@meridian/protocol'
 import { tempDir } from '@meridian/testkit'
+import { keyOfText } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { FolderPlace } from './folder-place.ts'
 import { PartWriter } from './part.ts'
+import { within } from './shard-reader.ts'
 import { countKeys } from './shard-writer.ts'
 
 const bytes = (text: string) => Buffer.from(text)
@@ -35,4 +37,23 @@ it('a state that was read again from its beginning counts once, with the log ent
   for (const part of parts) await writer.write({ shardId: '1.0', start: bytes(''), state: part })
   // b, c and d.
   expect(await countKeys(files, await writer.end())).toBe(3)
+})
+
+it('shards that are merged while they are read have each key once', async () => {
+  await using temp = await tempDir('shard-writer')
+  const files = { place: new FolderPlace(temp.path), id: 'b', secret: undefined }
+  const writer = new PartWriter(files, 'range-1.data', ShardPart, new Map())
+  await writer.write({ shardId: '1.0', start: bytes(''), state: state(0, { values: values('a', 'deleted') }) })
+  // `z` is left from a cut.
+  const merged = state(0, { values: values('a', 'n', 'z'), last: true })
+  for (const [start, end] of [
+    ['', 'm'],
+    ['m', 't'],
+  ] as const)
+    await writer.write({
+      shardId: '7.0',
+      start: bytes(start),
+      state: within(merged, { start: keyOfText(start), end: keyOfText(end) }),
+    })
+  expect(await countKeys(files, await writer.end())).toBe(2)
 })

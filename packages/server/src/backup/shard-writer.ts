@@ -83,11 +83,11 @@ export async function countKeys(files: BackupFiles, part: Part): Promise<number>
   return count
 }
 
-/** How many times the state of each shard begins in a part. */
+/** How many times the state of each shard begins in a part, by its first key: a cut or a merge changes its id. */
 async function beginnings(files: BackupFiles, part: Part): Promise<ReadonlyMap<string, number>> {
   const begun = new Map<string, number>()
-  for await (const { shardId, state } of readPart(files, part, ShardPart))
-    if (state?.part === 0) begun.set(shardId, (begun.get(shardId) ?? 0) + 1)
+  for await (const { start, state } of readPart(files, part, ShardPart))
+    if (state?.part === 0) begun.set(keyOfBytes(start), (begun.get(keyOfBytes(start)) ?? 0) + 1)
   return begun
 }
 
@@ -100,8 +100,8 @@ async function* completeStates(
   const ahead = new Map(begun)
   for await (const { shardId, state, start } of readPart(files, part, ShardPart)) {
     if (state === undefined) continue
-    const left = (ahead.get(shardId) ?? 0) - (state.part === 0 ? 1 : 0)
-    ahead.set(shardId, left)
+    const left = (ahead.get(keyOfBytes(start)) ?? 0) - (state.part === 0 ? 1 : 0)
+    ahead.set(keyOfBytes(start), left)
     if (left === 0) yield { shardId, state, start }
   }
 }
