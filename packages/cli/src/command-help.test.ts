@@ -87,6 +87,7 @@ test('the help lists these commands', () => {
     'shard',
     'shard hand-over',
     'shard list',
+    'shard merge',
     'shard move',
     'shard moves',
     'shard split',

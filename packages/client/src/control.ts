@@ -84,6 +84,15 @@ export class Control {
     return { ...mutated(answer), shardId: answer.shardId, parts: answer.parts }
   }
 
+  /**
+   * Merges the two shards that meet at `key`. If no shard starts there, `parts` is empty and nothing changes.
+   *
+   * @param dryRun only checks if that is possible now
+   */
+  mergeShards(keyspace: KeyspaceName, key: Key, dryRun: boolean, options?: CallOptions) {
+    return this.#calls.of(OwnershipServiceDefinition, options).mergeShards({ keyspace, key: buffer(key), dryRun })
+  }
+
   async merge(
     operation: OperationId,
     keyspace: KeyspaceName,

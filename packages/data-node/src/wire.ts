@@ -22,6 +22,8 @@ import type { Key, ShardId, Token } from '@meridian/topology'
 import type { FenceRefusal } from './fence/admit.ts'
 import type { ReplicaAddress, ShardRecord } from './fence/shard-record.ts'
 import type { LogEntry, LogPosition, WriteItem } from './replica/log-entry.ts'
+import { REPLICA_BOUNDS } from './replica/bounds.ts'
+import { mergePieceOf } from './replica/merge-piece.ts'
 import type { AppendRequest } from './replica/replica-message.ts'
 
 /** SQLite stores signed 64-bit integers, so larger sequences cannot be stored. */
@@ -174,9 +176,21 @@ export function fromWireEntries(wire: readonly WireLogEntry[], previous: LogPosi
     if (falls || entry.index !== index + 1) {
       throw new MeridianError('INVALID_ARGUMENT', `entry ${entry.index} cannot follow entry ${index}`)
     }
+    checkMergePiece(entry)
     ;({ index, token } = entry)
     return entry
   })
+}
+
+/** @throws MeridianError INVALID_ARGUMENT if the entry is a merge piece that cannot be applied */
+export function checkMergePiece(entry: Pick<LogEntry, 'session' | 'items'>): void {
+  try {
+    for (const { session, runs } of mergePieceOf(entry)?.sessions ?? [])
+      if (runs.some(({ first, last }) => last < first || last - first >= REPLICA_BOUNDS.sessionSequencesMax))
+        throw new Error(`session ${session} has a run of an impossible length`)
+  } catch (cause) {
+    throw new MeridianError('INVALID_ARGUMENT', 'a merge piece does not decode', { cause })
+  }
 }
 
 /** Log positions are plain numbers inside the node. With a million entries a second, they would last 285 years. */

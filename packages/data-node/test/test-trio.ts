@@ -113,6 +113,7 @@ export class Trio {
       case 'answer-read':
         this.answers.push(`${node} read ${effect.id} at ${this.state(node).shard.appliedIndex}`)
         return
+      case 'inherit':
       case 'stage':
       case 'trim':
       case 'role':

@@ -28,11 +28,13 @@ import { composeOperations } from './operations.ts'
 import { ownedRanges } from './owned-ranges.ts'
 import type { OperationMetrics, RegionServerPorts } from './ports.ts'
 import { readiness } from './region-health/handlers.ts'
+import { regionSights } from './region-sights.ts'
 import { serverFacts } from './server-facts.ts'
 import { openClocks } from './server-clocks.ts'
 import type { ServerClocks } from './server-clocks.ts'
 import { servicesOf } from './services.ts'
 import type { ServerParts } from './services.ts'
+import { ShardMerger } from './shard-merge/shard-merger.ts'
 import { SpaceKeeper } from './space-keeper.ts'
 import { hasStopped } from './stopped-region.ts'
 import { HAND_OVER, MeteredWriter } from './tax/control-meter.ts'
@@ -221,6 +223,8 @@ async function open(
     log,
   })
   const assignments = new Assignments({ view: regionView, region, ranges, others }, clock)
+  const sightOf = regionSights({ region, regionView, router })
+  const merger = new ShardMerger({ region, globalView, regionView, ownership, sightOf, pool, clock, random, log })
   const isFirst = serversOfRegion(config)[0] === address
   const space = new SpaceKeeper(
     [
@@ -264,6 +268,7 @@ async function open(
   const loops = {
     'controller watch': (abort: AbortSignal) => controller.watch(abort),
     'clock ceiling': (abort: AbortSignal) => keepCeiling({ hlc, clock, onFailure }, abort),
+    'shard merges': (abort: AbortSignal) => merger.run(abort),
     space: (abort: AbortSignal) => space.run(abort),
     ...(still === undefined ? {} : { moratorium: (abort: AbortSignal) => still.moratorium.run(abort) }),
     ...distance.loops,
@@ -286,6 +291,7 @@ async function open(
     regionView,
     agent,
     ownership,
+    merger,
     audit,
     controller,
     others,

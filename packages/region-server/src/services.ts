@@ -34,6 +34,8 @@ import { mapHandlers } from './map/handlers.ts'
 import type { MapParts } from './map/handlers.ts'
 import { healthHandlers } from './region-health/handlers.ts'
 import type { HealthParts } from './region-health/handlers.ts'
+import { mergeHandlers } from './shard-merge/handlers.ts'
+import type { MergeParts } from './shard-merge/handlers.ts'
 import { statusHandlers } from './status/handlers.ts'
 import type { StatusParts } from './status/handlers.ts'
 import { probeHandlers, taxHandlers } from './tax/handlers.ts'
@@ -54,6 +56,7 @@ export type ServerParts = GlobalParts &
   HealthParts &
   LedgerParts &
   MapParts &
+  MergeParts &
   ProbeParts &
   SightParts &
   StatusParts &
@@ -65,7 +68,7 @@ export function servicesOf(parts: () => ServerParts): Service[] {
   const regional = regionalHandlers(parts)
   const backup = backupHandlers(parts)
   return [
-    implement(OwnershipServiceDefinition, global.ownership),
+    implement(OwnershipServiceDefinition, { ...global.ownership, ...mergeHandlers(parts) }),
     implement(OperationServiceDefinition, global.operation),
     implement(RegionServiceDefinition, {
       ...global.region,

@@ -258,7 +258,37 @@ it('a shard is cut in two at a key while clients write, and its standby region f
     }
     await waitFor(`the last value of ${keys[at]} in ${WEST}`, copied)
   }
-  await client.control.merge(operationId('join'), K, keyOfText('f'))
+})
+
+it('two shards are merged while clients write, and their standby region has the keys of both', async () => {
+  const keys = ['e', 'g']
+  const parts = [(await routed('e')).shardId, (await routed('g')).shardId]
+  const before = await decided()
+  expect(await told('shard merge k/f --dry-run')).toMatchObject({ parts })
+  expect(await decided()).toEqual(before)
+  await using near = await clientIn(regionOf(EAST))
+  const resting = await near.client.write(
+    K,
+    keys.map((key) => ({ key: keyOfText(`${key}-once`), value: Buffer.from(key) })),
+  )
+  const writers = keys.map(
+    (key) => new SteadyWriter({ client: near.client, keyspace: K, key: keyOfText(key), timeoutMs: 10_000 }),
+  )
+  await waitFor('both keys to be written', () => writers.every(({ newest }) => newest !== undefined))
+  const { shardId, ...merged } = await told('shard merge k/f')
+  expect(merged).toMatchObject({ parts })
+  expect(await client.control.mergeShards(K, keyOfText('f'), false)).toEqual({ parts: [], shardId })
+  expect(await routed('g', (route) => route.shardId === shardId)).toMatchObject({ start: 'd', end: 'h' })
+  for (const [at, writer] of writers.entries()) {
+    await writer[Symbol.asyncDispose]()
+    const { written, largestGapMs } = writer
+    process.stdout.write(`merge: largest gap between writes of ${keys[at]} ${largestGapMs.toFixed(0)} ms\n`)
+    expect(written.filter(({ code }) => code !== 'ok')).toEqual([])
+    const last = await client.get(K, keyOfText(keys[at] ?? ''))
+    expect(Buffer.from(last?.value ?? '').toString()).toBe(String(written.length - 1))
+    const row = await client.get(K, keyOfText(`${keys[at]}-once`), { mode: 'stale' })
+    expect(resting[at]).toMatchObject({ status: 'ok', index: row?.index })
+  }
 })
 
 it('commands that are not possible are refused with a reason, and change nothing', async () => {

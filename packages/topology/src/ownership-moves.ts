@@ -14,6 +14,7 @@ import {
 import { policyComplaint, replicationComplaint, sameReplication } from './range-descriptor.ts'
 import type { FailoverPolicy, RangeDescriptor, ReplicationPolicy } from './range-descriptor.ts'
 import type { RangeMap } from './range-map.ts'
+import { withoutMerge } from './shard-merge.ts'
 
 interface OnTransfer extends OnRanges {
   /** Start of the range that moves. */
@@ -160,7 +161,7 @@ export function markLost(map: RangeMap, command: MarkLostCommand, context: Owner
   const range = startingAt(map, command.keyspace, command.start)
   if (range.status === 'vacant') refuse('RANGE_NOT_ACTIVE', `${named(range)} is vacant: it has no data to give up`)
   const next = decided(context, following(range.generation))
-  const put: RangeDescriptor = { ...range, rangeId: context.nextRangeId, status: 'vacant', ...next }
+  const put: RangeDescriptor = { ...withoutMerge(range), rangeId: context.nextRangeId, status: 'vacant', ...next }
   return { ok: true, puts: [put], removes: [], touched: [range], nextRangeId: following(context.nextRangeId) }
 }
 

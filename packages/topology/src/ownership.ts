@@ -29,6 +29,8 @@ import type { OnKeyspace, OnRanges, OwnershipChange, OwnershipContext, Ownership
 import { sameReplication } from './range-descriptor.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
 import type { RangeMap } from './range-map.ts'
+import { checkMergeFinished, isMerging, mergeShards } from './shard-merge.ts'
+import type { MergeShardsCommand } from './shard-merge.ts'
 import { generation } from './token.ts'
 
 export interface Assignment {
@@ -80,6 +82,7 @@ export type OwnershipCommand =
   | SetPolicyCommand
   | SetReplicationCommand
   | MarkLostCommand
+  | MergeShardsCommand
 
 /**
  * Computes how `command` changes `map`. Depends only on its arguments and keeps T1 and T2 of SPEC.md. Two things the caller must
@@ -117,6 +120,8 @@ function decideOnRanges(
       return split(map, command, context)
     case 'merge':
       return merge(map, command, context)
+    case 'merge-shards':
+      return mergeShards(map, command, context)
     case 'assign':
       return assign(map, command, context)
     case 'activate':
@@ -164,6 +169,7 @@ function split(map: RangeMap, command: SplitCommand, context: OwnershipContext):
   for (const point of command.at.toSorted()) {
     const range = holderOf(map, keyspace, point)
     checkSettled(range)
+    checkMergeFinished(range)
     const points = pointsOf.get(range) ?? []
     if (point === range.start || points.at(-1) === point) {
       refuse(
@@ -200,11 +206,15 @@ function split(map: RangeMap, command: SplitCommand, context: OwnershipContext):
 /** The bounds and standbys of a range must not change during a transfer. */
 function checkSettled(range: RangeDescriptor): void {
   if (range.status === 'moving' || range.status === 'frozen') {
-    refuse('RANGE_BUSY', `${named(range)} is ${range.status}: transfer ${range.operation} is under way`, {
-      keyspace: range.keyspace,
-      rangeId: String(range.rangeId),
-      operation: range.operation,
-    })
+    refuse(
+      'RANGE_BUSY',
+      `${named(range)} is ${range.status}: ${isMerging(range) ? 'merge' : 'transfer'} ${range.operation} is under way`,
+      {
+        keyspace: range.keyspace,
+        rangeId: String(range.rangeId),
+        operation: range.operation,
+      },
+    )
   }
 }
 
@@ -219,6 +229,8 @@ function merge(map: RangeMap, command: MergeCommand, context: OwnershipContext):
   }
   checkSettled(left)
   checkSettled(right)
+  checkMergeFinished(left)
+  checkMergeFinished(right)
   if (left.status !== right.status) {
     refuse('RANGE_BUSY', `${named(left)} is ${left.status} and ${named(right)} is ${right.status}`, { keyspace })
   }

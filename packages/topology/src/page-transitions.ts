@@ -88,10 +88,13 @@ export function heldShards(
   const mine = own
     .toSorted((a, b) => (a.generation > b.generation ? -1 : 1))
     .flatMap((page) => page.shards.map((shard, index) => ({ shard, end: shardEnd(page, index) })))
-  for (const [index, { shardId: id, start }] of source.shards.entries()) {
+  for (const [index, { shardId: id, start, origin }] of source.shards.entries()) {
     const end = shardEnd(source, index)
     const same = mine.find(({ shard }) => shard.shardId === id)?.shard
-    const whole = mine.find((each) => each.shard.start <= start && compareEnds(end, each.end) <= 0)?.shard
+    // A merged shard has more keys than its origin.
+    const whole =
+      (origin && mine.find(({ shard }) => shard.shardId === origin)?.shard) ??
+      mine.find((each) => each.shard.start <= start && compareEnds(end, each.end) <= 0)?.shard
     if (same !== undefined) held.set(id, same)
     else if (whole !== undefined) held.set(id, { replicas: whole.replicas, origin: whole.shardId })
   }

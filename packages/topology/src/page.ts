@@ -36,7 +36,7 @@ interface ShardFacts {
   readonly replicas: readonly NodeId[]
   /** Absent if the replicas do not change. */
   readonly change?: ReplicaChange
-  /** The shard that this one was cut out of. A replica without data begins with what its node has of that one (SPEC T10). */
+  /** The shard that this one continues after a cut or a merge. A replica without data begins with what its node has of that one (SPEC T10). */
   readonly origin?: ShardId
 }
 

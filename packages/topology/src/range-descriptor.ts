@@ -1,7 +1,7 @@
 import type { Timestamp } from '@meridian/hlc'
 import { formatKeyRange, rangeIsEmpty } from './key.ts'
 import type { KeyRange } from './key.ts'
-import type { KeyspaceName, OperationId, RangeId, RegionId, ZoneId } from './ids.ts'
+import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId, ShardId, ZoneId } from './ids.ts'
 import { loadPolicyComplaint, sameLoadPolicy } from './load-policy.ts'
 import type { LoadPolicy } from './load-policy.ts'
 import { REPLICAS_MAX } from './page.ts'
@@ -11,7 +11,7 @@ import type { Generation } from './token.ts'
  * - `vacant`: no region has opened it, so no replica has data of it. Its owner and bounds may change freely.
  * - `active`: its owner region has opened it and may order its writes.
  * - `moving`: as `active`, and the planned transfer `operation` copies it to a standby region.
- * - `frozen`: as `moving`, and its leaders refuse writes.
+ * - `frozen`: as `moving`, and its leaders refuse writes. A range is also frozen while its two shards are merged.
  *
  * An active range never becomes vacant again, because its data would have no owner. `mark-lost` gives the data up on purpose, and
  * replaces the range by one with another id.
@@ -42,6 +42,17 @@ export interface ReplicationPolicy extends LoadPolicy {
   readonly spares?: readonly RegionId[]
 }
 
+/** The two shards of a range have become one (SPEC T11). */
+export interface MergedShards {
+  readonly shard: ShardId
+  /** The shard whose log the new one continues. That log has the data of both. */
+  readonly origin: ShardId
+  /** The other shard. */
+  readonly ended: ShardId
+  /** The nodes of all regions that have data of `ended`. */
+  readonly nodes: readonly NodeId[]
+}
+
 /** The record of a range in the global tier. It says which region orders the writes of these keys. */
 export interface RangeDescriptor extends KeyRange, ReplicationPolicy {
   readonly rangeId: RangeId
@@ -62,6 +73,10 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy {
    * The same as `owner` once the range is back. Absent: nobody gets it back; records of 0.2.0 lack the field too.
    */
   readonly returnTo?: RegionId | undefined
+  /** The same as `operation` while the range is frozen for a merge of its shards. Otherwise it means nothing. */
+  readonly merging?: OperationId
+  /** Present from the commit of a merge until all regions of the range have the new shard. The bounds stay meanwhile. */
+  readonly merged?: MergedShards
   /** When it was decided; rises with the revision of the global tier. */
   readonly stamp: Timestamp
 }

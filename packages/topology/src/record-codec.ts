@@ -1,6 +1,6 @@
 import { formatTimestamp, parseTimestamp } from '@meridian/hlc'
 import type { Timestamp } from '@meridian/hlc'
-import { keyspaceName, nodeId, operationId, rangeId, regionId, zoneId } from './ids.ts'
+import { keyspaceName, nodeId, operationId, parseShardId, rangeId, regionId, zoneId } from './ids.ts'
 import { counter, integer, list, object, oneOf, optional, RecordCodec, text } from './json-record.ts'
 import type { Field } from './json-record.ts'
 import { keyBytes, keyOfBytes } from './key.ts'
@@ -8,7 +8,7 @@ import type { Key } from './key.ts'
 import { NODE_DUTIES, NODE_STATUSES, nodeComplaint, regionComplaint } from './node-record.ts'
 import type { NodeRecord, RegionRecord, ServerRelease } from './node-record.ts'
 import { FAILOVER_POLICIES, RANGE_STATUSES, rangeComplaint } from './range-descriptor.ts'
-import type { RangeDescriptor } from './range-descriptor.ts'
+import type { MergedShards, RangeDescriptor } from './range-descriptor.ts'
 import { generation, nodeEpoch } from './token.ts'
 
 /** A key, stored in lower-case hex. */
@@ -55,6 +55,15 @@ const ranges = new RecordCodec<RangeDescriptor>(
     demandRegions: optional(list(text(regionId))),
     operation: text(operationId),
     returnTo: optional(text(regionId)),
+    merging: optional(text(operationId)),
+    merged: optional(
+      object<MergedShards>({
+        shard: text(parseShardId),
+        origin: text(parseShardId),
+        ended: text(parseShardId),
+        nodes: list(text(nodeId)),
+      }),
+    ),
     stamp: stampField,
   },
   rangeComplaint,

@@ -96,7 +96,7 @@ export function adoptPages(
     checkCount(range, adopted.length)
     const tally = new LoadTally(load)
     const byId = nodesById(nodes)
-    const shards = adopted.map(({ shard }): Shard => {
+    const shards = joined(adopted, range).map(({ shard }): Shard => {
       if (shard.status === 'assigned' && leads(shard, byId)) return { ...shard, epoch: FIRST_EPOCH }
       return withNewLeader(shard, FIRST_EPOCH, nodes, tally)
     })
@@ -210,11 +210,23 @@ function cut(piece: Piece, range: RangeDescriptor, next: RangeId | undefined): P
     return refuse('SPLIT_NOT_AT_SHARD_BOUND', `no range starts after ${named(range)}`)
   const isLeft = isCutAfter && next !== undefined && (!isCutBefore || next > range.rangeId)
   const id = isLeft ? shardId(next, 1) : shardId(range.rangeId, 0)
-  const { change, ...rest } = shard
-  // A node that joins counts for nothing yet. A joint set counts, and its move goes on for each part.
-  const facts = change?.kind === 'joint' ? shard : rest
   const start = isCutBefore ? range.start : shard.start
-  return { shard: { ...facts, shardId: id, start, origin: shard.shardId }, end: isCutAfter ? range.end : end }
+  return { shard: successor(shard, id, start), end: isCutAfter ? range.end : end }
+}
+
+/** After a merge, one shard has all keys of the range, with the replicas and the leader of its origin (T11). */
+function joined(pieces: readonly Piece[], { merged, start, end }: RangeDescriptor): readonly Piece[] {
+  const origin = pieces.find(({ shard }) => shard.shardId === merged?.origin)?.shard
+  return merged === undefined || origin === undefined
+    ? pieces
+    : [{ shard: successor(origin, merged.shard, start), end }]
+}
+
+/** A new shard that continues the log of `origin`. */
+function successor(origin: Shard, id: ShardId, start: Key): Shard {
+  const { change, ...rest } = origin
+  // A node that joins counts for nothing yet. A joint set counts, and its move goes on for the new shard.
+  return { ...(change?.kind === 'joint' ? origin : rest), shardId: id, start, origin: origin.shardId }
 }
 
 function gapless(pieces: readonly Piece[]): boolean {

@@ -104,6 +104,7 @@ export class OwnershipTwin {
         }
         return undefined
       }
+      case 'merge-shards':
       case 'set-replication':
       case 'set-policy':
         throw new Error(`no ${command.kind} is among the random commands`)

@@ -23,6 +23,7 @@ import { shardJson, shardLines } from '../print/shards.ts'
 import { contextOf } from '../program.ts'
 import { callOptions } from './range-results.ts'
 import { addShardMove, addShardMoves } from './shard-move.ts'
+import { addShardMerge } from './shard-merge.ts'
 import { addShardSplit } from './shard-split.ts'
 
 export function addShard(program: Command): void {
@@ -75,6 +76,7 @@ export function addShard(program: Command): void {
       )
     })
   addShardSplit(group)
+  addShardMerge(group)
   addShardMove(group)
   addShardMoves(group)
   withExamples(handOver, 'meridian shard hand-over 12.0', 'meridian shard hand-over 12.0 --to us-east-2')

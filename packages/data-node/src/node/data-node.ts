@@ -63,6 +63,8 @@ export class DataNode implements AsyncDisposable {
   #membership: Membership | undefined
   #life: NodeEpoch | undefined
   #registered = false
+  /** Whether the region has told all shards of this node. Before that, each of them looks unused. */
+  #assigned = false
   #draining = false
   #closed: Promise<void> | undefined
 
@@ -209,6 +211,11 @@ export class DataNode implements AsyncDisposable {
           },
           storage: this.#storage,
           speed: () => ({ cpuMs: this.#config.cpuMs?.() ?? 0, syncMs: this.#membership?.probedMs ?? 0 }),
+          peers: this.#peers,
+          endMerged: (id) => {
+            if (!this.#assigned) throw new MeridianError('RANGE_BUSY', 'the node does not know its shards yet')
+            return this.#leftovers.endMerged(id)
+          },
         }),
       ],
       log,
@@ -281,6 +288,7 @@ export class DataNode implements AsyncDisposable {
     for (const record of records) this.#learn(record, life)
     for (const id of message.removed) if (!named.has(parseShardId(id))) this.#remove(parseShardId(id))
     if (message.complete) for (const id of this.#hosts.keys()) if (!named.has(id)) this.#remove(id)
+    this.#assigned ||= message.complete
     for (const [id, own] of parts) {
       const origin = id && this.#hosts.get(id)
       if (origin !== undefined) void this.#leftovers.endCut(origin, own)

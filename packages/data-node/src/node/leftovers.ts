@@ -50,17 +50,28 @@ export class Leftovers {
 
   /** Deletes the data of a shard that was cut, once its parts here have all of it. */
   async endCut(host: ShardHost, parts: readonly KeyRange[]): Promise<void> {
+    const { role, quarantined } = host.status
+    if (role === 'none' && quarantined === 0 && host.isWithin(parts)) await this.#end(host)
+  }
+
+  /** Deletes the data of a shard that a merge has ended. @throws MeridianError RANGE_BUSY while it is assigned here */
+  async endMerged(shard: ShardId): Promise<void> {
+    const host = this.#options.hosts.get(shard)
+    if (host === undefined || host.status.quarantined > 0) return
+    if (host.status.role !== 'none') throw new MeridianError('RANGE_BUSY', `shard ${shard} is still assigned here`)
+    await this.#end(host)
+  }
+
+  async #end(host: ShardHost): Promise<void> {
     const { hosts, storage, log } = this.#options
     const { shardId: shard } = host
-    const { role, quarantined } = host.status
-    if (role !== 'none' || quarantined > 0 || !host.isWithin(parts)) return
     hosts.delete(shard)
     host.end()
     // Until its promise is on disk, a replica that is opened again could accept entries of the old leader.
     this.#ended.add(shard)
     await storage.forget(shard)
     this.#ended.delete(shard)
-    log.info({ shard }, 'data of a shard that was cut deleted: its parts have it')
+    log.info({ shard }, 'data of a shard that was cut or merged deleted: other shards have it')
   }
 
   async run(signal: AbortSignal): Promise<void> {

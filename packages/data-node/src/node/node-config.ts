@@ -114,6 +114,8 @@ export const NODE_LIMITS = {
   readBytesMax: 3 * 1024 * 1024,
   scanRowsMax: 4_096,
   scanRowsDefault: 1_000,
+  /** Limit for keys, values and sessions of a shard that is merged. Its writes wait while they are copied. */
+  mergeBytesMax: 8 * 1024 * 1024,
   deleteAfterMs: 600_000,
   /** Shards in one question whether their data may be deleted, and its time limit. */
   releasesMax: 256,

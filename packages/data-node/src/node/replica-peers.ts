@@ -1,14 +1,15 @@
 import { fromWireToken, ReplicaServiceDefinition, toWireToken } from '@meridian/protocol'
+import type { FetchMergePieceRequest } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import type { ReplicaAddress } from '../fence/shard-record.ts'
 import type { ConfirmedIndex } from '../replica/freshness.ts'
-import type { LogPosition } from '../replica/log-entry.ts'
+import type { LogPosition, WriteItem } from '../replica/log-entry.ts'
 import type { ReplicaRequest, ReplicaResponse } from '../replica/replica-message.ts'
 import { fromWireStateResponse, toWireStateRequest } from '../wire-state.ts'
-import { fromWireEntries, fromWireIndex, toWireAppend } from '../wire.ts'
+import { checkMergePiece, fromWireEntries, fromWireIndex, fromWireItem, toWireAppend } from '../wire.ts'
 import { NODE_LIMITS } from './node-config.ts'
 
 /** Calls to replicas on other nodes. */
@@ -75,6 +76,26 @@ export class ReplicaPeers {
         })
         return fromWireStateResponse(piece, request)
       }
+    }
+  }
+
+  /** The items of all merge pieces of the frozen leader at `address`. @throws MeridianError */
+  async mergePieces(
+    address: string,
+    asked: Omit<FetchMergePieceRequest, 'part'>,
+    signal: AbortSignal,
+  ): Promise<WriteItem[][]> {
+    const client = clientOf(ReplicaServiceDefinition, this.#pool.channel(address))
+    const pieces: WriteItem[][] = []
+    for (;;) {
+      const piece = await client.fetchMergePiece(
+        { ...asked, part: pieces.length },
+        { timeoutMs: NODE_LIMITS.stateMs, signal },
+      )
+      const items = piece.items.map(fromWireItem)
+      checkMergePiece({ session: '', items })
+      pieces.push(items)
+      if (piece.last) return pieces
     }
   }
 

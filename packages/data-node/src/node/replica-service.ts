@@ -9,11 +9,13 @@ import type { ReplicaRequest, ReplicaResponse } from '../replica/replica-message
 import { fromWireStateRequest, toWireStateResponse } from '../wire-state.ts'
 import { fromWireAppend, fromWireIndex, toWireEntry } from '../wire.ts'
 import { shardCounts } from './load-report.ts'
+import { mergeHandlers } from './merge-handlers.ts'
+import type { MergeOptions } from './merge-handlers.ts'
 import { positionHandlers } from './position-handlers.ts'
 import type { PositionOptions } from './position-handlers.ts'
 import type { ShardHost } from './shard-host.ts'
 
-export interface ReplicaServiceOptions extends PositionOptions {
+export interface ReplicaServiceOptions extends PositionOptions, MergeOptions {
   /** The shard's log, created on first use: a leader may call before the region has told this node about the shard. */
   readonly replica: (shardId: string) => ShardHost
   /** The confirmed index of a shard that this node leads. Throws the code of the refusal if it is not available. */
@@ -91,5 +93,6 @@ export function replicaService(options: ReplicaServiceOptions): Service {
     fetchState: async (request) =>
       toWireStateResponse(await ask(request.shardId, request.from, fromWireStateRequest(request))),
     ...positionHandlers(options),
+    ...mergeHandlers(options),
   })
 }

@@ -13,6 +13,8 @@ import type { Key, KeyRange, NodeEpoch, NodeId, OperationId, ShardId, Token } fr
 import type { ShardRole, ShardView } from '../fence/admit.ts'
 import { highestTold } from '../fence/check-promise.ts'
 import type { ReplicaAddress, ShardRecord } from '../fence/shard-record.ts'
+import { mergePieces } from '../replica/absorb.ts'
+import type { MergePiece } from '../replica/merge-piece.ts'
 import type { ReplicaBounds } from '../replica/bounds.ts'
 import type { ConfirmedIndex } from '../replica/freshness.ts'
 import type { LogPosition, WriteItem } from '../replica/log-entry.ts'
@@ -237,7 +239,28 @@ export class ShardHost {
   inherit(origin: ShardHost, record: ShardRecord): void {
     if (this.#state.log.lastIndex > 0) return
     origin.#retire({ generation: record.token.generation, epoch: epoch(0) })
-    this.#step({ kind: 'inherit', origin: origin.#state, keys: record })
+    this.#step({ kind: 'inherit', origin: origin.#state, originId: origin.shardId, keys: record })
+  }
+
+  /** The state at the barrier `index`. @throws MeridianError NOT_SERVING if that is not the barrier for `operation` */
+  mergePieces(operation: OperationId, index: number): readonly MergePiece[] {
+    if (this.#newest === undefined || this.barrier(operation)?.index !== index) throw this.#notFrozen(operation)
+    return mergePieces(this.#state, this.#newest)
+  }
+
+  /**
+   * Appends the state that another shard has at its barrier `index`. Returns the new end of the log.
+   *
+   * @throws MeridianError NOT_SERVING unless this leader has a barrier for `operation`, at `index` or above
+   */
+  absorb(operation: OperationId, index: number, pieces: readonly (readonly WriteItem[])[]): LogPosition {
+    if (this.#newest === undefined || (this.barrier(operation)?.index ?? -1) < index) throw this.#notFrozen(operation)
+    this.#step({ kind: 'absorb', keys: this.#newest, pieces })
+    return this.#state.log.last
+  }
+
+  #notFrozen(operation: OperationId): MeridianError {
+    return new MeridianError('NOT_SERVING', `shard ${this.shardId} changed during ${operation}; try again`)
   }
 
   #retire(token: Token): void {
@@ -249,6 +272,10 @@ export class ShardHost {
   isWithin(parts: readonly KeyRange[]): boolean {
     const { shard, log } = this.#state
     const isKept = (key: Key): boolean => parts.some((part) => rangeContains(part, key))
+    const own = this.#newest
+    // The log may also have keys of neighbours, from earlier cuts. So the bounds decide, if they are known.
+    if (own !== undefined)
+      return [own.start, ...parts.map(({ end }) => end)].every((key) => !rangeContains(own, key) || isKept(key))
     const entries = log.above(log.base.index).filter(({ session }) => session !== '')
     return (
       shard.full().values.every(([key]) => isKept(key)) &&
@@ -398,6 +425,9 @@ export class ShardHost {
         return
       case 'stage':
         void storage.stage(this.shardId, effect.id, effect.piece)
+        return
+      case 'inherit':
+        void storage.inherit(this.shardId, effect)
         return
       case 'trim':
         void storage.checkpoint(this.shardId, this.#state.shard.takeDirty(), effect.base)

@@ -2,6 +2,7 @@ import { tokensEqual } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import { entryBytes, trimMarkIndex } from './log-entry.ts'
 import type { LogEntry } from './log-entry.ts'
+import { isMergePiece } from './merge-piece.ts'
 import type { Leading, ReplicaState } from './replica-state.ts'
 import type { ItemOutcome } from './shard-state.ts'
 import { roleName } from './turn.ts'
@@ -19,6 +20,8 @@ export function commitTo(state: ReplicaState, turn: Turn, index: number): void {
       throw new Error(`entry ${state.shard.appliedIndex + 1} has been trimmed before it was applied`)
     const outcomes = state.shard.apply(entry)
     if (role.kind === 'leading') answer(turn, role, entry, outcomes)
+    // A backup replays only writes on top of the offered state.
+    if (isMergePiece(entry)) state.offer = undefined
     const held = trimMarkIndex(entry)
     if (held !== undefined) trim(state, turn, held)
   }

@@ -1,10 +1,10 @@
-import { compareTokens, formatToken } from '@meridian/topology'
+import { compareTokens, formatToken, rangeContains } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import type { LogBase } from './lineage.ts'
 import type { LogEntry } from './log-entry.ts'
 import type { Quarantined } from './quarantine.ts'
 import { EMPTY_SHARD } from './replica-state.ts'
-import type { DurableShard, Install, ShardWrite } from './replica-state.ts'
+import type { DurableShard, Inheritance, ShardWrite } from './replica-state.ts'
 import type { SessionRecord } from './session-table.ts'
 import type { Checkpoint, StatePiece, StoredValue } from './shard-state.ts'
 
@@ -50,6 +50,12 @@ export class DurableImage {
     this.#staged.pieces.push(piece)
   }
 
+  inherit(origin: DurableShard, { keys, promised }: Inheritance): void {
+    const values = origin.checkpoint.values.filter(([key]) => rangeContains(keys, key))
+    this.#staged = undefined
+    this.#shard = { ...origin, promised, checkpoint: { ...origin.checkpoint, values } }
+  }
+
   /** Deletes log and state. The promise stays. */
   forget(): void {
     this.#staged = undefined
@@ -65,7 +71,7 @@ export class DurableImage {
   }
 
   write(write: ShardWrite): void {
-    if (write.install !== undefined) this.#install(write.install)
+    if (write.install !== undefined) this.#install(write.install.id, write.install.base)
     for (const lost of write.quarantine) this.#keep(lost)
     const from = write.truncateFrom
     const kept: readonly LogEntry[] =
@@ -78,7 +84,7 @@ export class DurableImage {
     }
   }
 
-  #install({ id, base, appliedIndex }: Install): void {
+  #install(id: number, base: LogBase): void {
     if (this.#staged?.id !== id) throw new Error(`state ${id} was never staged`)
     const { pieces } = this.#staged
     this.#staged = undefined
@@ -87,7 +93,7 @@ export class DurableImage {
       base,
       entries: [],
       checkpoint: {
-        appliedIndex,
+        appliedIndex: base.index,
         values: pieces.flatMap((piece) => piece.values),
         sessions: pieces.flatMap((piece) => piece.sessions),
       },

@@ -1,4 +1,4 @@
-import { EMPTY_KEY, EVERY_KEY, keyOfText, token } from '@meridian/topology'
+import { EMPTY_KEY, EVERY_KEY, keyOfText, parseShardId, token } from '@meridian/topology'
 import type { KeyRange, NodeId } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { A, ALL, assigned, B, C, roleOf, Trio } from '../../test/test-trio.ts'
@@ -12,7 +12,7 @@ function partOf(origin: Trio, keys: KeyRange, nodes: readonly NodeId[] = ALL): T
 
 function inherit(part: Trio, origin: Trio, keys: KeyRange, node: NodeId): void {
   origin.feed(node, assigned(token(2, 0), { leads: false }))
-  part.feed(node, { kind: 'inherit', origin: origin.state(node), keys })
+  part.feed(node, { kind: 'inherit', originId: parseShardId('1.0'), origin: origin.state(node), keys })
 }
 
 /** `k` has the values of the sequences 1 to 3. Only A and B have the last two; A knows that they are committed. */
@@ -83,7 +83,15 @@ it('a replica that has data keeps it', () => {
   part.lead(A, token(2, 1))
   part.run()
   const before = part.log(A)
-  part.feed(A, { kind: 'inherit', origin: new Trio().state(A), keys: EVERY_KEY })
-  part.feed(A, { kind: 'inherit', origin: written().state(A), keys: EVERY_KEY })
+  part.feed(A, { kind: 'inherit', originId: parseShardId('1.0'), origin: new Trio().state(A), keys: EVERY_KEY })
+  part.feed(A, { kind: 'inherit', originId: parseShardId('1.0'), origin: written().state(A), keys: EVERY_KEY })
   expect(part.log(A)).toBe(before)
+})
+
+it('the first checkpoint of a part has what the old shard had not stored yet', () => {
+  const trio = written()
+  expect(partOf(trio, EVERY_KEY).state(A).shard.bytes).toBe(3)
+  const delta = partOf(trio, EVERY_KEY).state(A).shard.takeDirty()
+  expect([delta.values.length, delta.sessions.length]).toEqual([1, 1])
+  expect(delta).toEqual(trio.state(A).shard.takeDirty())
 })

@@ -109,7 +109,7 @@ function finish(state: ReplicaState, turn: Turn, incoming: Incoming, base: LogBa
   })
   state.commitIndex = base.index
   state.agreed = incoming.token
-  turn.install = { id: incoming.id, base, appliedIndex: base.index }
+  turn.install = { id: incoming.id, base }
   turn.append.push(...incoming.tail)
   turn.writes = true
 }

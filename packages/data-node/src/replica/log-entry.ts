@@ -9,10 +9,11 @@ export interface WriteItem {
 }
 
 /**
- * One entry of a shard's log. There are three kinds:
+ * One entry of a shard's log. There are four kinds:
  * - a write: a client's session and its items, all applied at this entry's index;
  * - a barrier: no session and no items. It is the first entry of a leader. When it is committed, everything below it is
  *   decided;
+ * - a merge piece: no session, and a part of the state of another shard (`merge-piece.ts`);
  * - a trim mark: no session, and one item whose sequence is an index. Entries up to this index need not be kept. The
  *   mark is in the log because a replica does not know what the others have.
  */
@@ -41,7 +42,7 @@ export function entryBytes(entry: LogEntry): number {
 /** The index of a trim mark: entries up to it need not be kept. Undefined for every other entry. */
 export function trimMarkIndex(entry: LogEntry): number | undefined {
   const [mark] = entry.items
-  return entry.session === '' && mark !== undefined ? Number(mark.sequence) : undefined
+  return entry.session === '' && mark !== undefined && mark.value === undefined ? Number(mark.sequence) : undefined
 }
 
 export function trimMarkItems(index: number): readonly WriteItem[] {

@@ -1,5 +1,5 @@
 import { compareTokens, ZERO_TOKEN } from '@meridian/topology'
-import type { ErrorCode, KeyRange, NodeId, OperationId, Token } from '@meridian/topology'
+import type { ErrorCode, KeyRange, NodeId, OperationId, ShardId, Token } from '@meridian/topology'
 import { REPLICA_BOUNDS } from './bounds.ts'
 import type { ReplicaBounds } from './bounds.ts'
 import { LOG_START } from './lineage.ts'
@@ -34,11 +34,11 @@ export const EMPTY_SHARD: DurableShard = {
   checkpoint: { appliedIndex: 0, values: [], sessions: [] },
 }
 
-export interface Install {
-  readonly id: number
-  readonly base: LogBase
-  /** The state has all entries up to here. Those above `base` are in the log too. */
-  readonly appliedIndex: number
+/** A shard begins with the stored log and state of another one on the same node, without values outside `keys`. */
+export interface Inheritance {
+  readonly originId: ShardId
+  readonly keys: KeyRange
+  readonly promised: Token
 }
 
 /** One change of the stored data. It is applied completely or not at all, in the order of the tickets. */
@@ -46,7 +46,7 @@ export interface ShardWrite {
   readonly promised: Token
   readonly commitIndex: number
   /** Applied first: the state staged under `id` becomes the state, and the log is empty above `base`. */
-  readonly install: Install | undefined
+  readonly install: { readonly id: number; readonly base: LogBase } | undefined
   /** Kept until a person deletes it. */
   readonly quarantine: readonly Quarantined[]
   /** Removes the entries from here on, before new ones are appended. */
@@ -218,12 +218,15 @@ export type ReplicaEvent =
   | { readonly kind: 'write'; readonly id: number; readonly session: string; readonly items: readonly WriteItem[] }
   | { readonly kind: 'read'; readonly id: number }
   /** The shard was cut out of `origin`, a replica on this node that accepts nothing any more. */
-  | { readonly kind: 'inherit'; readonly origin: ReplicaState; readonly keys: KeyRange }
+  | { readonly kind: 'inherit'; readonly origin: ReplicaState; readonly originId: ShardId; readonly keys: KeyRange }
+  /** The items of the merge pieces of another shard. `keys` are those of this one. */
+  | { readonly kind: 'absorb'; readonly keys: KeyRange; readonly pieces: readonly (readonly WriteItem[])[] }
   | { readonly kind: 'persisted'; readonly ticket: number }
   | { readonly kind: 'tick' }
 
 /** To be performed in order. */
 export type Effect =
+  | ({ readonly kind: 'inherit' } & Inheritance)
   /** Write it to disk, then report `persisted` with the ticket. */
   | { readonly kind: 'persist'; readonly ticket: number; readonly write: ShardWrite }
   | { readonly kind: 'send'; readonly to: NodeId; readonly request: ReplicaRequest }

@@ -59,7 +59,14 @@ export class SessionTable {
   ) {
     this.#sequencesMax = bounds.sessionSequencesMax
     this.#windowsMax = bounds.sessionWindowsMax
-    for (const record of [...records].sort((a, b) => a.touched - b.touched)) {
+    this.#load(records)
+  }
+
+  #load(records: Iterable<SessionRecord>): void {
+    this.#windows.clear()
+    this.#floors.clear()
+    // After a merge, two sessions may have the same index. All replicas must still forget them in the same order.
+    for (const record of [...records].sort((a, b) => a.touched - b.touched || (a.session < b.session ? -1 : 1))) {
       const runs = [...record.runs]
       const size = runs.reduce((sum, run) => sum + Number(run.last - run.first) + 1, 0)
       const session: Session = { touched: record.touched, floor: record.floor, runs, size }
@@ -99,6 +106,24 @@ export class SessionTable {
     if (this.#windows.size > this.#windowsMax) this.#collapseOldest()
   }
 
+  /** Becomes equal to `other`, also in what the next checkpoint has to store. */
+  copyFrom(other: SessionTable): void {
+    this.#load(other.all())
+    this.#dirty = new Set(other.#dirty)
+  }
+
+  /** Adds the sessions of another shard. A sequence that has expired in one of the two has expired here. */
+  absorb(records: readonly SessionRecord[]): void {
+    const all = new Map(this.all().map((record) => [record.session, record]))
+    for (const record of records) {
+      all.set(record.session, united(all.get(record.session) ?? record, record))
+      this.#dirty.add(record.session)
+    }
+    this.#load(all.values())
+    for (const session of this.#windows.values()) while (session.size > this.#sequencesMax) forgetLowest(session)
+    while (this.#windows.size > this.#windowsMax) this.#collapseOldest()
+  }
+
   /** The changes since the last call, for a checkpoint. */
   takeDirty(): SessionRecord[] {
     const records: SessionRecord[] = []
@@ -126,6 +151,16 @@ export class SessionTable {
       return
     }
   }
+}
+
+function united(a: SessionRecord, b: SessionRecord): SessionRecord {
+  const floor = a.floor > b.floor ? a.floor : b.floor
+  const runs: SessionRun[] = []
+  for (const run of [...a.runs, ...b.runs].sort((one, other) => Number(one.first - other.first))) {
+    const known = runs.at(-1)?.last ?? floor
+    if (run.last > known) runs.push(run.first > known ? run : { ...run, first: known + 1n })
+  }
+  return { session: a.session, touched: Math.max(a.touched, b.touched), floor, runs }
 }
 
 /** Index of the last run that begins at or below `sequence`. -1 if there is none. */

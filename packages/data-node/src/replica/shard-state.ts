@@ -1,7 +1,10 @@
-import { EMPTY_KEY } from '@meridian/topology'
-import type { ErrorCode, Key, Token } from '@meridian/topology'
+import { EMPTY_KEY, rangeContains } from '@meridian/topology'
+import type { ErrorCode, Key, KeyRange, Token } from '@meridian/topology'
+import type { ReplicaBounds } from './bounds.ts'
 import type { LogEntry, WriteItem } from './log-entry.ts'
-import { SessionTable } from './session-table.ts'
+import { mergePieceOf } from './merge-piece.ts'
+import type { MergePiece } from './merge-piece.ts'
+import { SESSION_RUN_BYTES, SessionTable } from './session-table.ts'
 import type { SessionRecord } from './session-table.ts'
 
 export interface StoredValue {
@@ -65,6 +68,23 @@ export class ShardState {
     this.#sessions = new SessionTable(bounds, full?.sessions)
   }
 
+  /** A copy with only the values of `keys`. Its next checkpoint continues the last one of this state. */
+  part(bounds: ReplicaBounds, keys: KeyRange): ShardState {
+    const part = new ShardState(bounds)
+    const isOwn = (key: Key): boolean => rangeContains(keys, key)
+    part.#appliedIndex = this.#appliedIndex
+    this.#values.forEach((stored, key) => {
+      if (!isOwn(key)) return
+      part.#values.set(key, stored)
+      part.#bytes += key.length + stored.value.length
+    })
+    part.#sorted = this.#sorted.filter(isOwn)
+    part.#unsorted = new Set([...this.#unsorted].filter(isOwn))
+    part.#dirtyKeys = new Set([...this.#dirtyKeys].filter(isOwn))
+    part.#sessions.copyFrom(this.#sessions)
+    return part
+  }
+
   get appliedIndex(): number {
     return this.#appliedIndex
   }
@@ -122,6 +142,8 @@ export class ShardState {
     if (entry.index !== this.#appliedIndex + 1)
       throw new Error(`entry ${entry.index} applied after ${this.#appliedIndex}`)
     this.#appliedIndex = entry.index
+    const piece = mergePieceOf(entry)
+    if (piece !== undefined) this.#absorb(piece)
     if (entry.session === '') return []
     const outcomes: ItemOutcome[] = []
     for (const item of entry.items) {
@@ -135,6 +157,20 @@ export class ShardState {
       outcomes.push({ sequence: item.sequence, index: entry.index, duplicate: false, refusal: undefined })
     }
     return outcomes
+  }
+
+  #absorb({ keys, values, sessions }: MergePiece): void {
+    // A cut, or a merge that was aborted, may have left values there.
+    for (const key of this.#values.keys()) if (rangeContains(keys, key)) this.#store(key, undefined, 0)
+    for (const [key, { value, index }] of values) this.#store(key, value, index)
+    this.#sessions.absorb(sessions)
+  }
+
+  /** Whether keys, values and sessions have more bytes than this. */
+  isLargerThan(bytes: number): boolean {
+    let left = bytes - this.#bytes
+    for (const { session, runs } of this.#sessions.all()) left -= session.length + SESSION_RUN_BYTES * runs.length
+    return left < 0
   }
 
   #store(key: Key, value: Uint8Array | undefined, index: number): void {

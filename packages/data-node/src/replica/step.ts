@@ -2,6 +2,7 @@ import { compareTokens, tokensEqual } from '@meridian/topology'
 import type { NodeId, OperationId } from '@meridian/topology'
 import type { LogPosition } from './log-entry.ts'
 import { onAppend, onConfirm, onFetch, onSeal } from './follow.ts'
+import { onAbsorb } from './absorb.ts'
 import { advanceCommit } from './commit.ts'
 import { feedAll, onAppended, onUnansweredAppend, sendAppends } from './feed.ts'
 import { onInherit } from './inherit.ts'
@@ -42,7 +43,9 @@ function handle(state: ReplicaState, turn: Turn, event: ReplicaEvent): void {
     case 'read':
       return onRead(state, turn, event.id)
     case 'inherit':
-      return onInherit(state, turn, event.origin, event.keys)
+      return onInherit(state, turn, event)
+    case 'absorb':
+      return onAbsorb(state, turn, event.keys, event.pieces)
     case 'persisted':
       return onPersisted(state, turn, event.ticket)
     case 'tick':

@@ -1,16 +1,17 @@
 import { compareTokens, formatToken, tokensEqual } from '@meridian/topology'
 import type { NodeId, Token } from '@meridian/topology'
+import type { LogBase } from './lineage.ts'
 import type { LogEntry } from './log-entry.ts'
 import type { Quarantined } from './quarantine.ts'
 import type { ReplicaRequest, ReplicaResponse } from './replica-message.ts'
-import type { Effect, Install, ReplicaState, Role } from './replica-state.ts'
+import type { Effect, ReplicaState, Role } from './replica-state.ts'
 
 /** One step of a replica: its time, its disk writes and its effects. */
 export interface Turn {
   readonly nowMs: number
   readonly effects: Effect[]
-  staged: (Effect & { kind: 'stage' }) | undefined
-  install: Install | undefined
+  staged: (Effect & { kind: 'stage' | 'inherit' }) | undefined
+  install: { readonly id: number; readonly base: LogBase } | undefined
   readonly quarantine: Quarantined[]
   truncateFrom: number | undefined
   readonly append: LogEntry[]

@@ -3,7 +3,7 @@ import type { ShardId } from '@meridian/topology'
 import { DurableImage } from '../replica/durable-image.ts'
 import type { LogBase } from '../replica/lineage.ts'
 import type { Quarantined } from '../replica/quarantine.ts'
-import type { DurableShard, ShardWrite } from '../replica/replica-state.ts'
+import type { DurableShard, Inheritance, ShardWrite } from '../replica/replica-state.ts'
 import type { Checkpoint, StatePiece } from '../replica/shard-state.ts'
 import { comparePlaces } from './node-storage.ts'
 import type { NodeIdentity, NodeStorage, QuarantinePlace } from './node-storage.ts'
@@ -95,6 +95,10 @@ export class MemoryStorage implements NodeStorage {
 
   checkpoint(shard: ShardId, delta: Checkpoint, base: LogBase): Promise<void> {
     return this.#add((disk) => disk.image(shard).checkpoint(delta, base))
+  }
+
+  inherit(shard: ShardId, inheritance: Inheritance): Promise<void> {
+    return this.#add((disk) => disk.image(shard).inherit(disk.image(inheritance.originId).shard, inheritance))
   }
 
   forget(shard: ShardId): Promise<void> {

@@ -22,6 +22,9 @@ const SCHEMA = `
     PRIMARY KEY (shard, session)) WITHOUT ROWID;
   -- Numbers under which rows are left of states that were replaced, or never completed.
   CREATE TABLE IF NOT EXISTS garbage (number INTEGER PRIMARY KEY);
+  -- Rows that a shard has inherited and that are still under the number of its source: sqlite-copies.ts.
+  CREATE TABLE IF NOT EXISTS copy (
+    number INTEGER PRIMARY KEY, source INTEGER NOT NULL, next_key BLOB NOT NULL, end_key BLOB NOT NULL, through INTEGER NOT NULL);
   CREATE TABLE IF NOT EXISTS quarantine (
     shard_id TEXT NOT NULL, entry_index INTEGER NOT NULL, generation INTEGER NOT NULL, epoch INTEGER NOT NULL,
     committed INTEGER NOT NULL, superseded_by INTEGER NOT NULL, remains INTEGER NOT NULL, payload BLOB NOT NULL,

@@ -3,7 +3,7 @@ import type { NodeEpoch, NodeId, ShardId } from '@meridian/topology'
 import type { LogBase } from '../replica/lineage.ts'
 import type { LogPosition } from '../replica/log-entry.ts'
 import type { Quarantined } from '../replica/quarantine.ts'
-import type { DurableShard, ShardWrite } from '../replica/replica-state.ts'
+import type { DurableShard, Inheritance, ShardWrite } from '../replica/replica-state.ts'
 import type { Checkpoint, StatePiece } from '../replica/shard-state.ts'
 
 /** Where the next page of a quarantine listing begins. */
@@ -46,6 +46,8 @@ export interface NodeStorage extends AsyncDisposable {
   stage(shard: ShardId, id: number, piece: StatePiece): Promise<void>
   /** Applied completely or not at all, together with the parts staged under the id of its `install`, if any. */
   write(shard: ShardId, write: ShardWrite): Promise<void>
+  /** Replaces log and state, completely or not at all. Writes wait for it, so it must not take longer for more data. */
+  inherit(shard: ShardId, inheritance: Inheritance): Promise<void>
   /** Stores a state at or above `base` and deletes the log up to `base`, both or neither. */
   checkpoint(shard: ShardId, delta: Checkpoint, base: LogBase): Promise<void>
   /**

@@ -5,18 +5,18 @@ import { LOG_START } from '../replica/lineage.ts'
 import type { LogBase } from '../replica/lineage.ts'
 import type { LogEntry } from '../replica/log-entry.ts'
 import type { Quarantined } from '../replica/quarantine.ts'
-import type { DurableShard, Install, ShardWrite } from '../replica/replica-state.ts'
+import type { DurableShard, ShardWrite } from '../replica/replica-state.ts'
 import type { SessionRecord } from '../replica/session-table.ts'
 import type { Checkpoint, StatePiece, StoredValue } from '../replica/shard-state.ts'
 import { decodeEntry, encodeEntry } from '../wire.ts'
 import { decodeLineage, encodeLineage } from './lineage-codec.ts'
 import type { QuarantinePlace } from './node-storage.ts'
 import { decodeSession, encodeSession } from './session-codec.ts'
-
-const SHARD_STRIDE = 2n ** 40n
+import { Copies, SHARD_STRIDE, UNCOPIED_ENTRIES, UNCOPIED_VALUES } from './sqlite-copies.ts'
 
 /** The tables of the node. Each row of a shard has the shard's number, which the storage assigns. */
 export class Statements {
+  readonly copies: Copies
   readonly readIdentity: StatementSync
   readonly writeIdentity: StatementSync
   readonly addShard: StatementSync
@@ -27,6 +27,7 @@ export class Statements {
   readonly #updateShard: StatementSync
   readonly #updateBase: StatementSync
   readonly #readEntries: StatementSync
+  readonly #readUncopiedEntries: StatementSync
   readonly #addEntry: StatementSync
   readonly #dropEntries: StatementSync
   readonly #readValues: StatementSync
@@ -52,6 +53,7 @@ export class Statements {
       statement.setReadBigInts(true)
       return statement
     }
+    this.copies = new Copies(database)
     this.readIdentity = prepare('SELECT node_epoch, attempt FROM node')
     this.writeIdentity = prepare('UPDATE node SET node_epoch = ?, attempt = ?')
     this.addShard = prepare("INSERT INTO shard VALUES (?, ?, 0, 0, 0, 0, 0, 0, x'', 0)")
@@ -64,9 +66,12 @@ export class Statements {
       'UPDATE shard SET base_index = ?, base_generation = ?, base_epoch = ?, lineage = ?, applied_index = ?, commit_index = max(commit_index, ?) WHERE number = ?',
     )
     this.#readEntries = prepare('SELECT payload FROM entry WHERE position BETWEEN ? AND ? ORDER BY position')
+    this.#readUncopiedEntries = prepare(`SELECT payload ${UNCOPIED_ENTRIES} ORDER BY position`)
     this.#addEntry = prepare('INSERT INTO entry VALUES (?, ?)')
     this.#dropEntries = prepare('DELETE FROM entry WHERE position BETWEEN ? AND ?')
-    this.#readValues = prepare('SELECT key, value, entry FROM value WHERE shard = ?')
+    this.#readValues =
+      prepare(`SELECT key, value, entry FROM value WHERE shard = ?1 UNION ALL SELECT key, value, entry ${UNCOPIED_VALUES}
+        AND NOT EXISTS (SELECT 1 FROM value AS own WHERE own.shard = ?1 AND own.key = value.key)`)
     this.#putValue = prepare('INSERT OR REPLACE INTO value VALUES (?, ?, ?, ?)')
     this.#dropValue = prepare('DELETE FROM value WHERE shard = ? AND key = ?')
     this.#readSessions = prepare('SELECT session, payload FROM session WHERE shard = ?')
@@ -112,24 +117,29 @@ export class Statements {
       )
     }
     this.#updateShard.run(promised.generation, promised.epoch, BigInt(write.commitIndex), number)
-    if (truncateFrom !== undefined) this.#dropEntries.run(position(number, truncateFrom), position(number + 1n, 0) - 1n)
+    if (truncateFrom !== undefined) {
+      this.copies.release(number)
+      this.copies.truncate(number, truncateFrom)
+      this.#dropEntries.run(position(number, truncateFrom), position(number + 1n, 0) - 1n)
+    }
     for (const entry of write.append) this.#addEntry.run(position(number, entry.index), encodeEntry(entry))
   }
 
   /**
    * Makes the state staged under `number` the state of the shard. The data under the number `before` is then garbage.
    */
-  install(before: bigint, number: bigint, { base, appliedIndex }: Omit<Install, 'id'>): void {
+  install(before: bigint, number: bigint, base: LogBase): void {
+    this.copies.cancel(before)
     this.#renumber.run(number, before)
     this.#dropGarbage.run(number)
     this.addGarbage.run(before)
-    this.#writeBase(number, base, appliedIndex)
+    this.#writeBase(number, base, base.index)
   }
 
   /** The shard continues empty under `number`. The data under the number `before` is then garbage. */
   forget(before: bigint, number: bigint): void {
     this.#clearCommitIndex.run(before)
-    this.install(before, number, { base: LOG_START, appliedIndex: 0 })
+    this.install(before, number, LOG_START)
   }
 
   putState(number: bigint, piece: StatePiece): void {
@@ -140,6 +150,8 @@ export class Statements {
 
   /** Deletes some rows of a garbage number. Returns true if none is left. */
   sweep(number: bigint, rows: number): boolean {
+    // It may be the source of a copy.
+    if (this.copies.unfinished !== undefined) return false
     for (const statement of this.#sweeps) if (Number(statement.run(number, BigInt(rows)).changes) === rows) return false
     this.#dropGarbage.run(number)
     return true
@@ -180,6 +192,9 @@ export class Statements {
   checkpoint(number: bigint, delta: Checkpoint, base: LogBase): void {
     if (base.index > delta.appliedIndex)
       throw new Error(`cannot drop the log up to ${base.index}: the checkpoint is at ${delta.appliedIndex}`)
+    this.copies.release(number)
+    // The copy would bring a deleted value back.
+    if (delta.values.some(([, stored]) => stored === undefined)) this.copies.finish(number)
     for (const [key, stored] of delta.values) {
       if (stored === undefined) this.#dropValue.run(number, keyBytes(key))
       else this.#putValue.run(number, keyBytes(key), stored.value, BigInt(stored.index))
@@ -193,6 +208,8 @@ export class Statements {
     const row = this.#readShard.get(number)
     if (row === undefined) return undefined
     const entries: LogEntry[] = []
+    for (const stored of this.#readUncopiedEntries.iterate(number))
+      entries.push(decodeEntry(asBytes(stored['payload'])))
     for (const stored of this.#readEntries.iterate(position(number, 0), position(number + 1n, 0) - 1n)) {
       entries.push(decodeEntry(asBytes(stored['payload'])))
     }

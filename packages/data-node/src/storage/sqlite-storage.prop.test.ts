@@ -11,6 +11,8 @@ import { openReplica } from '../replica/replica-state.ts'
 import type { DurableShard, Effect, ReplicaEvent, ReplicaState } from '../replica/replica-state.ts'
 import { step } from '../replica/step.ts'
 import { TOLD_OF_ALL } from '../../test/test-trio.ts'
+import { openNodeDatabase } from './node-database.ts'
+import { Statements } from './sqlite-statements.ts'
 import { SqliteStorage } from './sqlite-storage.ts'
 
 const SHARDS = [shardId(rangeId(1), 0), shardId(rangeId(1), 1), shardId(rangeId(4_294_967_295), 65_535)] as const
@@ -111,6 +113,9 @@ describe('the store of a node', () => {
               image.write(effect.write)
               await storage.write(shard, effect.write)
               queue.push(...step(state, { kind: 'persisted', ticket: effect.ticket }, 0))
+            } else if (effect.kind === 'inherit') {
+              image.inherit(images.get(effect.originId)?.shard ?? image.shard, effect)
+              await storage.inherit(shard, effect)
             } else if (effect.kind === 'stage') {
               image.stage(effect.id, effect.piece)
               await storage.stage(shard, effect.id, effect.piece)
@@ -196,10 +201,16 @@ describe('the store of a node', () => {
             images.get(shard)?.forget()
             await storage.forget(shard)
             states.set(shard, openReplica(self, images.get(shard)?.shard, { bounds, rules: TOLD_OF_ALL }))
-            const origin = states.get(SHARDS.find((other) => other !== shard) ?? shard)
+            const originId = SHARDS.find((other) => other !== shard) ?? shard
+            const origin = states.get(originId)
             if (write.kind === 'forget' || origin === undefined || origin.log.lastIndex === 0) continue
             seen.inherited += 1
-            await feed(shard, { kind: 'inherit', origin, keys: { start: keyOfText('a'), end: keyOfText('c') } })
+            await feed(shard, {
+              kind: 'inherit',
+              origin,
+              originId,
+              keys: { start: keyOfText('a'), end: keyOfText('c') },
+            })
           } else if (write.kind === 'install' || write.kind === 'half install') {
             await installFromDonor(shard, at, write.kind === 'half install')
           } else {
@@ -244,6 +255,64 @@ describe('the store of a node', () => {
       { numRuns: 10 },
     )
     expect(Math.min(...Object.values(seen))).toBeGreaterThan(0)
+  }, 90_000)
+
+  it('has the same data as the model at each step of the copy of inherited rows', async () => {
+    await using dir = await tempDir()
+    using database = openNodeDatabase(dir.path)
+    const statements = new Statements(database)
+    const key = fc.constantFrom('', 'a', 'b', 'c', 'd').map(keyOfText)
+    const kind = fc.constantFrom('append', 'truncate', 'put', 'delete', 'inherit', 'advance', 'forget')
+    const place = fc.constantFrom(0, 1, 2)
+    const steps = fc.array(fc.record({ kind, own: place, other: place, start: key, end: key }), { minLength: 60 })
+    const promised = token(1, 1)
+    const property = fc.property(steps, (all) => {
+      database.exec('BEGIN')
+      using _ = { [Symbol.dispose]: () => database.exec('ROLLBACK') }
+      const open = (at: 0 | 1 | 2) => ({ id: SHARDS[at], number: BigInt(at + 1), image: new DurableImage() })
+      const shards = [open(0), open(1), open(2)] as const
+      for (const { number, id } of shards) statements.addShard.run(number, id)
+      for (const [at, { kind, own, other, start, end }] of all.entries()) {
+        const [shard, origin] = [shards[own], shards[other]]
+        const { id, number, image } = shard
+        const { base, entries, commitIndex } = image.shard
+        const last = base.index + entries.length
+        if (kind === 'advance') statements.copies.advance(number, 300)
+        else if (kind === 'append' || kind === 'truncate') {
+          const truncateFrom = kind === 'truncate' ? Math.max(base.index + 1, last - 1) : undefined
+          const append = [0, 1].map((more) => ({
+            index: (truncateFrom ?? last + 1) + more,
+            token: promised,
+            session: `s${at}`,
+            items: [],
+          }))
+          const write = { promised, commitIndex, install: undefined, quarantine: [], truncateFrom, append }
+          statements.write(id, number, write)
+          image.write(write)
+        } else if (kind === 'put' || kind === 'delete') {
+          const stored = { value: Buffer.alloc(other, at), index: at }
+          const values = [
+            [start, stored],
+            [end, kind === 'put' ? stored : undefined],
+          ] as const
+          const delta = { appliedIndex: last, values, sessions: [{ session: start, touched: at, floor: 0n, runs: [] }] }
+          const next = { ...base, index: Math.min(last, base.index + 1) }
+          statements.checkpoint(number, delta, next)
+          image.checkpoint(delta, next)
+        } else if (own !== other) {
+          shard.number = BigInt(at + 10)
+          statements.forget(number, shard.number)
+          statements.sweep(number, 100)
+          image.forget()
+          if (kind === 'forget') continue
+          const inheritance = { originId: origin.id, keys: { start, end: end > start ? end : keyOfText('') }, promised }
+          statements.copies.begin(shard.number, origin.number, inheritance)
+          image.inherit(origin.image.shard, inheritance)
+        }
+        for (const each of shards) expect(plain(statements.load(each.number))).toEqual(plain(each.image.shard))
+      }
+    })
+    fc.assert(property, { numRuns: 15 })
   }, 90_000)
 
   it('gives the space of a forgotten shard back, and keeps its promise', async () => {

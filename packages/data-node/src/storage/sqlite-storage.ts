@@ -3,7 +3,7 @@ import { MeridianError, nodeEpoch, parseShardId } from '@meridian/topology'
 import type { NodeId, ShardId } from '@meridian/topology'
 import type { LogBase } from '../replica/lineage.ts'
 import type { Quarantined } from '../replica/quarantine.ts'
-import type { DurableShard, ShardWrite } from '../replica/replica-state.ts'
+import type { DurableShard, Inheritance, ShardWrite } from '../replica/replica-state.ts'
 import type { Checkpoint, StatePiece } from '../replica/shard-state.ts'
 import { GroupCommit } from './group-commit.ts'
 import { DATABASE_FORMAT, openNodeDatabase } from './node-database.ts'
@@ -16,6 +16,9 @@ type Write = (statements: Statements) => void
 const SWEEP_ROWS = 512
 /** Pages of 4 KiB that are given back to the file system with each commit. */
 const SHRINK_PAGES = 512
+/** Inherited rows are copied in steps of this size, with this pause: up to 10 MiB/s. */
+const COPY_BYTES = 256 * 1024
+const COPY_PAUSE_MS = 25
 
 /**
  * The storage of a node in one SQLite database. Every write and checkpoint is a transaction, with one fsync for all of
@@ -35,6 +38,7 @@ export class SqliteStorage implements NodeStorage {
   readonly #dead: bigint[] = []
   /** Pages may be free because of a sweep. */
   #mayShrink = true
+  #copyTimer: NodeJS.Timeout | undefined
   #lastNumber = 0n
   #closed = false
 
@@ -57,6 +61,7 @@ export class SqliteStorage implements NodeStorage {
     }
     const onFailure = options.onFailure ?? endProcess
     this.#commits = new GroupCommit((batch) => this.#commit(batch), onFailure, options.onSpace)
+    this.#copySoon()
   }
 
   get identity(): NodeIdentity {
@@ -88,7 +93,7 @@ export class SqliteStorage implements NodeStorage {
     this.#staged.delete(shard)
     this.#numbers.set(shard, number)
     return this.#commits.add((statements) => {
-      statements.install(before, number, install)
+      statements.install(before, number, install.base)
       // Only once, even if the commit is tried several times.
       if (!this.#dead.includes(before)) this.#dead.push(before)
       statements.write(shard, number, write)
@@ -115,6 +120,26 @@ export class SqliteStorage implements NodeStorage {
   checkpoint(shard: ShardId, delta: Checkpoint, base: LogBase): Promise<void> {
     const number = this.#number(shard)
     return this.#commits.add((statements) => statements.checkpoint(number, delta, base))
+  }
+
+  async inherit(shard: ShardId, inheritance: Inheritance): Promise<void> {
+    // Both are in one batch.
+    void this.forget(shard)
+    const [number, source] = [this.#number(shard), this.#number(inheritance.originId)]
+    await this.#commits.add(({ copies }) => copies.begin(number, source, inheritance))
+    this.#copySoon()
+  }
+
+  #copySoon(): void {
+    if (this.#closed || this.#copyTimer !== undefined) return
+    const number = this.#statements.copies.unfinished
+    if (number === undefined) return
+    const advance = async (): Promise<void> => {
+      await this.#commits.add(({ copies }) => copies.advance(number, COPY_BYTES))
+      this.#copyTimer = undefined
+      this.#copySoon()
+    }
+    this.#copyTimer = setTimeout(() => void advance(), COPY_PAUSE_MS)
   }
 
   forget(shard: ShardId): Promise<void> {
@@ -153,6 +178,7 @@ export class SqliteStorage implements NodeStorage {
   /** Commits the waiting writes and releases the folder. */
   [Symbol.asyncDispose](): Promise<void> {
     if (this.#closed) return Promise.resolve()
+    clearTimeout(this.#copyTimer)
     this.#commits.close()
     this.#closed = true
     this.#database.close()

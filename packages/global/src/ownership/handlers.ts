@@ -57,7 +57,9 @@ export interface OwnershipParts extends BoundsParts {
 /** Most keys in one request. A request with more is refused before anything is decoded. */
 const SHARD_BOUNDS_MAX = 4096
 
-export function ownershipHandlers(parts: () => OwnershipParts): HandlersOf<typeof OwnershipServiceDefinition> {
+export function ownershipHandlers(
+  parts: () => OwnershipParts,
+): Omit<HandlersOf<typeof OwnershipServiceDefinition>, 'mergeShards'> {
   const mutate = async (call: Call, operation: string, command: OwnershipCommand) => {
     const { ranges, revision } = await parts().ownership.mutate(operationId(operation), command, call.signal)
     return { ranges: ranges.map(toWireRange), revision }

@@ -64,7 +64,10 @@ export function shardToCut(
   if (shard.start === key)
     throw new MeridianError('INVALID_ARGUMENT', `shard ${shardId} starts at ${formatKey(key)} already`)
   if (range.status !== 'active')
-    throw new MeridianError('RANGE_BUSY', `range ${range.rangeId} is being transferred; try again after that`)
+    throw new MeridianError(
+      'RANGE_BUSY',
+      `range ${range.rangeId} is ${range.status} for ${range.operation}; try again after that`,
+    )
   if (change !== undefined)
     throw new MeridianError('RANGE_BUSY', `a replica of shard ${shardId} is moving; try again after that`)
   if (status !== 'assigned') throw new MeridianError('NOT_SERVING', `shard ${shardId} has no leader; try again later`)
@@ -141,7 +144,8 @@ function pageOf(server: BoundsParts, range: RangeDescriptor): Page | undefined {
   return page?.role === 'owner' && page.generation === range.generation ? page : undefined
 }
 
-function ownPage(server: BoundsParts, range: RangeDescriptor, verb: 'split' | 'merge'): Page {
+/** @throws MeridianError NOT_OWNER_REGION, NOT_SERVING when the page has not been seen here */
+export function ownPage(server: BoundsParts, range: RangeDescriptor, verb: 'split' | 'merge'): Page {
   if (range.owner !== server.region) {
     throw new MeridianError(
       'NOT_OWNER_REGION',

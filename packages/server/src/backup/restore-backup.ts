@@ -15,6 +15,7 @@ import {
   rangeIsOpen,
   restoreFloor,
   waitMsOf,
+  withoutMerge,
 } from '@meridian/topology'
 import type { Incarnation, RangeDescriptor, RegionId } from '@meridian/topology'
 import { BackupWorld } from './backup-world.ts'
@@ -146,7 +147,7 @@ function plan(
     )
     return {
       range: {
-        ...range,
+        ...withoutMerge(range),
         owner,
         standbys,
         rangeId: rangeId(Number(floor) + at + 1),

@@ -89,6 +89,21 @@ export interface SplitShardResponse {
   parts: string[];
 }
 
+export interface MergeShardsRequest {
+  keyspace: string;
+  /** The bound that vanishes. */
+  key: Buffer;
+  /** Only checks whether it is possible now. */
+  dryRun: boolean;
+}
+
+export interface MergeShardsResponse {
+  /** Left and right. Empty if no shard starts at the key. */
+  parts: string[];
+  /** The shard that has the key now. */
+  shardId: string;
+}
+
 export interface MergeRangesRequest {
   operation: string;
   keyspace: string;
@@ -1053,6 +1068,131 @@ export const SplitShardResponse: MessageFns<SplitShardResponse> = {
             }
 
             message.parts.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseMergeShardsRequest(): MergeShardsRequest {
+  return { keyspace: "", key: Buffer.alloc(0), dryRun: false };
+}
+
+export const MergeShardsRequest: MessageFns<MergeShardsRequest> = {
+  encode(message: MergeShardsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    if (message.key.length !== 0) {
+      writer.uint32(18).bytes(message.key);
+    }
+    if (message.dryRun !== false) {
+      writer.uint32(24).bool(message.dryRun);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MergeShardsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMergeShardsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.key = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.dryRun = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseMergeShardsResponse(): MergeShardsResponse {
+  return { parts: [], shardId: "" };
+}
+
+export const MergeShardsResponse: MessageFns<MergeShardsResponse> = {
+  encode(message: MergeShardsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.parts) {
+      writer.uint32(10).string(v!);
+    }
+    if (message.shardId !== "") {
+      writer.uint32(18).string(message.shardId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MergeShardsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMergeShardsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.parts.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.shardId = reader.string();
             continue;
           }
         }
@@ -3226,6 +3366,15 @@ export const OwnershipServiceDefinition = {
       requestType: SplitShardRequest as typeof SplitShardRequest,
       requestStream: false,
       responseType: SplitShardResponse as typeof SplitShardResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Merges the two shards that meet at a key. If no shard starts there, nothing changes: it is safe to call again. */
+    mergeShards: {
+      name: "MergeShards",
+      requestType: MergeShardsRequest as typeof MergeShardsRequest,
+      requestStream: false,
+      responseType: MergeShardsResponse as typeof MergeShardsResponse,
       responseStream: false,
       options: {},
     },

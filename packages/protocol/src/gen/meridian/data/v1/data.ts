@@ -359,6 +359,50 @@ export interface Barrier {
   index: bigint;
 }
 
+export interface CheckMergeSizeRequest {
+  shardId: string;
+}
+
+export interface CheckMergeSizeResponse {
+}
+
+export interface AbsorbShardRequest {
+  operation: string;
+  shardId: string;
+  sourceShardId: string;
+  /** Its barrier. */
+  sourceIndex: bigint;
+  /** `host:port` of its leader. */
+  sourceAddress: string;
+}
+
+export interface AbsorbShardResponse {
+  /** The last entry that was appended. */
+  index: bigint;
+  token: Token | undefined;
+}
+
+export interface FetchMergePieceRequest {
+  operation: string;
+  shardId: string;
+  /** The barrier of the shard. The call fails if it has another one. */
+  index: bigint;
+  part: number;
+}
+
+export interface FetchMergePieceResponse {
+  /** Of one log entry. */
+  items: Item[];
+  last: boolean;
+}
+
+export interface DropMergedShardRequest {
+  shardId: string;
+}
+
+export interface DropMergedShardResponse {
+}
+
 export interface ListQuarantineRequest {
   shardId: string;
   /** At most 1,000. */
@@ -3604,6 +3648,460 @@ export const Barrier: MessageFns<Barrier> = {
   },
 };
 
+function createBaseCheckMergeSizeRequest(): CheckMergeSizeRequest {
+  return { shardId: "" };
+}
+
+export const CheckMergeSizeRequest: MessageFns<CheckMergeSizeRequest> = {
+  encode(message: CheckMergeSizeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.shardId !== "") {
+      writer.uint32(10).string(message.shardId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckMergeSizeRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckMergeSizeRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.shardId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCheckMergeSizeResponse(): CheckMergeSizeResponse {
+  return {};
+}
+
+export const CheckMergeSizeResponse: MessageFns<CheckMergeSizeResponse> = {
+  encode(_: CheckMergeSizeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckMergeSizeResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckMergeSizeResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAbsorbShardRequest(): AbsorbShardRequest {
+  return { operation: "", shardId: "", sourceShardId: "", sourceIndex: 0n, sourceAddress: "" };
+}
+
+export const AbsorbShardRequest: MessageFns<AbsorbShardRequest> = {
+  encode(message: AbsorbShardRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.operation !== "") {
+      writer.uint32(10).string(message.operation);
+    }
+    if (message.shardId !== "") {
+      writer.uint32(18).string(message.shardId);
+    }
+    if (message.sourceShardId !== "") {
+      writer.uint32(26).string(message.sourceShardId);
+    }
+    if (message.sourceIndex !== 0n) {
+      if (BigInt.asUintN(64, message.sourceIndex) !== message.sourceIndex) {
+        throw new globalThis.Error("value provided for field message.sourceIndex of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.sourceIndex);
+    }
+    if (message.sourceAddress !== "") {
+      writer.uint32(42).string(message.sourceAddress);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AbsorbShardRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAbsorbShardRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.operation = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.shardId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.sourceShardId = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.sourceIndex = reader.uint64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.sourceAddress = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAbsorbShardResponse(): AbsorbShardResponse {
+  return { index: 0n, token: undefined };
+}
+
+export const AbsorbShardResponse: MessageFns<AbsorbShardResponse> = {
+  encode(message: AbsorbShardResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.index !== 0n) {
+      if (BigInt.asUintN(64, message.index) !== message.index) {
+        throw new globalThis.Error("value provided for field message.index of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.index);
+    }
+    if (message.token !== undefined) {
+      Token.encode(message.token, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AbsorbShardResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAbsorbShardResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.index = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.token = Token.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFetchMergePieceRequest(): FetchMergePieceRequest {
+  return { operation: "", shardId: "", index: 0n, part: 0 };
+}
+
+export const FetchMergePieceRequest: MessageFns<FetchMergePieceRequest> = {
+  encode(message: FetchMergePieceRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.operation !== "") {
+      writer.uint32(10).string(message.operation);
+    }
+    if (message.shardId !== "") {
+      writer.uint32(18).string(message.shardId);
+    }
+    if (message.index !== 0n) {
+      if (BigInt.asUintN(64, message.index) !== message.index) {
+        throw new globalThis.Error("value provided for field message.index of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.index);
+    }
+    if (message.part !== 0) {
+      writer.uint32(32).uint32(message.part);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FetchMergePieceRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFetchMergePieceRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.operation = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.shardId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.index = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.part = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFetchMergePieceResponse(): FetchMergePieceResponse {
+  return { items: [], last: false };
+}
+
+export const FetchMergePieceResponse: MessageFns<FetchMergePieceResponse> = {
+  encode(message: FetchMergePieceResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.items) {
+      Item.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.last !== false) {
+      writer.uint32(16).bool(message.last);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FetchMergePieceResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFetchMergePieceResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.items.push(Item.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.last = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDropMergedShardRequest(): DropMergedShardRequest {
+  return { shardId: "" };
+}
+
+export const DropMergedShardRequest: MessageFns<DropMergedShardRequest> = {
+  encode(message: DropMergedShardRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.shardId !== "") {
+      writer.uint32(10).string(message.shardId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DropMergedShardRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDropMergedShardRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.shardId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDropMergedShardResponse(): DropMergedShardResponse {
+  return {};
+}
+
+export const DropMergedShardResponse: MessageFns<DropMergedShardResponse> = {
+  encode(_: DropMergedShardResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DropMergedShardResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDropMergedShardResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseListQuarantineRequest(): ListQuarantineRequest {
   return { shardId: "", limit: 0, afterIndex: 0n, afterToken: undefined };
 }
@@ -4053,6 +4551,42 @@ export const ReplicaServiceDefinition = {
       requestType: GetBarriersRequest as typeof GetBarriersRequest,
       requestStream: false,
       responseType: GetBarriersResponse as typeof GetBarriersResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Fails if a shard is too large to be merged. */
+    checkMergeSize: {
+      name: "CheckMergeSize",
+      requestType: CheckMergeSizeRequest as typeof CheckMergeSizeRequest,
+      requestStream: false,
+      responseType: CheckMergeSizeResponse as typeof CheckMergeSizeResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** A leader that is frozen for a merge appends the state of the other shard to its log. Answers before the commit. */
+    absorbShard: {
+      name: "AbsorbShard",
+      requestType: AbsorbShardRequest as typeof AbsorbShardRequest,
+      requestStream: false,
+      responseType: AbsorbShardResponse as typeof AbsorbShardResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** One piece of that state, from the frozen leader of the other shard. */
+    fetchMergePiece: {
+      name: "FetchMergePiece",
+      requestType: FetchMergePieceRequest as typeof FetchMergePieceRequest,
+      requestStream: false,
+      responseType: FetchMergePieceResponse as typeof FetchMergePieceResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Deletes the data of a shard that a merge has ended. Fails while the node's region assigns the shard to it. */
+    dropMergedShard: {
+      name: "DropMergedShard",
+      requestType: DropMergedShardRequest as typeof DropMergedShardRequest,
+      requestStream: false,
+      responseType: DropMergedShardResponse as typeof DropMergedShardResponse,
       responseStream: false,
       options: {},
     },

@@ -1,0 +1,37 @@
+import type { Command } from 'commander'
+import { formatKey } from '@meridian/topology'
+import { withExamples } from '../command-help.ts'
+import { connect } from '../connection.ts'
+import { parseKeyPath } from '../key-path.ts'
+import type { KeyPath } from '../key-path.ts'
+import { contextOf } from '../program.ts'
+import { callOptions } from './range-results.ts'
+
+export function addShardMerge(group: Command): void {
+  const command = group
+    .command('merge')
+    .summary('Merge two small neighbouring shards, while clients write.')
+    .description(
+      'Merges the two shards that meet at the key into one, in a range of its own. Their requests wait meanwhile. Each may ' +
+        'have up to 8 MiB, and all their replicas must be up, in standby regions too. It is safe to repeat the command.',
+    )
+    .argument('<keyspace/key>', 'the bound that vanishes: first key of the right shard', parseKeyPath)
+    .option('--dry-run', 'only say which shards would be merged, and whether that is possible now')
+    .action(async ({ keyspace, key }: KeyPath, { dryRun = false }: { dryRun?: boolean }, self: Command) => {
+      const context = contextOf(self)
+      await using connection = await connect(context, { need: 'regions' })
+      const { parts, shardId } = await connection.client.control.mergeShards(
+        keyspace,
+        key,
+        dryRun,
+        callOptions(context),
+      )
+      const both = `shards ${parts.join(' and ')}`
+      const change = dryRun ? `would merge ${both}` : `${both} -> ${shardId}`
+      context.terminal.show(
+        () => ({ dryRun, parts, shardId }),
+        () => [parts.length > 0 ? change : `nothing to merge: ${formatKey(key)} lies inside shard ${shardId}`],
+      )
+    })
+  withExamples(command, 'meridian shard merge cities/FR', 'meridian shard merge cities/FR --dry-run')
+}
