@@ -113,7 +113,10 @@ function checkLogs(logs: readonly FinalLog[], writes: readonly Answered[], findi
     }
   }
   let found = 0
-  for (const { name, shard, idx } of writes) {
+  for (const { name, shard, idx, passed = [] } of writes) {
+    for (const ended of passed)
+      if (applied.has(`${ended} ${name}`))
+        findings.violation(`${name} was applied in shard ${ended}, and after a merge again in ${shard}`)
     const at = applied.get(`${shard} ${name}`)
     if (at === undefined) continue
     found += 1

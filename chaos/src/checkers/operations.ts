@@ -1,6 +1,7 @@
 import { eventsOf } from '../history/event.ts'
 import type { EventOf, HistoryEvent } from '../history/event.ts'
 import type { RequestInvokedEvent } from '../history/request-event.ts'
+import { parseToken } from '../history/token-text.ts'
 import { oncePerHistory } from './once-per-history.ts'
 import { shardPartsOf } from './shard-parts.ts'
 
@@ -23,6 +24,8 @@ export interface Operation extends Omit<RequestInvokedEvent, 'kind' | 'cseq'> {
   /** Of a `stale` read: it claims to have every write that was acknowledged before. */
   readonly asOf?: number
   readonly code: string
+  /** Shards that had the key while the request ran, and whose logs a merge ended before it took effect. */
+  readonly passed?: readonly string[]
 }
 
 /** An answered operation. */
@@ -33,12 +36,25 @@ export const isAnswered = (operation: Operation): operation is Answered =>
 
 /**
  * All requests in the order in which they were sent. A request without a recorded end has an unknown outcome. If a shard
- * was cut, they belong to the part that has their key.
+ * was cut, they belong to the part that has their key. After a merge, they belong to the log that their index is of.
  */
 export const operationsOf = oncePerHistory((history): readonly Operation[] => {
-  const { now } = shardPartsOf(history)
+  const { now, merges } = shardPartsOf(history)
+  const entries = Map.groupBy(eventsOf(history, 'log.entry'), ({ shard }) => shard)
+  const placed = (operation: Operation): Operation => {
+    const { key, token, idx, duplicate, passed = [] } = operation
+    const shard = now(operation.shard, key)
+    const merge = merges.get(shard)
+    if (merge === undefined || idx === undefined || parseToken(token).generation < merge.generation)
+      return { ...operation, shard }
+    // The indexes of a merged shard are above those of all writes before.
+    const isOld = duplicate && entries.get(shard)?.some((entry) => entry.client !== '' && BigInt(entry.idx) >= idx)
+    return isOld === true
+      ? { ...operation, shard }
+      : placed({ ...operation, shard: merge.into, passed: [...passed, shard] })
+  }
   return [...requestsOf(history), ...eventsOf(history, 'write').map(ofWrite)]
-    .map((each) => (each.tier === 'data' ? { ...each, shard: now(each.shard, each.key) } : each))
+    .map((each) => (each.tier === 'data' ? placed(each) : each))
     .toSorted((a, b) => a.calledAt - b.calledAt)
 })
 

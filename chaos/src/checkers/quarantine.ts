@@ -1,5 +1,5 @@
 import { eventsOf } from '../history/event.ts'
-import type { HistoryEvent } from '../history/event.ts'
+import type { EventOf, HistoryEvent } from '../history/event.ts'
 import { parseToken } from '../history/token-text.ts'
 import { finalLogsOf, trimmedTokenAt } from './final-logs.ts'
 import type { FinalLog } from './final-logs.ts'
@@ -23,7 +23,7 @@ export function checkQuarantine(history: readonly HistoryEvent[]): Verdict {
   const { logs } = finalLogsOf(history)
   const reports = Map.groupBy(eventsOf(history, 'quarantine.report'), ({ shard }) => shard)
   const taken = wasTaken(history)
-  const { rangeAt } = shardPartsOf(history)
+  const { rangeAt, withParts } = shardPartsOf(history)
   const planned = new Set(eventsOf(history, 'move.commit').map(({ range, gen }) => `${range} ${BigInt(gen) - 1n}`))
   const writes = operationsOf(history)
     .filter(isAnswered)
@@ -36,7 +36,7 @@ export function checkQuarantine(history: readonly HistoryEvent[]): Verdict {
       continue
     }
     const held = new Set(log.items.map(({ request, idx }) => `${request} ${idx}`))
-    const reported = reports.get(shard) ?? []
+    const reported = [...reports].flatMap(([of, own]) => (withParts(of).includes(shard) ? own : []))
     const inReport = new Map(
       reported.flatMap((report) =>
         report.entries.map((entry) => [`${nameOfRequest(entry)} ${entry.idx}`, report] as const),
@@ -46,6 +46,12 @@ export function checkQuarantine(history: readonly HistoryEvent[]): Verdict {
     const onlyPlanned = (first: bigint, last: bigint): boolean => {
       for (let gen = first; gen <= last; gen++) if (!planned.has(`${rangeAt(shard, gen)} ${gen}`)) return false
       return true
+    }
+    /** The keys may have been in other ranges then, before a cut or a merge. */
+    const wasTakenAfter = (first: bigint, report: EventOf<'quarantine.report'>): boolean => {
+      for (let gen = first; gen <= BigInt(report.gen); gen++)
+        if (taken?.(rangeAt(shard, gen + 1n), gen) === true) return true
+      return taken?.(report.range, first) !== false
     }
     for (const write of own) {
       const report = inReport.get(`${write.name} ${write.idx}`)
@@ -63,7 +69,7 @@ export function checkQuarantine(history: readonly HistoryEvent[]): Verdict {
       else if (there && report !== undefined) findings.violation(`${told(write)} is reported as lost but is present`)
       else if (report !== undefined && onlyPlanned(generation, BigInt(report.gen)))
         findings.violation(`${told(write)} was lost in a planned move of range ${report.range}`)
-      else if (report !== undefined && taken?.(report.range, generation) === false)
+      else if (report !== undefined && !wasTakenAfter(generation, report))
         findings.violation(`${told(write)} is reported as lost although no region had taken over range ${report.range}`)
       else if (report !== undefined && generation > BigInt(report.gen))
         findings.violation(`${told(write)} is reported as lost with generation ${report.gen}`)

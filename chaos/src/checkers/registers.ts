@@ -5,6 +5,7 @@ import { LostBranches } from './lost-branches.ts'
 import { isAnswered, operationsOf } from './operations.ts'
 import type { Answered } from './operations.ts'
 import { checkRealTime } from './real-time.ts'
+import { shardPartsOf } from './shard-parts.ts'
 import { Findings } from './verdict.ts'
 import type { Verdict } from './verdict.ts'
 import { checkAgainstVersions, RegisterVersions } from './versions.ts'
@@ -28,14 +29,17 @@ export function checkRegisters(history: readonly HistoryEvent[]): Verdict {
   for (const [shard, own] of Map.groupBy(answered, (operation) => operation.shard)) {
     checkRealTime(`shard ${shard}`, own, findings)
   }
+  const { merges } = shardPartsOf(history)
   const registers = Map.groupBy(operations, ({ key }) => key)
   for (const [key, own] of registers) {
     const known = own.filter(isAnswered)
     const shards = new Set(known.map(({ shard }) => shard))
-    // Indexes of two shards cannot be compared, so a key that changed its shard is left to the search.
-    if (shards.size !== 1) continue
+    // Indexes of two shards can be compared only across a merge. Other keys that changed their shard are left to the search.
+    const isMerged = own.some(({ shard, passed }) => merges.has(shard) || passed !== undefined)
+    if (isMerged) checkRealTime(key, known, findings)
+    else if (shards.size !== 1) continue
     const log = logs.get(known[0]?.shard ?? '')
-    const whole = log !== undefined && log.first <= 1n && known.every(({ idx }) => idx <= log.committed)
+    const whole = !isMerged && log !== undefined && log.first <= 1n && known.every(({ idx }) => idx <= log.committed)
     const versions = new RegisterVersions(whole ? versionsIn(log, key) : written(known), whole, own)
     checkAgainstVersions(key, known, versions, findings)
   }

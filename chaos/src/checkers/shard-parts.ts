@@ -12,6 +12,8 @@ export interface ShardParts {
   readonly now: (shard: string, key: string) => string
   /** A shard with all parts that it was cut into. */
   readonly withParts: (shard: string) => readonly string[]
+  /** By the shard whose log ended with a merge: the shard that got its keys, and under which generation. */
+  readonly merges: ReadonlyMap<string, { readonly into: string; readonly generation: bigint }>
   /** The range in which a shard was under a generation. */
   readonly rangeAt: (shard: string, generation: bigint) => number
 }
@@ -29,9 +31,20 @@ export const shardPartsOf = oncePerHistory((history): ShardParts => {
   }
   const withParts = (shard: string): string[] => [
     shard,
-    ...new Set((parts.get(shard) ?? []).flatMap((part) => withParts(part.shard))),
+    ...[...new Set(parts.get(shard)?.map((part) => part.shard))].flatMap(withParts),
   ]
-  return { now, withParts, rangeAt: (shard, generation) => ranges.get(`${shard} ${generation}`) ?? rangeOfShard(shard) }
+  const origins = new Map(commits.flatMap(({ shard, cut }) => (cut === undefined ? [] : [[shard, cut.of] as const])))
+  const rangeAt = (shard: string, generation: bigint): number => {
+    const origin = origins.get(shard)
+    return (
+      ranges.get(`${shard} ${generation}`) ?? (origin === undefined ? rangeOfShard(shard) : rangeAt(origin, generation))
+    )
+  }
+  const merges = new Map<string, { into: string; generation: bigint }>()
+  for (const { merged, gen } of eventsOf(history, 'g.commit'))
+    if (merged !== undefined && !merges.has(merged.ended))
+      merges.set(merged.ended, { into: merged.shard, generation: BigInt(gen) })
+  return { now, withParts, merges, rangeAt }
 })
 
 /** Keys of simulated clusters are plain text, so their written form has the same order. */

@@ -92,6 +92,8 @@ export interface GCommitEvent {
   readonly standbys?: readonly string[]
   /** Replicas that each shard is to have. Absent: 3. */
   readonly replicas?: number
+  /** `shard` continues the log of `origin`, and has the keys of `ended` too. Absent: no merge waits to be finished. */
+  readonly merged?: { readonly shard: string; readonly origin: string; readonly ended: string }
   /** Absent means `auto`. */
   readonly failover?: 'auto' | 'manual'
   /** A field that only the next release writes, and that this one does not know; absent: the record lacks it. */

@@ -7,6 +7,7 @@ import { livenessCheckers } from '../checkers/liveness/liveness-checkers.ts'
 import type { HistoryEvent } from '../history/event.ts'
 import { formatEvent } from '../history/history-text.ts'
 import { GLOBAL_TIER } from '../history/store-event.ts'
+import { aimedFaults } from './faults/aimed-faults.ts'
 import { drawForgeries, drawSchedule, drawUpgrades } from './faults/schedule.ts'
 import type { FaultKind, FaultStep } from './faults/fault-step.ts'
 import { Nemesis } from './faults/nemesis.ts'
@@ -18,6 +19,7 @@ import { SimRandom } from './kernel/random.ts'
 import type { Mutant } from './mutants/mutant.ts'
 import { clockTapOf } from './record/clock-recording.ts'
 import { hasFinalState, newestGenerations, recordFinalState } from './record/final-state.ts'
+import { MergeRecording } from './record/merge-recording.ts'
 import { MoveRecording } from './record/move-recording.ts'
 import { NetRecording } from './record/net-recording.ts'
 import { SimRecorder } from './record/sim-recorder.ts'
@@ -136,7 +138,8 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
     ...drawUpgrades(sim, sim.random('upgrades')),
     ...drawForgeries(sim, sim.random('forger')),
   ]
-  const faults = options.faults ?? options.mutant?.faults?.(sim, sim.random('nemesis')) ?? drawn
+  const isAimed = sim.random('aimed').chance(profile.aimedShare ?? 0)
+  const faults = options.faults ?? options.mutant?.faults?.(sim, sim.random('nemesis')) ?? (isAimed ? [] : drawn)
   const longestMs = (setting: 'regionLeaseMs' | 'nodeLeaseMs'): number =>
     Math.max(timing[setting], ...faults.flatMap(({ target, amount }) => (target === setting ? [amount] : [])))
   const constants = {
@@ -202,6 +205,8 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
   if (first === undefined) throw new Error('assertion: a cluster without clients')
 
   const nemesis = new Nemesis(sim, processes, recorder)
+  let aim: ReturnType<typeof aimedFaults> | undefined
+  const merges = new MergeRecording(sim.store(GLOBAL_TIER), sim.disks, (range) => nemesis.begin(aim?.(range) ?? []))
   const failures: string[] = []
   let quarantined = 0
   let finalized = 0
@@ -221,6 +226,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
       for (const own of workers) own.start(profile.workersPerRegion)
       for (const operator of operators) operator.start()
       nemesis.begin(faults)
+      if (isAimed) aim = aimedFaults(sim)
       await sim.scheduler.run(sim.nowMs + profile.faultyMs + 1)
       nemesis.healAll()
       const isUpgraded = sim.plans.every(({ region }) => processes.releases.get(region) === NEXT_RELEASE)
@@ -240,6 +246,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
     if (up) await sim.scheduler.run(sim.nowMs + DRAIN_MS_MAX, () => hasFinalState(sources))
     quarantined = recordFinalState(recorder, {
       ...sources,
+      ended: merges.ended,
       keyspace: KEYSPACE,
       requestOf: ({ value }) => requestOfValue(value),
       answeredAt,
@@ -265,6 +272,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
     metadata: operators.reduce((sum, { counts: { done } }) => sum + done, 0),
     handOvers: operators.reduce((sum, { counts: { handOvers } }) => sum + handOvers, 0),
     cuts: operators.reduce((sum, { counts: { cuts } }) => sum + cuts, 0),
+    ...merges.counts,
     served: net.counts.served,
     refusals: net.counts.refused,
     leaseReads: net.counts.leaseReads,

@@ -82,6 +82,33 @@ it('a cluster splits its busy shards by itself, and takes the leaders off a node
   expect(run.counts['nodeTakeovers']).toBe(0)
 })
 
+describe('a cluster whose shards are cut and merged', () => {
+  it('violates no invariant with faults in the middle', async () => {
+    const run = await runSeed(22, PROFILES.merges)
+    expect(brokenOf(run)).toEqual([])
+    expect(run.counts['merges']).toBeGreaterThan(3)
+    expect(run.counts['faults']).toBeGreaterThan(0)
+  })
+
+  it('refuses no write without faults, and keeps no data of the shards that ended', async () => {
+    const profile = { ...PROFILES.merges, aimedShare: 0, transferShare: 0, faultyMs: 10_000, healedMs: 10_000 }
+    let leftovers: (() => unknown[]) | undefined
+    const run = await runSeed(1, profile, {
+      faults: [],
+      trace: ({ disks }, processes) => {
+        leftovers = () =>
+          [...disks.keys()]
+            .flatMap((name) => processes.node(name)?.status().shards ?? [])
+            .filter(({ role, lastIndex }) => role === 'none' && lastIndex > 0)
+      },
+    })
+    expect(brokenOf(run)).toEqual([])
+    expect(run.counts).toMatchObject({ failed: 0, unknown: 0 })
+    expect(run.counts['merges']).toBeGreaterThan(1)
+    expect(leftovers?.()).toEqual([])
+  })
+})
+
 describe('a cluster in which a node of each region was down', () => {
   it('has even leaderships again', async () => {
     // This mutant differs only in its timing.

@@ -151,6 +151,7 @@ function gCommitOf(range: RangeDescriptor, { inc, rev }: Instant): GCommitEvent 
     stamp: formatTimestamp(range.stamp),
     standbys: range.standbys,
     failover: range.failover,
+    ...(range.merged && { merged: range.merged }),
     ...(range.replicas !== undefined && { replicas: range.replicas }),
   }
 }

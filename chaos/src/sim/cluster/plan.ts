@@ -26,6 +26,10 @@ export interface Profile {
   readonly transferShare: number
   /** Share of cuts of shards with data among those changes. Absent: none. */
   readonly cutShare?: number
+  /** Share of merges of shards among those changes. Absent: none. */
+  readonly mergeShare?: number
+  /** Share of the runs whose faults are aimed at changes of ranges, instead of drawn before. Absent: none. */
+  readonly aimedShare?: number
   /** How many replicas ranges want, one number after the other. Absent: always three. */
   readonly replicaCounts?: readonly number[]
   /** What all ranges let their regions do about load. */
@@ -58,7 +62,7 @@ const SMALL: Profile = {
   timing: BALANCED_SOON,
 }
 
-export const PROFILES: Readonly<Record<'small' | 'large' | 'cuts' | 'load' | 'replicas', Profile>> = {
+export const PROFILES: Readonly<Record<'small' | 'large' | 'cuts' | 'merges' | 'load' | 'replicas', Profile>> = {
   small: SMALL,
   large: {
     name: 'large',
@@ -89,6 +93,8 @@ export const PROFILES: Readonly<Record<'small' | 'large' | 'cuts' | 'load' | 're
     loadPolicy: { splitRequests: 2 },
     timing: { ...BALANCED_SOON, measureEveryMs: 1000 },
   },
+  /** Like `cuts`, and operators merge shards too. */
+  merges: { ...SMALL, name: 'merges', cutShare: 0.4, mergeShare: 0.4, aimedShare: 0.6 },
   /** Only the replicas of one shard. Their number and the length of a run are set in `replicas/`. */
   replicas: { ...SMALL, name: 'replicas' },
 }

@@ -1,5 +1,6 @@
 import { MeridianError } from '@meridian/topology'
 import { LEASE_MUTANTS } from './lease-mutants.ts'
+import { MERGE_MUTANTS } from './merge-mutants.ts'
 import { MOVE_MUTANTS } from './move-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { REGION_MUTANTS } from './region-mutants.ts'
@@ -15,6 +16,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MOVE_MUTANTS,
   ...TIER_MUTANTS,
   ...SHARD_MUTANTS,
+  ...MERGE_MUTANTS,
 ]
 
 /** @throws MeridianError INVALID_ARGUMENT */

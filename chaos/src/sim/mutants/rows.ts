@@ -44,6 +44,11 @@ export const ROWS: readonly Row[] = [
     elsewhere: [model('region-lease', 'FROM_RECEIPT')],
   },
   { mistake: 'a shard is cut, and its parts lack its data', caughtBy: ['I19', 'I18'], mutants: ['parts-begin-empty'] },
+  {
+    mistake: 'two shards are merged, and data of one is left out',
+    caughtBy: ['I18', 'I20'],
+    mutants: ['merge-drops-values', 'merge-drops-sessions'],
+  },
   { mistake: 'W = L (no margin)', caughtBy: ['I12', 'I9'], mutants: ['no-margin'] },
   {
     mistake: 'a taker waits for its own lease length, where another was granted',

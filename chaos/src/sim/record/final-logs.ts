@@ -34,12 +34,14 @@ export function finalLogOf(
     for (const entry of durable.entries) {
       const idx = String(entry.index)
       const token = formatToken(entry.token)
-      if (entry.items.length === 0) {
+      // The values of a merge piece are no requests.
+      const items = entry.session === '' && entry.items[0]?.value !== undefined ? [] : entry.items
+      if (items.length === 0) {
         rows += 1
         const none = { client: '', cseq: '', key: '', value: '', applied: true }
         entries.push({ kind: 'log.entry', replica, shard, idx, token, ...none })
       }
-      for (const item of entry.items) {
+      for (const item of items) {
         const name = `${entry.session}/${item.sequence}`
         const applied = !seen.has(name) || answeredAt.has(`${shard} ${name} ${idx}`)
         seen.add(name)

@@ -19,6 +19,8 @@ export interface FinalSources {
   readonly disks: ReadonlyMap<string, FinalDisk>
   /** Disks of replaced machines; data that only they had is declared as lost. */
   readonly lostDisks: readonly FinalDisk[]
+  /** Of each shard whose log a merge has ended: a disk with the best log at that moment. */
+  readonly ended?: ReadonlyMap<ShardId, FinalDisk>
   readonly node: (name: string) => Pick<DataNode, 'status'> | undefined
   readonly requestOf: RequestOf
   /** `shard session/sequence index` of each write that a node answered as newly applied. */
@@ -46,6 +48,11 @@ export function recordFinalState(recorder: SimRecorder, sources: FinalSources): 
       noteLineage(status.shardId, disk, lineages)
     }
     for (const entry of finalLogOf(name, disk, keyspace, requestOf, answeredAt, current)) recorder.record(entry)
+  }
+  for (const [shard, disk] of sources.ended ?? []) {
+    noteLineage(shard, disk, lineages)
+    const whole = new Map([[shard, Infinity]])
+    for (const entry of finalLogOf('merge', disk, keyspace, requestOf, answeredAt, whole)) recorder.record(entry)
   }
   for (const disk of disks.values())
     for (const shard of disk.shards) noteLost(disk.quarantine(shard), shard, requestOf, lineages.get(shard) ?? [], lost)
@@ -129,7 +136,7 @@ function noteLost(
     const place = `${shard} ${(fork?.generation ?? supersededBy) - 1n}`
     const known = lost.get(place) ?? new Map<string, QuarantinedEntry>()
     lost.set(place, known)
-    for (const item of entry.items) {
+    for (const item of entry.session === '' ? [] : entry.items) {
       const request = requestOf(item, entry)
       const [idx, token] = [String(entry.index), formatToken(entry.token)]
       if (request !== undefined) known.set(`${request.client}/${request.cseq} ${idx}`, { ...request, idx, token })

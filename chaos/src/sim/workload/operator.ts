@@ -156,6 +156,10 @@ export class Operator {
     while (!this.#stopped) {
       await this.#life.clock.sleep(this.#random.between(0.3, 1.7) * this.#profile.operatorPauseMs)
       if (this.#stopped) return
+      if (this.#profile.mergeShare !== undefined && this.#random.chance(this.#profile.mergeShare)) {
+        await this.#mergeShards()
+        continue
+      }
       if (this.#profile.cutShare !== undefined && this.#random.chance(this.#profile.cutShare)) {
         await this.#cutShard()
         continue
@@ -227,6 +231,20 @@ export class Operator {
     try {
       await this.#client.control.splitShard(this.#operation(), KEYSPACE, key, false, { timeoutMs: TIMEOUT_MS })
       this.counts.cuts += 1
+    } catch (error) {
+      this.#refused(error)
+    }
+  }
+
+  async #mergeShards(): Promise<void> {
+    const firsts = new Set(this.#plans.map((_, at) => boundsOf(this.#profile, at).start))
+    const bounds = keysOf(this.#profile).flatMap((key) => {
+      const found = this.#client.router.route(KEYSPACE, key)
+      return found.ok && !firsts.has(found.route.start) ? [found.route.start] : []
+    })
+    if (bounds.length === 0) return
+    try {
+      await this.#client.control.mergeShards(KEYSPACE, this.#random.pick(bounds), false, { timeoutMs: 2 * TIMEOUT_MS })
     } catch (error) {
       this.#refused(error)
     }
