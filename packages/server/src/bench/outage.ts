@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { join, relative } from 'node:path'
-import { runFailover, runRegionLoss, runTlsCost, runTransfer } from '@meridian/bench'
+import { runFailover, runRegionLoss, runSplit, runTlsCost, runTransfer } from '@meridian/bench'
 import type { OutageOptions } from '@meridian/bench'
 import { makeFolder } from '@meridian/deploy'
 import { waitMsOf } from '@meridian/topology'
@@ -22,6 +22,7 @@ export interface OutageBenchOptions {
   readonly nodeLease?: string
   readonly transfers?: string
   readonly rounds?: string
+  readonly keys?: string
   readonly samples?: string
   readonly ranges?: string
   readonly withLeader?: boolean
@@ -81,6 +82,18 @@ export async function benchTransfer(options: OutageBenchOptions, signal: AbortSi
     writesPerS: number('--writes', options.writes, 200, 2000),
   })
   return publish(options, 'transfer', [...lines, result], result)
+}
+
+/** `meridian bench split`. @returns the exit code */
+export async function benchSplit(options: OutageBenchOptions, signal: AbortSignal): Promise<number> {
+  const keys = number('--keys', options.keys, 1000, 1_000_000)
+  const { lines, result } = await runSplit({
+    ...(await common(options, signal)),
+    rounds: number('--rounds', options.rounds, 10, 1000),
+    writesPerS: number('--writes', options.writes, 100, 2000),
+    keys,
+  })
+  return publish(options, `split-${keys}`, [...lines, result], result)
 }
 
 /** `meridian bench tls`. @returns the exit code */

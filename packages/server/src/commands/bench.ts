@@ -84,6 +84,14 @@ export function addBenchCommands(program: Command): void {
   )
   outage(
     bench
+      .command('split')
+      .summary('Measure how long writes stop while a shard is split or merged.')
+      .option('--rounds <n>', 'number of splits, each followed by a merge (default 10)')
+      .option('--keys <n>', 'values of 1 KiB in the shard at the beginning (default 1000)'),
+    async (options, signal) => (await import('../bench/outage.ts')).benchSplit(options, signal),
+  )
+  outage(
+    bench
       .command('tls')
       .summary('Measure what TLS costs: starts, commits, writes and reads.')
       .option('--rounds <n>', 'worlds with and without TLS, in turns (default 3)')
