@@ -13,12 +13,12 @@ export function shardCounts(hosts: Iterable<ShardHost>, { largeShardIds }: GetLo
   const large = largeShardIds.slice(0, LARGE_SHARDS_MAX)
   return [...hosts]
     .filter(({ view }) => view?.role === 'serving')
-    .map(({ shardId, shard, requests }) => ({
+    .map(({ shardId, shard, requests, newest }) => ({
       shardId,
       reads: requests.reads,
       writes: Object.fromEntries(requests.writes),
       bytes: shard.bytes,
       middleByRequests: wireOf(requests.middle),
-      middleBySize: large.includes(shardId) ? wireOf(shard.middle()) : undefined,
+      middleBySize: large.includes(shardId) ? wireOf(shard.middle(newest)) : undefined,
     }))
 }

@@ -50,6 +50,7 @@ it('a log has the values and sessions of both shards, also if some pieces come t
   absorb(left, LEFT, right)
   absorb(left, LEFT, right, token(2, 2), 1)
   expect(valuesOf(left)).toEqual(['a=v@2', 'b=v@3', 'x=v@2', 'y=v@3'])
+  expect(left.state(A).shard.middle(LEFT)).toBe('b')
   led(left, token(3, 1))
   write(left, 2, 'x', 'again')
   write(left, 3, 'b', 'again')

@@ -1,4 +1,4 @@
-import { EMPTY_KEY, rangeContains } from '@meridian/topology'
+import { EMPTY_KEY, EVERY_KEY, rangeContains } from '@meridian/topology'
 import type { ErrorCode, Key, KeyRange, Token } from '@meridian/topology'
 import type { ReplicaBounds } from './bounds.ts'
 import type { LogEntry, WriteItem } from './log-entry.ts'
@@ -98,13 +98,16 @@ export class ShardState {
     return this.#bytes
   }
 
-  /** The key at which a split would halve the bytes. Undefined if there are fewer than two keys. */
-  middle(): Key | undefined {
+  /** The key at which a split would halve the bytes of `keys`. Undefined if there are fewer than two keys. */
+  middle(keys: KeyRange = EVERY_KEY): Key | undefined {
     this.#sort()
+    // A cut, or a merge that was aborted, may have left values of a neighbour.
+    const sorted = this.#sorted.filter((key) => rangeContains(keys, key))
+    const bytes = sorted.reduce((sum, key) => sum + this.#bytesOf(key), 0)
     let before = 0
-    for (const key of this.#sorted) {
+    for (const key of sorted) {
       const own = this.#bytesOf(key)
-      if (before > 0 && own > 0 && before + own > this.#bytes / 2) return key
+      if (before > 0 && own > 0 && before + own > bytes / 2) return key
       before += own
     }
     return undefined
