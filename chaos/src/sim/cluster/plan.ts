@@ -26,6 +26,10 @@ export interface Profile {
   readonly transferShare: number
   /** Share of cuts of shards with data among those changes. Absent: none. */
   readonly cutShare?: number
+  /** Share of merges of shards among those changes. Absent: none. */
+  readonly mergeShare?: number
+  /** Share of the runs whose faults are aimed at changes of ranges, instead of drawn before. Absent: none. */
+  readonly aimedShare?: number
   /** How many replicas ranges want, one number after the other. Absent: always three. */
   readonly replicaCounts?: readonly number[]
   /** What all ranges let their regions do about load. */
@@ -60,7 +64,9 @@ const SMALL: Profile = {
   timing: BALANCED_SOON,
 }
 
-export const PROFILES: Readonly<Record<'small' | 'large' | 'cuts' | 'load' | 'upkeep' | 'replicas', Profile>> = {
+export const PROFILES: Readonly<
+  Record<'small' | 'large' | 'cuts' | 'merges' | 'load' | 'upkeep' | 'replicas', Profile>
+> = {
   small: SMALL,
   large: {
     name: 'large',
@@ -102,6 +108,8 @@ export const PROFILES: Readonly<Record<'small' | 'large' | 'cuts' | 'load' | 'up
     healedMs: 85_000,
     timing: { ...BALANCED_SOON, replaceAfterMs: 15_000, deleteAfterMs: 5000 },
   },
+  /** Like `cuts`, and operators merge shards too. */
+  merges: { ...SMALL, name: 'merges', cutShare: 0.4, mergeShare: 0.4, aimedShare: 0.6 },
   /** Only the replicas of one shard. Their number and the length of a run are set in `replicas/`. */
   replicas: { ...SMALL, name: 'replicas' },
 }

@@ -1,5 +1,6 @@
 import { MeridianError } from '@meridian/topology'
 import { LEASE_MUTANTS } from './lease-mutants.ts'
+import { MERGE_MUTANTS } from './merge-mutants.ts'
 import { MOVE_MUTANTS } from './move-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { REGION_MUTANTS } from './region-mutants.ts'
@@ -17,6 +18,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TIER_MUTANTS,
   ...SHARD_MUTANTS,
   ...UPKEEP_MUTANTS,
+  ...MERGE_MUTANTS,
 ]
 
 /** @throws MeridianError INVALID_ARGUMENT */
