@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { expect, test } from 'vitest'
-import { recordedProgram, recordedRun } from './recorded-run.ts'
+import { recordedProgram, recordedRun } from '../test/recorded-run.ts'
 
 function pathsOf(command: Command, path: readonly string[] = []): string[][] {
   const below = command.commands.flatMap((each) => pathsOf(each, [...path, each.name()]))

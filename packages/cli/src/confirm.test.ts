@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events'
 import { PassThrough } from 'node:stream'
 import { expect, test } from 'vitest'
 import { confirm } from './confirm.ts'
-import { recordedProgram } from './recorded-run.ts'
+import { recordedProgram } from '../test/recorded-run.ts'
 
 function asked(typed: string, options: { readonly tty: boolean; readonly given?: boolean }) {
   const stdin = Object.assign(new PassThrough(), { isTTY: options.tty })

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { ERROR_TABLE } from '@meridian/protocol'
 import { ERROR_CODES } from '@meridian/topology'
 import { grpcName } from './print/errors.ts'
-import { recordedRun } from './recorded-run.ts'
+import { recordedRun } from '../test/recorded-run.ts'
 
 const page = readFileSync(new URL('../../../docs/errors.md', import.meta.url), 'utf8')
 

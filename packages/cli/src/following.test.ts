@@ -4,8 +4,8 @@ import { ManualClock } from '@meridian/loop/testing'
 import { MeridianError } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import { followTransfer } from './following.ts'
-import { operationSample } from './operation-samples.ts'
-import { recordedProgram } from './recorded-run.ts'
+import { operationSample } from '../test/operation-samples.ts'
+import { recordedProgram } from '../test/recorded-run.ts'
 
 /** A context whose clock moves by itself as soon as everybody waits for it. */
 function running() {

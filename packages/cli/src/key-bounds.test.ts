@@ -1,7 +1,7 @@
 import { formatKey } from '@meridian/topology'
 import { expect, test } from 'vitest'
 import { boundsOf, hexBounds, textBounds } from './key-bounds.ts'
-import { recordedRun } from './recorded-run.ts'
+import { recordedRun } from '../test/recorded-run.ts'
 
 test('bytes are written in hexadecimal', () => {
   expect(hexBounds('40,0x80, c0ff').map(formatKey)).toEqual(['@', '\\x80', '\\xc0\\xff'])

@@ -6,7 +6,7 @@ import type { ErrorCode } from '@meridian/topology'
 import { adviceFor } from './advice.ts'
 import { contextOf } from './program.ts'
 import type { Program } from './program.ts'
-import { recordedRun } from './recorded-run.ts'
+import { recordedRun } from '../test/recorded-run.ts'
 
 /** A command that ends with `error`. */
 const failing = (error: unknown) => (program: Program) =>

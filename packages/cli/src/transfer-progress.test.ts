@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { operationSample } from './operation-samples.ts'
+import { operationSample } from '../test/operation-samples.ts'
 import { beginProgress, lookAgain, phaseTimes } from './transfer-progress.ts'
 import type { TransferProgress } from './transfer-progress.ts'
 

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, test } from 'vitest'
 import { nodeId, regionId } from '@meridian/topology'
 import { placeFor, placesOf } from './place.ts'
-import { recordedRun } from './recorded-run.ts'
+import { recordedRun } from '../test/recorded-run.ts'
 import { parseWorld, readWorldFile, worldFilePath } from './world-file.ts'
 import type { World, WorldRegion } from './world-file.ts'
 

@@ -4,8 +4,8 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { step } from './follower-core.ts'
 import type { FollowerEvent, FollowerState } from './follower-state.ts'
-import { simulate } from './follower-simulation.ts'
-import type { SimulationOutcome, SimulationPlan } from './follower-simulation.ts'
+import { simulate } from '../test/follower-simulation.ts'
+import type { SimulationOutcome, SimulationPlan } from '../test/follower-simulation.ts'
 
 const scenario = fc.record({
   seed: fc.nat(),

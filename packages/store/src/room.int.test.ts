@@ -2,7 +2,7 @@ import { silentLogger, systemClock } from '@meridian/loop'
 import { startEtcd, waitFor } from '@meridian/testkit'
 import { isMeridianError } from '@meridian/topology'
 import { expect, it } from 'vitest'
-import { settled, write } from './conformance/context.ts'
+import { settled, write } from '../test/conformance/context.ts'
 import { openEtcdStore } from './etcd/index.ts'
 
 /** The smallest quota with which a member starts without an alarm. Its own pages use part of it. */

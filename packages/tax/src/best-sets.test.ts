@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 
 import { rankVoterSets } from './best-sets.ts'
-import { AWS_REGIONS, awsRttMs } from './fixtures/aws.ts'
+import { AWS_REGIONS, awsRttMs } from '../test/aws.ts'
 import { planVoters } from './plan.ts'
 import type { PlanObjective, PlanWorld } from './plan.ts'
 

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest'
 
 import { candidates, unknownRtts } from './candidates.ts'
 import type { Objective, PlacementWorld, VoterHealth } from './candidates.ts'
-import { awsWorld } from './fixtures/worlds.ts'
-import { awsRttMs } from './fixtures/aws.ts'
+import { awsWorld } from '../test/worlds.ts'
+import { awsRttMs } from '../test/aws.ts'
 
 const tenths = (value: number | undefined): number => Math.round((value ?? NaN) * 10) / 10
 const costs = (world: PlacementWorld): (string | number)[][] =>

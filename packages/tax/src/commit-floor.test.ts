@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 
 import { commitFloorMs, floorWithout, quorumRttMs, quorumWithoutMs } from './commit-floor.ts'
-import { AWS_REGIONS, awsRttMs } from './fixtures/aws.ts'
+import { AWS_REGIONS, awsRttMs } from '../test/aws.ts'
 
 /**
  * Rows are leaders, columns are clients, both in the order of the matrix. The expected values were computed from the

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
 
 import type { PlacementWorld, VoterHealth } from './candidates.ts'
-import { awsRttMs } from './fixtures/aws.ts'
-import { awsWorld } from './fixtures/worlds.ts'
+import { awsRttMs } from '../test/aws.ts'
+import { awsWorld } from '../test/worlds.ts'
 import { initialPlacement, step } from './placement.ts'
 import type { PlacementMove, PlacementOptions, PlacementState } from './placement.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 
-import { AWS_REGIONS, awsRttMs } from './fixtures/aws.ts'
+import { AWS_REGIONS, awsRttMs } from '../test/aws.ts'
 import { planVoters } from './plan.ts'
 import type { PlanWorld } from './plan.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it, test } from 'vitest'
-import { operationSample, plannedSample } from '../operation-samples.ts'
+import { operationSample, plannedSample } from '../../test/operation-samples.ts'
 import { beginProgress, lookAgain } from '../transfer-progress.ts'
 import { evacuationJson, evacuationLines, progressText } from './evacuation.ts'
 import { jsonText } from './json.ts'

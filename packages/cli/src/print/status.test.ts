@@ -1,6 +1,6 @@
 import { describe, expect, it, test } from 'vitest'
 import type { GetStatusResponse, RegionHealth } from '@meridian/protocol'
-import { operationSample } from '../operation-samples.ts'
+import { operationSample } from '../../test/operation-samples.ts'
 import { jsonText } from './json.ts'
 import { plain } from './paint.ts'
 import { statusJson, statusLines } from './status.ts'

@@ -1,7 +1,7 @@
 import { ManualClock } from '@meridian/loop/testing'
 import { describe, expect, it } from 'vitest'
-import { feedConformance } from '../conformance/feed-conformance.ts'
-import type { FeedTestbed } from '../conformance/feed-testbed.ts'
+import { feedConformance } from '../../test/conformance/feed-conformance.ts'
+import type { FeedTestbed } from '../../test/conformance/feed-testbed.ts'
 import { MemoryBus } from './memory-bus.ts'
 import { MemoryBusShim } from './memory-bus-shim.ts'
 

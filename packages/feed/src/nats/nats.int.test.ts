@@ -3,9 +3,9 @@ import { startNats, startToxiproxy, waitFor } from '@meridian/testkit'
 import type { NatsServer } from '@meridian/testkit'
 import { describe, expect, it } from 'vitest'
 import type { FeedBus } from '../bus.ts'
-import { FeedFixture } from '../conformance/feed-fixture.ts'
-import { feedConformance } from '../conformance/feed-conformance.ts'
-import type { FeedTestbed } from '../conformance/feed-testbed.ts'
+import { FeedFixture } from '../../test/conformance/feed-fixture.ts'
+import { feedConformance } from '../../test/conformance/feed-conformance.ts'
+import type { FeedTestbed } from '../../test/conformance/feed-testbed.ts'
 import { openNatsBus } from './nats-bus.ts'
 
 const UNTIL_MS_MAX = 15_000

@@ -2,7 +2,7 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { tempDir } from '@meridian/testkit'
 import { afterAll, describe, expect, it } from 'vitest'
-import { placeSuite } from './conformance/place-suite.ts'
+import { placeSuite } from '../../test/place-suite.ts'
 import { FolderPlace } from './folder-place.ts'
 
 const opened = new AsyncDisposableStack()

@@ -1,12 +1,12 @@
 import { DataServiceDefinition } from '@meridian/protocol'
 import { ChannelPool, clientOf } from '@meridian/rpc'
 import { freePorts, tempDir, waitFor } from '@meridian/testkit'
-import { NodeProcess } from '../../test/test-node-process.ts'
-import { TestRegion } from '../../test/test-region.ts'
+import { NodeProcess } from './test-node-process.ts'
+import { TestRegion } from './test-region.ts'
 
 /**
  * Measures how many items per second one shard with three replicas acknowledges. Each node is a separate process, and
- * all use one disk: `node packages/data-node/src/node/measure-writes.ts [seconds] [writers] [items per write]`.
+ * all use one disk: `node packages/data-node/test/measure-writes.ts [seconds] [writers] [items per write]`.
  */
 const NODES = ['n1', 'n2', 'n3'] as const
 const [seconds = 5, writers = 4, items = 500] = process.argv.slice(2).map(Number)

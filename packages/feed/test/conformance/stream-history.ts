@@ -1,6 +1,6 @@
 import { incarnation, MapDigest, revision } from '@meridian/topology'
 import type { Incarnation, Position, Revision, StreamId } from '@meridian/topology'
-import type { RecordChange, Snapshot } from '../snapshot.ts'
+import type { RecordChange, Snapshot } from '../../src/snapshot.ts'
 
 interface Life {
   /** The records at the start: none, or those of the backup. */

@@ -1,7 +1,7 @@
 import type { Revision } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
-import { StoreLimits } from '../limits.ts'
-import type { Guard, LeaseId, StoreRecord } from '../store.ts'
+import { StoreLimits } from '../../src/limits.ts'
+import type { Guard, LeaseId, StoreRecord } from '../../src/store.ts'
 import type { SuiteContext } from './context.ts'
 import { bytes, NEVER, put, text, write } from './context.ts'
 

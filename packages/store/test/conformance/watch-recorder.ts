@@ -1,6 +1,6 @@
 import { waitFor } from '@meridian/testkit'
 import type { Revision } from '@meridian/topology'
-import type { Store, WatchEvent } from '../store.ts'
+import type { Store, WatchEvent } from '../../src/store.ts'
 import { text } from './context.ts'
 
 /** Runs a watch from its construction until disposal and records all events. */

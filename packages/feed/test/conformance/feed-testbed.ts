@@ -1,5 +1,5 @@
 import type { Clock } from '@meridian/loop'
-import type { FeedBus } from '../bus.ts'
+import type { FeedBus } from '../../src/bus.ts'
 
 /** The environment of the suite: one bus system and its clock. */
 export interface FeedTestbed extends AsyncDisposable {

@@ -1,6 +1,6 @@
 import type { Clock } from '@meridian/loop'
 import type { Revision } from '@meridian/topology'
-import type { Store } from '../store.ts'
+import type { Store } from '../../src/store.ts'
 
 /** One store of an implementation, with faults that the suite can inject into its clients. */
 export interface StoreTestbed extends AsyncDisposable {

@@ -1,5 +1,5 @@
 import type { Revision } from '@meridian/topology'
-import type { Operation, Store } from '../store.ts'
+import type { Operation, Store } from '../../src/store.ts'
 import type { StoreTestbed, TestbedClient } from './testbed.ts'
 
 /** Shared by all groups of the suite. */

@@ -1,9 +1,9 @@
 import { EventEmitter } from 'node:events'
 import type { Command } from 'commander'
-import { addClientCommands } from './client-commands.ts'
-import { createProgram } from './program.ts'
-import type { Program, ProgramOptions } from './program.ts'
-import { runProgram } from './run-program.ts'
+import { addClientCommands } from '../src/client-commands.ts'
+import { createProgram } from '../src/program.ts'
+import type { Program, ProgramOptions } from '../src/program.ts'
+import { runProgram } from '../src/run-program.ts'
 
 /** For tests: the output of a command line and its exit code. */
 export interface RecordedRun {
