@@ -35,14 +35,12 @@ const G = { rangesRevision: 100n as Revision, openings: new Map(), ownerPage: ()
 const WORLD = { ...G, nodes: [NODE], pages: new Map(), ranges: [] }
 
 /**
- * Reads a counter that does not change, at these times and in these Raft terms. Returns the nodes condemned at the last
+ * Reads a counter that does not change, at these times and in these Raft terms. Returns the nodes expired at the last
  * read.
  */
-function condemnedAfter(
-  looks: readonly (readonly [nowMs: number, raftTerm: bigint] | 'troubled')[],
-): readonly string[] {
+function expiredAfter(looks: readonly (readonly [nowMs: number, raftTerm: bigint] | 'troubled')[]): readonly string[] {
   let state: ControllerState = initialState({ region: EU, timing: REGION_TIMING })
-  let condemned: string[] = []
+  let expired: string[] = []
   for (const look of looks) {
     const event: ControllerEvent =
       look === 'troubled'
@@ -61,11 +59,11 @@ function condemnedAfter(
           }
     const [next, effects] = step(state, event)
     state = next
-    condemned = effects.flatMap((effect) =>
+    expired = effects.flatMap((effect) =>
       effect.kind === 'expire-nodes' ? effect.lives.map(({ nodeId: id }) => id) : [],
     )
   }
-  return condemned
+  return expired
 }
 
 /** One read every 500 ms from `fromMs` to `toMs`. */
@@ -95,26 +93,26 @@ describe('the wait for a silent node (R5)', () => {
   const end = Math.ceil(nodeWaitMs / 500) * 500
 
   it('ends after W_N of regular reads without a renewal', () => {
-    expect(condemnedAfter(steady(0, end - 500, 1n))).toEqual([])
-    expect(condemnedAfter(steady(0, end, 1n))).toEqual(['a'])
+    expect(expiredAfter(steady(0, end - 500, 1n))).toEqual([])
+    expect(expiredAfter(steady(0, end, 1n))).toEqual(['a'])
   })
 
   it('restarts after a gap between two reads, whatever caused it', () => {
     const resumed = 3000 + storeGapMsMax + 1
     const before = steady(0, 3000, 1n)
-    expect(condemnedAfter([...before, ...steady(resumed, end + 500, 1n)])).toEqual([])
-    expect(condemnedAfter([...before, ...steady(resumed, resumed + end, 1n)])).toEqual(['a'])
+    expect(expiredAfter([...before, ...steady(resumed, end + 500, 1n)])).toEqual([])
+    expect(expiredAfter([...before, ...steady(resumed, resumed + end, 1n)])).toEqual(['a'])
     // A single read after a long pause proves nothing.
-    expect(condemnedAfter([...before, [10 * nodeWaitMs, 1n]])).toEqual([])
+    expect(expiredAfter([...before, [10 * nodeWaitMs, 1n]])).toEqual([])
   })
 
   it('restarts when the Raft term changes', () => {
-    expect(condemnedAfter([...steady(0, 3000, 1n), ...steady(3500, end + 500, 2n)])).toEqual([])
-    expect(condemnedAfter([...steady(0, 3000, 1n), ...steady(3500, 3500 + end, 2n)])).toEqual(['a'])
+    expect(expiredAfter([...steady(0, 3000, 1n), ...steady(3500, end + 500, 2n)])).toEqual([])
+    expect(expiredAfter([...steady(0, 3000, 1n), ...steady(3500, 3500 + end, 2n)])).toEqual(['a'])
   })
 
   it('restarts after a failed commit', () => {
-    expect(condemnedAfter([...steady(0, 3000, 1n), 'troubled', ...steady(3500, end + 500, 1n)])).toEqual([])
+    expect(expiredAfter([...steady(0, 3000, 1n), 'troubled', ...steady(3500, end + 500, 1n)])).toEqual([])
   })
 })
 
@@ -159,12 +157,12 @@ describe('a request for the next leader', () => {
 
   it('is kept while E still shows the old leader, and is carried out once the shard has no leader', () => {
     const start = initialState({ region: EU, timing: REGION_TIMING })
-    const [wished] = step(start, {
+    const [requested] = step(start, {
       kind: 'leader-requested',
       shardId: shard,
       leaderRequest: { target: nodeId('c'), token: token(1, 2) },
     })
-    const [early, none] = look(wished, page(1, true), 0)
+    const [early, none] = look(requested, page(1, true), 0)
     expect(written(none)).toEqual([])
     const [, effects] = look(early, page(2, false), 100)
     expect(written(effects)).toMatchObject([{ status: 'assigned', leader: 'c', epoch: 3n }])
@@ -172,12 +170,12 @@ describe('a request for the next leader', () => {
 
   it('is dropped once the shard has got a newer leader in another way', () => {
     const start = initialState({ region: EU, timing: REGION_TIMING })
-    const [wished] = step(start, {
+    const [requested] = step(start, {
       kind: 'leader-requested',
       shardId: shard,
       leaderRequest: { target: nodeId('c'), token: token(1, 2) },
     })
-    const [later] = look(wished, page(3, true), 0)
+    const [later] = look(requested, page(3, true), 0)
     expect(later.leaderRequests.size).toBe(0)
   })
 })

@@ -86,10 +86,10 @@ describe('the silence of a node (R5)', () => {
 
   it('makes a node overdue once, until the transaction that declares it dead is answered', () => {
     const silent = observe(NONE, [record(1)], renewals(1, 5n), 0, true)
-    const condemned = signalled(silent, overdue(silent, 1000, 1000), 'overdue')
-    expect(overdue(condemned, 2000, 1000)).toEqual([])
-    expect(overdue(signalled(condemned, [A], 'spared'), 2000, 1000)).toEqual([A])
-    const down = observe(condemned, [record(2, 'down')], undefined, 2000, false)
+    const expired = signalled(silent, overdue(silent, 1000, 1000), 'overdue')
+    expect(overdue(expired, 2000, 1000)).toEqual([])
+    expect(overdue(signalled(expired, [A], 'spared'), 2000, 1000)).toEqual([A])
+    const down = observe(expired, [record(2, 'down')], undefined, 2000, false)
     expect(down.get(A)?.phase).toBe('down')
     expect(overdue(down, 99_000, 1000)).toEqual([])
     expect(observe(down, [record(3)], undefined, 3000, false).get(A)).toMatchObject({

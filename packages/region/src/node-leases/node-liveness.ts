@@ -5,10 +5,10 @@ import type { Renewals } from './renewals.ts'
  * The state of one node, as the controller sees it.
  *
  * - `counting`: up. The controller measures its silence.
- * - `condemned`: silent for W_N. The transaction that declares it dead and raises its node epoch is running.
+ * - `expired`: silent for W_N. The transaction that declares it dead and raises its node epoch is running.
  * - `down`: declared dead. Only a new registration brings it back.
  */
-export const NODE_PHASES = ['counting', 'condemned', 'down'] as const
+export const NODE_PHASES = ['counting', 'expired', 'down'] as const
 export type NodePhase = (typeof NODE_PHASES)[number]
 
 /**
@@ -22,12 +22,12 @@ export const NODE_SIGNALS = ['renewed', 'overdue', 'spared', 'fell', 'rose'] as 
 export type NodeSignal = (typeof NODE_SIGNALS)[number]
 
 /**
- * The next phase for each phase and signal. A condemned node that renews stays condemned: the guard of the transaction
+ * The next phase for each phase and signal. An expired node that renews stays expired: the guard of the transaction
  * decides.
  */
 export const NODE_TRANSITIONS: Readonly<Record<NodePhase, Readonly<Record<NodeSignal, NodePhase>>>> = {
-  counting: { renewed: 'counting', overdue: 'condemned', spared: 'counting', fell: 'down', rose: 'counting' },
-  condemned: { renewed: 'condemned', overdue: 'condemned', spared: 'counting', fell: 'down', rose: 'counting' },
+  counting: { renewed: 'counting', overdue: 'expired', spared: 'counting', fell: 'down', rose: 'counting' },
+  expired: { renewed: 'expired', overdue: 'expired', spared: 'counting', fell: 'down', rose: 'counting' },
   down: { renewed: 'down', overdue: 'down', spared: 'down', fell: 'down', rose: 'counting' },
 }
 

@@ -33,15 +33,15 @@ export function lead(index: PageIndex, page: Page): Page {
   const { world, tally } = index
   const current = index.isCurrent(page)
   const waits = (shard: Shard): boolean => shard.status === 'leaderless' && (!current || world.isHeld(shard.shardId))
-  let wished = page
+  let requested = page
   for (const shard of page.shards) {
     const target = world.leaderRequests.get(shard.shardId)
     if (target === undefined || shard.status !== 'leaderless' || waits(shard)) continue
-    const decision = handOver(wished, shard.shardId, target, world.nodes)
+    const decision = handOver(requested, shard.shardId, target, world.nodes)
     // If the target cannot lead any more, `failOver` chooses another leader.
-    if (decision.ok) wished = decision.page
+    if (decision.ok) requested = decision.page
   }
-  const { page: led } = failOver(wished, world.nodes, tally.loads)
+  const { page: led } = failOver(requested, world.nodes, tally.loads)
   const shards = led.shards.map((shard, place) => {
     const before = page.shards[place]
     return before !== undefined && waits(before) ? before : shard
