@@ -109,6 +109,15 @@ describe('a cluster whose shards are cut and merged', () => {
   })
 })
 
+it('a cluster merges its quiet shards by itself, if its ranges allow it', async () => {
+  const calm = { operatorPauseMs: 3_600_000, pauseMs: 1000, faultyMs: 20_000, healedMs: 1000 }
+  const merging = { loadPolicy: { mergeBytes: 2 ** 20 }, timing: { measureEveryMs: 200 } }
+  const run = await runSeed(1, { ...PROFILES.small, ...calm, ...merging }, { faults: [] })
+  expect(brokenOf(run)).toEqual([])
+  const served = eventsOf(run.history, 'node.serve').map(({ shard }) => shard)
+  expect([new Set(served.slice(0, 60)).size, new Set(served.slice(-20)).size]).toEqual([6, 3])
+})
+
 describe('a cluster in which a node of each region was down', () => {
   it('has even leaderships again', async () => {
     // This mutant differs only in its timing.

@@ -47,6 +47,6 @@ async function make(server: ServerParts, change: LoadChange, signal: AbortSignal
     const { target, why: reason } = change
     const request = { operation, keyspace, key: start, target, reason, expectedGeneration: generation }
     await server.transfers.begin(request, signal)
-  } else if (change.kind === 'split')
-    await splitShard(server, { operation, keyspace, key: change.key, dryRun: false }, signal)
+  } else if (change.kind === 'merge') await server.merger.mergeAt(keyspace, change.key, signal)
+  else await splitShard(server, { operation, keyspace, key: change.key, dryRun: false }, signal)
 }

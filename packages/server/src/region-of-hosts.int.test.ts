@@ -241,11 +241,15 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
       'AccessService/getAccess',
       'ReplicaService/confirmToken',
       'ReplicaService/fetchLog',
+      'ReplicaService/fetchMergePiece',
       'ReplicaService/hasEntry',
     ]
     const ofServers = [
       'MapService/getSnapshot',
       'RegionService/probeRegion',
+      'ReplicaService/absorbShard',
+      'ReplicaService/checkMergeSize',
+      'ReplicaService/dropMergedShard',
       'ReplicaService/getBarriers',
       'ReplicaService/getLoad',
       'ReplicaService/getPositions',

@@ -13,7 +13,7 @@ export { identityIn, identityText, identityUri, parseIdentity } from './identity
 export type { Identity, Role } from './identity.ts'
 export { formatByteSize, parseByteSize } from './byte-size.ts'
 export { counted, formatMs } from './figures.ts'
-export { loadPolicyOf } from './load-policy.ts'
+export { loadPolicyOf, MERGE_BYTES_MAX } from './load-policy.ts'
 export type { LoadPolicy } from './load-policy.ts'
 export { GlobalMap } from './global-map.ts'
 export { UnreadableRecords } from './unreadable-records.ts'

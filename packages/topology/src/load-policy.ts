@@ -25,6 +25,9 @@ export const sameLoadPolicy = (a: LoadPolicy, b: LoadPolicy): boolean =>
 /** Below this, a slip of the unit would make a range of every few keys. */
 const SPLIT_BYTES_MIN = 64 * 1024
 
+/** Nodes refuse to merge a larger shard, because its writes wait while it is copied. */
+export const MERGE_BYTES_MAX = 8 * 2 ** 20
+
 /** Says what is wrong with a load policy; undefined if it is valid. */
 export function loadPolicyComplaint(policy: LoadPolicy): string | undefined {
   const { splitBytes, splitRequests, mergeBytes, demandRegions } = loadPolicyOf(policy)
@@ -32,5 +35,6 @@ export function loadPolicyComplaint(policy: LoadPolicy): string | undefined {
     return 'a limit for splits or merges is not a whole number'
   if (splitBytes > 0 && splitBytes < SPLIT_BYTES_MIN)
     return `the size for a split must be at least ${formatByteSize(SPLIT_BYTES_MIN)}`
+  if (mergeBytes > MERGE_BYTES_MAX) return `the size for a merge must be at most ${formatByteSize(MERGE_BYTES_MAX)}`
   return new Set(demandRegions).size === demandRegions.length ? undefined : 'it names a region twice'
 }

@@ -1,6 +1,7 @@
 import type { BootClock, PhysicalClock } from '@meridian/hlc'
 import type { Clock, Logger } from '@meridian/loop'
 import type { Authorize, Dialling, Service, Transport } from '@meridian/rpc'
+import { MERGE_BYTES_MAX } from '@meridian/topology'
 import type { NodeId, NodeLabels, RegionId, Release, ZoneId } from '@meridian/topology'
 import type { ReplicaBounds } from '../replica/bounds.ts'
 import type { Rules } from '../replica/rules.ts'
@@ -119,7 +120,7 @@ export const NODE_LIMITS = {
   scanRowsMax: 4_096,
   scanRowsDefault: 1_000,
   /** Limit for keys, values and sessions of a shard that is merged. Its writes wait while they are copied. */
-  mergeBytesMax: 8 * 1024 * 1024,
+  mergeBytesMax: MERGE_BYTES_MAX,
   deleteAfterMs: 600_000,
   /** Shards in one question whether their data may be deleted, and its time limit. */
   releasesMax: 256,
