@@ -1,7 +1,8 @@
 import type { DataNode } from '@meridian/data-node'
 import type { MemoryDisk } from '@meridian/data-node/memory'
-import { decodeRange, formatToken, RANGE_PREFIX } from '@meridian/topology'
+import { decodeRange, formatToken, parseShardId, RANGE_PREFIX } from '@meridian/topology'
 import type { Generation, RangeId, ShardId } from '@meridian/topology'
+import { shardPartsOf } from '../../checkers/shard-parts.ts'
 import type { QuarantinedEntry } from '../../history/move-event.ts'
 import { rangeOfShard } from '../../history/shard-text.ts'
 import { parseToken } from '../../history/token-text.ts'
@@ -56,10 +57,15 @@ export function recordFinalState(recorder: SimRecorder, sources: FinalSources): 
   }
   for (const disk of disks.values())
     for (const shard of disk.shards) noteLost(disk.quarantine(shard), shard, requestOf, lineages.get(shard) ?? [], lost)
+  // A copy, because the result is kept with the list, and the history still grows.
+  const { withParts } = shardPartsOf([...recorder.recorder.events])
   for (const disk of lostDisks) {
-    for (const shard of disk.shards) {
+    // After a cut or a merge, only the logs of later shards show where the heir went on.
+    for (const [held, shard] of disk.shards.flatMap((id) =>
+      withParts(id).map((part) => [id, parseShardId(part)] as const),
+    )) {
       const lineage = lineages.get(shard) ?? []
-      const gone = (disk.load(shard)?.entries ?? []).flatMap((entry) => {
+      const gone = (disk.load(held)?.entries ?? []).flatMap((entry) => {
         const fork = lineage.find((run) => run.generation > entry.token.generation && run.first <= entry.index)
         return fork === undefined ? [] : [{ entry, supersededBy: fork.generation }]
       })
