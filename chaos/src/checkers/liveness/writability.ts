@@ -6,6 +6,8 @@ import { writesServed } from '../move-facts.ts'
 import { operationsOf } from '../operations.ts'
 import type { Operation } from '../operations.ts'
 import { NS_PER_MS } from '../run-facts.ts'
+import { shardPartsOf } from '../shard-parts.ts'
+import type { ShardParts } from '../shard-parts.ts'
 import { msBetween } from './calm.ts'
 
 export type Reopening =
@@ -27,6 +29,7 @@ export class Writability {
   readonly #successes: ReadonlyMap<string, readonly Success[]>
   readonly #tries: ReadonlyMap<string, readonly Operation[]>
   readonly #endOfRun: number
+  readonly #parts: ShardParts
 
   constructor(history: readonly HistoryEvent[], endOfRun: number) {
     const writes = operationsOf(history).filter(({ tier, f }) => tier === 'data' && f !== 'read')
@@ -42,15 +45,25 @@ export class Writability {
       ({ shard }) => shard,
     )
     this.#endOfRun = endOfRun
+    this.#parts = shardPartsOf(history)
+  }
+
+  /** In order of time. A shard that a merge has ended accepts writes as the merged shard. */
+  #successesOf(shard: string): readonly Success[] {
+    const own = this.#successes.get(shard) ?? []
+    const merge = this.#parts.merges.get(shard)
+    if (merge === undefined) return own
+    const later = this.#parts.withParts(merge.into).flatMap((part) => this.#successes.get(part) ?? [])
+    return [...own, ...later].toSorted((a, b) => a.at - b.at)
   }
 
   /** @returns when the shard first accepted a write under a token above `token`, if there was an attempt within `boundMs` of `from` */
   reopened(shard: string, token: string, from: number, boundMs: number): Reopening {
     const due = from + boundMs * NS_PER_MS
     const old = parseToken(token)
-    const first = this.#successes
-      .get(shard)
-      ?.find((success) => success.at >= from && compareTokens(parseToken(success.token), old) > 0)
+    const first = this.#successesOf(shard).find(
+      (success) => success.at >= from && compareTokens(parseToken(success.token), old) > 0,
+    )
     if (first !== undefined && first.at <= due) return { kind: 'in-time', afterMs: msBetween(from, first.at) }
     if (this.#endOfRun < due) return { kind: 'untried', why: `the run ended before ${boundMs} ms had passed` }
     // A request that was sent just before may still have been on its way.
