@@ -44,7 +44,7 @@ export const US = regionId('us')
 export const EU = regionId('eu')
 export const AP = regionId('ap')
 export const CITIES = keyspaceName('cities')
-export const call: Call = { signal: AbortSignal.timeout(30_000), caller: undefined }
+export const call: Call = { signal: new AbortController().signal, caller: undefined }
 
 /** What an operator sees of a healthy region. */
 export function sightOf(region: RegionId, change: Partial<RegionSight> = {}): RegionSight {

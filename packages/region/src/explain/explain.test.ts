@@ -34,11 +34,13 @@ it('says where a shard and a node are, why, what was decided, and why nothing is
     'replicas: 3 wanted, 3 up: a, b, c',
     'zones: 3 replicas in 2 zones: no other zone has a node that is up and serving',
     'balance: it stays: no other place would be better',
+    'load: not measured yet',
   ])
   expect(await told(server, 'a')).toEqual([
     'state: up, serving, in zone z1',
     'replicas: 6, its fair share is 6.0: it stays so',
     'leaderships: 2, its fair share is 2.0: it stays so',
+    'load: not measured yet',
   ])
 
   rig.node('a').kill()
