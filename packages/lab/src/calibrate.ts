@@ -10,7 +10,7 @@ export interface CalibrationRow {
   readonly target: string
   /** Configured round trip of the link, whole ms. */
   readonly nominalMs: number
-  /** Smallest sample, ms; never below `nominalMs`, because a link can only be slower than configured. */
+  /** Smallest sample of all attempts, ms; never below `nominalMs`, because a link can only be slower than configured. */
   readonly minMs: number
   /** Median of the samples, ms. */
   readonly measuredMs: number
@@ -69,6 +69,7 @@ async function calibratePair(source: string, target: string, options: CalibrateO
   })
   const message = Buffer.alloc(MESSAGE_BYTES, '.')
   const nominalMs = options.nominalRttMs(source, target)
+  let minMs = Infinity
   for (let attempts = 1; ; attempts++) {
     const samplesMs: number[] = []
     for (let sample = 0; sample <= (options.samples ?? SAMPLES_DEFAULT); sample++) {
@@ -78,7 +79,8 @@ async function calibratePair(source: string, target: string, options: CalibrateO
     }
     const measuredMs = quantile(samplesMs, 0.5)
     const withinBound = Math.abs(measuredMs - nominalMs) <= calibrationBoundMs(nominalMs)
-    const [minMs, p99Ms] = [Math.min(...samplesMs), quantile(samplesMs, 0.99)]
+    const p99Ms = quantile(samplesMs, 0.99)
+    minMs = Math.min(minMs, ...samplesMs)
     if (withinBound || attempts === ATTEMPTS_MAX) {
       return { source, target, nominalMs, minMs, measuredMs, p99Ms, withinBound, attempts }
     }

@@ -7,18 +7,21 @@ import type { Lab } from '../lab.ts'
 import { canaryRounds } from './canary-rounds.ts'
 
 /** Number of calibrations to try; one can fail because the machine was busy. */
-const CALIBRATIONS_MAX = 3
+const CALIBRATIONS_MAX = 8
+/** From this calibration on, the fastest round trips are enough. */
+const BUSY_AFTER = 3
 
 /**
  * Measures the links until they match the matrix. On a busy machine all medians rise, although the links are correct.
- * Then the fastest round trip of each pair must be within the bound, and the returned calibration is not `ok`.
+ * Then one round trip of each pair must have been within the bound, and the returned calibration is not `ok`.
  *
  * @throws MeridianError CALIBRATION_FAILED with the pairs out of bound.
  */
 export async function calibrated(
-  lab: Lab,
+  lab: Pick<Lab, 'calibrate'>,
   options: { readonly samples?: number; readonly signal: AbortSignal; readonly note: (text: string) => void },
 ): Promise<Calibration> {
+  const proven = new Set<string>()
   for (let attempt = 1; ; attempt++) {
     const calibration = await interruptible(
       lab.calibrate(options.samples === undefined ? {} : { samples: options.samples }),
@@ -31,11 +34,13 @@ export async function calibrated(
         const boundMs = calibrationBoundMs(nominalMs).toFixed(1)
         return `${source} to ${target}: configured ${nominalMs} ms, measured ${measuredMs.toFixed(1)} ms, bound ${boundMs} ms`
       })
+    for (const { source, target, nominalMs, minMs } of calibration.rows)
+      if (Math.abs(minMs - nominalMs) <= calibrationBoundMs(nominalMs)) proven.add(`${source} ${target}`)
+    if (attempt >= BUSY_AFTER && proven.size === calibration.rows.length) {
+      options.note(`the links are correct, but the machine is busy: ${wrong.join('; ')}`)
+      return calibration
+    }
     if (attempt === CALIBRATIONS_MAX) {
-      if (calibration.rows.every(({ nominalMs, minMs }) => minMs - nominalMs <= calibrationBoundMs(nominalMs))) {
-        options.note(`the links are correct, but the machine is busy: ${wrong.join('; ')}`)
-        return calibration
-      }
       throw new MeridianError(
         'CALIBRATION_FAILED',
         `the links differ from the configured round trips, ${attempt} times in a row; is the machine busy?\n${wrong.join('\n')}`,
