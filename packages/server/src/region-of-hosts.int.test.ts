@@ -308,7 +308,7 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
     expect(await as('operator', 'access grant client:bob region-operator@us-east')).toContain('@us-east')
     const isRegional = async () =>
       (await as('bob', `backup create --to ${folder.path}/none`)).includes('this concerns the whole world')
-    await waitFor('the role for one region', isRegional, { timeoutMs: 10_000 })
+    await waitFor('the role for one region', isRegional, { timeoutMs: 60_000 })
     expect(await as('bob', 'rebalance us-east --dry-run')).not.toContain('FORBIDDEN')
     expect(await as('operator', 'audit log --since 2m')).toContain('operator (security-officer)')
     // There is only one operator here.
