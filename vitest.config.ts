@@ -1,7 +1,8 @@
+import { availableParallelism } from 'node:os'
 import { configDefaults, defineConfig } from 'vitest/config'
 
-// `unit` holds tables, properties and simulations: no process, no port. `int` starts real servers, two
-// files at a time: their clusters mostly wait, and more of them would not keep their timers on two cores.
+// `unit` holds tables, properties and simulations: no process, no port. `int` starts real servers. Each of
+// its files gets two cores: the processes of two worlds do not keep their timers on less.
 export default defineConfig({
   test: {
     exclude: [...configDefaults.exclude, '.cache/**', '.meridian/**'],
@@ -34,7 +35,7 @@ export default defineConfig({
             'tools/**/*.int.test.ts',
           ],
           globalSetup: 'tools/bundle/compile-for-tests.ts',
-          maxWorkers: 2,
+          maxWorkers: availableParallelism() >= 4 ? 2 : 1,
           testTimeout: 120_000,
           hookTimeout: 120_000,
         },

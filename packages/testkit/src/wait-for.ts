@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 export type NotYet = false | undefined | null
 
 export interface WaitOptions {
-  /** Milliseconds until the wait fails. Default 10 000. */
+  /** Milliseconds until the wait fails. Default 25 000: less than the limit of a unit test, and enough for a busy machine. */
   timeoutMs?: number
   /** Milliseconds between the end of one probe and the start of the next. Default 20. */
   everyMs?: number
@@ -27,7 +27,7 @@ export async function waitFor<T>(
   probe: () => T | NotYet | Promise<T | NotYet>,
   options: WaitOptions = {},
 ): Promise<T> {
-  const { timeoutMs = 10_000, everyMs = 20, diagnose, giveUp } = options
+  const { timeoutMs = 25_000, everyMs = 20, diagnose, giveUp } = options
   const begun = performance.now()
   let probes = 0
   let last = 'the first probe has not answered'
