@@ -1,4 +1,4 @@
-import { INCARNATION_KEY, nodeEpoch } from '@meridian/topology'
+import { INCARNATION_KEY, nodeEpoch, nodeId, zoneId } from '@meridian/topology'
 import type { MemoryStore } from '@meridian/store/memory'
 import { describe, expect, it } from 'vitest'
 import { NODE_WAIT_MS, Rig, RigNode } from '../../test/rig.ts'
@@ -21,6 +21,20 @@ describe('node epochs (R2)', () => {
       epochs.push(node.epoch)
     }
     expect(epochs).toEqual([1n, 2n, 3n, 4n])
+  })
+
+  it('go to many nodes in few commits, and to only one of two processes with the same id', async () => {
+    await using rig = await world()
+    const [server] = rig.servers
+    if (server === undefined) throw new Error('no server')
+    const ids = Array.from({ length: 300 }, (_, at) => nodeId(`n${at === 101 ? 100 : at}`))
+    const node = { zone: zoneId('z1'), address: 'n.test:7001', capacity: 100, previousEpoch: nodeEpoch(0) }
+    const before = rig.cluster.revision
+    const answers = await Promise.allSettled(
+      ids.map((id, at) => server.registry.register({ ...node, nodeId: id, attempt: `a${at}` }, rig.signal)),
+    )
+    expect(answers.filter(({ status }) => status === 'rejected')).toMatchObject([{ reason: { code: 'NODE_ID_TAKEN' } }])
+    expect(rig.cluster.revision - before).toBeLessThan(60n)
   })
 
   it.each([

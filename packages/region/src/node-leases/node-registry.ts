@@ -23,6 +23,7 @@ import type {
   ZoneId,
 } from '@meridian/topology'
 import { RegionLimits } from '../region-timing.ts'
+import { CommitBatcher } from './commit-batcher.ts'
 
 export interface Registration {
   readonly nodeId: NodeId
@@ -59,9 +60,11 @@ export const ATTEMPT_CHARS_MAX = 64
  */
 export class NodeRegistry {
   readonly #options: NodeRegistryOptions
+  readonly #commits: CommitBatcher
 
   constructor(options: NodeRegistryOptions) {
     this.#options = options
+    this.#commits = new CommitBatcher(options.writer)
   }
 
   /**
@@ -69,7 +72,7 @@ export class NodeRegistry {
    *   CLOCK_OFFSET
    */
   async register(registration: Registration, signal: AbortSignal): Promise<NodeEpoch> {
-    const { store, writer } = this.#options
+    const { store } = this.#options
     const { nodeId: id, attempt } = registration
     if (!/^[A-Za-z0-9._:-]{0,64}$/.test(attempt)) {
       throw new MeridianError(
@@ -97,7 +100,7 @@ export class NodeRegistry {
       const complaint = nodeComplaint(node)
       if (complaint !== undefined) throw new MeridianError('INVALID_ARGUMENT', `node ${id}: ${complaint}`)
       try {
-        const outcome = await writer.commit(
+        const committed = await this.#commits.commit(
           {
             guards: [
               { kind: 'mod-revision', key, equals: stored?.modRevision ?? (0n as Revision) },
@@ -109,10 +112,9 @@ export class NodeRegistry {
               { kind: 'put', key: attemptsKey, value: Buffer.from(`${node.nodeEpoch} ${attempt}`) },
             ],
           },
-          undefined,
           signal,
         )
-        if (outcome.committed) return node.nodeEpoch
+        if (committed) return node.nodeEpoch
       } catch (error) {
         // With an attempt id, the next read shows whether the transaction was committed. Without one, nothing shows it.
         if (!isMeridianError(error, 'OUTCOME_UNKNOWN') || attempt === '') throw error
