@@ -21,8 +21,6 @@ export interface RegionClientOptions {
   /** Folder with its certificate, if the region uses TLS. */
   readonly tls?: string
   readonly keyspace: string
-  /** Pause between two writes to one range, ms. It counts as time without a write. Default 75. */
-  readonly pauseMs?: number
   /** One key prefix per range. Each range has a key `<prefix>/first` that is written once and stays. */
   readonly prefixes: readonly string[]
   /** The regions in the order of the ranges that they own at first, with the `http://host:port` of their voters of G. */

@@ -8,7 +8,7 @@ import type { RegionClient } from './region-client.ts'
 const TIMEOUT_MS = 2000
 /** Short, because the time without a write is measured too. */
 const WRITE_PAUSE_MS = 75
-const WRITES_PER_READ = 4
+const READ_PAUSE_MS = 300
 
 // Writes new keys to each range, and reads the key that was written first, until it is stopped.
 await runRegionClient(async (own) => {
@@ -21,11 +21,11 @@ async function writeTo({ options, client, keyspace, signal }: RegionClient, pref
     await client.write(keyspace, [{ key, value: Buffer.from(`${options.region} ${number}`) }], {
       timeoutMs: TIMEOUT_MS,
     })
-    await delay(options.pauseMs ?? WRITE_PAUSE_MS)
+    await delay(WRITE_PAUSE_MS)
   }
 }
 
-async function readFrom({ options, client, recorder, keyspace, signal }: RegionClient, prefix: string): Promise<void> {
+async function readFrom({ client, recorder, keyspace, signal }: RegionClient, prefix: string): Promise<void> {
   const first = `${prefix}/first`
   while (!signal.aborted) {
     try {
@@ -36,6 +36,6 @@ async function readFrom({ options, client, recorder, keyspace, signal }: RegionC
       // A missing answer is not a wrong answer.
       if (!isMeridianError(error)) throw error
     }
-    await delay(WRITES_PER_READ * (options.pauseMs ?? WRITE_PAUSE_MS))
+    await delay(READ_PAUSE_MS)
   }
 }

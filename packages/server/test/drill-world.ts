@@ -201,8 +201,6 @@ export class DrillWorld implements AsyncDisposable {
     const { id, clients, servers, nats } = region
     return new HostClient(clients, THIS_SOURCE, script, {
       name: `${script}-${id}`,
-      // Nine hosts share the processors of one machine. With more writes, the gaps would show only how slow it is.
-      pauseMs: 250,
       region: id,
       servers,
       nats,
