@@ -376,9 +376,11 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
     const copied = async (): Promise<boolean> => {
       const { out } = await second.meridian('--json', 'status')
       const nodes: { nodeId: string; shardsHeld: number }[] = JSON.parse(out).regions[0].status.nodes
-      return nodes.some(({ nodeId, shardsHeld }) => nodeId === `us-east-${spare.name}-n1` && shardsHeld > 0)
+      const held = (host: string) => nodes.find(({ nodeId }) => nodeId === `us-east-${host}-n1`)?.shardsHeld ?? 0
+      // A node holds a shard from the beginning of its copy, but it votes only when the move has ended.
+      return held(spare.name) > 0 && held('h1') === 0
     }
-    await waitFor('a copy on the new host', copied, { timeoutMs: 60_000, everyMs: 1000 })
+    await waitFor('a copy on the new host', copied, { timeoutMs: 120_000, everyMs: 1000 })
     await third.down()
     await written(Number(process.hrtime.bigint()))
   })
