@@ -19,9 +19,6 @@ export default defineConfig({
           ],
           exclude: ['**/*.int.test.ts', '**/node_modules/**'],
           testTimeout: 30_000,
-          // Files share a process, so that modules are loaded and compiled once. A test undoes what it changes globally.
-          isolate: false,
-          restoreMocks: true,
         },
       },
       {
