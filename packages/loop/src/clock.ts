@@ -1,5 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises'
-
 /**
  * The clock for loops and leases: milliseconds that only go forward, independent of the wall clock.
  *
@@ -15,12 +13,18 @@ export interface Clock {
 
 export const systemClock: Clock = {
   nowMs: () => performance.now(),
-  sleep: async (ms, signal) => {
-    try {
-      await delay(ms, undefined, signal === undefined ? {} : { signal })
-    } catch (error) {
-      // `delay` rejects with its own AbortError. Callers expect the signal's reason.
-      throw signal?.aborted === true ? signal.reason : error
-    }
-  },
+  // Not `timers/promises`: it makes an error with a stack trace for each abort, and most time limits end with one.
+  sleep: (ms, signal) =>
+    new Promise((resolve, reject) => {
+      signal?.throwIfAborted()
+      const abort = (): void => {
+        clearTimeout(timer)
+        reject(signal?.reason)
+      }
+      const timer = setTimeout(() => {
+        signal?.removeEventListener('abort', abort)
+        resolve()
+      }, ms)
+      signal?.addEventListener('abort', abort, { once: true })
+    }),
 }

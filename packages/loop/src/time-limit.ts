@@ -1,5 +1,7 @@
 import type { Clock } from './clock.ts'
 
+const DONE = new Error('done')
+
 /**
  * Runs `call` with a signal that aborts after `limitMs` or with `parent`. The call decides how to react to an abort.
  */
@@ -18,7 +20,7 @@ export async function withTimeLimit<T>(
   try {
     return await call(parent === undefined ? late.signal : AbortSignal.any([parent, late.signal]))
   } finally {
-    done.abort(new Error('done'))
+    done.abort(DONE)
     await timer
   }
 }

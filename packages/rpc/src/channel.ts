@@ -36,13 +36,22 @@ export type ClientOf<S extends ServiceDefinition> = {
     : (request: RequestOf<S['methods'][K]>, options: UnaryOptions) => Promise<ResponseOf<S['methods'][K]>>
 }
 
+const clients = new WeakMap<Channel, Map<ServiceDefinition, object>>()
+
+/** It is cheap to ask for the client before each call. */
 export function clientOf<S extends ServiceDefinition>(service: S, channel: Channel): ClientOf<S> {
+  const known = clients.get(channel) ?? new Map<ServiceDefinition, object>()
+  if (!known.has(service)) clients.set(channel, known.set(service, newClient(service, channel)))
+  // The mapped type gives each method the type that `newClient` creates.
+  return known.get(service) as ClientOf<S>
+}
+
+function newClient(service: ServiceDefinition, channel: Channel): object {
   const methods = Object.entries(service.methods).map(([name, method]) => [
     name,
     method.responseStream
       ? (request: unknown, options: StreamOptions) => channel.stream(service, method, request, options)
       : (request: unknown, options: UnaryOptions) => channel.unary(service, method, request, options),
   ])
-  // The mapped type gives each method the type that the loop above creates.
-  return Object.fromEntries(methods) as ClientOf<S>
+  return Object.fromEntries(methods)
 }

@@ -48,6 +48,7 @@ export class GrpcChannel implements Channel {
       'grpc.max_reconnect_backoff_ms': 1000,
       // With retries in the transport, we could not know if a request was sent.
       'grpc.enable_retries': 0,
+      'grpc.enable_channelz': 0,
       'grpc-node.flow_control_window': FLOW_CONTROL_WINDOW_BYTES,
     })
   }

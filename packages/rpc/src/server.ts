@@ -32,6 +32,8 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
     ...(access === undefined ? {} : { interceptors: [access.interceptor] }),
     'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
     'grpc.max_send_message_length': MESSAGE_BYTES_MAX,
+    // Nobody reads these statistics, and each call pays for them.
+    'grpc.enable_channelz': 0,
     'grpc.max_concurrent_streams': CONCURRENT_CALLS_MAX,
     'grpc-node.flow_control_window': FLOW_CONTROL_WINDOW_BYTES,
     // Otherwise the streams of a caller that was cut off would stay for ever.
