@@ -2,7 +2,7 @@ import { SnapshotHash } from '@meridian/feed'
 import type { FeedSignatures, Snapshot, SnapshotSource } from '@meridian/feed'
 import { withTimeLimit } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
-import { fromWirePosition, MapServiceDefinition } from '@meridian/protocol'
+import { fromWirePosition, MapServiceDefinition, recordsOfChunk } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool } from '@meridian/rpc'
 import { isMeridianError, MeridianError, START_POSITION } from '@meridian/topology'
@@ -53,13 +53,13 @@ export class RpcSnapshotSource implements SnapshotSource {
     let signed = { signature: '', certificates: '' }
     const hash = new SnapshotHash()
     for await (const chunk of clientOf(MapServiceDefinition, this.#pool.channel(server)).getSnapshot(
-      { stream },
+      { stream, readsZstd: true },
       { signal },
     )) {
       if (chunk.position !== undefined) position = fromWirePosition(chunk.position)
       if (chunk.digest !== '') digest = chunk.digest
       signed = chunk.signed ?? signed
-      for (const { key, value } of chunk.records) {
+      for (const { key, value } of recordsOfChunk(chunk)) {
         if (value === undefined) continue
         records.set(key, value)
         if (this.#signatures !== undefined) hash.add(key, value)

@@ -86,7 +86,7 @@ export class TestRegion implements AsyncDisposable {
       origin: '',
     }
     this.#shards.set(shardId, record)
-    this.#tell({ complete: false, shards: [record], removed: [], trace: '', revision: ++this.#revision })
+    this.#tell({ complete: false, shards: [record], removed: [], trace: '', digest: 0n, revision: ++this.#revision })
     return record
   }
 
@@ -105,6 +105,7 @@ export class TestRegion implements AsyncDisposable {
       shards: [...this.#shards.values()],
       removed: [],
       trace: '',
+      digest: 0n,
       revision: this.#revision,
     })
     return implement(NodeServiceDefinition, {

@@ -12,8 +12,8 @@ export class SnapshotHash {
     this.#hash.update(`${Buffer.byteLength(key)} ${value.length} ${key}`).update(value)
   }
 
-  /** Call it once, after the last record. */
+  /** Call it after the last record. */
   end({ incarnation, revision }: Position): Uint8Array {
-    return this.#hash.update(`at ${incarnation} ${revision}`).digest()
+    return this.#hash.copy().update(`at ${incarnation} ${revision}`).digest()
   }
 }

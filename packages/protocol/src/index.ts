@@ -16,3 +16,4 @@ export {
 } from './mapping.ts'
 export { shardRecordOf } from './shard-record.ts'
 export { fromWireLoadPolicy, toWireLoadPolicy } from './load-policy.ts'
+export { compressRecords, recordsOfChunk } from './snapshot-chunk.ts'

@@ -1,4 +1,4 @@
-import { keyBytes, shardEnd, shardToken } from '@meridian/topology'
+import { shardAt, shardEnd, shardToken } from '@meridian/topology'
 import type { NodeId, NodeRecord, Page, RegionId } from '@meridian/topology'
 import { toWireToken } from './mapping.ts'
 import type { ShardRecord } from './gen/meridian/topology/v1/topology.ts'
@@ -13,8 +13,7 @@ export function shardRecordOf(
   region: RegionId,
   nodes: Pick<ReadonlyMap<NodeId, NodeRecord>, 'get'>,
 ): ShardRecord {
-  const shard = page.shards[index]
-  if (shard === undefined) throw new Error(`page ${page.rangeId} has no shard ${index}`)
+  const shard = shardAt(page, index)
   const replica = (nodeId: NodeId): { nodeId: NodeId; address: string } => ({
     nodeId,
     address: nodes.get(nodeId)?.address ?? '',
@@ -25,8 +24,8 @@ export function shardRecordOf(
     shardId: shard.shardId,
     rangeId: page.rangeId,
     keyspace: page.keyspace,
-    start: Buffer.from(keyBytes(shard.start)),
-    end: Buffer.from(keyBytes(shardEnd(page, index))),
+    start: Buffer.from(shard.start, 'latin1'),
+    end: Buffer.from(shardEnd(page, index), 'latin1'),
     token: toWireToken(shardToken(page, shard)),
     region,
     leader: leader ?? '',

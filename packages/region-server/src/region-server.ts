@@ -296,7 +296,7 @@ async function open(
     controller,
     others,
     registry: new NodeRegistry({ region, store: regionStore, writer }),
-    assignments: (node, abort) => assignments.follow(node, AbortSignal.any([abort, closing])),
+    assignments: (node, abort, digest) => assignments.follow(node, AbortSignal.any([abort, closing]), digest),
     clusterVersion: () => globalView.clusterVersion,
     copyProgress: (abort) => askCopyProgress({ view: regionView, positions, clock, log }, abort),
     isServed: (page, shard, abort) => leaderServes(positions, regionView.nodes, page, shard, abort),

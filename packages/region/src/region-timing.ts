@@ -48,7 +48,7 @@ export const REGION_TIMING: RegionTiming = {
 
 export const RegionLimits = {
   /** Renewals that may wait at once, one per node of the region. */
-  renewalsWaitingMax: 4096,
+  renewalsWaitingMax: 16_384,
   /** Pages written in one transaction. */
   pagesPerTxnMax: 32,
   /** Approximate number of shards that change in one plan. Planning them takes about 10 ms. */

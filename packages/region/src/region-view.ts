@@ -5,11 +5,13 @@ import type { StoreRecord } from '@meridian/store'
 import {
   AUDIT_KEY,
   decodeNode,
-  decodePage,
   EarlyDecoder,
   NODE_PREFIX,
+  pageOfPacked,
+  PackedPage,
   PAGE_PREFIX,
   RENEWALS_KEY,
+  shardAt,
   shardToken,
   tokensEqual,
   UnreadableRecords,
@@ -30,6 +32,9 @@ import type {
 import { BALANCE_KEY, decodeBalance } from './balance/balance-record.ts'
 import type { BalanceRecord } from './balance/balance-record.ts'
 import { IntervalIndex } from './pages/interval-index.ts'
+import type { Interval } from './pages/interval-index.ts'
+import { PageDirectory } from './pages/page-directory.ts'
+import { factsOf } from './pages/page-facts.ts'
 import { decodeMove, MOVE_PREFIX } from './replica-move/move-record.ts'
 import type { ReplicaMove } from './replica-move/move-record.ts'
 import { decodeRenewals } from './node-leases/renewals.ts'
@@ -45,8 +50,15 @@ export const REGION_VIEW_PREFIXES = [
   AUDIT_KEY,
 ] as const
 
-/** Pages decoded in one turn of the event loop. Each takes 1 to 2 ms. */
+/** Pages read in one turn of the event loop. Each takes less than 1 ms. */
 const PAGES_PER_TURN = 8
+
+/** @throws Error if a shard of it cannot be read */
+function readPage(bytes: Uint8Array): Page {
+  const page = pageOfPacked(new PackedPage(bytes))
+  factsOf(page)
+  return page
+}
 
 export interface StoredPage {
   readonly page: Page
@@ -87,7 +99,7 @@ export interface RegionViewEvent {
 }
 
 /**
- * The regional tier as this server has applied it: pages, nodes and renewals, decoded once per change. It shows each
+ * The regional tier as this server has applied it: packed pages, nodes and renewals, read once per change. It shows each
  * revision as a whole, and is as old as its mirror. A transaction that is based on this view must compare the mod
  * revisions given here.
  */
@@ -103,7 +115,10 @@ export class RegionView implements Disposable {
   readonly #removed = new Map<NodeId, Revision>()
   readonly #listeners = new Set<(event: RegionViewEvent) => void>()
   readonly #openedMs: number
-  #byKey: IntervalIndex<Page> | undefined
+  readonly #directory = new PageDirectory()
+  #byKey: IntervalIndex<Interval & Pick<Page, 'rangeId'>> | undefined
+  #nodeRecords: readonly NodeRecord[] | undefined
+  #renewalsMs = 0
   #electedRevision = 0n as Revision
   readonly #unreadable = new UnreadableRecords()
   #renewals: Renewals | undefined
@@ -113,7 +128,7 @@ export class RegionView implements Disposable {
    * Opens the view of a mirror. Decodes it in portions, because a whole region would block the event loop for seconds.
    */
   static async open(mirror: Mirror, clock: Clock): Promise<RegionView> {
-    const decoder = new EarlyDecoder(decodePage)
+    const decoder = new EarlyDecoder(readPage)
     let count = 0
     // A copy: the mirror may change between two turns.
     for (const { value } of Array.from(mirror.list(PAGE_PREFIX))) {
@@ -125,7 +140,7 @@ export class RegionView implements Disposable {
   }
 
   /** @param decoder has pages of the mirror decoded already */
-  constructor(mirror: Mirror, clock: Clock, decoder = new EarlyDecoder(decodePage)) {
+  constructor(mirror: Mirror, clock: Clock, decoder = new EarlyDecoder(readPage)) {
     this.#decoder = decoder
     this.#mirror = mirror
     this.#clock = clock
@@ -164,26 +179,37 @@ export class RegionView implements Disposable {
     return this.#unreadable.reasons
   }
 
-  nodeRecords(): NodeRecord[] {
-    return [...this.nodes.values()].map(({ node }) => node)
+  /** The same list until a node changes. */
+  nodeRecords(): readonly NodeRecord[] {
+    return (this.#nodeRecords ??= Array.from(this.nodes.values(), ({ node }) => node))
+  }
+
+  /** The pages in which a node holds shards. */
+  pagesOf(node: NodeId): Page[] {
+    return this.#stored(this.#directory.ofNode(node)).map(({ page }) => page)
   }
 
   /** The page of a shard, and its position there. If two pages have the shard, the higher generation counts. */
   shard(id: ShardId): { readonly stored: StoredPage; readonly index: number; readonly shard: Shard } | undefined {
     let best: { stored: StoredPage; index: number; shard: Shard } | undefined
-    for (const stored of this.pages.values()) {
+    for (const stored of this.#stored(this.#directory.ofShard(id))) {
       if (best !== undefined && best.stored.page.generation >= stored.page.generation) continue
-      const index = stored.page.shards.findIndex((each) => each.shardId === id)
-      const shard = stored.page.shards[index]
-      if (shard !== undefined) best = { stored, index, shard }
+      const index = stored.page.packed?.indexOf(id)
+      if (index !== undefined) best = { stored, index, shard: shardAt(stored.page, index) }
     }
     return best
   }
 
   /** The pages that hold a key. There may be more than one while a split or merge is being adopted. */
   pagesAt(keyspace: KeyspaceName, key: Key): readonly Page[] {
-    this.#byKey ??= new IntervalIndex([...this.pages.values()].map(({ page }) => page))
-    return this.#byKey.overlapping({ keyspace, start: key, end: `${key}\0` as Key })
+    return this.pagesOver({ keyspace, start: key, end: `${key}\0` as Key })
+  }
+
+  pagesOver(keys: Interval): readonly Page[] {
+    this.#byKey ??= new IntervalIndex(
+      this.pages.values().map(({ page: { rangeId, keyspace, start, end } }) => ({ rangeId, keyspace, start, end })),
+    )
+    return this.#stored(this.#byKey.overlapping(keys).map(({ rangeId }) => rangeId)).map(({ page }) => page)
   }
 
   /** Revision that first showed renewals of the present controller here. Earlier controllers committed before it. */
@@ -196,9 +222,16 @@ export class RegionView implements Disposable {
     return this.#removed.get(node) ?? (0n as Revision)
   }
 
-  /** Time since a committed renewal of the node was last seen here, or else since this view was opened, ms. */
+  /**
+   * Time since a committed renewal of the node was last seen here, or else since this view was opened, ms. In a large region it
+   * is too short while the node is not late: see `Renewals.lateMs`.
+   */
   silentMs(node: NodeId): number {
-    return this.#clock.nowMs() - (this.#renewedMs.get(node) ?? this.#openedMs)
+    const isInTime =
+      this.#renewals?.lateMs !== undefined &&
+      !this.#renewals.nodes.has(node) &&
+      this.#nodes.get(node)?.node.status === 'up'
+    return this.#clock.nowMs() - (isInTime ? this.#renewalsMs : (this.#renewedMs.get(node) ?? this.#openedMs))
   }
 
   /** Time since E last proved that no change is missing here, ms. */
@@ -239,6 +272,10 @@ export class RegionView implements Disposable {
     this.#unsubscribe()
   }
 
+  #stored(ids: Iterable<RangeId>): StoredPage[] {
+    return [...ids].map((id) => this.#pages.get(id)).filter((stored) => stored !== undefined)
+  }
+
   #follow(event: MirrorEvent): void {
     const applied = this.#apply(event.changes, event.revision)
     for (const listener of this.#listeners) listener(applied)
@@ -256,6 +293,8 @@ export class RegionView implements Disposable {
         const page = this.#unreadable.read(key, value, this.#decoder.read)
         if (page === undefined) this.#pages.delete(id)
         else this.#pages.set(id, { page, modRevision })
+        this.#directory.replace(old?.page, page)
+        if (old?.page.start !== page?.start || old?.page.end !== page?.end) this.#byKey = undefined
         pages.push(id)
       } else if (key.startsWith(NODE_PREFIX)) {
         const id = key.slice(NODE_PREFIX.length) as NodeId
@@ -273,7 +312,7 @@ export class RegionView implements Disposable {
         this.#balance = record === undefined ? undefined : { record, modRevision }
       } else if (key === RENEWALS_KEY) this.#noteRenewals(this.#unreadable.read(key, value, decodeRenewals), revision)
     }
-    if (pages.length > 0) this.#byKey = undefined
+    if (nodes.length > 0) this.#nodeRecords = undefined
     const removals = this.#removalsOf(before, pages, revision)
     for (const removal of removals) this.#removed.set(removal.nodeId, revision)
     return { revision, pages, replaced: before, nodes, removals }
@@ -284,8 +323,9 @@ export class RegionView implements Disposable {
     for (const [id, count] of next?.nodes ?? []) {
       const known = this.#renewals?.nodes.get(id)
       if (known?.nodeEpoch === count.nodeEpoch && known.counter === count.counter) continue
-      this.#renewedMs.set(id, this.#clock.nowMs())
+      this.#renewedMs.set(id, this.#clock.nowMs() - (next?.lateMs ?? 0))
     }
+    this.#renewalsMs = this.#clock.nowMs()
     this.#renewals = next
   }
 

@@ -1,11 +1,11 @@
-import { decodePage, PackedPage, PAGE_PREFIX } from '@meridian/topology'
+import { pageOfPacked, PackedPage, PAGE_PREFIX } from '@meridian/topology'
 import type { Page, RangeId } from '@meridian/topology'
 
 /** Undefined: nobody has asked for it yet. Null: this version cannot read it. */
 interface StoredPage {
   readonly bytes: Uint8Array
   packed: PackedPage | null | undefined
-  page: Page | null | undefined
+  page: Page | undefined
 }
 
 /**
@@ -23,12 +23,11 @@ export class StoredPages {
     return stored.packed ?? undefined
   }
 
-  /** The page as an object: the same one until the page changes. It takes much memory, so look-ups use `packed`. */
+  /** The page as an object: the same one until the page changes. */
   get(id: RangeId): Page | undefined {
     const stored = this.#pages.get(id)
-    if (stored === undefined) return undefined
-    if (stored.page === undefined) stored.page = readable(() => decodePage(stored.bytes))
-    return stored.page ?? undefined
+    const packed = this.packed(id)
+    return stored && packed && (stored.page ??= pageOfPacked(packed))
   }
 
   /** All pages that this version can read. */

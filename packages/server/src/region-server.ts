@@ -37,7 +37,7 @@ export function startServerProcess(options: ServerProcessOptions): Promise<Async
   return startRegionServer({ ...options, ports: systemPorts(options) })
 }
 
-function systemPorts({ config, place, dataDir, log, tls }: ServerProcessOptions): RegionServerPorts {
+export function systemPorts({ config, place, dataDir, log, tls }: ServerProcessOptions): RegionServerPorts {
   const clock = systemClock
   const metrics = new ServerMetrics(config.region, place, dataDir, tls)
   return {

@@ -85,6 +85,8 @@ export {
   pagesOverlapping,
   REPLICAS_MAX,
   SHARD_STATUSES,
+  shardAt,
+  shardCount,
   shardEnd,
   shardIndexOf,
   SHARDS_PER_PAGE_MAX,
@@ -163,7 +165,7 @@ export {
 } from './record-codec.ts'
 export { absentAs, counter, flag, integer, list, object, oneOf, optional, RecordCodec, text } from './json-record.ts'
 export type { Field, Fields } from './json-record.ts'
-export { decodePage, encodePage } from './page-codec.ts'
+export { decodePage, encodePage, pageOfPacked } from './page-codec.ts'
 export { EarlyDecoder } from './early-decoder.ts'
 export { PackedPage } from './packed-page.ts'
 export {

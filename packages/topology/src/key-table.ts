@@ -50,16 +50,14 @@ export class KeyTable {
 
   /** Key `index`. */
   at(index: number): Key {
-    const bytes = new Uint8Array(this.#words.buffer)
     const block = this.#words[index >>> 3] ?? 0
     let text = 4 * (block + HEAD)
     let length = 0
     for (let place = 0; place <= (index & 7); place += 1) {
       const facts = this.#words[block + 2 * place + 1] ?? 0
       const shared = place === 0 ? 0 : facts >>> 16
-      KEY.set(bytes.subarray(text, text + (facts & 0xffff)), shared)
-      text += facts & 0xffff
       length = shared + (facts & 0xffff)
+      for (let at = shared; at < length; at += 1) KEY[at] = byteAt(this.#words, text++)
     }
     return KEY.toString('latin1', 0, length) as Key
   }

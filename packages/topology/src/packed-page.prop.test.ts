@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { anyKey, anyPage } from '../test/arbitraries.ts'
-import { shardId } from './ids.ts'
+import { shardId, shardIdParts } from './ids.ts'
 import { keyOfText, rangeContains } from './key.ts'
 import type { Key } from './key.ts'
-import { encodePage } from './page-codec.ts'
+import { encodePage, pageOfPacked } from './page-codec.ts'
 import { PackedPage } from './packed-page.ts'
 import { shardEnd, shardToken } from './page.ts'
 import type { Page } from './page.ts'
@@ -32,7 +32,10 @@ test('a packed page gives the same answers as its objects', () => {
   fc.assert(
     fc.property(fc.oneof(anyPage, crowdedPage), fc.array(anyKey), (page, keys) => {
       const packed = new PackedPage(encodePage(page))
-      expect(packed.unpacked()).toEqual(page)
+      expect({ ...pageOfPacked(packed) }).toEqual(page)
+      for (const range of packed.birthRanges)
+        for (const id of [0, 1, page.shards.length].map((ordinal) => shardId(range, ordinal)))
+          expect(packed.indexOf(id) ?? -1).toBe(page.shards.findIndex((shard) => shard.shardId === id))
       for (const key of [...near(page), ...keys.filter((each) => rangeContains(page, each))]) {
         expect(packed.find(key)).toBe(page.shards.findLastIndex(({ start }) => start <= key))
       }
@@ -40,6 +43,8 @@ test('a packed page gives the same answers as its objects', () => {
         expect(packed.leader(index)).toBe(shard.status === 'assigned' ? shard.leader : undefined)
         expect(packed.token(index)).toEqual(shardToken(page, shard))
         expect([packed.shardId(index), packed.startOf(index)]).toEqual([shard.shardId, shard.start])
+        expect(packed.indexOf(shard.shardId)).toBe(index)
+        expect(packed.birthRanges).toContain(shardIdParts(shard.shardId).range)
         expect(packed.endOf(index)).toBe(shardEnd(page, index))
       }
     }),

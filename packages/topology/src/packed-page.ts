@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib'
 import { messageOf } from './errors.ts'
-import { keyspaceName, operationId, RANGE_ID_MAX, rangeId, SHARD_ORDINAL_MAX, shardId } from './ids.ts'
+import { keyspaceName, operationId, RANGE_ID_MAX, rangeId, SHARD_ORDINAL_MAX, shardId, shardIdParts } from './ids.ts'
 import type { KeyspaceName, NodeId, RangeId, ShardId } from './ids.ts'
 import { KeyTableWriter } from './key-table.ts'
 import type { KeyTable } from './key-table.ts'
@@ -24,8 +24,8 @@ import { nodeNumber, numberedNode } from './node-numbers.ts'
 import { PageInput } from './page-input.ts'
 import { REPLICAS_MAX, SHARDS_PER_PAGE_MAX } from './page.ts'
 import type { Freeze, Page, PageExtension, PageRole, ReplicaChange, Shard } from './page.ts'
-import { epoch, generation, nodeEpoch, revision } from './token.ts'
-import type { Generation, Token } from './token.ts'
+import { epoch, generation, revision } from './token.ts'
+import type { Epoch, Generation, NodeEpoch, Token } from './token.ts'
 
 /** Used within one call, by all pages. */
 const INPUT = new PageInput()
@@ -62,6 +62,7 @@ export class PackedPage {
   readonly #shards: Uint32Array
   /** Index, range and ordinal of each shard whose id does not follow from the one before it. */
   readonly #ids: number[] = []
+  #births: ReadonlySet<RangeId> | undefined
 
   /** @throws Error that names the page, if the bytes are damaged or of another version */
   constructor(bytes: Uint8Array) {
@@ -147,39 +148,70 @@ export class PackedPage {
     return index + 1 === this.count ? this.end : this.startOf(index + 1)
   }
 
+  /** The ranges under whose ids shards of this page may have been created. */
+  get birthRanges(): ReadonlySet<RangeId> {
+    return (this.#births ??= new Set([this.rangeId, ...(this.#ids.filter((_, at) => at % 3 === 1) as RangeId[])]))
+  }
+
+  /** Undefined if the page does not have this shard. */
+  indexOf(id: ShardId): number | undefined {
+    const { range, ordinal } = shardIdParts(id)
+    const runs = [0, this.rangeId, 0, ...this.#ids]
+    for (let run = 0; run < runs.length; run += 3) {
+      const first = at(runs, run)
+      const index = first + ordinal - at(runs, run + 2)
+      if (runs[run + 1] === range && index >= first && index < (runs[run + 3] ?? this.count))
+        return this.shardId(index) === id ? index : undefined
+    }
+    return undefined
+  }
+
   shard(index: number): Shard {
     const flags = this.#shards[index] ?? 0
-    const node = (): NodeId => this.#node(INPUT.number(NODES_MAX))
-    const nodes = (): NodeId[] => Array.from({ length: INPUT.number(REPLICAS_MAX) }, node)
-    const identity = { shardId: this.shardId(index), start: this.startOf(index) }
+    const id = this.shardId(index)
+    const start = this.startOf(index)
     INPUT.open(this.bytes, this.#epochAt(index))
-    const facts = { ...identity, epoch: epoch(INPUT.counter()), replicas: nodes() }
+    const own = INPUT.counter() as Epoch
+    const replicas = this.#readNodes()
     const led: Shard =
       flags & FLAG_ASSIGNED
         ? {
-            ...facts,
+            shardId: id,
+            start,
+            epoch: own,
+            replicas,
             status: 'assigned',
-            leader: at(facts.replicas, INPUT.number(REPLICAS_MAX)),
-            leaderNodeEpoch: nodeEpoch(INPUT.counter()),
+            leader: at(replicas, INPUT.number(REPLICAS_MAX)),
+            leaderNodeEpoch: INPUT.counter() as NodeEpoch,
           }
-        : { ...facts, status: 'leaderless' }
+        : { shardId: id, start, epoch: own, replicas, status: 'leaderless' }
     const shard =
       flags & FLAG_CUT
         ? { ...led, origin: shardId(rangeId(INPUT.number(RANGE_ID_MAX)), INPUT.number(SHARD_ORDINAL_MAX)) }
         : led
     if ((flags & (FLAG_JOINING | FLAG_JOINT)) === 0) return shard
     const change: ReplicaChange =
-      flags & FLAG_JOINING ? { kind: 'joining', node: node() } : { kind: 'joint', prior: nodes() }
+      flags & FLAG_JOINING
+        ? { kind: 'joining', node: this.#node(INPUT.number(NODES_MAX)) }
+        : { kind: 'joint', prior: this.#readNodes() }
     return { ...shard, change }
   }
 
-  /** The whole page as an object. */
-  unpacked(): Page {
+  shards(): Shard[] {
+    return Array.from({ length: this.count }, (_, index) => this.shard(index))
+  }
+
+  header(): Omit<Page, 'shards'> {
     const { rangeId: id, keyspace, role, freeze, start, end, nextOrdinal } = this
-    const shards = Array.from({ length: this.count }, (_, index) => this.shard(index))
-    const page = { rangeId: id, keyspace, role, generation: this.generation, freeze, start, end, nextOrdinal, shards }
+    const header = { rangeId: id, keyspace, role, generation: this.generation, freeze, start, end, nextOrdinal }
     const extensions = this.#extensions()
-    return extensions.length === 0 ? page : { ...page, extensions }
+    return extensions.length === 0 ? header : { ...header, extensions }
+  }
+
+  #readNodes(): NodeId[] {
+    const nodes: NodeId[] = []
+    for (let left = INPUT.number(REPLICAS_MAX); left > 0; left -= 1) nodes.push(this.#node(INPUT.number(NODES_MAX)))
+    return nodes
   }
 
   #node(index: number): NodeId {

@@ -17,9 +17,15 @@ import {
   VERSION,
 } from './page-format.ts'
 import { nodesOfShard, pageComplaint } from './page.ts'
-import type { Page, ReplicaChange } from './page.ts'
+import type { Page, ReplicaChange, Shard } from './page.ts'
 
-export function encodePage(page: Page): Uint8Array {
+/** A plan asks for the size of a page, and its transaction for the bytes. */
+const encoded = new WeakMap<Page, Uint8Array>()
+
+/** @returns bytes that must not be changed @throws Error if the page is invalid */
+export const encodePage = (page: Page): Uint8Array => encoded.getOrInsertComputed(page, bytesOf)
+
+function bytesOf(page: Page): Uint8Array {
   const complaint = pageComplaint(page)
   if (complaint !== undefined) throw new Error(`page of range ${page.rangeId} is invalid: ${complaint}`)
   const places = new Map<NodeId, number>()
@@ -93,13 +99,30 @@ export function encodePage(page: Page): Uint8Array {
 export function decodePage(bytes: Uint8Array): Page {
   const packed = new PackedPage(bytes)
   try {
-    const page = packed.unpacked()
+    const page = { ...packed.header(), shards: packed.shards() }
     const complaint = pageComplaint(page)
     if (complaint !== undefined) throw new Error(complaint)
     return page
   } catch (cause) {
     throw new Error(`stored page of range ${packed.rangeId} does not decode: ${messageOf(cause)}`, { cause })
   }
+}
+
+/**
+ * A page that stays packed, for those who hold all pages of a region. `shardAt`, `shardCount`, `shardEnd` and `shardIndexOf` read
+ * the bytes. `shards` unpacks them all, which takes up to a millisecond, and keeps them only while somebody uses them.
+ */
+export function pageOfPacked(packed: PackedPage): Page {
+  let unpacked: WeakRef<readonly Shard[]> | undefined
+  const page = {
+    ...packed.header(),
+    get shards(): readonly Shard[] {
+      let shards = unpacked?.deref()
+      if (shards === undefined) unpacked = new WeakRef((shards = packed.shards()))
+      return shards
+    },
+  }
+  return Object.defineProperty(page, 'packed', { value: packed })
 }
 
 function flagOf(change: ReplicaChange | undefined): number {
@@ -163,7 +186,7 @@ class Writer {
     this.#reserve(CHECKSUM_BYTES)
     const sum = crc32(this.#buffer.subarray(0, this.#length))
     this.#length = this.#buffer.writeUInt32BE(sum, this.#length)
-    return Uint8Array.from(this.#buffer.subarray(0, this.#length))
+    return new Uint8Array(this.#buffer.subarray(0, this.#length))
   }
 
   #reserve(bytes: number): void {

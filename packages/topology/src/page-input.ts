@@ -1,6 +1,9 @@
 import { KEY_BYTES_MAX, keyOfBytes } from './key.ts'
 import type { Key } from './key.ts'
 
+/** The counters of one byte. Most epochs are among them. */
+const SMALL = Array.from({ length: 0x80 }, (_, value) => BigInt(value))
+
 /** Reads the numbers and texts of a stored page, from any place in it. */
 export class PageInput {
   /** Where the next byte is. */
@@ -31,6 +34,11 @@ export class PageInput {
 
   /** A varint of at most 63 bits. */
   counter(): bigint {
+    const small = SMALL[this.#bytes[this.at] ?? SMALL.length]
+    if (small !== undefined) {
+      this.at += 1
+      return small
+    }
     let value = 0n
     for (let shift = 0n; shift < 63n; shift += 7n) {
       const byte = this.#byte()

@@ -2,6 +2,7 @@ import { formatKey, rangeContains, rangeIsEmpty, rangesOverlap } from './key.ts'
 import type { Key, KeyRange } from './key.ts'
 import { SHARD_ORDINAL_MAX, shardIdParts } from './ids.ts'
 import type { KeyspaceName, NodeId, OperationId, RangeId, ShardId } from './ids.ts'
+import type { PackedPage } from './packed-page.ts'
 import type { Epoch, Generation, NodeEpoch, Revision, Token } from './token.ts'
 
 /** Maximum number of shards in a range, and so in a page: 4 to 16 KB in packed form. */
@@ -92,6 +93,17 @@ export interface Page {
   readonly shards: readonly Shard[]
   /** Absent unless a newer version added some. */
   readonly extensions?: readonly PageExtension[]
+  /** The stored form, if `pageOfPacked` made this object. It is not enumerable, so a changed copy does not have it. */
+  readonly packed?: PackedPage
+}
+
+export const shardCount = (page: Page): number => page.packed?.count ?? page.shards.length
+
+/** Reads one shard without unpacking the others. @throws Error if the page has no such shard */
+export function shardAt(page: Page, index: number): Shard {
+  const shard = index >= 0 && index < shardCount(page) ? (page.packed?.shard(index) ?? page.shards[index]) : undefined
+  if (shard === undefined) throw new Error(`assertion: page ${page.rangeId} has no shard ${index}`)
+  return shard
 }
 
 export function shardToken(page: Page, shard: Shard): Token {
@@ -106,11 +118,12 @@ export function nodesOfShard({ replicas, change }: Pick<Shard, 'replicas' | 'cha
 
 /** Where shard `index` of `page` ends. */
 export function shardEnd(page: Page, index: number): Key {
-  return page.shards[index + 1]?.start ?? page.end
+  return page.packed?.endOf(index) ?? page.shards[index + 1]?.start ?? page.end
 }
 
 /** Index of the shard that contains `key`. The key must lie in the page's interval. */
 export function shardIndexOf(page: Page, key: Key): number {
+  if (page.packed !== undefined && key >= page.start) return page.packed.find(key)
   let low = 0
   let high = page.shards.length - 1
   while (low < high) {
@@ -173,7 +186,8 @@ function shardComplaint(page: Page, shard: Shard, previous: Shard | undefined): 
   if (shard.origin === shard.shardId) return 'it was cut out of itself'
   if (replicas.length < 1 || replicas.length > REPLICAS_MAX)
     return `it has ${replicas.length} replicas, not 1 to ${REPLICAS_MAX}`
-  if (new Set(replicas).size !== replicas.length) return `its replicas ${replicas.join(', ')} are not distinct`
+  if (replicas.some((node, at) => replicas.indexOf(node) !== at))
+    return `its replicas ${replicas.join(', ')} are not distinct`
   if (shard.status === 'assigned' && !replicas.includes(shard.leader))
     return `its leader ${shard.leader} is no replica of it`
   return changeComplaint(shard)

@@ -69,6 +69,8 @@ export class Membership {
   readonly #confirmSleep: InterruptibleSleep
   readonly #renewalSleep: InterruptibleSleep
   #appliedRevision = 0n
+  /** Of the assignments that this life has applied; 0 if it needs them all. */
+  #digest = 0n
 
   constructor(options: MembershipOptions) {
     this.#options = options
@@ -95,6 +97,7 @@ export class Membership {
       log.info({ nodeEpoch: epoch }, 'node registered')
       // The region may have a new store, which counts its revisions from the beginning.
       this.#appliedRevision = 0n
+      this.#digest = 0n
       onLife(epoch)
       const over = Promise.withResolvers<void>()
       const failed = (_loop: string, error: unknown): void => over.reject(error)
@@ -283,7 +286,7 @@ export class Membership {
     const api = this.#options.api()
     for (let failures = 0; ;) {
       try {
-        await this.#follow(api.client.watchAssignments({ nodeId }, { signal }), () => {
+        await this.#follow(api.client.watchAssignments({ nodeId, digest: this.#digest }, { signal }), () => {
           failures = 0
         })
         throw new MeridianError('UNAVAILABLE', 'the stream of assignments ended')
@@ -313,10 +316,13 @@ export class Membership {
         )
       }
       const assignments = pending
+      // If only a part of them is applied, no digest fits.
+      this.#digest = 0n
       const gaveUp = tracedFrom(message.trace, 'adopt tokens', message.trace === '' ? {} : tokensOf(assignments), () =>
         this.#options.onAssignments(assignments),
       )
       this.#appliedRevision = message.revision
+      this.#digest = message.digest
       // The change of a leader waits until the old leader reports that it has stopped. It reports this with its next
       // renewal.
       if (gaveUp) this.#renewalSleep.interrupt()

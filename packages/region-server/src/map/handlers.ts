@@ -1,15 +1,13 @@
-import { SnapshotHash } from '@meridian/feed'
 import type { FeedSignatures, Snapshot } from '@meridian/feed'
 import type { Clock } from '@meridian/loop'
-import { fromWirePosition, toWirePosition, toWireRecord } from '@meridian/protocol'
-import type { GetSnapshotResponse, MapServiceDefinition, WireRecord } from '@meridian/protocol'
+import { fromWirePosition } from '@meridian/protocol'
+import type { MapServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import { GLOBAL_STREAM, MeridianError, parseStreamId } from '@meridian/topology'
 import type { StreamId } from '@meridian/topology'
 import type { FollowerRegistry } from './follower-registry.ts'
+import { SnapshotSender } from './snapshot-sender.ts'
 
-/** Bytes of records in one chunk of a snapshot. */
-const CHUNK_BYTES = 512 * 1024
 /** Most streams in one report. */
 const STREAMS_MAX = 64
 const NAME_CHARS_MAX = 64
@@ -24,28 +22,18 @@ export interface MapParts {
 }
 
 export function mapHandlers(parts: () => MapParts): HandlersOf<typeof MapServiceDefinition> {
+  const senders = new Map<StreamId, SnapshotSender>()
+  const take = (stream: StreamId): Snapshot => {
+    const snapshot = parts().snapshot(stream)
+    if (snapshot !== undefined) return snapshot
+    senders.delete(stream)
+    throw new MeridianError('UNAVAILABLE', `this server does not have stream ${stream} yet`)
+  }
   return {
-    getSnapshot: async function* ({ stream }) {
-      const snapshot = parts().snapshot(parseStreamId(stream))
-      if (snapshot === undefined)
-        throw new MeridianError('UNAVAILABLE', `this server does not have stream ${stream} yet`)
-      const position = toWirePosition(snapshot.position)
-      let records: WireRecord[] = []
-      let bytes = 0
+    getSnapshot: async function* ({ stream, readsZstd = false }, { signal }) {
       const { signatures } = parts()
-      const hash = new SnapshotHash()
-      for (const [key, value] of snapshot.records) {
-        records.push(toWireRecord(key, value))
-        if (signatures !== undefined) hash.add(key, value)
-        bytes += key.length + value.length
-        if (bytes < CHUNK_BYTES) continue
-        yield { position, records, digest: '', signed: undefined } satisfies GetSnapshotResponse
-        records = []
-        bytes = 0
-      }
-      const signed = signatures?.signSnapshot(snapshot.stream, hash.end(snapshot.position))
-      // The digest comes last, so that a receiver can recognise an incomplete stream.
-      yield { position, records, digest: snapshot.digest, signed }
+      const sender = senders.getOrInsertComputed(parseStreamId(stream), (id) => new SnapshotSender(() => take(id)))
+      yield* sender.send(readsZstd, signatures, signal)
     },
 
     reportPositions: ({ follower: name, life, positions, ended }) => {

@@ -3,7 +3,7 @@ import { toWirePosition } from '@meridian/protocol'
 import { toWireReport } from '@meridian/client'
 import type { StatusServiceDefinition, TierStatus, UnreadableRecord } from '@meridian/protocol'
 import type { GlobalView, RegionAgent } from '@meridian/global'
-import { nodeStatuses } from '@meridian/region'
+import { nodeStatuses, replicaCounts } from '@meridian/region'
 import type { RegionController, RegionView } from '@meridian/region'
 import type { StreamReport } from '@meridian/router'
 import type { HandlersOf } from '@meridian/rpc'
@@ -87,10 +87,10 @@ function unreadableOf(tier: 'G' | 'E', reasons: ReadonlyMap<string, string>): Un
 }
 
 function shardStatus(server: StatusParts) {
-  const shards = [...server.regionView.pages.values()].flatMap(({ page }) => (page.role === 'owner' ? page.shards : []))
+  const { shards, leaderless } = replicaCounts(server.regionView, { get: (id) => server.globalView.ranges.byId(id) })
   return {
-    shards: shards.length,
-    shardsLeaderless: shards.filter((shard) => shard.status === 'leaderless').length,
+    shards,
+    shardsLeaderless: leaderless,
     nodes: nodeStatuses(server.regionView),
   }
 }

@@ -1,6 +1,7 @@
+import { createHash } from 'node:crypto'
 import { shardRecordOf } from '@meridian/protocol'
 import type { ShardRecord } from '@meridian/protocol'
-import { EMPTY_KEY, nodesOfShard, shardIndexOf } from '@meridian/topology'
+import { EMPTY_KEY, encodePage, nodesOfShard, RELEASE, shardAt, shardCount, shardIndexOf } from '@meridian/topology'
 import type { Key, KeyspaceName, NodeId, Page, RangeId, RegionId, Shard, ShardId } from '@meridian/topology'
 import type { OtherRegions, StandbyPage } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
@@ -48,6 +49,8 @@ export class AssignmentBook {
   readonly #learners = new Map<RangeId, Learners>()
   /** The owner's page of each range that is followed here, as the nodes were last told of it. */
   readonly #owners = new Map<RangeId, Page | undefined>()
+  /** See `digest`. An entry ends when a record of its page changes. */
+  readonly #digests = new WeakMap<Page, bigint>()
   /** Shards of the owner pages here that G has given to other regions. */
   #taken: ReadonlyMap<RangeId, TakenShards> = new Map()
 
@@ -69,8 +72,8 @@ export class AssignmentBook {
       if (this.#addresses.get(id) === address) continue
       if (address === undefined) this.#addresses.delete(id)
       else this.#addresses.set(id, address)
-      for (const { page } of view.pages.values())
-        for (const place of factsOf(page).places.get(id) ?? []) this.#note(page, page.shards[place])
+      for (const page of view.pagesOf(id))
+        for (const place of factsOf(page).places.get(id) ?? []) this.#note(page, shardAt(page, place))
     }
   }
 
@@ -108,15 +111,28 @@ export class AssignmentBook {
   /** The records of all shards that a node holds. */
   all(node: NodeId): ShardRecord[] {
     const records: ShardRecord[] = []
-    for (const { page } of this.#sources.view.pages.values()) {
+    for (const page of this.#sources.view.pagesOf(node)) {
+      const isSettled = this.#isSettled(page)
       for (const place of factsOf(page).places.get(node) ?? []) {
-        const shard = page.shards[place]
-        if (shard === undefined) continue
-        const newest = this.#newest(shard.shardId, { keyspace: page.keyspace, start: shard.start })
-        if (newest?.page === page) records.push(this.#recordOf(page, place, shard))
+        const shard = shardAt(page, place)
+        if (isSettled || this.#newest(shard.shardId, { keyspace: page.keyspace, start: shard.start })?.page === page)
+          records.push(this.#recordOf(page, place, shard))
       }
     }
     return records
+  }
+
+  /**
+   * If two servers have the same digest for a node, `all` gives the same records on both. It costs a step per page, not per
+   * shard. 0 if there is none, as while a range of the node changes its generation.
+   */
+  digest(node: NodeId): bigint {
+    let digest = 0n
+    for (const page of this.#sources.view.pagesOf(node)) {
+      if (!this.#isSettled(page)) return 0n
+      digest ^= this.#digests.getOrInsertComputed(page, () => this.#digestOf(page))
+    }
+    return digest
   }
 
   /** The message to a node about these shards. */
@@ -164,10 +180,41 @@ export class AssignmentBook {
     if (page !== undefined) for (const shard of page.shards) this.#note(page, shard)
   }
 
-  #note({ keyspace }: Page, shard: Shard | undefined): void {
+  #note(page: Page, shard: Shard | undefined): void {
     if (shard === undefined) return
+    const { keyspace } = page
+    this.#digests.delete(page)
     for (const node of nodesOfShard(shard))
       for (const changes of this.#changesOf(node) ?? []) changes.set(shard.shardId, { keyspace, start: shard.start })
+  }
+
+  /** From now on, the nodes are told when it changes. */
+  #followOwner({ rangeId }: Page): Page | undefined {
+    return this.#owners.getOrInsertComputed(rangeId, (id) => this.#sources.others.ownerPage(id)?.page)
+  }
+
+  /** From now on, the nodes are told when they change. */
+  #followLearners({ rangeId }: Page): Learners {
+    return this.#learners.getOrInsertComputed(rangeId, (id) => this.#learnersOf(id))
+  }
+
+  /** Covers everything that `#recordOf` reads of a settled page. */
+  #digestOf(page: Page): bigint {
+    const { nodes } = this.#sources.view
+    const away =
+      page.role === 'owner' ? this.#followLearners(page) : { pages: [this.#followOwner(page)], addresses: '' }
+    const addresses = Array.from(factsOf(page).places.keys(), (id) => nodes.get(id)?.node.address)
+    // Another release may make other records of the same page.
+    const hash = createHash('sha256').update(JSON.stringify([RELEASE.version, addresses, away.addresses]))
+    for (const each of [page, ...away.pages])
+      if (each !== undefined) hash.update(each.packed?.bytes ?? encodePage(each))
+    return hash.digest().readBigUInt64BE()
+  }
+
+  /** Whether G agrees with the page, and no other page has its keys. */
+  #isSettled(page: Page): boolean {
+    const { view, ranges } = this.#sources
+    return ranges.get(page.rangeId)?.generation === page.generation && view.pagesOver(page).length === 1
   }
 
   #learnersOf(id: RangeId): Learners {
@@ -213,8 +260,8 @@ export class AssignmentBook {
     for (const page of this.#sources.view.pagesAt(keyspace, start)) {
       if (newest !== undefined && newest.page.generation >= page.generation) continue
       const index = shardIndexOf(page, start)
-      const shard = page.shards[index]
-      if (shard?.shardId === id) newest = { page, index, shard }
+      const shard = shardAt(page, index)
+      if (shard.shardId === id) newest = { page, index, shard }
     }
     return newest
   }
@@ -223,12 +270,11 @@ export class AssignmentBook {
     const { view, region, ranges, others } = this.#sources
     const record = shardRecordOf(page, index, region, { get: (id) => view.nodes.get(id)?.node })
     if (page.role === 'standby') {
-      if (!this.#owners.has(page.rangeId)) this.#owners.set(page.rangeId, others.ownerPage(page.rangeId)?.page)
-      const theirs = sameShardOf(page, index, this.#owners.get(page.rangeId))
+      const theirs = sameShardOf(page, index, this.#followOwner(page))
       const ownerLeader = theirs?.status === 'assigned' ? theirs.leader : undefined
       return { ...record, ownerToken: { generation: page.generation, epoch: theirs?.epoch ?? 0n }, ownerLeader }
     }
-    if (!this.#learners.has(page.rangeId)) this.#learners.set(page.rangeId, this.#learnersOf(page.rangeId))
+    this.#followLearners(page)
     const away = others.standbyPages(page.rangeId).flatMap((standby) => learnersOf(page, index, standby))
     if (!takenAway(ranges, region, page, shard)) return { ...record, learners: [...record.learners, ...away] }
     // G has given the shard to another region, so no node here leads it, although the page still names a leader (R12).
@@ -271,9 +317,9 @@ function sameShard(a: Shard, b: Shard): boolean {
 /** Shard `index` of `page` in the page of another region, if that page has the same generation. */
 function sameShardOf(page: Page, index: number, other: Page | undefined): Shard | undefined {
   if (other?.generation !== page.generation) return undefined
-  const id = page.shards[index]?.shardId
+  const id = shardAt(page, index).shardId
   // Pages of one generation have the same shards in the same order.
-  const shard = other.shards[index]
+  const shard = index < shardCount(other) ? shardAt(other, index) : undefined
   return shard?.shardId === id ? shard : other.shards.find(({ shardId }) => shardId === id)
 }
 

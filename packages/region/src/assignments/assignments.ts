@@ -11,7 +11,7 @@ import { WorkGate } from './work-gate.ts'
 /** A message to a node about its shards. */
 export interface AssignmentUpdate {
   /**
-   * True for the first message. The node must forget all shards that are neither in it nor in the rest of its batch.
+   * True for the first message, unless the node has all records already. The node must forget all shards that are neither in it nor in the rest of its batch.
    */
   readonly complete: boolean
   readonly shards: readonly ShardRecord[]
@@ -21,13 +21,16 @@ export interface AssignmentUpdate {
    * has acted on them. Zero in all messages of a batch except the last.
    */
   readonly revision: Revision
+  /** Of all records that the node has after this batch, see `AssignmentBook.digest`. */
+  readonly digest: bigint
   /** The span that changed these shards, if it was traced. The last one, if there were several. */
   readonly trace: TraceParent | undefined
 }
 
 const NOT_YET = 0n as Revision
-/** How often the revision is sent to a node whose shards do not change, ms. */
+/** How often the revision is sent to a node whose shards do not change, ms. A large region takes longer. */
 const PROGRESS_MS = 2000
+const PROGRESS_MS_PER_NODE = 1
 /** Fixed cost of a message, counted in records. */
 const MESSAGE_COST = 8
 
@@ -43,7 +46,7 @@ interface Follower {
   wake: () => void
 }
 
-interface Turn extends Pick<AssignmentUpdate, 'removed' | 'revision' | 'trace'> {
+interface Turn extends Pick<AssignmentUpdate, 'complete' | 'removed' | 'revision' | 'digest' | 'trace'> {
   readonly changed: readonly ShardRecord[]
 }
 
@@ -70,8 +73,10 @@ export class Assignments {
    *
    * Intermediate states may be skipped, the newest state never. Changes that happen while the reader is slow arrive as
    * one batch.
+   *
+   * @param digest of the last message that the node has applied. So a restart of a server does not send millions of records.
    */
-  async *follow(node: NodeId, signal: AbortSignal): AsyncGenerator<AssignmentUpdate, void> {
+  async *follow(node: NodeId, signal: AbortSignal, digest = 0n): AsyncGenerator<AssignmentUpdate, void> {
     const follower: Follower = {
       node,
       changes: new Map(),
@@ -84,7 +89,7 @@ export class Assignments {
     const book = this.#join(follower)
     signal.addEventListener('abort', onAbort)
     try {
-      for (let complete = true; !signal.aborted;) {
+      for (let isFirst = true; !signal.aborted;) {
         if (!follower.isDue && follower.changes.size === 0) {
           await new Promise<void>((resolve) => {
             follower.wake = resolve
@@ -92,14 +97,14 @@ export class Assignments {
           continue
         }
         const turn = await this.#gate.run(
-          () => this.#turn(book, follower, complete),
+          () => this.#turn(book, follower, isFirst ? digest : undefined),
           ({ changed }) => changed.length + MESSAGE_COST,
           // A node that already serves needs little work, and could lose its lease while it waits behind new streams.
-          !complete,
+          !isFirst || digest === book.digest(node),
         )
         if (signal.aborted) return
-        yield* batchOf(complete, turn)
-        complete = false
+        yield* batchOf(turn)
+        isFirst = false
       }
     } finally {
       signal.removeEventListener('abort', onAbort)
@@ -107,16 +112,18 @@ export class Assignments {
     }
   }
 
-  /** Synchronous, so that the records and the revision belong to the same state. */
-  #turn(book: AssignmentBook, follower: Follower, complete: boolean): Turn {
+  /** Synchronous, so that the records and the revision belong to the same state. @param held the node's digest, in the first turn */
+  #turn(book: AssignmentBook, follower: Follower, held: bigint | undefined): Turn {
     const { node, changes, trace } = follower
+    const digest = book.digest(node)
+    const complete = held !== undefined && (held === 0n || held !== digest)
     const told = complete ? { changed: book.all(node), removed: [] } : book.changed(node, changes)
     changes.clear()
     follower.isDue = false
     follower.trace = undefined
     follower.toldMs = this.#clock.nowMs()
     if (this.#followers.delete(follower)) this.#followers.add(follower)
-    return { ...told, revision: this.#sources.view.revision, trace }
+    return { ...told, complete, digest, revision: this.#sources.view.revision, trace }
   }
 
   #join(follower: Follower): AssignmentBook {
@@ -188,7 +195,7 @@ export class Assignments {
       return
     }
     for (const { nodeId } of removals) yield* this.#byNode.get(nodeId) ?? []
-    const beforeMs = this.#clock.nowMs() - PROGRESS_MS
+    const beforeMs = this.#clock.nowMs() - Math.max(PROGRESS_MS, PROGRESS_MS_PER_NODE * this.#followers.size)
     for (const follower of this.#followers) {
       if (follower.toldMs > beforeMs) return
       if (!follower.isDue) yield follower
@@ -196,10 +203,14 @@ export class Assignments {
   }
 }
 
-function* batchOf(
-  complete: boolean,
-  { changed: shards, removed, revision, trace }: Turn,
-): Generator<AssignmentUpdate, void> {
+function* batchOf({
+  complete,
+  changed: shards,
+  removed,
+  revision,
+  digest,
+  trace,
+}: Turn): Generator<AssignmentUpdate, void> {
   const size = RegionLimits.assignmentShardsMax
   for (let from = 0; ; from += size) {
     const last = from + size >= shards.length
@@ -209,6 +220,7 @@ function* batchOf(
       shards: shards.slice(from, from + size),
       removed: first ? removed : [],
       revision: last ? revision : NOT_YET,
+      digest,
       trace,
     }
     if (last) return

@@ -6,7 +6,7 @@ import type { AssignmentUpdate } from './assignments.ts'
 
 export interface AssignmentParts {
   /** See `Assignments.follow`. */
-  readonly assignments: (node: NodeId, signal: AbortSignal) => AsyncIterable<AssignmentUpdate>
+  readonly assignments: (node: NodeId, signal: AbortSignal, digest: bigint) => AsyncIterable<AssignmentUpdate>
 }
 
 export function assignmentHandlers(
@@ -14,12 +14,13 @@ export function assignmentHandlers(
 ): Pick<HandlersOf<typeof NodeServiceDefinition>, 'watchAssignments'> {
   return {
     watchAssignments: async function* (request, call) {
-      for await (const event of parts().assignments(nodeId(request.nodeId), call.signal)) {
+      for await (const event of parts().assignments(nodeId(request.nodeId), call.signal, request.digest)) {
         yield {
           complete: event.complete,
           shards: [...event.shards],
           removed: [...event.removed],
           revision: event.revision,
+          digest: event.digest,
           trace: event.trace ?? '',
         }
       }

@@ -1,5 +1,5 @@
-/** Work in one turn of the event loop, counted in records to send: about 15 ms. */
-const COST_PER_TURN_MAX = 2048
+/** Work in one turn of the event loop, counted in records to send: about 10 ms. */
+const COST_PER_TURN_MAX = 512
 
 /**
  * Runs work in portions, so that thousands of simultaneous requests do not block the event loop. Urgent work goes

@@ -2,6 +2,7 @@ import {
   compareTokens,
   nodesById,
   rangeIsOpen,
+  shardIdParts,
   shardToken,
   tokensEqual,
   UNRECORDED_LEASE_MS,
@@ -290,6 +291,8 @@ function heldBy(state: ControllerState, removals: readonly Removal[], nowMs: num
   if (removals.length === 0) return state.holds
   const holds = new Map(state.holds)
   for (const { shardId, nodeId, nodeEpoch, revision } of removals) {
+    // The loss of a zone removes many leaders, and none of them can answer any more.
+    if ((state.nodes.get(nodeId)?.nodeEpoch ?? nodeEpoch) > nodeEpoch) continue
     const others = holds.get(shardId)?.suspects ?? []
     holds.set(shardId, { suspects: [...others, { nodeId, nodeEpoch, revision }], sinceMs: nowMs })
   }
@@ -339,7 +342,9 @@ function tokensOf(
 ): ReadonlyMap<ShardId, Token> {
   const tokens = new Map<ShardId, Token>()
   if (leaderRequests.size === 0) return tokens
+  const births = new Set(leaderRequests.keys().map((shard) => shardIdParts(shard).range))
   for (const { page } of world.pages.values()) {
+    if (page.packed?.birthRanges.isDisjointFrom(births) === true) continue
     for (const shard of page.shards) {
       if (!leaderRequests.has(shard.shardId)) continue
       const token = shardToken(page, shard)

@@ -72,7 +72,7 @@ function indispensableFor(view: RegionView, id: NodeId): number {
       .map(({ nodeId }) => nodeId),
   )
   let count = 0
-  for (const { page } of view.pages.values()) {
+  for (const page of view.pagesOf(id)) {
     if (page.role === 'standby') continue
     for (const { replicas } of page.shards) {
       if (!replicas.includes(id)) continue

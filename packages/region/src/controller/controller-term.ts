@@ -306,7 +306,7 @@ export class ControllerTerm implements AsyncDisposable {
       kind: 'observed',
       nowMs: clock.nowMs(),
       raftTerm,
-      renewals,
+      renewals: this.#batcher.completed(renewals),
       renewalsRevision: stored?.modRevision ?? (0n as Revision),
       world: this.#world(),
     })

@@ -74,12 +74,7 @@ export class RegionController {
     const found = view.shard(shard)
     if (found === undefined) throw new MeridianError('SHARD_UNKNOWN', `Shard ${shard} is gone from this region.`)
     onHandOver?.(clock.nowMs() - startedMs)
-    return shardRecordOf(
-      found.stored.page,
-      found.index,
-      region,
-      new Map(view.nodeRecords().map((node) => [node.nodeId, node])),
-    )
+    return shardRecordOf(found.stored.page, found.index, region, { get: (id) => view.nodes.get(id)?.node })
   }
 
   /** Why the controller holds back. Undefined if this server is not the controller. */

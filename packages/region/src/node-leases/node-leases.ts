@@ -17,9 +17,9 @@ export interface NodeHoldings {
 }
 
 /** How many shards a node leads and holds, including those of ranges that the region only follows. */
-export function nodeLoadOf(view: Pick<RegionView, 'pages'>, id: NodeId): NodeHoldings {
+export function nodeLoadOf(view: Pick<RegionView, 'pagesOf'>, id: NodeId): NodeHoldings {
   let [led, held] = [0, 0]
-  for (const { page } of view.pages.values()) {
+  for (const page of view.pagesOf(id)) {
     const { places, leaders } = factsOf(page)
     held += places.get(id)?.length ?? 0
     for (const { nodeId, shards } of leaders) if (nodeId === id) led += shards
@@ -49,7 +49,7 @@ export function missingReplicas(
   for (const { page } of view.pages.values()) {
     const { places } = factsOf(page)
     const wanted = replicasWanted(ranges, page)
-    const isComplete = haveReplicas(page, wanted) && ![...down].some((node) => places.has(node))
+    const isComplete = haveReplicas(page, wanted) && down.isDisjointFrom(places)
     if (page.role === 'standby' || isComplete) continue
     for (const { shardId, replicas, change } of page.shards) {
       const there = replicas.filter((node) => !down.has(node)).length

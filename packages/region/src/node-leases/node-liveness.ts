@@ -60,14 +60,19 @@ export function observe(
     const before = watches.get(node.nodeId)
     const count = renewals?.nodes.get(node.nodeId)
     const counter = count?.nodeEpoch === node.nodeEpoch ? count.counter : 0n
-    const seen = { nodeEpoch: node.nodeEpoch, counter }
+    const { nodeEpoch } = node
     if (before === undefined) {
-      next.set(node.nodeId, { ...seen, phase: node.status === 'up' ? 'counting' : 'down', sinceMs: nowMs })
+      next.set(node.nodeId, { nodeEpoch, counter, phase: node.status === 'up' ? 'counting' : 'down', sinceMs: nowMs })
       continue
     }
     const signal = signalOf(before, node, counter)
     const phase = signal === undefined ? before.phase : NODE_TRANSITIONS[before.phase][signal]
-    next.set(node.nodeId, { ...seen, phase, sinceMs: signal === undefined && !restart ? before.sinceMs : nowMs })
+    next.set(node.nodeId, {
+      nodeEpoch,
+      counter,
+      phase,
+      sinceMs: signal === undefined && !restart ? before.sinceMs : nowMs,
+    })
   }
   return next
 }
@@ -80,10 +85,10 @@ function signalOf(before: NodeWatch, node: NodeRecord, counter: bigint): NodeSig
 
 /** Up nodes whose counter has not moved for `waitMs`, longest silence first. */
 export function overdue(watches: NodeWatches, nowMs: number, waitMs: number): NodeId[] {
-  return [...watches]
-    .filter(([, watch]) => watch.phase === 'counting' && nowMs - watch.sinceMs >= waitMs)
-    .toSorted(([, a], [, b]) => a.sinceMs - b.sinceMs)
-    .map(([id]) => id)
+  const silent: { readonly id: NodeId; readonly sinceMs: number }[] = []
+  for (const [id, { phase, sinceMs }] of watches)
+    if (phase === 'counting' && nowMs - sinceMs >= waitMs) silent.push({ id, sinceMs })
+  return silent.toSorted((a, b) => a.sinceMs - b.sinceMs).map(({ id }) => id)
 }
 
 /**

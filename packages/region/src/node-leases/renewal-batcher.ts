@@ -13,7 +13,7 @@ import type { NodeEpoch, NodeId, NodeRecord, Revision } from '@meridian/topology
 import { RegionLimits } from '../region-timing.ts'
 import type { RegionTiming } from '../region-timing.ts'
 import type { RegionView } from '../region-view.ts'
-import { decodeRenewals, encodeRenewals, renew, UNREADABLE_RENEWALS } from './renewals.ts'
+import { decodeRenewals, encodeRenewals, renew, storedRenewals, UNREADABLE_RENEWALS } from './renewals.ts'
 import type { Renewals } from './renewals.ts'
 
 export interface RenewalRequest {
@@ -68,6 +68,9 @@ export class RenewalBatcher {
   readonly #slots = new Map<NodeId, Slot>()
   readonly #answering = new Set<Promise<void>>()
   #known: KnownRenewals | undefined
+  /** The counters of the last commit that was sent, whatever became of it. */
+  #sent: Renewals | undefined
+  readonly #renewedMs = new Map<NodeId, number>()
   /** The lease that this controller grants, and since when no controller grants longer ones. */
   #granting: { readonly leaseMs: number; readonly sinceMs: number } | undefined
   /** Revision of this controller's first commit. */
@@ -157,12 +160,15 @@ export class RenewalBatcher {
         slots.map(({ request }) => request),
         view.nodeRecords(),
       )
+      this.#sent = next
+      for (const { request } of slots) this.#renewedMs.set(request.nodeId, sentMs)
+      const stored = storedRenewals(next, view.nodeRecords(), (id) => sentMs - this.#renewedMs.getOrInsert(id, sentMs))
       const outcome = await guardedTxn(
         store,
         leadership,
         {
           guards: [{ kind: 'mod-revision', key: RENEWALS_KEY, equals: known.modRevision }],
-          operations: [{ kind: 'put', key: RENEWALS_KEY, value: encodeRenewals(next) }],
+          operations: [{ kind: 'put', key: RENEWALS_KEY, value: encodeRenewals(stored) }],
         },
         signal,
       )
@@ -233,6 +239,15 @@ export class RenewalBatcher {
     resolve(answer)
   }
 
+  /**
+   * A record that was just read, with the counters of all nodes. They may include a commit that is still on its way. That is safe:
+   * a lease counts from the time when its node asked, which was earlier.
+   */
+  completed(stored: Renewals | undefined): Renewals | undefined {
+    if (stored?.lateMs === undefined) return stored
+    return { elect: stored.elect, leaseMs: stored.leaseMs, nodes: this.#sent?.nodes ?? new Map() }
+  }
+
   /** True from the first commit of this controller on. */
   get hasBegun(): boolean {
     return this.#floor !== undefined
@@ -273,7 +288,7 @@ export class RenewalBatcher {
     // Replace an unreadable record: otherwise all nodes would lose their leases. They renew again in a moment.
     if (why !== undefined) this.#options.log.warn({ why }, 'the record of renewals was damaged and is written again')
     this.#known = {
-      renewals: why === undefined ? renewals : UNREADABLE_RENEWALS,
+      renewals: why === undefined ? this.completed(renewals) : UNREADABLE_RENEWALS,
       modRevision: stored?.modRevision ?? (0n as Revision),
     }
     return this.#known

@@ -5,6 +5,8 @@ import {
   longestLeaseMs,
   nodeEpoch,
   nodeId,
+  nodesById,
+  optional,
   RecordCodec,
   text,
   UNRECORDED_LEASE_MS,
@@ -18,8 +20,7 @@ export interface RenewalCount {
 }
 
 /**
- * The single record `/renewals`: how often each node has renewed. It contains all nodes of the region, so a commit
- * costs the same for one renewal and for all.
+ * The single record `/renewals`: how often each node has renewed. One commit has the renewals of all nodes.
  *
  *     {"elect":"812","leaseMs":6000,"nodes":[["eu-a1","3","117"],["eu-b1","1","9"]]}
  */
@@ -31,6 +32,8 @@ export interface Renewals {
    */
   readonly leaseMs: number
   readonly nodes: ReadonlyMap<NodeId, RenewalCount>
+  /** If present, `nodes` has only those that have not renewed for this time, ms. See `storedRenewals`. */
+  readonly lateMs?: number
 }
 
 export interface RenewedLife {
@@ -47,15 +50,14 @@ export function renew(
   elect: Revision,
   grant: Grant,
   renewed: readonly RenewedLife[],
-  nodes: Iterable<NodeRecord>,
+  nodes: readonly NodeRecord[],
 ): Renewals {
-  const lives = new Map<NodeId, NodeEpoch>()
-  for (const node of nodes) if (node.status === 'up') lives.set(node.nodeId, node.nodeEpoch)
-  const counts = new Map<NodeId, RenewalCount>()
-  for (const [id, count] of before?.nodes ?? []) {
-    const life = lives.get(id)
+  const byId = nodesById(nodes)
+  const counts = new Map(before?.nodes)
+  for (const [id, count] of counts) {
+    const node = byId.get(id)
     // A higher life than the one known here was registered a moment ago, through another server.
-    if (life !== undefined && count.nodeEpoch >= life) counts.set(id, count)
+    if (node?.status !== 'up' || count.nodeEpoch < node.nodeEpoch) counts.delete(id)
   }
   for (const { nodeId: id, nodeEpoch: life } of renewed) {
     const count = counts.get(id)
@@ -63,6 +65,29 @@ export function renew(
     counts.set(id, { nodeEpoch: life, counter: count?.nodeEpoch === life ? count.counter + 1n : 1n })
   }
   return { elect, leaseMs: longestLeaseMs(before?.leaseMs, grant), nodes: counts }
+}
+
+/** In a region with more nodes, the record lists only those that are late. */
+export const LISTED_NODES_MAX = 128
+
+/**
+ * What is stored of the renewals. A list of 10,000 nodes, written twice a second, would fill etcd in an hour. Safety does not need
+ * the list: the controller that counts is also the one that judges, and the next one begins every wait anew (R5). Other servers
+ * read it only to show who is silent.
+ *
+ * @param silentMs time since the last renewal of a node
+ */
+export function storedRenewals(
+  all: Renewals,
+  nodes: readonly NodeRecord[],
+  silentMs: (node: NodeId) => number,
+): Renewals {
+  if (all.nodes.size <= LISTED_NODES_MAX) return all
+  const lateMs = Math.round((all.leaseMs * 2) / 3)
+  const late = nodes
+    .filter(({ status, nodeId: id }) => status === 'up' && silentMs(id) >= lateMs)
+    .map(({ nodeId: id, nodeEpoch: life }) => [id, all.nodes.get(id) ?? { nodeEpoch: life, counter: 0n }] as const)
+  return { ...all, nodes: new Map(late), lateMs }
 }
 
 /** Replaces a record that cannot be read. All counters start again, and the longest possible lease may still run. */
@@ -96,6 +121,7 @@ const renewalsCodec = new RecordCodec<Renewals>('renewals', {
   elect: counter(),
   leaseMs: absentAs(UNRECORDED_LEASE_MS, integer()),
   nodes: nodesField,
+  lateMs: optional(integer()),
 })
 
 export const encodeRenewals = (renewals: Renewals): Uint8Array => renewalsCodec.encode(renewals)

@@ -1,4 +1,4 @@
-import { compareEnds, shardEnd } from '@meridian/topology'
+import { compareEnds, shardEnd, shardIndexOf } from '@meridian/topology'
 import type { Page, RegionId, Shard } from '@meridian/topology'
 import type { OwnedRanges } from '../owned-ranges.ts'
 
@@ -9,7 +9,7 @@ import type { OwnedRanges } from '../owned-ranges.ts'
  */
 export function takenAway(ranges: OwnedRanges, region: RegionId, page: Page, shard: Shard): boolean {
   if (ranges.get(page.rangeId)?.generation === page.generation) return false
-  const end = shardEnd(page, page.shards.indexOf(shard))
+  const end = shardEnd(page, shardIndexOf(page, shard.start))
   for (let range = ranges.find(page.keyspace, shard.start); range !== undefined;) {
     if (range.generation > page.generation && range.owner !== region) return true
     // A range may begin inside the shard, which is then about to be cut.

@@ -1,4 +1,4 @@
-import { nodesOfShard } from '@meridian/topology'
+import { nodesOfShard, shardAt, shardCount } from '@meridian/topology'
 import type { NodeEpoch, NodeId, Page, Shard } from '@meridian/topology'
 
 /** One life of a node, and how many shards of a page it leads. */
@@ -32,10 +32,11 @@ export function factsOf(page: Page): PageFacts {
   const before = known.get(page)
   if (before !== undefined) return before
   const places = new Map<NodeId, number[]>()
-  const leaders = new Map<string, PageLeader>()
+  const leaders = new Map<NodeId, { nodeId: NodeId; nodeEpoch: NodeEpoch; shards: number }[]>()
   const leaderless: Shard[] = []
   const replicaCounts = new Set<number>()
-  for (const [place, shard] of page.shards.entries()) {
+  for (let place = 0; place < shardCount(page); place += 1) {
+    const shard = shardAt(page, place)
     replicaCounts.add(shard.replicas.length)
     for (const node of nodesOfShard(shard)) {
       const held = places.get(node)
@@ -47,10 +48,12 @@ export function factsOf(page: Page): PageFacts {
       continue
     }
     const { leader: nodeId, leaderNodeEpoch: nodeEpoch } = shard
-    const life = `${nodeId} ${nodeEpoch}`
-    leaders.set(life, { nodeId, nodeEpoch, shards: (leaders.get(life)?.shards ?? 0) + 1 })
+    const lives = leaders.getOrInsert(nodeId, [])
+    const life = lives.find((each) => each.nodeEpoch === nodeEpoch)
+    if (life === undefined) lives.push({ nodeId, nodeEpoch, shards: 1 })
+    else life.shards += 1
   }
-  const facts = { places, leaders: [...leaders.values()], leaderless, replicaCounts }
+  const facts = { places, leaders: [...leaders.values()].flat(), leaderless, replicaCounts }
   known.set(page, facts)
   return facts
 }

@@ -1,7 +1,7 @@
 import { failOver, freezePage, handOver, shardToken, thawPage, tokensEqual } from '@meridian/topology'
 import type { LoadTally, Page, RangeDescriptor, Revision, Shard, ShardId } from '@meridian/topology'
 import { factsOf } from './page-facts.ts'
-import type { PageIndex } from './page-world.ts'
+import type { Lives, PageIndex } from './page-world.ts'
 
 /** Whether G gave the page's generation to another region. This region must not change such a page. */
 export function isForeign(index: PageIndex, page: Page): boolean {
@@ -18,10 +18,16 @@ export function needsLeaders(index: PageIndex, page: Page): boolean {
   return leaderless.some((shard) => !world.isHeld(shard.shardId) && shard.replicas.some((node) => lives.has(node)))
 }
 
+/** Each round asks this of each page, and nodes rarely change. */
+const counted = new WeakMap<Page, { readonly lives: Lives; readonly dead: number }>()
+
 /** Number of shards of the page whose leader is not up, or is in another life. */
 export function deadLeaderships({ lives }: PageIndex, page: Page): number {
+  const known = counted.get(page)
+  if (known?.lives === lives) return known.dead
   let dead = 0
   for (const { nodeId, nodeEpoch, shards } of factsOf(page).leaders) if (lives.get(nodeId) !== nodeEpoch) dead += shards
+  counted.set(page, { lives, dead })
   return dead
 }
 

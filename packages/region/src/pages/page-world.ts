@@ -82,9 +82,14 @@ export interface PagePlan {
 
 export type Lives = ReadonlyMap<NodeId, bigint>
 
-/** Node epochs of the nodes that are up. */
+const knownLives = new WeakMap<readonly NodeRecord[], Lives>()
+
+/** Node epochs of the nodes that are up. The same object for the same list. */
 export function livesOf(nodes: readonly NodeRecord[]): Lives {
-  return new Map(nodes.filter(({ status }) => status === 'up').map(({ nodeId, nodeEpoch }) => [nodeId, nodeEpoch]))
+  return knownLives.getOrInsertComputed(
+    nodes,
+    () => new Map(nodes.filter(({ status }) => status === 'up').map(({ nodeId, nodeEpoch }) => [nodeId, nodeEpoch])),
+  )
 }
 
 /** Replicas held and shards led per node. Leaderships of earlier lives, or of nodes that are down, do not count. */

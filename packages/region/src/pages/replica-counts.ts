@@ -1,3 +1,4 @@
+import { shardCount } from '@meridian/topology'
 import { replicasWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import type { RegionView } from '../region-view.ts'
@@ -22,8 +23,8 @@ export function replicaCounts(
   for (const { page } of view.pages.values()) {
     if (page.role !== 'owner') continue
     const facts = factsOf(page)
-    shards += page.shards.length
-    wanted += page.shards.length * replicasWanted(ranges, page)
+    shards += shardCount(page)
+    wanted += shardCount(page) * replicasWanted(ranges, page)
     leaderless += facts.leaderless.length
     for (const [node, places] of facts.places) if (up.has(node)) replicasUp += places.length
   }

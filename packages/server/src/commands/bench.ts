@@ -4,6 +4,7 @@ import type { LatencyTaxOptions } from '../bench/latency-tax.ts'
 import type { LeaderShiftCommandOptions } from '../bench/leader-shift.ts'
 import type { MapBenchCommandOptions } from '../bench/map.ts'
 import type { ReconnectOptions } from '../bench/reconnect.ts'
+import type { ScaleOptions } from '../bench/scale/run.ts'
 import type { OutageBenchOptions } from '../bench/outage.ts'
 
 export function addBenchCommands(program: Command): void {
@@ -98,6 +99,24 @@ export function addBenchCommands(program: Command): void {
       .option('--samples <n>', 'operations of each kind in each world (default 1000)'),
     async (options, signal) => (await import('../bench/outage.ts')).benchTls(options, signal),
   )
+  bench
+    .command('scale')
+    .summary('Run a region of a million shards through faults.')
+    .description(
+      'Runs etcd, NATS, a region server and a router, with simulated data nodes. A node dies, half of the nodes reconnect, NATS and ' +
+        'the server restart, and a zone is lost. Exit code 6 if a live node is declared dead, or the controller loses its election.',
+    )
+    .option('--shards <n>', 'number of shards', '1000000')
+    .option('--nodes <n>', 'number of simulated nodes', '10000')
+    .option('--calm <seconds>', 'length of each of the five pauses between faults', '90')
+    .option('--base-port <port>', 'first port of the region', '28000')
+    .option('--out <dir>', 'folder for scale.jsonl (default: bench/results)')
+    .addHelpText('after', '\nExample:\n  meridian bench scale --shards 100000 --nodes 1000 --calm 5')
+    .action(async (_: unknown, command: Command) => {
+      const { benchScale } = await import('../bench/scale/run.ts')
+      const context = contextOf(command)
+      context.exitWith(await benchScale(command.optsWithGlobals<ScaleOptions>(), context.signal))
+    })
   bench
     .command('reconnect')
     .summary('Measure what it costs a server when many clients come back.')

@@ -221,6 +221,8 @@ export interface HandOverShardResponse {
 
 export interface GetSnapshotRequest {
   stream: string;
+  /** Whether the caller reads `compressed`. */
+  readsZstd?: boolean | undefined;
 }
 
 export interface GetSnapshotResponse {
@@ -228,6 +230,10 @@ export interface GetSnapshotResponse {
   records: Record[];
   /** Digest of all records at the position; in the last chunk, empty before. */
   digest: string;
+  /** Instead of `records`: a message of this type that has them, compressed with Zstandard. */
+  compressed?:
+    | Buffer
+    | undefined;
   /** In the last chunk, in a world with TLS. */
   signed: SnapshotSignature | undefined;
 }
@@ -2391,13 +2397,16 @@ export const HandOverShardResponse: MessageFns<HandOverShardResponse> = {
 };
 
 function createBaseGetSnapshotRequest(): GetSnapshotRequest {
-  return { stream: "" };
+  return { stream: "", readsZstd: undefined };
 }
 
 export const GetSnapshotRequest: MessageFns<GetSnapshotRequest> = {
   encode(message: GetSnapshotRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.stream !== "") {
       writer.uint32(10).string(message.stream);
+    }
+    if (message.readsZstd !== undefined) {
+      writer.uint32(16).bool(message.readsZstd);
     }
     return writer;
   },
@@ -2423,6 +2432,14 @@ export const GetSnapshotRequest: MessageFns<GetSnapshotRequest> = {
             message.stream = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.readsZstd = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2437,7 +2454,7 @@ export const GetSnapshotRequest: MessageFns<GetSnapshotRequest> = {
 };
 
 function createBaseGetSnapshotResponse(): GetSnapshotResponse {
-  return { position: undefined, records: [], digest: "", signed: undefined };
+  return { position: undefined, records: [], digest: "", compressed: undefined, signed: undefined };
 }
 
 export const GetSnapshotResponse: MessageFns<GetSnapshotResponse> = {
@@ -2450,6 +2467,9 @@ export const GetSnapshotResponse: MessageFns<GetSnapshotResponse> = {
     }
     if (message.digest !== "") {
       writer.uint32(26).string(message.digest);
+    }
+    if (message.compressed !== undefined) {
+      writer.uint32(34).bytes(message.compressed);
     }
     if (message.signed !== undefined) {
       SnapshotSignature.encode(message.signed, writer.uint32(322).fork()).join();
@@ -2492,6 +2512,14 @@ export const GetSnapshotResponse: MessageFns<GetSnapshotResponse> = {
             }
 
             message.digest = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.compressed = Buffer.from(reader.bytes());
             continue;
           }
           case 40: {

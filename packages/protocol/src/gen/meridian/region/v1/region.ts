@@ -86,10 +86,12 @@ export interface ConfirmRangesResponse {
 
 export interface WatchAssignmentsRequest {
   nodeId: string;
+  /** Of the last message that this life of the node has applied, or zero. If it still fits, only changes are sent. */
+  digest: bigint;
 }
 
 export interface WatchAssignmentsResponse {
-  /** True for the first message: `shards` is everything, forget what is not in it. */
+  /** True for the first message, unless the digest fitted: `shards` is everything, forget what is not in it. */
   complete: boolean;
   shards: ShardRecord[];
   /** Shards this node no longer holds. */
@@ -101,6 +103,8 @@ export interface WatchAssignmentsResponse {
   revision: bigint;
   /** W3C traceparent of the change that this message tells, if it was traced. Else empty. */
   trace: string;
+  /** Stands for all records that the node has now. Zero: none. */
+  digest: bigint;
 }
 
 export interface ReleaseShardsRequest {
@@ -802,13 +806,19 @@ export const ConfirmRangesResponse: MessageFns<ConfirmRangesResponse> = {
 };
 
 function createBaseWatchAssignmentsRequest(): WatchAssignmentsRequest {
-  return { nodeId: "" };
+  return { nodeId: "", digest: 0n };
 }
 
 export const WatchAssignmentsRequest: MessageFns<WatchAssignmentsRequest> = {
   encode(message: WatchAssignmentsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nodeId !== "") {
       writer.uint32(10).string(message.nodeId);
+    }
+    if (message.digest !== 0n) {
+      if (BigInt.asUintN(64, message.digest) !== message.digest) {
+        throw new globalThis.Error("value provided for field message.digest of type fixed64 too large");
+      }
+      writer.uint32(17).fixed64(message.digest);
     }
     return writer;
   },
@@ -834,6 +844,14 @@ export const WatchAssignmentsRequest: MessageFns<WatchAssignmentsRequest> = {
             message.nodeId = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.digest = reader.fixed64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -848,7 +866,7 @@ export const WatchAssignmentsRequest: MessageFns<WatchAssignmentsRequest> = {
 };
 
 function createBaseWatchAssignmentsResponse(): WatchAssignmentsResponse {
-  return { complete: false, shards: [], removed: [], revision: 0n, trace: "" };
+  return { complete: false, shards: [], removed: [], revision: 0n, trace: "", digest: 0n };
 }
 
 export const WatchAssignmentsResponse: MessageFns<WatchAssignmentsResponse> = {
@@ -870,6 +888,12 @@ export const WatchAssignmentsResponse: MessageFns<WatchAssignmentsResponse> = {
     }
     if (message.trace !== "") {
       writer.uint32(42).string(message.trace);
+    }
+    if (message.digest !== 0n) {
+      if (BigInt.asUintN(64, message.digest) !== message.digest) {
+        throw new globalThis.Error("value provided for field message.digest of type fixed64 too large");
+      }
+      writer.uint32(49).fixed64(message.digest);
     }
     return writer;
   },
@@ -925,6 +949,14 @@ export const WatchAssignmentsResponse: MessageFns<WatchAssignmentsResponse> = {
             }
 
             message.trace = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 49) {
+              break;
+            }
+
+            message.digest = reader.fixed64() as bigint;
             continue;
           }
         }

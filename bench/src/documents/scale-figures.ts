@@ -1,0 +1,62 @@
+import { markdownTable } from './markdown-table.ts'
+
+/** One step of `meridian bench scale`. */
+export interface ScaleLine {
+  readonly bench: 'scale'
+  readonly step: string
+  readonly tookMs: number
+  /** Of the region server: CPU, delay of its event loop, resident memory. */
+  readonly cores: number
+  readonly loopP999Ms: number
+  readonly loopMaxMs: number
+  readonly memoryBytes: number
+  /** Of changes in the global tier that concern no node. Undefined: there were none. */
+  readonly commitP99Ms: number | undefined
+  /** Changes that were refused or not answered. */
+  readonly failed: number
+  /** Snapshots that a running router needed. */
+  readonly resyncs: number
+  readonly renewalsBytes: number
+  /** Leases of live nodes that ended before they were renewed. */
+  readonly lapses: number
+  /** Live nodes that were declared dead so far. */
+  readonly expired: number
+  readonly lostElection: boolean
+}
+
+interface ScaleRun {
+  readonly date: string
+  readonly cores: number
+  readonly cpu: string
+  readonly shards: number
+  readonly nodes: number
+}
+
+const whole = (value: number): string => Math.round(value).toLocaleString('en')
+
+/** The table of `meridian bench scale`. @param jsonl its results file; undefined when there is none */
+export function scaleFigures(jsonl: string | undefined): string {
+  if (jsonl === undefined) return 'Not measured yet: `./meridian bench scale`.'
+  const [run, ...lines] = jsonl
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line)) as [ScaleRun, ...ScaleLine[]]
+  const most = (of: (line: ScaleLine) => number): string => whole(Math.max(...lines.map(of)))
+  return [
+    `Run of ${run.date.slice(0, 10)} on ${run.cores} cores (${run.cpu}), ${whole(run.shards)} shards, ${whole(run.nodes)} nodes.`,
+    markdownTable(
+      1,
+      ['step', 's', 'cores', 'loop p99.9, ms', 'commit p99, ms', 'failed changes', 'ended leases', 'resyncs'],
+      lines.map(({ step, tookMs, cores, loopP999Ms, commitP99Ms, failed, lapses, resyncs }) => [
+        step,
+        (tookMs / 1000).toFixed(1),
+        cores.toFixed(2),
+        whole(loopP999Ms),
+        commitP99Ms === undefined ? '' : whole(commitP99Ms),
+        ...[failed, lapses, resyncs].map(whole),
+      ]),
+    ),
+    `Live nodes declared dead: ${most(({ expired }) => expired)}. Lost elections: ${lines.filter(({ lostElection }) => lostElection).length}. ` +
+      `Memory of the server: at most ${most(({ memoryBytes }) => memoryBytes / 1e6)} MB.`,
+  ].join('\n\n')
+}

@@ -1,0 +1,152 @@
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { distributionOf, scaleFigures } from '@meridian/bench'
+import type { ScaleLine } from '@meridian/bench'
+import { BASE_PORT_MAX, BASE_PORT_MIN, makeFolder } from '@meridian/deploy'
+import { systemClock } from '@meridian/loop'
+import { MeridianError, RENEWALS_KEY } from '@meridian/topology'
+import { wholeNumber } from '../../world.ts'
+import { resultsText, writeResults } from '../results.ts'
+import { GOAL_NOT_MET, RESULTS_DIR } from '../world-options.ts'
+import { KEYSPACE, startOf } from './layout.ts'
+import { ZONES } from './nodes.ts'
+import type { SimulatedNode } from './nodes.ts'
+import { startLargeRegion } from './region.ts'
+import type { LargeRegion } from './region.ts'
+import { Traffic } from './traffic.ts'
+
+const STEP_MS_MAX = 180_000
+
+export interface ScaleOptions {
+  readonly json?: boolean
+  readonly shards: string
+  readonly nodes: string
+  readonly calm: string
+  readonly basePort: string
+  readonly out?: string
+}
+
+/** `meridian bench scale`. @returns the exit code: 6 if a live node was declared dead, or the controller lost its election */
+export async function benchScale(
+  { json, out = RESULTS_DIR, ...given }: ScaleOptions,
+  signal: AbortSignal,
+): Promise<number> {
+  const nodes = wholeNumber('--nodes', given.nodes, 30, 16_000)
+  const shards = wholeNumber('--shards', given.shards, nodes, 2_000_000)
+  const calmMs = 1000 * wholeNumber('--calm', given.calm, 1, 3600)
+  const basePort = wholeNumber('--base-port', given.basePort, BASE_PORT_MIN, BASE_PORT_MAX)
+  await makeFolder(out)
+  await using open = new AsyncDisposableStack()
+  const dataDir = open.adopt(await mkdtemp(join(tmpdir(), 'meridian-scale-')), (made) => rm(made, { recursive: true }))
+  const region = await startLargeRegion({ nodes, basePort }, dataDir, open, signal)
+  const lines: ScaleLine[] = []
+  for await (const line of steps(region, shards, calmMs, signal)) {
+    process.stderr.write(`${line.step}: ${(line.tookMs / 1000).toFixed(1)} s\n`)
+    if (process.env['ZZ'])
+      console.error(JSON.stringify(line, (_, v) => (typeof v === 'number' ? +v.toPrecision(3) : v)))
+    lines.push(line)
+  }
+  const text = resultsText({ shards, nodes }, lines)
+  await writeResults(out, new Map([['scale.jsonl', text]]))
+  process.stdout.write(json === true ? text : `${scaleFigures(text)}\n`)
+  return lines.every(({ expired, lostElection }) => expired === 0 && !lostElection) ? 0 : GOAL_NOT_MET
+}
+
+async function* steps(
+  region: LargeRegion,
+  shards: number,
+  calmMs: number,
+  signal: AbortSignal,
+): AsyncGenerator<ScaleLine> {
+  const { nodes } = region
+  await using open = new AsyncDisposableStack()
+  let traffic: Traffic | undefined
+  let controller: string | undefined
+  const until = async (what: string, condition: () => boolean): Promise<void> => {
+    for (const endMs = performance.now() + STEP_MS_MAX; !condition(); await systemClock.sleep(50, signal))
+      if (performance.now() > endMs)
+        throw new MeridianError('UNAVAILABLE', `waited ${STEP_MS_MAX / 1000} s for ${what}`)
+  }
+  const sum = (of: (node: SimulatedNode) => number): number => nodes.reduce((total, node) => total + of(node), 0)
+  const served = () =>
+    until('shards and a lease on every node', () =>
+      nodes.every(
+        (node) => !node.isAlive || node.isExpired || (node.isAssigned && node.leaseEndMs > performance.now()),
+      ),
+    )
+
+  async function step(name: string, work: () => Promise<unknown>): Promise<ScaleLine> {
+    const [beganMs, lapsed] = [performance.now(), sum(({ lapses }) => lapses)]
+    await work()
+    const tookMs = performance.now() - beganMs
+    const { commitsMs = [], failed = 0, resyncs = 0 } = traffic?.take() ?? {}
+    const { cpuMs, ...server } = await region.figures()
+    const renewals = Buffer.from((await region.regional.get(RENEWALS_KEY))?.value ?? [])
+    const before = controller
+    controller = (JSON.parse(String(renewals)) as { elect: string }).elect
+    return {
+      bench: 'scale',
+      step: name,
+      tookMs,
+      cores: cpuMs / tookMs,
+      ...server,
+      commitP99Ms: commitsMs.length === 0 ? undefined : distributionOf(commitsMs).p99,
+      failed,
+      resyncs,
+      renewalsBytes: renewals.length,
+      lapses: sum(({ lapses }) => lapses) - lapsed,
+      expired: sum(({ isExpired }) => Number(isExpired)),
+      lostElection: before !== undefined && before !== controller,
+    }
+  }
+  const calm = () => step('calm', () => systemClock.sleep(calmMs, signal))
+  const restart = async (): Promise<void> => {
+    await region.stopServer()
+    controller = undefined
+    await region.startServer()
+    await served()
+  }
+  /** Resolves once other nodes lead all that these have led. */
+  const kill = async (dead: readonly SimulatedNode[]): Promise<void> => {
+    for (const node of dead) node.die()
+    for (const node of dead) {
+      const first = nodes.indexOf(node) - ZONES.indexOf(node.zone)
+      const others = nodes.slice(first, first + ZONES.length).filter(({ isAlive }) => isAlive)
+      await until('new leaders', () => node.led.keys().every((shard) => others.some(({ led }) => led.has(shard))))
+    }
+  }
+
+  for (const node of nodes) void node.run()
+  yield await step('all nodes register at once', served)
+  await region.stopServer()
+  await region.fill(shards)
+  yield await step('all nodes fetch all their shards', restart)
+  yield await calm()
+  yield await step('a router starts', () => (traffic = open.use(new Traffic(region))).start(shards, signal))
+  yield await calm()
+  const zone = nodes.filter((node) => node.zone === ZONES[0])
+  yield await step('a node dies', () => kill(zone.slice(0, 1)))
+  yield await step('half of the nodes reconnect', () => {
+    for (const node of nodes.slice(nodes.length / 2)) node.reconnect()
+    return served()
+  })
+  yield await step('NATS restarts, then calm', () => region.restartNats().then(() => systemClock.sleep(calmMs, signal)))
+  yield await step('the server restarts', restart)
+  yield await calm()
+  yield await step('a zone is lost', () => kill(zone))
+  yield await calm()
+  yield await step('router and nodes agree on all leaders', async () => {
+    await traffic?.stop()
+    const alive = new Map(nodes.filter(({ isAlive }) => isAlive).map((node) => [node.id, node]))
+    const agrees = (index: number): boolean => {
+      const found = traffic?.client.router.route(KEYSPACE, startOf(index))
+      return found?.ok === true && alive.get(found.route.leader)?.led.has(found.route.shardId) === true
+    }
+    for (let index = 0; index < shards; index += 1) {
+      if (!agrees(index)) await until(`the leader of shard number ${index}`, () => agrees(index))
+      // The nodes share this event loop.
+      if (index % 5000 === 0) await systemClock.sleep(1, signal)
+    }
+  })
+}
