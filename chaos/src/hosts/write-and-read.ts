@@ -6,9 +6,8 @@ import type { RegionClient } from './region-client.ts'
 
 /** Timeout of one request. Short, so that requests continue while a region is cut off. */
 const TIMEOUT_MS = 2000
-/** Short, because the time without a write is measured too. */
-const WRITE_PAUSE_MS = 75
-const READ_PAUSE_MS = 300
+const WRITE_PAUSE_MS = 400
+const READ_PAUSE_MS = 400
 
 // Writes new keys to each range, and reads the key that was written first, until it is stopped.
 await runRegionClient(async (own) => {
@@ -21,7 +20,7 @@ async function writeTo({ options, client, keyspace, signal }: RegionClient, pref
     await client.write(keyspace, [{ key, value: Buffer.from(`${options.region} ${number}`) }], {
       timeoutMs: TIMEOUT_MS,
     })
-    await delay(WRITE_PAUSE_MS)
+    await delay(options.writePauseMs ?? WRITE_PAUSE_MS)
   }
 }
 

@@ -22,7 +22,6 @@ const CLAIMS = new Set(['no-loss', 'declared', 'log-order', 'sample'])
 /** This source with a format of its own, so that every release has something to finalize. */
 const NEW: Program = {
   ...THIS_SOURCE,
-  main: sourceMainOf(THIS_SOURCE.home),
   env: { NODE_OPTIONS: `--import=${new URL('../test/next-format.ts', import.meta.url).href}` },
 }
 const [EAST, WEST, ASIA] = ['us-east', 'eu-west', 'ap-southeast'] as const

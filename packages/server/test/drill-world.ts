@@ -205,6 +205,7 @@ export class DrillWorld implements AsyncDisposable {
       servers,
       nats,
       tls: this.#certificate('operator'),
+      writePauseMs: 75,
       keyspace: KEYSPACE,
       prefixes: PREFIXES,
       voters: this.regions.map((each) => ({ region: each.id, clientUrl: each.voter })),

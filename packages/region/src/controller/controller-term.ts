@@ -31,7 +31,7 @@ import type { ControllerHealth } from './controller-health.ts'
 import type { OtherRegions } from '../other-regions.ts'
 import { replicasWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
-import { PAGE_PURPOSES } from '../pages/page-world.ts'
+import { loadsIn, PAGE_PURPOSES } from '../pages/page-world.ts'
 import type { RegionTiming } from '../region-timing.ts'
 import type { RegionView, Removal } from '../region-view.ts'
 import { nodeReports } from '../node-leases/node-reports.ts'
@@ -414,9 +414,12 @@ export class ControllerTerm implements AsyncDisposable {
     const { view, ranges, others } = this.#options
     return {
       nodes: view.nodeRecords(),
-      pages: new Map(view.pages),
+      pages: view.pages,
+      loads: loadsIn(view),
       // Leave out ranges whose page cannot be read. Otherwise they would look like ranges without a page.
-      ranges: [...ranges.ranges()].filter(({ rangeId }) => !view.unreadable.has(pageKey(rangeId))),
+      ranges: [...ranges.ranges()].filter(
+        ({ rangeId }) => view.unreadable.size === 0 || !view.unreadable.has(pageKey(rangeId)),
+      ),
       rangesRevision: ranges.revision,
       openings: ranges.openings,
       ownerPage: (id) => others.ownerPage(id),

@@ -82,7 +82,7 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
   for (const page of pages) {
     const { places } = factsOf(page)
     const count = wanted(page)
-    if (haveReplicas(page, count) && ![...lost].some((node) => places.has(node))) continue
+    if (haveReplicas(page, count) && lost.isDisjointFrom(places)) continue
     const spread = world.spread?.(page)
     for (const shard of page.shards) {
       const { replicas } = shard

@@ -1,5 +1,4 @@
 import { once } from 'node:events'
-import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -9,7 +8,7 @@ import {
   folderPortUses,
   loadRegionFolder,
   logFolder,
-  parseTopology,
+  loadTopology,
   privateFolder,
   regionProcesses,
   render,
@@ -23,11 +22,10 @@ import type { Store } from '@meridian/store'
 import { openEtcdStore } from '@meridian/store/etcd'
 import { encodePage, encodeRange, MeridianError, NEXT_RANGE_ID_KEY, pageKey, rangeKey } from '@meridian/topology'
 import { rangeSample } from '@meridian/topology/testing'
-import { parseDocument } from 'yaml'
 import { regionBinaries } from '../../binaries.ts'
 import { REGIONS } from '../../paths.ts'
 import { pagesOf } from './layout.ts'
-import { NODE_ADDRESS_END, SimulatedNode, ZONES } from './nodes.ts'
+import { NODE_ADDRESS_END, SimulatedNode } from './nodes.ts'
 import { NOTHING, Pipe } from './pipe.ts'
 import type { ServerFigures } from './server.ts'
 
@@ -111,11 +109,8 @@ export async function startLargeRegion(
 }
 
 async function renderRegion(dataDir: string, basePort: number) {
-  const file = join(REGIONS, 'topology.yaml')
-  const topology = parseDocument(await readFile(file, 'utf8'))
-  topology.set('basePort', basePort)
-  topology.set('tls', 'insecure')
-  topology.set('regions', [{ id: REGION, zones: ZONES, address: '127.0.0.1', etcdMembers: 1, servers: 1, nodes: 3 }])
-  await writeRendered(join(dataDir, 'regions'), render(parseTopology(String(topology), file)))
+  const topology = await loadTopology(join(REGIONS, 'topology.yaml'))
+  const regions = topology.regions.filter(({ id }) => id === REGION)
+  await writeRendered(join(dataDir, 'regions'), render({ ...topology, basePort, tls: undefined, regions }))
   return loadRegionFolder(join(dataDir, 'regions', REGION))
 }
