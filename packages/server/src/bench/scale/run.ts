@@ -43,8 +43,6 @@ export async function benchScale(
   const lines: ScaleLine[] = []
   for await (const line of steps(region, shards, calmMs, signal)) {
     process.stderr.write(`${line.step}: ${(line.tookMs / 1000).toFixed(1)} s\n`)
-    if (process.env['ZZ'])
-      console.error(JSON.stringify(line, (_, v) => (typeof v === 'number' ? +v.toPrecision(3) : v)))
     lines.push(line)
   }
   const text = resultsText({ shards, nodes }, lines)
