@@ -1,28 +1,36 @@
 import { nodeEpoch, nodeId, token } from '@meridian/topology'
 import { expect, it } from 'vitest'
-import { checkLeader } from './check-leader.ts'
+import { checkLeader, withLeaderOf } from './check-leader.ts'
 
-const leader = { nodeId: nodeId('n1'), address: 'n1:1', nodeEpoch: nodeEpoch(1) }
-const newest = { token: token(4, 2), role: 'owner', leader } as const
-const standby = { ...newest, role: 'standby', ownerToken: token(4, 7), ownerLeader: nodeId('far') } as const
+const led = (epoch: number, by?: string) => {
+  const leader = by === undefined ? undefined : { nodeId: nodeId(by), address: '', nodeEpoch: nodeEpoch(1) }
+  return { token: token(4, epoch), role: 'owner', leader } as const
+}
+const oldStandby = { ...led(2), role: 'standby' } as const
+const standby = { ...oldStandby, ownerToken: token(4, 7), ownerLeader: nodeId('far') }
+
+/** At a replica that has promised g4.e2. */
+const check = (records: readonly Parameters<typeof withLeaderOf>[1][], from: string, epoch: number) => () =>
+  checkLeader({ newest: records.at(-1), leaders: records.reduce(withLeaderOf, []), promised: token(4, 2) }, from, token(4, epoch))
 
 it.each([
-  ['the leader', newest, 'n1', token(4, 2)],
-  ['a leader of whom the region has not told yet', newest, 'n2', token(4, 3)],
-  ['an earlier one, whom the promise refuses', newest, 'n2', token(4, 1)],
-  ['anybody, while the region has told nothing', undefined, 'n2', token(4, 2)],
-  ['the leader in the owner region', standby, 'far', token(4, 7)],
-  [
-    'a leader in the owner region whom a server of 0.2.0 does not name',
-    { ...newest, role: 'standby' } as const,
-    'n2',
-    token(4, 2),
-  ],
-])('lets %s send entries', (_, record, from, offered) => {
-  expect(() => checkLeader(record, from, offered)).not.toThrow()
+  ['the leader', [led(2, 'n1')], 'n1', 2],
+  ['the leader before, until the next one has sealed', [led(2, 'n1'), led(3), led(4, 'n2')], 'n1', 2],
+  ['a token that the replica refuses as untold', [led(2, 'n1')], 'n2', 3],
+  ['a token that the replica refuses as too low', [led(2, 'n1')], 'n2', 1],
+  ['the leader in the owner region', [standby], 'far', 7],
+  ['a leader in the owner region whom a server of 0.2.0 does not name', [oldStandby], 'n2', 2],
+])('passes %s', (_, records, from, epoch) => {
+  expect(check(records, from, epoch)).not.toThrow()
 })
 
-it('refuses another node that uses the token of the leader', () => {
-  expect(() => checkLeader(newest, 'n2', token(4, 2))).toThrow('n2 does not lead the shard under g4.e2: n1 does')
-  expect(() => checkLeader(standby, 'n1', token(4, 7))).toThrow('n1 does not lead the shard under g4.e7: far does')
+it.each([
+  ['of the leader', [led(2, 'n1')], 2, 'n1'],
+  ['of the leader in the owner region', [standby], 7, 'far'],
+  ['of the leader before', [led(2, 'n1'), led(3, 'n2')], 2, 'n1'],
+  ['of a shard without a leader', [led(2, 'n1'), led(3)], 3, 'no known node'],
+  ['that the region has skipped', [led(2, 'n1'), led(4, 'n2')], 3, 'no known node'],
+  ['that was promised before a restart', [], 2, 'no known node'],
+])('refuses another node with the token %s', (_, records, epoch, leader) => {
+  expect(check(records, 'thief', epoch)).toThrow(`thief does not lead the shard under g4.e${epoch}: ${leader} does`)
 })

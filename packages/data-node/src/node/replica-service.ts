@@ -3,7 +3,6 @@ import type { GetLoadResponse } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
 import { MeridianError, nodeId } from '@meridian/topology'
-import { checkLeader } from '../fence/check-leader.ts'
 import type { ConfirmedIndex } from '../replica/freshness.ts'
 import type { ReplicaRequest, ReplicaResponse } from '../replica/replica-message.ts'
 import { fromWireStateRequest, toWireStateResponse } from '../wire-state.ts'
@@ -30,8 +29,12 @@ export function replicaService(options: ReplicaServiceOptions): Service {
     shardId: string,
     from: string,
     request: ReplicaRequest & { kind: K },
+    fromAddress?: string,
   ): Promise<ReplicaResponse & { kind: K }> => {
-    const response = await replica(shardId).replicaRequest(from === '' ? undefined : nodeId(from), request)
+    const host = replica(shardId)
+    const response = await (request.kind === 'seal' || request.kind === 'append'
+      ? host.leaderRequest(from, request, fromAddress)
+      : host.replicaRequest(from === '' ? undefined : nodeId(from), request))
     if (response.kind === 'refused') throw new MeridianError(response.code, 'the replica refused')
     if (response.kind !== request.kind) throw new Error(`${request.kind} answered by ${response.kind}`)
     // Checked just above. The compiler cannot narrow one union by a field of another.
@@ -42,7 +45,6 @@ export function replicaService(options: ReplicaServiceOptions): Service {
       Promise.resolve({ shards: shardCounts(options.hosts().values(), request), ...options.speed() }),
     seal: async (request) => {
       const token = fromWireToken(request.token)
-      checkLeader(replica(request.shardId).newest, request.from, token)
       const sealed = await ask(request.shardId, request.from, { kind: 'seal', token })
       return {
         promised: toWireToken(sealed.promised),
@@ -52,11 +54,7 @@ export function replicaService(options: ReplicaServiceOptions): Service {
       }
     },
     append: async (request) => {
-      const token = fromWireToken(request.token)
-      const host = replica(request.shardId)
-      checkLeader(host.newest, request.from, token)
-      host.fedBy(request.from, request.fromAddress, token)
-      const appended = await ask(request.shardId, request.from, fromWireAppend(request))
+      const appended = await ask(request.shardId, request.from, fromWireAppend(request), request.fromAddress)
       return {
         promised: toWireToken(appended.promised),
         matched: appended.matched,

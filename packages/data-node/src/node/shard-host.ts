@@ -11,6 +11,8 @@ import {
 } from '@meridian/topology'
 import type { Key, KeyRange, NodeEpoch, NodeId, OperationId, ShardId, Token } from '@meridian/topology'
 import type { ShardRole, ShardView } from '../fence/admit.ts'
+import { checkLeader, withLeaderOf } from '../fence/check-leader.ts'
+import type { ToldLeaders } from '../fence/check-leader.ts'
 import { highestTold } from '../fence/check-promise.ts'
 import type { ReplicaAddress, ShardRecord } from '../fence/shard-record.ts'
 import { mergePieces } from '../replica/absorb.ts'
@@ -61,7 +63,8 @@ interface Waiting {
 
 /** A request of a leader that came before the record that names it. */
 interface EarlyRequest {
-  readonly event: ReplicaEvent & { readonly kind: 'request' }
+  readonly request: ReplicaRequest
+  readonly handle: () => void
   readonly untilMs: number
 }
 
@@ -72,6 +75,7 @@ export class ShardHost {
   readonly #options: ShardHostOptions
   readonly #state: ReplicaState
   #newest: ShardRecord | undefined
+  #leaders: ToldLeaders = []
   /**
    * Since when this node has data of the shard that its region did not assign to it, and that nobody asked for. The data
    * stays until `Leftovers` deletes it. Undefined while the node has the shard.
@@ -232,6 +236,7 @@ export class ShardHost {
     // A record with an equal token is the same decision, perhaps with newer addresses and learners. If it is older,
     // learners may be missing for a while, but nothing else: a freeze is fixed with the token.
     this.#newest = record
+    this.#leaders = withLeaderOf(this.#leaders, record)
     this.#unusedSinceMs = undefined
     const ids = (replicas: readonly ReplicaAddress[]): NodeId[] => replicas.map((replica) => replica.nodeId)
     this.#step({
@@ -366,6 +371,20 @@ export class ShardHost {
     })
   }
 
+  /**
+   * A seal or append of a node that says that it leads.
+   *
+   * @param address see `fedBy`
+   * @throws MeridianError FORBIDDEN if it does not
+   */
+  leaderRequest(from: string, request: ReplicaRequest, address = ''): Promise<ReplicaResponse> {
+    this.used()
+    return this.#answer(from === '' ? undefined : nodeId(from), request, () => {
+      checkLeader({ newest: this.#newest, leaders: this.#leaders, promised: this.#state.promised }, from, request.token)
+      if (request.kind === 'append') this.fedBy(from, address, request.token)
+    })
+  }
+
   replicaRequest(from: NodeId | undefined, request: ReplicaRequest): Promise<ReplicaResponse> {
     this.used()
     const answer = this.#answer(from, request)
@@ -384,15 +403,25 @@ export class ShardHost {
     return isUrgent ? undefined : this.#options.budget?.take(this.shardId, to, bytes)
   }
 
-  #answer(from: NodeId | undefined, request: ReplicaRequest): Promise<ReplicaResponse> {
-    return new Promise((resolve) => {
+  /** @param admit called just before the request is handled, which may be after a wait; throws to refuse it */
+  #answer(from: NodeId | undefined, request: ReplicaRequest, admit?: () => void): Promise<ReplicaResponse> {
+    return new Promise((resolve, reject) => {
       const id = ++this.#ids
       this.#replies.set(id, resolve)
-      const event = { kind: 'request', id, from, request } as const
+      const handle = (): void => {
+        try {
+          admit?.()
+        } catch (error) {
+          this.#replies.delete(id)
+          reject(error)
+          return
+        }
+        this.#step({ kind: 'request', id, from, request })
+      }
       // The record of a new leader reaches the replicas at about the same time as the leader's first request.
       if (isEarly(this.#state, request) && this.#early.length < NODE_LIMITS.earlyRequestsMax)
-        this.#early = [...this.#early, { event, untilMs: this.#options.clock.nowMs() + NODE_LIMITS.earlyMsMax }]
-      else this.#step(event)
+        this.#early = [...this.#early, { request, handle, untilMs: this.#options.clock.nowMs() + NODE_LIMITS.earlyMsMax }]
+      else handle()
     })
   }
 
@@ -406,9 +435,9 @@ export class ShardHost {
     const early = this.#early
     if (early.length === 0) return
     const nowMs = this.#options.clock.nowMs()
-    const waits = ({ event, untilMs }: EarlyRequest): boolean => nowMs < untilMs && isEarly(this.#state, event.request)
+    const waits = ({ request, untilMs }: EarlyRequest): boolean => nowMs < untilMs && isEarly(this.#state, request)
     this.#early = early.filter(waits)
-    for (const each of early) if (!this.#early.includes(each)) this.#step(each.event)
+    for (const each of early) if (!this.#early.includes(each)) each.handle()
   }
 
   /** Stops all work. Callers that still wait get "unknown". */
