@@ -116,16 +116,19 @@ export class TlsIdentity implements Disposable {
   }
 }
 
-/** Why a certificate is not that of `host:port`; undefined if it is. */
-export const certificateComplaint = (address: string, certificate: PeerCertificate): Error | undefined =>
-  checkServerIdentity(hostOf(address), certificate)
+/** Why the names in a certificate, as Node prints them, are not those of the wanted kind of server; undefined if they are. */
+type NamesCheck = (names: string | undefined) => Error | undefined
+
+/** Why a certificate is not that of the wanted server at `host:port`; undefined if it is. */
+export const certificateComplaint = (address: string, certificate: PeerCertificate, kind: NamesCheck): Error | undefined =>
+  checkServerIdentity(hostOf(address), certificate) ?? kind(certificate.subjectaltname)
 
 /**
  * Options with which grpc-js checks that the certificate of a server is for `host:port`. Without them it sends the host as
  * the name of the server, and Node refuses that for an IP address.
  */
-export const serverCheck = (address: string) => ({
-  verify: { checkServerIdentity: (_: string, found: PeerCertificate) => certificateComplaint(address, found) },
+export const serverCheck = (address: string, kind: NamesCheck) => ({
+  verify: { checkServerIdentity: (_: string, found: PeerCertificate) => certificateComplaint(address, found, kind) },
   channel: { 'grpc.ssl_target_name_override': isIP(hostOf(address)) === 0 ? hostOf(address) : 'localhost' },
 })
 

@@ -1,3 +1,4 @@
+import { ROLES } from '@meridian/topology'
 import type { Identity, Role } from '@meridian/topology'
 import type * as generated from './generated.ts'
 
@@ -237,3 +238,14 @@ export const isRegional = (permission: Permission): boolean =>
 
 /** They show the state of the whole world, also to those who may change only one region. */
 export const VIEWS: readonly Permission[] = ['status:read', 'map:read']
+
+const SERVED_BY: Partial<Record<string, readonly Role[]>> = {
+  DataService: ['node'],
+  ReplicaService: ['node'],
+  ProcessService: ['server', 'node'],
+  RouteService: ['client'],
+} satisfies Partial<Record<keyof Services, readonly Role[]>>
+
+/** Whose answers a caller believes. @param service its full name; anybody may serve those of gRPC, such as health */
+export const servedBy = (service: string): readonly Role[] =>
+  service.startsWith('meridian.') ? (SERVED_BY[service.slice(service.lastIndexOf('.') + 1)] ?? ['server']) : ROLES

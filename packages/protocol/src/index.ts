@@ -1,4 +1,4 @@
-export { ACCESS, isRegional, PERMISSIONS, ruleOf, VIEWS } from './access-table.ts'
+export { ACCESS, isRegional, PERMISSIONS, ruleOf, servedBy, VIEWS } from './access-table.ts'
 export type { Permission, Reach, Rule } from './access-table.ts'
 export * from './generated.ts'
 export { ERROR_TABLE, errorOfStatus } from './error-table.ts'

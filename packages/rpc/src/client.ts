@@ -3,7 +3,9 @@ import type { ServiceError } from '@grpc/grpc-js'
 import type { MessageClock } from '@meridian/hlc'
 import { currentTrace, serverCheck, tracedFrom } from '@meridian/loop'
 import type { TlsIdentity } from '@meridian/loop'
-import { isProxied, MeridianError } from '@meridian/topology'
+import { servedBy } from '@meridian/protocol'
+import { hasRole, isProxied, MeridianError, ROLES } from '@meridian/topology'
+import type { Role } from '@meridian/topology'
 import type { Channel, StreamOptions, UnaryOptions } from './channel.ts'
 import { methodPath } from './definition.ts'
 import type { MethodDefinition, RequestOf, ResponseOf, ServiceDefinition } from './definition.ts'
@@ -19,7 +21,10 @@ import type { Via } from './transport.ts'
  */
 export class GrpcChannel implements Channel {
   readonly address: string
-  readonly #client: Client
+  readonly #via: Via
+  /** Each connects only to a process with one of its roles. Most channels need one. */
+  readonly #clients: { readonly roles: readonly Role[]; readonly client: Client }[] = []
+  #isClosed = false
   readonly #hlc: MessageClock | undefined
   readonly #login: (() => Promise<string>) | undefined
 
@@ -27,14 +32,30 @@ export class GrpcChannel implements Channel {
     this.address = address
     this.#hlc = via.hlc
     this.#login = via.tls && via.login
+    this.#via = via
+  }
+
+  /** The role is checked in the handshake, so that no request and no login reaches the wrong process. */
+  #clientFor({ fullName }: ServiceDefinition): Client {
+    const roles = this.#via.tls === undefined ? ROLES : servedBy(fullName)
+    const known = this.#clients.find((each) => each.roles.every((role) => roles.includes(role)))
+    if (known !== undefined) return known.client
+    const client = this.#open(roles)
+    this.#clients.push({ roles, client })
+    if (this.#isClosed) client.close()
+    return client
+  }
+
+  #open(roles: readonly Role[]): Client {
+    const [address, via] = [this.address, this.#via]
     const dialled = via.proxy ?? via.dial ?? address
     // The certificate is for the host of the address, wherever the connection leads.
-    const check = serverCheck(address)
+    const check = serverCheck(address, hasRole(roles))
     const channelCredentials =
       via.tls === undefined
         ? credentials.createInsecure()
         : experimental.createCertificateProviderChannelCredentials(via.tls, via.tls, check.verify)
-    this.#client = new Client(dialled, channelCredentials, {
+    return new Client(dialled, channelCredentials, {
       // grpc-js sets the same option when the environment names a proxy.
       ...(via.proxy === undefined ? {} : { 'grpc.http_connect_target': `dns:${address}` }),
       'grpc.enable_http_proxy': via.proxy === undefined && isProxied(dialled, process.env) ? 1 : 0,
@@ -82,7 +103,7 @@ export class GrpcChannel implements Channel {
         reject(new MeridianError('UNAVAILABLE', `${this.address}: not sent, because the caller cancelled the call`))
         return
       }
-      const call = this.#client.makeUnaryRequest(
+      const call = this.#clientFor(service).makeUnaryRequest(
         methodPath(service, method),
         (message: RequestOf<M>) => encodeMessage(method.requestType, message, this.#hlc),
         (bytes: Buffer): ResponseOf<M> => decodeMessage(method.responseType, bytes, this.#hlc),
@@ -108,7 +129,7 @@ export class GrpcChannel implements Channel {
     options: StreamOptions,
   ): AsyncGenerator<ResponseOf<M>> {
     options.signal.throwIfAborted()
-    const call = this.#client.makeServerStreamRequest(
+    const call = this.#clientFor(service).makeServerStreamRequest(
       methodPath(service, method),
       (message: RequestOf<M>) => encodeMessage(method.requestType, message, this.#hlc),
       (bytes: Buffer): ResponseOf<M> => decodeMessage(method.responseType, bytes, this.#hlc),
@@ -128,7 +149,8 @@ export class GrpcChannel implements Channel {
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    this.#client.close()
+    this.#isClosed = true
+    for (const { client } of this.#clients) client.close()
     return Promise.resolve()
   }
 }

@@ -41,9 +41,9 @@ it('a server knows its callers by their certificates, and refuses before it read
       services: [implement(LeadershipServiceDefinition, { handOverShard: heard })],
     }),
   )
-  const as = async (path: string) => {
+  const as = async (path: string, { address } = server) => {
     const pool = opened.use(new ChannelPool({ tls: await certificate(path) }))
-    const channel = pool.channel(server.address)
+    const channel = pool.channel(address)
     const order = { operation: '', shardId: '', target: '' }
     return {
       handOver: () => clientOf(LeadershipServiceDefinition, channel).handOverShard(order, call),
@@ -64,5 +64,12 @@ it('a server knows its callers by their certificates, and refuses before it read
     message: expect.stringContaining('node us-east-n1 may not call LeadershipService/HandOverShard'),
   })
   expect(await node.isServing()).toBe(true)
+
+  // A node of the same machine has got the port of the server.
+  const services = [implement(LeadershipServiceDefinition, { handOverShard: heard })]
+  const tls = await certificate('us-east/us-east-n1')
+  const misled = await as('clients/alice', opened.use(await serve({ listen: '127.0.0.1:0', log: silentLogger, tls, services })))
+  expect(await misled.isServing()).toBe(true)
+  await expect(misled.handOver()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   expect(parsed).toHaveBeenCalledTimes(2)
 })

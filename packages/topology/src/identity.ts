@@ -38,3 +38,19 @@ export function identityIn(subjectAltName: string | undefined): Identity | undef
 
 /** How messages name it: `node us-east-n1`, `alice`. */
 export const identityText = ({ role, name }: Identity): string => (role === 'client' ? name : `${role} ${name}`)
+
+/**
+ * Checks the names in the certificate of a server: an error unless it has one of these roles. All processes of a machine have
+ * its host name, so that alone does not tell them apart.
+ */
+export const hasRole =
+  (roles: readonly Role[]) =>
+  (subjectAltName: string | undefined): Error | undefined => {
+    const found = identityIn(subjectAltName)
+    if (found !== undefined && roles.includes(found.role)) return undefined
+    const who = found === undefined ? 'a certificate without an identity' : identityText(found)
+    return new Error(`${who} answered in place of a process of the kind ${roles.join(' or ')}`)
+  }
+
+/** The name of the client certificate that may do everything in a new world, until somebody can give roles. */
+export const FIRST_OPERATOR = 'admin'

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import type { ConnectionOptions as ConnectionOptionsOfNode } from 'node:tls'
 import { backoffMs, certificateComplaint, LoopScope, systemClock, TLS_FILES } from '@meridian/loop'
 import type { Logger, TlsIdentity } from '@meridian/loop'
-import { MeridianError } from '@meridian/topology'
+import { hasRole, MeridianError } from '@meridian/topology'
 import { connect, headers } from '@nats-io/transport-node'
 import type {
   ConnectionOptions,
@@ -313,7 +313,7 @@ function tlsOptions({ folder }: TlsIdentity, servers: readonly string[]): TlsOpt
     keyFile: join(folder, TLS_FILES.key),
     // The client tells the host only if it is a name, and not an IP address.
     checkServerIdentity: (_, certificate) => {
-      const wrong = servers.map((server) => certificateComplaint(new URL(server).host, certificate))
+      const wrong = servers.map((server) => certificateComplaint(new URL(server).host, certificate, hasRole(['nats'])))
       return wrong.includes(undefined) ? undefined : wrong[0]
     },
   }

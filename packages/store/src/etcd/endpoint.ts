@@ -3,7 +3,7 @@ import { connectivityState, credentials as grpcCredentials, experimental, Metada
 import { Host } from 'etcd3/lib/connection-pool.js'
 import { serverCheck } from '@meridian/loop'
 import type { TlsIdentity } from '@meridian/loop'
-import { isProxied, MeridianError } from '@meridian/topology'
+import { hasRole, isProxied, MeridianError } from '@meridian/topology'
 
 export type Service = 'KV' | 'Watch' | 'Lease' | 'Maintenance' | 'Cluster'
 
@@ -65,7 +65,7 @@ export class EtcdEndpoint {
   /** @param ownConnection the connection is not shared with other objects of this process, and closes with this one */
   constructor(url: string, tls: TlsIdentity | undefined, ownConnection: boolean) {
     this.url = url
-    const check = serverCheck(new URL(url).host)
+    const check = serverCheck(new URL(url).host, hasRole(['etcd', 'etcd-global']))
     const isSecure = url.startsWith('https:')
     this.#host = new Host(url, isSecure ? channelCredentials(url, tls, check) : grpcCredentials.createInsecure(), {
       ...CHANNEL_OPTIONS,
