@@ -1,12 +1,13 @@
 import type { ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
 import { ServerInterceptingCall } from '@grpc/grpc-js'
 import type { Metadata, ServerInterceptor } from '@grpc/grpc-js'
-import { lifeLeftMs } from '@meridian/loop'
+import { lifeLeftMs, systemClock } from '@meridian/loop'
 import type { Logger, TlsIdentity } from '@meridian/loop'
 import { ruleOf } from '@meridian/protocol'
 import type { Permission, Rule } from '@meridian/protocol'
 import { identityIn, MeridianError, messageOf } from '@meridian/topology'
 import type { Identity } from '@meridian/topology'
+import { processLimits } from './caller-limits.ts'
 import { endAfter } from './connection-end.ts'
 import { methodPath } from './definition.ts'
 import { toStatus } from './errors.ts'
@@ -20,7 +21,7 @@ import type { Caller, Service } from './service.ts'
 export type Authorize = (
   caller: Identity,
   permission: Permission,
-  metadata: Metadata,
+  metadata: Pick<Metadata, 'get'>,
 ) => Caller | string | Promise<Caller | string>
 
 /** Every certificate of the role `client` has all permissions. */
@@ -39,6 +40,7 @@ export class AccessControl {
   readonly #authorize: Authorize
   readonly #log: Logger
   readonly #connections = new WeakMap<ServerHttp2Session, { readonly caller: Identity | undefined }>()
+  readonly #limitProcess = processLimits(() => systemClock.nowMs())
   readonly #callers = new WeakMap<Metadata, Caller>()
 
   /** @throws MeridianError CONFIG_INVALID if the own certificate has no identity */
@@ -87,7 +89,7 @@ export class AccessControl {
     if (refusal !== undefined) throw forbidden(refusal)
   }
 
-  /** @throws MeridianError FORBIDDEN */
+  /** @throws MeridianError FORBIDDEN, OVERLOADED */
   async #admit(path: string, call: InterceptedCall, metadata: Metadata): Promise<void> {
     const caller = this.#identify(call)
     if (caller === undefined) throw forbidden(`the certificate of ${call.getPeer()} ${UNNAMED}`)
@@ -95,6 +97,7 @@ export class AccessControl {
     const rule = this.#rules.get(path)
     const refusal = callRefusal(path.slice(path.lastIndexOf('.') + 1), rule, caller, this.#own)
     if (refusal !== undefined) throw forbidden(refusal)
+    if (caller.role !== 'client') this.#limitProcess(caller, path)
     const who =
       caller.role === 'client' && rule?.permission !== undefined
         ? await this.#authorize(caller, rule.permission, metadata)

@@ -2,7 +2,7 @@ import { Metadata } from '@grpc/grpc-js'
 import type { Permission } from '@meridian/protocol'
 import type { Identity } from '@meridian/topology'
 import { expect, it } from 'vitest'
-import { LIMITS, SHARED_LIMIT, withLimits } from './caller-limits.ts'
+import { LIMITS, PROCESS_LIMITS, processLimits, SHARED_LIMIT, withLimits } from './caller-limits.ts'
 
 function limited() {
   let nowMs = 0
@@ -52,4 +52,17 @@ it('when many call too often, reads are refused first, then changes, and never a
   expect(await answers()).toEqual([true, true, true, true, false])
   pass(4000)
   expect(await answers()).not.toContain(false)
+})
+
+it('a process that calls too often waits; its renewals and 10,000 other nodes do not', () => {
+  let nowMs = 0
+  const limit = processLimits(() => nowMs)
+  const call = (name: string, method: string) =>
+    limit({ world: 'w', region: 'us', role: 'node', name }, `/meridian.region.v1.NodeService/${method}`)
+  for (let i = 0; i < PROCESS_LIMITS['other calls'].burst; i += 1) call('thief', 'RegisterNode')
+  expect(() => call('thief', 'WatchAssignments')).toThrow('node thief makes more than 200 other calls per second')
+  call('thief', 'RenewNode')
+  for (let i = 0; i < 10_000; i += 1) call(`n${i}`, 'RegisterNode')
+  nowMs += 1000
+  call('thief', 'RegisterNode')
 })

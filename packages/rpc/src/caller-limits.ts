@@ -1,5 +1,6 @@
 import type { Permission } from '@meridian/protocol'
 import { identityText, MeridianError } from '@meridian/topology'
+import type { Identity } from '@meridian/topology'
 import type { Authorize } from './access-control.ts'
 
 /** Calls to one process at once, and per second from then on. */
@@ -8,10 +9,7 @@ interface Rate {
   readonly perS: number
 }
 
-/**
- * For each person or application. Renewals and fencing come before all of these: only processes call them, and those have
- * no limit.
- */
+/** For each person or application. Calls of processes come before all of these: see `PROCESS_LIMITS`. */
 export const LIMITS = {
   'calls for a failover': { burst: 1000, perS: 100 },
   changes: { burst: 500, perS: 50 },
@@ -31,14 +29,7 @@ const RESERVED: Partial<Record<Kind, number>> = { changes: 0, 'reads of state': 
 
 /** Refuses calls of somebody who makes too many. If all together make too many, it refuses reads first, then changes. */
 export function withLimits(authorize: Authorize, nowMs: () => number): Authorize {
-  const buckets = new Map<string, { left: number; readonly atMs: number }>()
-  const filled = (name: string, { burst, perS }: Rate) => {
-    const now = nowMs()
-    const { left, atMs } = buckets.get(name) ?? { left: burst, atMs: now }
-    const bucket = { left: Math.min(burst, left + ((now - atMs) / 1000) * perS), atMs: now }
-    buckets.set(name, bucket)
-    return bucket
-  }
+  const filled = tokenBuckets(nowMs)
   return async (client, permission, metadata) => {
     const caller = await authorize(client, permission, metadata)
     if (typeof caller === 'string') return caller
@@ -65,4 +56,58 @@ function kindOf(permission: Permission): Kind {
   // A backup reads and writes data too.
   if (/^(data|backup):/.test(permission)) return 'reads and writes of data'
   return permission.endsWith(':read') ? 'reads of state' : 'changes'
+}
+
+/**
+ * For each process, by its certificate. There is no limit for all together, so the size of a region does not matter, and each
+ * kind has its own, so no other call can delay a renewal or a seal.
+ */
+export const PROCESS_LIMITS = {
+  renewals: { burst: 2000, perS: 200 },
+  /** A node seals all shards that it gets at once. */
+  seals: { burst: 50_000, perS: 5000 },
+  /** Each write and each quorum read needs one. More than one core of a node can send, so it never slows them. */
+  'calls for reads and writes': { burst: 100_000, perS: 10_000 },
+  'calls about replicas': { burst: 20_000, perS: 2000 },
+  'other calls': { burst: 2000, perS: 200 },
+} as const satisfies Record<string, Rate>
+
+/** The result takes the path of a gRPC method. It throws MeridianError OVERLOADED if that process makes too many such calls. */
+export function processLimits(nowMs: () => number): (caller: Identity, path: string) => void {
+  const filled = tokenBuckets(nowMs)
+  return (caller, path) => {
+    const [kind, who] = [processKindOf(path), identityText(caller)]
+    const own = filled(`${kind} ${who}`, PROCESS_LIMITS[kind])
+    if (own.left < 1)
+      throw new MeridianError('OVERLOADED', `${who} makes more than ${PROCESS_LIMITS[kind].perS} ${kind} per second`)
+    own.left -= 1
+  }
+}
+
+function processKindOf(path: string): keyof typeof PROCESS_LIMITS {
+  switch (path.slice(path.lastIndexOf('/') + 1)) {
+    case 'RenewNode':
+    case 'StandStill':
+      return 'renewals'
+    case 'Seal':
+      return 'seals'
+    case 'Append':
+    case 'ConfirmToken':
+    case 'ConfirmRanges':
+      return 'calls for reads and writes'
+    default:
+      return path.includes('.ReplicaService/') ? 'calls about replicas' : 'other calls'
+  }
+}
+
+/** The result tells how many calls are left to a name now. The caller takes its own from them. */
+function tokenBuckets(nowMs: () => number): (name: string, rate: Rate) => { left: number } {
+  const buckets = new Map<string, { left: number; readonly atMs: number }>()
+  return (name, { burst, perS }) => {
+    const now = nowMs()
+    const { left, atMs } = buckets.get(name) ?? { left: burst, atMs: now }
+    const bucket = { left: Math.min(burst, left + ((now - atMs) / 1000) * perS), atMs: now }
+    buckets.set(name, bucket)
+    return bucket
+  }
 }
