@@ -367,16 +367,23 @@ describe('meridian up', () => {
     // Last, because nobody knows what a call without a meaning may change.
     const [region] = (await readWorldFile(data)).regions
     const random = seededRandom(seedOf('garbage'))
-    using tls = await TlsIdentity.open(certificate, silentLogger)
-    await using pool = new ChannelPool({ hosts: region?.hosts ?? {}, proxy: region?.proxy ?? '', tls })
     const begunMs = performance.now()
-    for (const [address, services] of [
-      [region?.servers[0], SERVER_SERVICES],
-      [region?.nodes[0]?.address, NODE_SERVICES],
+    // Each kind of caller reaches other handlers.
+    for (const [name, own] of [
+      ['local', {}],
+      ['us-east-s1', {}],
+      ['us-east-n3', { nodeId: 'us-east-n3', from: 'us-east-n3' }],
     ] as const) {
-      const { calls, failed } = await sendGarbage(pool.channel(address ?? ''), services, () => random.next())
-      expect(calls).toBeGreaterThan(20)
-      expect(failed).toEqual([])
+      using tls = await TlsIdentity.open(join(data, 'certs/issued', name), silentLogger)
+      await using pool = new ChannelPool({ hosts: region?.hosts ?? {}, proxy: region?.proxy ?? '', tls })
+      for (const [address, services] of [
+        [region?.servers[0], SERVER_SERVICES],
+        [region?.nodes[0]?.address, NODE_SERVICES],
+      ] as const) {
+        const { calls, failed } = await sendGarbage(pool.channel(address ?? ''), services, () => random.next(), own)
+        expect(calls).toBeGreaterThan(20)
+        expect.soft(failed).toEqual([])
+      }
     }
     process.stdout.write(`calls without a meaning took ${Math.round(performance.now() - begunMs)} ms\n`)
     expect((await meridian(data, 'status')).code).toBe(0)

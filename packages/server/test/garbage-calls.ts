@@ -1,5 +1,5 @@
 import * as protocol from '@meridian/protocol'
-import type { Channel, ServiceDefinition } from '@meridian/rpc'
+import type { Channel, MethodDefinition, ServiceDefinition } from '@meridian/rpc'
 import { isMeridianError } from '@meridian/topology'
 
 const CALL_MS_MAX = 2000
@@ -16,33 +16,40 @@ export const SERVER_SERVICES = SERVICES.filter(({ fullName }) => !OF_NODES.inclu
 export const NODE_SERVICES = SERVICES.filter(({ fullName }) => OF_NODES.includes(fullName))
 
 /**
- * Calls every unary method several times, with fields that are missing, too large or of no meaning.
+ * Calls every method several times, with fields that are missing, too large or of no meaning.
  *
  * @param random from 0 to 1
+ * @param own fields that are not garbage, in the requests that have them: a process gets past the door only with its own name
  * @returns the number of calls, and the methods that failed instead of refusing them
  */
-export async function sendGarbage(channel: Channel, services: readonly ServiceDefinition[], random: () => number) {
+export async function sendGarbage(channel: Channel, services: readonly ServiceDefinition[], random: () => number, own: object = {}) {
   const failed = new Set<string>()
   let calls = 0
   const methods = services.flatMap((service) => Object.values(service.methods).map((method) => ({ service, method })))
   const send = async ({ service, method }: (typeof methods)[number]): Promise<void> => {
-    let request: unknown
-    try {
-      request = method.requestType.decode(Uint8Array.from(garbage(random, 2)))
-    } catch {
-      // The server would not read it either: `protocol/garbage.prop.test.ts`.
-      return
-    }
+    const request = { ...readableGarbage(method, random), ...own }
     calls += 1
     try {
-      await channel.unary(service, method, request, { timeoutMs: CALL_MS_MAX })
+      if (method.responseStream)
+        await Array.fromAsync(channel.stream(service, method, request, { signal: AbortSignal.timeout(CALL_MS_MAX) }))
+      else await channel.unary(service, method, request, { timeoutMs: CALL_MS_MAX })
     } catch (error) {
       if (!isMeridianError(error) || error.code === 'INTERNAL') failed.add(`${method.name}: ${String(error)}`)
     }
   }
   for (let round = 0; round < 4; round += 1)
-    await Promise.all(methods.filter(({ method }) => !method.responseStream).map(send))
+    await Promise.all(methods.map(send))
   return { calls, failed: [...failed] }
+}
+
+function readableGarbage({ requestType }: MethodDefinition, random: () => number): object {
+  for (;;) {
+    try {
+      return Object(requestType.decode(Uint8Array.from(garbage(random, 2))))
+    } catch {
+      // The server would not read it either: `protocol/garbage.prop.test.ts`.
+    }
+  }
 }
 
 /** Fields 1 to 8 in the format of protobuf. */
