@@ -114,6 +114,7 @@ export const ACCESS: AccessTable = {
     getEvacuation: { permission: 'status:read' },
     failOverRegion: inRegion('region:failover'),
     probeRegion: { processes: servers },
+    confirmSilence: { processes: servers },
     predictRegionLoss: { permission: 'status:read' },
     listRegions: { permission: 'status:read' },
     removeRegion: { permission: 'region:remove' },

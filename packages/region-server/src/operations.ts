@@ -19,7 +19,7 @@ import type { Page, RangeId, RegionId } from '@meridian/topology'
 import type { Feed } from './map/feed.ts'
 import { askLogPositions } from './node-positions.ts'
 import { placesIn, RangeLoads } from './range-loads.ts'
-import { regionProbes } from './region-probes.ts'
+import { regionProbes, silenceQuestions } from './region-probes.ts'
 import { regionSights } from './region-sights.ts'
 import type { ServerParts } from './services.ts'
 import { standbyFactsOf } from './standby-facts.ts'
@@ -104,6 +104,7 @@ export function composeOperations(sources: OperationSources): Operations {
     address,
     timing: TAKEOVER_TIMING,
     standbyFacts,
+    askAboutSilence: silenceQuestions(sources, pool),
     importance: (range) => loads.load(range)?.writesPerS ?? 0,
     ...(sources.gate === undefined ? {} : { gate: sources.gate }),
     clock,

@@ -1,7 +1,8 @@
-import type { RegionProbes } from '@meridian/global'
+import type { AskAboutSilence, RegionProbes } from '@meridian/global'
 import { RegionServiceDefinition } from '@meridian/protocol'
 import { clientOf, isRunning } from '@meridian/rpc'
 import type { ChannelPool } from '@meridian/rpc'
+import { MeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { anyServer } from './any-server.ts'
 import type { ServerParts } from './services.ts'
@@ -35,3 +36,13 @@ export function regionProbes(
       }),
   }
 }
+
+/** One server that confirms is enough: another one may have just started. */
+export const silenceQuestions =
+  ({ globalView }: Pick<ServerParts, 'globalView'>, pool: ChannelPool): AskAboutSilence =>
+  (asked, silence, signal) =>
+    anyServer(asked, globalView.regions.get(asked)?.servers ?? [], async (address) => {
+      const client = clientOf(RegionServiceDefinition, pool.channel(address))
+      const { isSilent } = await client.confirmSilence(silence, { timeoutMs: PROBE_MS_MAX, signal })
+      if (!isSilent) throw new MeridianError('REGION_BUSY', `${address} does not find ${silence.region} silent`)
+    })

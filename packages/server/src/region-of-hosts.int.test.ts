@@ -246,6 +246,7 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
     ]
     const ofServers = [
       'MapService/getSnapshot',
+      'RegionService/confirmSilence',
       'RegionService/probeRegion',
       'ReplicaService/absorbShard',
       'ReplicaService/checkMergeSize',

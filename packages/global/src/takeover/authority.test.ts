@@ -3,7 +3,7 @@ import { LoopScope } from '@meridian/loop'
 import { ManualClock } from '@meridian/loop/testing'
 import { coordinate, electionPrefix } from '@meridian/store'
 import { MemoryCluster } from '@meridian/store/memory'
-import { keyOfText, memberKey, OWNERSHIP_BATCH_MAX, regionId, regionLeaseKey, waitMsOf } from '@meridian/topology'
+import { keyOfText, MeridianError, memberKey, OWNERSHIP_BATCH_MAX, regionId, regionLeaseKey, waitMsOf } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import { Authority, AUTHORITY_ROLE } from './authority.ts'
@@ -86,6 +86,23 @@ async function world(ranges: number, owner = EAST, standbys = [WEST, SOUTH]) {
 const taking = (term: bigint) => takeoverOperation(EAST, term)
 
 describe('the failover controller', () => {
+  it('takes nothing until another region confirms the silence, and records which one did', async () => {
+    await using w = await world(1)
+    await w.first.stop()
+    let isConfirmed = false
+    await w.serve('b', {
+      askAboutSilence: () => (isConfirmed ? Promise.resolve() : Promise.reject(new MeridianError('REGION_BUSY', 'no'))),
+    })
+    await w.seconds(10)
+    w.alive.delete(EAST)
+    await w.seconds(20)
+    expect(w.owners()).toEqual({ [EAST]: 1 })
+    isConfirmed = true
+    await w.seconds(2)
+    expect(w.owners()).toEqual({ [WEST]: 1 })
+    expect(w.first.view.journal.get(taking(2n))).toMatchObject({ note: expect.stringContaining(`${SOUTH} confirms it`) })
+  })
+
   it('takes over the ranges of a silent region in batches, and records the reason in the journal', async () => {
     await using w = await world(100)
     await w.seconds(10)

@@ -14,6 +14,8 @@ import type { RegionLeaseRecord } from '../region-lease/region-lease.ts'
 import { removedIn, wasRemoved } from '../region-lease/region-registry.ts'
 import { lookAtLeases, verdictOf } from './lease-watch.ts'
 import type { LeaseLook, RegionVerdict } from './lease-watch.ts'
+import { secondRegion } from './second-region.ts'
+import type { AskAboutSilence } from './second-region.ts'
 import { takeBatches } from './take-batches.ts'
 import { forecastLoss, initialTakeover, objectionTo, step } from './takeover-core.ts'
 import type {
@@ -65,6 +67,8 @@ export interface AuthorityOptions {
   /** Ranges with a higher value are taken first. Default: all are equal. */
   readonly importance?: (range: RangeId) => number
   readonly gate?: TakeGate
+  /** Absent: no other region is asked before a takeover. */
+  readonly askAboutSilence?: AskAboutSilence
   readonly observer?: (event: TakeEvent) => void
   readonly clock: Clock
   readonly wallMs: () => number
@@ -212,7 +216,8 @@ export class Authority {
       const signal = AbortSignal.any([ended, leadership.lost])
       let revision: Revision | undefined
       try {
-        revision = await this.#do(effect, leadership, signal)
+        const due = effect.kind === 'declare' ? await this.#confirmed(effect, signal) : effect
+        revision = due && (await this.#do(due, leadership, signal))
       } catch (error) {
         if (!signal.aborted) {
           unless(error)
@@ -221,6 +226,17 @@ export class Authority {
       }
       if (this.#acting === acting) this.#dispatch({ kind: 'settled', region: effect.region, revision })
     })
+  }
+
+  /** The same takeover with the word of another region in its note. Undefined if none has confirmed it yet. */
+  async #confirmed(effect: TakeoverEffect & { kind: 'declare' }, signal: AbortSignal): Promise<typeof effect | undefined> {
+    const { askAboutSilence, region: own, log } = this.#options
+    if (askAboutSilence === undefined) return effect
+    const { region, counter, note } = effect
+    const evidence = await secondRegion(askAboutSilence, own, this.regions(), { region, counter }, signal)
+    if (evidence !== undefined) return { ...effect, note: `${note}; ${evidence}` }
+    log.warn({ region }, 'no takeover yet: no other region confirms the silence')
+    return undefined
   }
 
   /** @returns revision of the last commit; undefined if nothing was changed */

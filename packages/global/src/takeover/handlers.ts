@@ -1,7 +1,7 @@
 import type { PlannedTransfer, RegionServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
-import { formatMs, MeridianError, operationId, regionLeaseKey, waitMsOf } from '@meridian/topology'
+import { formatMs, MeridianError, operationId, regionId, regionLeaseKey, waitMsOf } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { remembered, toldOperation } from '../journal/handlers.ts'
@@ -16,6 +16,7 @@ import { doubtAboutSilence } from './confirm-silence.ts'
 import type { RegionProbes } from './confirm-silence.ts'
 import { regionLoss } from './region-loss.ts'
 import type { FailOverPlan, RegionVerbs } from './region-verbs.ts'
+import { confirms } from './second-region.ts'
 
 export interface TakeoverParts extends JournalParts {
   readonly globalView: JournalParts['globalView'] & Pick<GlobalView, 'record'>
@@ -30,7 +31,7 @@ export function takeoverHandlers(
   parts: () => TakeoverParts,
 ): Pick<
   HandlersOf<typeof RegionServiceDefinition>,
-  'drainRegion' | 'undrainRegion' | 'failOverRegion' | 'probeRegion' | 'predictRegionLoss'
+  'drainRegion' | 'undrainRegion' | 'failOverRegion' | 'probeRegion' | 'confirmSilence' | 'predictRegionLoss'
 > {
   return {
     drainRegion: async (request, call) => {
@@ -71,6 +72,9 @@ export function takeoverHandlers(
       const server = parts()
       return { answering: [...(await server.probes.fromHere(knownRegion(server, request.region)))] }
     },
+
+    confirmSilence: ({ region, counter }) =>
+      Promise.resolve({ isSilent: confirms(parts().authority.regions(), { region: regionId(region), counter }) }),
 
     predictRegionLoss: async (request, call) => {
       const server = parts()
