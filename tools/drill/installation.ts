@@ -28,11 +28,11 @@ const STEPS: readonly Step[] = [
 meridian region render
 meridian certs init
 meridian certs issue
-meridian certs issue --client me
+meridian certs issue --client admin
 mkdir /etc/meridian/tls
 cp -r /var/lib/meridian/certs/issued/*/* /etc/meridian/tls/
 chown -R meridian /etc/meridian/tls
-as_user() { setpriv --reuid=meridian --regid=meridian --clear-groups --reset-env env -C / MERIDIAN_TLS=/etc/meridian/tls/me meridian "$@"; }
+as_user() { setpriv --reuid=meridian --regid=meridian --clear-groups --reset-env env -C / MERIDIAN_TLS=/etc/meridian/tls/admin meridian "$@"; }
 for region in us-east eu-west ap-southeast; do as_user region up $region >/root/$region.log 2>&1 & done
 for _ in $(seq 120); do if as_user --server 127.0.0.1:24020 keyspace create k --owner us-east; then break; fi; sleep 1; done
 as_user --server 127.0.0.1:24020 range open k/

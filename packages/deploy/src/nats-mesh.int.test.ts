@@ -143,7 +143,7 @@ it('only region servers publish the feed, each for its region; clients only foll
   const life = { nowMs: Date.now(), lifeMs: 3_600_000 }
   await initCerts(folder.path, world, life.nowMs)
   await issueCerts(folder.path, world, 'us-east', life)
-  const router = await issueClient(folder.path, world, { region: 'us-east', name: 'router' }, life)
+  const router = await issueClient(folder.path, world, { region: 'us-east', name: 'router', feed: true }, life)
   await writeRendered(join(folder.path, 'regions'), render(world))
   const dataDir = join(folder.path, '.data')
   await privateFolder(dataDir)

@@ -3,9 +3,10 @@ import { serversOfRegion } from '@meridian/deploy'
 import type { NodePlace, ProcessConfig } from '@meridian/deploy'
 import { systemClock } from '@meridian/loop'
 import type { Logger, TlsIdentity } from '@meridian/loop'
+import { withLimits } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
 import { openNodeMetrics } from './monitoring/node-metrics.ts'
-import { NodeAccess } from './node-access.ts'
+import { AskedRoles } from './asked-roles.ts'
 import { PROTO_DIR } from './paths.ts'
 
 export interface DataNodeOptions {
@@ -25,7 +26,7 @@ export async function startDataNode(options: DataNodeOptions): Promise<AsyncDisp
   await using started = new AsyncDisposableStack()
   const regionServers = serversOfRegion(config)
   const access =
-    tls && started.use(new NodeAccess({ regionServers, dial: { hosts: config.hosts, tls }, clock: systemClock, log }))
+    tls && started.use(new AskedRoles({ regionServers, dial: { hosts: config.hosts, tls }, clock: systemClock, log }))
   const node = await DataNode.start({
     nodeId: place.id,
     region: config.region,
@@ -47,7 +48,7 @@ export async function startDataNode(options: DataNodeOptions): Promise<AsyncDisp
     dial: { hosts: config.hosts, tls },
     protoDir: PROTO_DIR,
     services,
-    ...(access === undefined ? {} : { authorize: access.authorize }),
+    ...(access === undefined ? {} : { authorize: withLimits(access.authorize, () => systemClock.nowMs()) }),
     ...(config.timing.deleteAfterMs === undefined ? {} : { deleteAfterMs: config.timing.deleteAfterMs }),
     bounds: boundsUnder(config.timing.regionLeaseMs),
     onBroken: (error) => onFailure('storage', error),

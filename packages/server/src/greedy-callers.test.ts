@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { connect as connectTls } from 'node:tls'
 import { fileURLToPath } from 'node:url'
 import { loadTopology, splitHostPort } from '@meridian/deploy'
-import { initCerts, issueClient, LOOPBACK_HOSTS } from '@meridian/deploy/certs'
+import { initCerts, issueCerts, issueClient, LOOPBACK_HOSTS } from '@meridian/deploy/certs'
 import { aborted, silentLogger, TlsIdentity } from '@meridian/loop'
 import { MapServiceDefinition } from '@meridian/protocol'
 import { CONNECTION_LIMITS, GrpcChannel, implement, isServing, serve } from '@meridian/rpc'
@@ -26,6 +26,7 @@ const { lookEveryMs, messageMs, idleMs, handshakesPerAddress } = CONNECTION_LIMI
 
 const certificates = new AsyncDisposableStack()
 let opened = new AsyncDisposableStack()
+let own: TlsIdentity
 let alice: TlsIdentity
 let thief: TlsIdentity
 
@@ -38,6 +39,8 @@ beforeAll(async () => {
     await issueClient(path, topology, { region: 'us-east', name, hosts: LOOPBACK_HOSTS }, life)
     return certificates.use(await TlsIdentity.open(join(path, 'issued/clients', name), silentLogger))
   }
+  await issueCerts(path, topology, 'us-east', life)
+  own = certificates.use(await TlsIdentity.open(join(path, 'issued/us-east/us-east-s1'), silentLogger))
   alice = await issue('alice')
   thief = await issue('thief')
   // The tests decide when the server looks at its connections.
@@ -70,7 +73,7 @@ async function start(limits: Partial<ConnectionLimits> = {}, refusal?: string) {
       listen: '127.0.0.1:0',
       services: [map],
       log: { ...silentLogger, warn: (fields) => void ('limit' in fields && reached.push(fields['limit'])) },
-      tls: alice,
+      tls: own,
       authorize: (caller) => refusal ?? caller,
       drainMs: 0,
       limits,

@@ -25,7 +25,7 @@ it('somebody who has logged in has the roles of his name and groups, also while 
   const life = { nowMs: Date.now(), lifeMs: 3_600_000 }
   await initCerts(folder.path, topology, life.nowMs)
   await issueCerts(folder.path, topology, 'us-east', life)
-  await issueClient(folder.path, topology, { region: 'us-east', name: 'alice' }, life)
+  await issueClient(folder.path, topology, { region: 'us-east', name: 'admin' }, life)
   const certificate = (path: string): string => join(folder.path, 'issued', path)
   await using rig = await openOperationRig()
   await using issuer = await startIssuer()
@@ -51,7 +51,7 @@ it('somebody who has logged in has the roles of his name and groups, also while 
     const sink = { write: (chunk: string | Uint8Array) => (out += String(chunk)) }
     const program = createProgram({
       version: '1',
-      env: { MERIDIAN_TLS: certificate('clients/alice'), MERIDIAN_LOGIN: login },
+      env: { MERIDIAN_TLS: certificate('clients/admin'), MERIDIAN_LOGIN: login },
       write: { stdout: sink, stderr: sink },
     })
     addClientCommands(program)
@@ -75,17 +75,17 @@ it('somebody who has logged in has the roles of his name and groups, also while 
   expect(await run('login')).toContain('this world has no issuer')
   expect(await run(`access issuer ${issuer.url}`)).toContain('people log in at')
   await run('access grant group:sre region-operator')
-  await run('access grant client:alice security-officer')
+  await run('access grant client:admin security-officer')
   const bob = { email: 'bob@example.com', groups: 'sre' }
   expect(await logIn(bob)).toContain('logged in')
   expect((await stat(login)).mode & 0o777).toBe(0o600)
   expect(await run('whoami')).toContain('names: user:bob@example.com group:sre\nroles: region-operator')
-  expect(await run('access revoke client:alice')).toContain('FORBIDDEN')
+  expect(await run('access revoke client:admin')).toContain('FORBIDDEN')
 
   const { url } = issuer
   await issuer[Symbol.asyncDispose]()
   expect(await run('whoami')).toContain('group:sre')
   expect(await run('login')).toContain(`${url} did not log you in`)
-  expect(await run('whoami')).toContain('names: client:alice\nroles: security-officer')
-  expect(await run('route k/x')).toContain('FORBIDDEN: client:alice needs the permission map:read')
+  expect(await run('whoami')).toContain('names: client:admin\nroles: security-officer')
+  expect(await run('route k/x')).toContain('FORBIDDEN: client:admin needs the permission map:read')
 })

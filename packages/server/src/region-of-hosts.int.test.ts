@@ -122,8 +122,8 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
         { nowMs: Date.now() - agoMs, lifeMs: HOUR_MS },
         certificate(name),
       )
-    await client('operator', authorities)
-    const program = { ...THIS_SOURCE, env: { MERIDIAN_TLS: certificate('operator') } }
+    await client('admin', authorities)
+    const program = { ...THIS_SOURCE, env: { MERIDIAN_TLS: certificate('admin') } }
     const servers = machines.slice(0, 2).map(({ address }) => `${address}:${BASE_PORT + 20}`)
     const nats = machines.slice(0, 2).map(({ address }) => `nats://${address}:${BASE_PORT + 2}`)
     const voter = `https://${machines[0]?.address}:${BASE_PORT}`
@@ -166,7 +166,7 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
       keyspace: 'k',
       prefixes: [PREFIX],
       voters: [],
-      tls: certificate('operator'),
+      tls: certificate('admin'),
     }
     const writer = running.use(new HostClient(rest, THIS_SOURCE, 'write-and-read', options))
     const writtenAfter = (from: number) =>
@@ -196,11 +196,13 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
       withOpen('global etcd, clients', 'regional etcd, clients', 'NATS, clients'),
       withOpen('regional etcd, clients', 'regional etcd, peers'),
     ])
-    expect(await served(rest, of('operator'), of('eu-west-etcd-global'))).toEqual([
+    await client('bob', authorities)
+    expect(await served(rest, of('bob'), of('admin'), of('eu-west-etcd-global'))).toEqual([
+      withOpen(),
       withOpen('NATS, clients'),
       withOpen('global etcd, clients', 'global etcd, peers'),
     ])
-    const strangers = [of('stranger'), of('late'), { ca: certificate('operator') }, 'plain'] as const
+    const strangers = [of('stranger'), of('late'), { ca: certificate('admin') }, 'plain'] as const
     expect(await served(rest, ...strangers)).toEqual(strangers.map(() => []))
 
     const [server, node] = [20, 40].map((offset) => `${first.host.address}:${BASE_PORT + offset}`)
@@ -268,7 +270,7 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
     expect(stolen.flatMap(({ answers }) => answers)).toEqual(Array(7).fill('FORBIDDEN'))
 
     const shown = async () => {
-      const [replies = []] = await probeFrom(rest, { listeners, callers: [of('operator')] })
+      const [replies = []] = await probeFrom(rest, { listeners, callers: [of('admin')] })
       return replies.map(({ certificate: fingerprint }) => fingerprint)
     }
     const old = await shown()
@@ -284,36 +286,37 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
 
     // One person for each role, with the name of the role.
     const people = BUILT_IN_ROLES.map(({ name }) => name)
-    for (const name of ['bob', ...people]) await client(name, authorities)
+    for (const name of people) await client(name, authorities)
     const as = async (who: string, line: string): Promise<string> => {
       const { out, err } = await second.meridian('--tls', certificate(who), ...line.split(' '))
       return out + err
     }
-    expect(await as('bob', 'access grant client:bob viewer')).toContain('everybody may do everything until')
+    expect(await as('bob', 'access grant client:bob viewer')).toContain('FORBIDDEN')
+    expect(await as('admin', 'access grant client:bob viewer')).toContain('client:admin may do everything until')
     const grants = people.map((name) => ({ subject: `client:${name}`, roles: [name] }))
     const granting: Theft = {
-      folder: certificate('operator'),
+      folder: certificate('admin'),
       targets: [],
       attacks: grants.map((request) => ({ target: server, method: 'AccessService/grantRoles', request })),
     }
     const roles = 'application global-operator security-officer'
-    expect(await as('operator', `access grant client:operator ${roles}`)).toBe(`client:operator: ${roles}\n`)
+    expect(await as('admin', `access grant client:admin ${roles}`)).toBe(`client:admin: ${roles}\n`)
     expect(JSON.parse(await runOn(rest, STOLEN, [granting]))[0].answers).toEqual(people.map(() => 'OK'))
     expect(await as('bob', 'range list')).toContain('us-east')
-    expect(await as('bob', 'access revoke client:operator')).toContain(
+    expect(await as('bob', 'access revoke client:admin')).toContain(
       'FORBIDDEN: client:bob needs the permission access',
     )
     await waitFor('the roles at the nodes', async () => (await as('bob', 'get k/x')).includes('permission data:read'), {
       timeoutMs: 30_000,
     })
-    expect(await as('operator', 'access grant client:bob region-operator@us-east')).toContain('@us-east')
+    expect(await as('admin', 'access grant client:bob region-operator@us-east')).toContain('@us-east')
     const isRegional = async () =>
       (await as('bob', `backup create --to ${folder.path}/none`)).includes('this concerns the whole world')
     await waitFor('the role for one region', isRegional, { timeoutMs: 60_000 })
     expect(await as('bob', 'rebalance us-east --dry-run')).not.toContain('FORBIDDEN')
-    expect(await as('operator', 'audit log --since 2m')).toContain('operator (security-officer)')
+    expect(await as('admin', 'audit log --since 2m')).toContain('admin (security-officer)')
     // There is only one operator here.
-    expect(await as('operator', 'access second-person off')).toBe('one person is enough\n')
+    expect(await as('admin', 'access second-person off')).toBe('one person is enough\n')
 
     const { shardId, token, leader } = JSON.parse((await second.meridian('--json', 'route', 'k/a')).out)
     const processes: Record<Exclude<Role, 'client'>, string> = {

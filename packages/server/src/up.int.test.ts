@@ -138,6 +138,10 @@ describe('meridian up', () => {
     idle.on('error', () => {}).resume()
     const route = JSON.parse(await ask('/v1/route/places/zebra'))
     expect(route).toMatchObject({ region: 'ap-southeast', start: 't', end: null, address: expect.any(String) })
+    const certs = join(data, 'certs')
+    expect((await meridian(data, 'certs', 'issue', '--client', 'eve', '--dir', certs)).code).toBe(0)
+    for (const stolen of ['clients/eve', 'us-east-n1'])
+      expect((await secureGet(`https://${listen}/v1/route/places/zebra`, join(certs, 'issued', stolen))).text).toContain('FORBIDDEN')
 
     const changes = await openSecure(`https://${listen}/v1/changes?keyspace=places`, certificate)
     let told = ''

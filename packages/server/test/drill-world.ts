@@ -241,8 +241,8 @@ export class DrillWorld implements AsyncDisposable {
     await initCerts(authorities, topology, life.nowMs)
     await issueCerts(authorities, topology, undefined, life, (_, name) => this.#certificate(name))
     const hosts = [...new Set(REGIONS.flatMap((id) => accessNames(topology.name, id, 'server')))]
-    const operator = { region: REGIONS[0], name: 'operator', hosts }
-    await issueClient(authorities, topology, operator, life, this.#certificate(operator.name))
+    const operator = { region: REGIONS[0], name: 'admin', hosts }
+    await issueClient(authorities, topology, operator, life, this.#certificate('operator'))
   }
 
   async #down(): Promise<void> {

@@ -72,8 +72,8 @@ function addGrant(group: Command): void {
     .command('grant')
     .summary('Give roles to somebody.')
     .description(
-      'Gives roles to a client certificate, to a person of the issuer or to a group. Everybody may do everything until a ' +
-        'client certificate is security-officer. So give that role last, after those of your applications. ROLE@REGION is a ' +
+      'Gives roles to a client certificate, to a person of the issuer or to a group. In a new world, client:admin may do ' +
+        'everything, until a client certificate is security-officer. Then it has only the roles that it was given. ROLE@REGION is a ' +
         'role for one region.',
     )
     .argument('<who>', WHO)

@@ -7,7 +7,7 @@ const listed = (names: readonly string[]): string => printable(names.join(' '))
 
 /** Printed while `isOpen`. */
 export const OPEN =
-  'everybody may do everything until a client certificate is security-officer: meridian access grant client:NAME security-officer'
+  'client:admin may do everything until a client certificate is security-officer: meridian access grant client:NAME security-officer'
 
 export function accessLines({ grants, roles }: GetAccessResponse, layout: Layout): string[] {
   const table = (titles: readonly [string, string], rows: readonly (readonly [string, readonly string[]])[]) =>

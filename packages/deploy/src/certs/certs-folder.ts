@@ -2,7 +2,7 @@ import { globSync } from 'node:fs'
 import { rename, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { TLS_FILES } from '@meridian/loop'
-import { MeridianError, parseIdentity } from '@meridian/topology'
+import { FIRST_OPERATOR, MeridianError, parseIdentity } from '@meridian/topology'
 import { fileRefusal } from '../file-refusal.ts'
 import { readIfThere } from '../rendered-folder.ts'
 import type { Topology } from '../topology.ts'
@@ -91,15 +91,18 @@ export async function issueCerts(
   return Promise.all(wanted.map((each) => issue(dir, topology.name, each, life, folderOf(each.machine, each.name))))
 }
 
-/** A certificate for somebody who connects without being part of a region: a person or an application. */
+/**
+ * A certificate for somebody who connects without being part of a region: a person or an application. NATS knows no roles, so
+ * the certificate says whether he may follow the feed. By default only the first operator may.
+ */
 export const issueClient = (
   dir: string,
   topology: Topology,
-  { region, name, hosts = [] }: Pick<Subject, 'region' | 'name'> & Partial<Subject>,
+  { region, name, hosts = [], feed = name === FIRST_OPERATOR }: Pick<Subject, 'region' | 'name'> & Partial<Subject> & { readonly feed?: boolean | undefined },
   life: Life,
   folder = join(dir, ISSUED, 'clients', name),
 ): Promise<Issued> => {
-  const access = accessNames(topology.name, region, 'client')
+  const access = feed ? accessNames(topology.name, region, 'client') : []
   return issue(dir, topology.name, { region, name, role: 'client', hosts: [...hosts, ...access] }, life, folder)
 }
 

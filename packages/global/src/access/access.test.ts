@@ -29,13 +29,15 @@ it('every permission is in a built-in role, and each of their permissions exists
   expect(used.filter((pattern) => !PERMISSIONS.some((permission) => covers([pattern], permission)))).toEqual([])
 })
 
-it('everybody may do everything until a client certificate can give roles, then nobody without a role', () => {
+it('nobody may do anything without a role, except for admin until a client certificate can give roles', () => {
   const prepared = grantRoles(grantRoles(NO_ACCESS, BOB, [OFFICER]), 'client:shop', ['application'])
   expect(isOpen(prepared)).toBe(true)
-  expect(rightsOf(prepared, ['client:eve']).permissions).toEqual(['*:*'])
+  expect(rightsOf(prepared, ['client:admin']).permissions).toEqual(['*:*'])
+  expect(allowing(prepared, ['client:eve', 'user:admin'], 'map:read')).toBeUndefined()
+  expect(allowing(prepared, ['client:shop'], 'access:change')).toBeUndefined()
   const closed = grantRoles(prepared, ALICE, [OFFICER])
   expect(isOpen(closed)).toBe(false)
-  expect(rightsOf(closed, ['client:eve'])).toEqual({ roles: [], permissions: ['identity:read'] })
+  expect(rightsOf(closed, ['client:admin'])).toEqual({ roles: [], permissions: ['identity:read'] })
   expect(rightsOf(closed, ['client:shop']).roles).toEqual(['application'])
   expect(rightsOf('unreadable', [ALICE])).toEqual({ roles: [], permissions: ['identity:read'] })
 })

@@ -40,7 +40,8 @@ export function accessHandlers(parts: () => AccessParts): HandlersOf<typeof Acce
       return Promise.resolve({
         subjects: [...subjects],
         roles: [...roles],
-        permissions: [...permissions],
+        // Without TLS, nothing is checked.
+        permissions: caller === undefined ? ['*:*'] : [...permissions],
         issuer,
         proposals: access === 'unreadable' ? [] : waiting(access, parts().wallMs()).map(wireProposal),
       })

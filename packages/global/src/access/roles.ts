@@ -1,4 +1,5 @@
 import type { Permission } from '@meridian/protocol'
+import { FIRST_OPERATOR } from '@meridian/topology'
 import type { Identity } from '@meridian/topology'
 import type { AccessRecord, Grant, Pattern, Subject, WorldRole } from './access-record.ts'
 
@@ -10,6 +11,7 @@ const VIEWS: readonly Permission[] = ['status:read', 'map:read']
 export const BUILT_IN_ROLES: readonly WorldRole[] = [
   { name: 'viewer', permissions: VIEWS },
   { name: 'application', permissions: ['map:read', 'data:read', 'data:write'] },
+  { name: 'router', permissions: ['map:read', 'access:read'] },
   { name: 'shard-operator', permissions: [...VIEWS, 'shard:*'] },
   {
     name: 'region-operator',
@@ -61,7 +63,7 @@ export function covers(held: readonly Pattern[], wanted: Permission): boolean {
 }
 
 /**
- * Whether everybody may do everything: until a client certificate can give roles. A person or a group is not enough: their
+ * Whether the world is new: until a client certificate can give roles. A person or a group is not enough: their
  * tokens need the issuer, and a name that is spelled wrong would lock everybody out. A certificate can be issued for any name.
  */
 export function isOpen(access: AccessRecord): boolean {
@@ -70,6 +72,10 @@ export function isOpen(access: AccessRecord): boolean {
     subject.startsWith('client:') && officers.some(({ name }) => roles.includes(name))
   return !access.grants.some(isOfficer)
 }
+
+/** Somebody has to give the first roles. In a new world, one name may do everything; all others need roles from the start. */
+export const isFirstOperator = (access: AccessRecord, subjects: readonly Subject[]): boolean =>
+  subjects.includes(`client:${FIRST_OPERATOR}`) && isOpen(access)
 
 export interface Rights {
   readonly roles: readonly string[]
@@ -108,7 +114,7 @@ export function rightsOf(access: AccessRecord | 'unreadable', subjects: readonly
   const told = held.flatMap(({ permissions, region }) =>
     permissions.map((pattern) => (region === undefined ? pattern : `${pattern}@${region}`)),
   )
-  const permissions = isOpen(access) ? ['*:*'] : [IDENTITY, ...told]
+  const permissions = isFirstOperator(access, subjects) ? ['*:*'] : [IDENTITY, ...told]
   return { roles: held.map(({ name }) => name), permissions: [...new Set(permissions)].toSorted() }
 }
 
@@ -123,7 +129,7 @@ export function allowing(
 ): { readonly actsAs?: readonly string[]; readonly onlyIn?: readonly string[] } | undefined {
   if (permission === IDENTITY) return {}
   if (access === 'unreadable') return undefined
-  if (isOpen(access)) return {}
+  if (isFirstOperator(access, subjects)) return {}
   const held = heldBy(access, subjects).filter(({ permissions }) => covers(permissions, permission))
   const [everywhere, regional] = [
     held.filter((role) => role.region === undefined),
@@ -139,6 +145,6 @@ export function lacks(subjects: readonly Subject[], permission: Permission): str
   const having = BUILT_IN_ROLES.filter(({ permissions }) => covers(permissions, permission)).map(({ name }) => name)
   return (
     `${subjects.join(', ')} needs the permission ${permission}, which these roles have: ${having.join(', ')}. ` +
-    'Ask a security officer; see: meridian access grant --help'
+    `Ask a security officer, or client:${FIRST_OPERATOR} in a new world; see: meridian access grant --help`
   )
 }

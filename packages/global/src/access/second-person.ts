@@ -7,7 +7,7 @@ import type { Identity } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import type { AccessRecord, Proposal } from './access-record.ts'
 import { changeAccess } from './access-store.ts'
-import { allowing, isOpen, lacks, subjectsOf } from './roles.ts'
+import { allowing, isFirstOperator, lacks, subjectsOf } from './roles.ts'
 
 /** How long a proposal counts, and its approval with it. */
 const PROPOSAL_MS = 3_600_000
@@ -81,7 +81,7 @@ async function approved(
   signal: AbortSignal,
 ): Promise<void> {
   const { access } = globalView
-  if (access === 'unreadable' || isOpen(access) || !access.secondPerson) return
+  if (access === 'unreadable' || isFirstOperator(access, subjectsOf(caller)) || !access.secondPerson) return
   const by = identityText(caller)
   const id = createHash('sha256')
     .update(JSON.stringify([by, what]))

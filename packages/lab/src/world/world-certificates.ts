@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import type { Topology } from '@meridian/deploy'
 import { accessNames, initCerts, issueCerts, issueClient, LOOPBACK_HOSTS } from '@meridian/deploy/certs'
 import { silentLogger, TlsIdentity } from '@meridian/loop'
+import { FIRST_OPERATOR } from '@meridian/topology'
 
 /** A world on one machine gets new certificates at each start, so they last as long as anybody lets it run. */
 const LIFE_MS = 365 * 24 * 3_600_000
@@ -22,9 +23,9 @@ export async function worldCertificates(dir: string, topology: Topology): Promis
   await initCerts(dir, topology, life.nowMs)
   // Benchmarks and checkers also look into every etcd, and `meridian router` answers clients on this machine.
   const etcds = topology.regions.flatMap(({ id }) => accessNames(topology.name, id, 'server'))
-  const local = { region: region.id, name: 'local', hosts: [...new Set([...LOOPBACK_HOSTS, ...etcds])] }
+  const local = { region: region.id, name: FIRST_OPERATOR, hosts: [...new Set([...LOOPBACK_HOSTS, ...etcds])] }
   const [{ folder }] = await Promise.all([
-    issueClient(dir, topology, local, life, folderOf(local.name)),
+    issueClient(dir, topology, local, life, folderOf('local')),
     issueCerts(dir, topology, undefined, life, (_, name) => folderOf(name)),
   ])
   return TlsIdentity.open(folder, silentLogger)

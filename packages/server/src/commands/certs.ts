@@ -17,6 +17,7 @@ interface Options {
   readonly dir: string
   readonly topology: string
   readonly host?: string
+  readonly feed?: boolean
   readonly client?: string
   readonly address?: readonly string[]
   readonly life: string
@@ -72,6 +73,7 @@ function addIssue(certs: Command): void {
     .argument('[region]', 'the region; default: all')
     .option('--host <name>', 'only one of its hosts')
     .option('--client <name>', 'a certificate for this client instead')
+    .option('--feed', 'with --client: it may follow the map at NATS, as applications and routers do')
     .option('--address <host...>', 'with --client: where it serves others, as `meridian router` does')
     .option('--life <duration>', 'how long they are valid', '168h')
     .option('--topology <file>', 'the topology file', join(REGIONS, 'topology.yaml'))
@@ -87,7 +89,7 @@ function addIssue(certs: Command): void {
       const life = { nowMs: Date.now(), lifeMs }
       if (options.client !== undefined) {
         const { id } = regionOf(topology, region ?? topology.regions[0]?.id ?? '')
-        const subject = { region: id, name: nodeId(options.client), hosts: options.address ?? [] }
+        const subject = { region: id, name: nodeId(options.client), hosts: options.address ?? [], feed: options.feed }
         show(context, [await issueClient(options.dir, topology, subject, life)])
         return
       }

@@ -22,7 +22,7 @@ export function addRouterCommand(program: Command): void {
     .summary('Answer look-ups of keys over HTTP, for clients in any language.')
     .description(
       'Keeps the map in memory and answers over HTTP which node leads a key, at which address and with which token. For ' +
-        'clients that are not TypeScript: run one beside each. In a world with TLS its clients need a certificate too. Runs ' +
+        'clients that are not TypeScript: run one beside each. In a world with TLS its clients need the permission map:read, and it needs the role router. Runs ' +
         'until SIGTERM. docs/router.md explains the requests.',
     )
     .option('--listen <host:port>', 'where it listens', LISTEN_DEFAULT)

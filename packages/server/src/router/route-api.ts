@@ -22,6 +22,7 @@ const BEACON_EVERY_MS = 5000
 const STATUS: Partial<Record<ErrorCode, number>> = {
   INVALID_ARGUMENT: 400,
   KEY_TOO_LARGE: 400,
+  FORBIDDEN: 403,
   REQUEST_TOO_LARGE: 413,
   KEYSPACE_UNKNOWN: 404,
   RANGE_NOT_ACTIVE: 409,
@@ -38,6 +39,8 @@ export interface RouteApiOptions {
   readonly clock: Clock
   /** The host name of this process, for those who do not use its IP address. */
   readonly ownName: string
+  /** Throws MeridianError if the caller may not read the map. Absent with plain text. */
+  readonly admit?: ((request: IncomingMessage) => Promise<void>) | undefined
 }
 
 /** Look-ups over HTTP, from the memory of a router. Paths, documents and codes: `docs/router.md`. */
@@ -64,6 +67,7 @@ export class RouteApi {
   }
 
   async #answer(request: IncomingMessage, response: ServerResponse, signal: AbortSignal): Promise<void> {
+    await this.#options.admit?.(request)
     // Not `new URL`: it would change keys that have `..` or a backslash.
     const [path = '', search] = (request.url ?? '').split(/\?(.*)/s)
     const query = new URLSearchParams(search)
@@ -132,6 +136,8 @@ export class RouteApi {
       }
       while (!either.aborted) {
         news = new AbortController()
+        // A stream ends when its reader loses the role.
+        await this.#options.admit?.(response.req)
         for (const change of changes.next()) await write(intervalDocument(router.map, form, change))
         await write({ beacon: { ageMs: Math.round(Math.max(...router.reports().map(({ ageMs }) => ageMs))) } })
         await clock.sleep(BEACON_EVERY_MS, AbortSignal.any([news.signal, either])).catch(() => {})

@@ -9,11 +9,13 @@ import type { StreamReport } from '@meridian/router'
 import { serve } from '@meridian/rpc'
 import { formatMs, streamRegion } from '@meridian/topology'
 import { Counter } from 'prom-client'
+import { AskedRoles } from '../asked-roles.ts'
 import { countFeedRefusals } from '../monitoring/feed-refusals.ts'
 import { ProcessMetrics } from '../monitoring/process-metrics.ts'
 import type { GaugeRow } from '../monitoring/process-metrics.ts'
 import { listening, monitoringListener, serverFor } from '../monitoring/serve.ts'
 import { PROTO_DIR } from '../paths.ts'
+import { mapReaders } from './http-access.ts'
 import { hasArrived, Lookups } from './lookups.ts'
 import { RouteApi } from './route-api.ts'
 import { routeService } from './route-service.ts'
@@ -93,20 +95,24 @@ export async function startRouterProcess(options: RouterProcessOptions): Promise
     labelNames: ['outcome'],
     registers: [metrics.registry],
   })
-  const readiness = (): Readiness => routerReadiness(router.reports())
+  const tls = insecure ? undefined : place.dialling.tls
+  const roles = tls && started.use(new AskedRoles({ regionServers: servers, dial: { ...dialling, tls }, clock: systemClock, log }))
+  const readiness = (): Readiness =>
+    roles?.areKnown === false
+      ? { isReady: false, notes: ['the roles have not arrived; to get them, its certificate needs the role router'] }
+      : routerReadiness(router.reports())
   const lookups = new Lookups(router, systemClock, (outcome) => counter.inc({ outcome }))
-  const api = new RouteApi({ router, lookups, clock: systemClock, ownName })
+  const api = new RouteApi({ router, lookups, clock: systemClock, ownName, admit: tls && roles && mapReaders(tls, roles.authorize) })
   const monitoring = monitoringListener({ readiness, metrics: () => metrics.text() }, ownName)
 
   const ending = new AbortController()
-  const tls = insecure ? undefined : place.dialling.tls
   const server = serverFor(tls, CONNECTIONS_MAX, (request, response) => {
     if (request.url?.startsWith('/v1/') === true) void api.answer(request, response, ending.signal)
     else monitoring(request, response)
   })
   if (grpc !== undefined) {
     const services = [routeService(router.map, lookups)]
-    started.use(await serve({ listen: grpc, log, services, protoDir: PROTO_DIR, tls }))
+    started.use(await serve({ listen: grpc, log, services, protoDir: PROTO_DIR, tls, ...(roles && { authorize: roles.authorize }) }))
   }
   await listening(server, listen, 'the router')
   started.defer(async () => {

@@ -4,30 +4,31 @@ import type { AccessRecord } from '@meridian/global'
 import { LoopScope } from '@meridian/loop'
 import type { Clock, Logger, TlsIdentity } from '@meridian/loop'
 import { AccessServiceDefinition } from '@meridian/protocol'
-import { ChannelPool, withLimits } from '@meridian/rpc'
+import { ChannelPool } from '@meridian/rpc'
 import type { Authorize, Dialling } from '@meridian/rpc'
-import { MeridianError } from '@meridian/topology'
+import { isMeridianError, MeridianError } from '@meridian/topology'
 
-/** How soon a node goes by a change of the roles, ms. */
+/** How soon this process goes by a change of the roles, ms. */
 const ASK_EVERY_MS = 10_000
 const ASK_AGAIN_MS = 500
 const ANSWER_MS_MAX = 5_000
 
-export interface NodeAccessOptions {
+export interface AskedRolesOptions {
   readonly regionServers: readonly string[]
   readonly dial: Dialling & { readonly tls: TlsIdentity }
   readonly clock: Clock
   readonly log: Logger
 }
 
-/** The roles as a data node knows them. It asks its region, and goes by the last answer while the region does not answer. */
-export class NodeAccess implements AsyncDisposable {
+/** The roles as a data node or router knows them. It asks its region, and goes by the last answer while the region does not answer. */
+export class AskedRoles implements AsyncDisposable {
   readonly authorize: Authorize
   readonly #pool: ChannelPool
   readonly #loops: LoopScope
   #known: AccessRecord | undefined
+  #refusal = ''
 
-  constructor({ regionServers, dial, clock, log }: NodeAccessOptions) {
+  constructor({ regionServers, dial, clock, log }: AskedRolesOptions) {
     this.#pool = new ChannelPool(dial)
     this.#loops = new LoopScope(log)
     const region = new RegionCalls(
@@ -37,9 +38,9 @@ export class NodeAccess implements AsyncDisposable {
     )
     const known = (): AccessRecord => {
       if (this.#known !== undefined) return this.#known
-      throw new MeridianError('UNAVAILABLE', 'the node waits for the roles from its region')
+      throw new MeridianError('UNAVAILABLE', `this process waits for the roles from its region${this.#refusal}`)
     }
-    this.authorize = withLimits(authorizeBy(known), () => clock.nowMs())
+    this.authorize = authorizeBy(known)
     this.#loops.start('roles', async (signal) => {
       for (;;) {
         try {
@@ -48,11 +49,21 @@ export class NodeAccess implements AsyncDisposable {
           )
         } catch (error) {
           signal.throwIfAborted()
+          if (isMeridianError(error, 'FORBIDDEN')) {
+            // Its own role was taken, so it would never learn that those of others are.
+            this.#known = undefined
+            this.#refusal = `: ${error.message}`
+          }
           log.debug({ err: error }, 'no answer about the roles')
         }
         await clock.sleep(this.#known === undefined ? ASK_AGAIN_MS : ASK_EVERY_MS, signal)
       }
     })
+  }
+
+  /** False while every caller is refused, because the region has not told the roles. */
+  get areKnown(): boolean {
+    return this.#known !== undefined
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,0 +1,24 @@
+import type { IncomingMessage } from 'node:http'
+import type { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
+import type { TlsIdentity } from '@meridian/loop'
+import type { Authorize } from '@meridian/rpc'
+import { identityIn, MeridianError } from '@meridian/topology'
+import type { Identity } from '@meridian/topology'
+
+/** The rule of `RouteService` for requests over HTTP. The result throws MeridianError FORBIDDEN, or what `authorize` throws. */
+export function mapReaders(own: TlsIdentity, authorize: Authorize): (request: IncomingMessage) => Promise<void> {
+  const world = identityIn(own.names)?.world
+  // Reading a certificate takes longer than a look-up.
+  const callers = new WeakMap<Socket, Identity | undefined>()
+  return async ({ socket, headersDistinct }) => {
+    if (!callers.has(socket) && socket instanceof TLSSocket)
+      callers.set(socket, identityIn(socket.getPeerCertificate().subjectaltname))
+    const caller = callers.get(socket)
+    const who =
+      caller?.role === 'client' && caller.world === world
+        ? await authorize(caller, 'map:read', { get: (name) => headersDistinct[name] ?? [] })
+        : `only people and applications of ${world} may ask a router: use a client certificate`
+    if (typeof who === 'string') throw new MeridianError('FORBIDDEN', who)
+  }
+}
