@@ -160,19 +160,17 @@ describe('a lab of two regions', () => {
     const [listenPort, targetPort] = [await freePort(), sink.port]
     const forward = { source: 'a', targetHost: 'b.wan.test', targetPort, listenPort, gatewayOnly: true }
     await using _lab = await startTestLab(pairMatrix(2), folder.path, [forward])
-    const said = (text: string): Socket => {
-      const socket = connect({ host: '127.0.0.1', port: forward.listenPort })
-      socket.on('error', () => {}).resume()
-      socket.write(text)
-      return socket
+    const callFrom = async (region: string) => {
+      const cwd = join(folder.path, region)
+      await mkdir(cwd)
+      const program = `net.connect(${listenPort}, '127.0.0.1').on('error', () => {}).resume().write('hello')`
+      return spawn(process.execPath, ['-e', program], { cwd, stdio: 'ignore' })
     }
-    const stranger = said('CONNECT {"gateway":"c"}\r\nINFO {}\r\n')
-    await waitFor('the stranger to be refused', () => stranger.closed, { timeoutMs: 60_000 })
+    using stranger = await callFrom('c')
+    await waitFor('the stranger to be refused', () => stranger.exitCode === 0, { timeoutMs: 60_000 })
     expect(sink.received()).toBe(0)
-    const own = 'CONNECT {"gateway":"a"}\r\nINFO {}\r\n'
-    const gateway = said(own)
-    await waitFor('its own to pass', () => sink.received() === own.length, { timeoutMs: 60_000 })
-    gateway.destroy()
+    using _gateway = await callFrom('a')
+    await waitFor('its own to pass', () => sink.received() === 'hello'.length, { timeoutMs: 60_000 })
   })
 
   test('can cut a link while its receiver does not read, and the link works again after the heal', async () => {

@@ -41,7 +41,7 @@ export const NOWHERE = '127.0.0.1:1'
  * nats-server reads its gateways only when it starts. But it accepts gateways that it does not know and connects back to
  * them, so a region that joins later needs only its own configuration.
  *
- * @param gatewayUrl if given, gateways advertise no other address, and have no TLS: the lab reads who connects
+ * @param gatewayUrl if given, gateways advertise no other address
  */
 export function natsConf(
   header: string,
@@ -68,7 +68,7 @@ gateway {
   name: "${region.id}"
   listen: "${hostPort(machine.listen, ports.natsGateway)}"
   advertise: "${gatewayUrl === undefined ? hostPort(machine.address, ports.natsGateway) : NOWHERE}"
-${gatewayUrl === undefined ? indented(tls + serversPart(topology)) : ''}  gateways: [
+${indented(tls + serversPart(topology))}  gateways: [
 ${gateways.join('')}  ]
 }
 ${clusterPart(region, machine, ports.natsCluster, indented(tls + serversPart(topology)))}`

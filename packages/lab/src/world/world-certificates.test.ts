@@ -24,6 +24,6 @@ test('a world has TLS unless it is insecure, with certificates of its own that i
   const ports = labPorts(world)
   const files = render(world, { gatewayUrl: (from, to) => gatewayForwardUrl(ports, from, to) })
   expect(files.get('us-east/etcd-global.env')).toContain(join(folder.path, 'issued/us-east-etcd-global/tls.crt'))
-  // For clients only: the lab has to read who connects to a gateway.
-  expect(files.get('us-east/nats.conf')?.match(/^ *tls /gm)).toEqual(['tls '])
+  // For clients, and for gateways.
+  expect(files.get('us-east/nats.conf')?.match(/^ *tls /gm)).toEqual(['tls ', '  tls '])
 })
