@@ -18,6 +18,7 @@ test('the help lists these commands', () => {
   ).toEqual([
     'access',
     'access approve',
+    'access confine',
     'access grant',
     'access issuer',
     'access revoke',

@@ -120,8 +120,11 @@ export class TlsIdentity implements Disposable {
 type NamesCheck = (names: string | undefined) => Error | undefined
 
 /** Why a certificate is not that of the wanted server at `host:port`; undefined if it is. */
-export const certificateComplaint = (address: string, certificate: PeerCertificate, kind: NamesCheck): Error | undefined =>
-  checkServerIdentity(hostOf(address), certificate) ?? kind(certificate.subjectaltname)
+export const certificateComplaint = (
+  address: string,
+  certificate: PeerCertificate,
+  kind: NamesCheck,
+): Error | undefined => checkServerIdentity(hostOf(address), certificate) ?? kind(certificate.subjectaltname)
 
 /**
  * Options with which grpc-js checks that the certificate of a server is for `host:port`. Without them it sends the host as

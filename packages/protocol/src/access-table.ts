@@ -145,6 +145,7 @@ export const ACCESS: AccessTable = {
     revokeRoles: { permission: 'access:change' },
     setRole: { permission: 'access:change' },
     setIssuer: { permission: 'access:change' },
+    confineRegion: { permission: 'access:change' },
     setSecondPerson: { permission: 'access:change' },
     // The handler checks the permission for the operation.
     approveOperation: { permission: 'identity:read' },

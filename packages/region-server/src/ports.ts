@@ -3,7 +3,7 @@ import type { FetchIssuerKeys } from '@meridian/global'
 import type { BootClock, CeilingStore, ClockTap, PhysicalClock } from '@meridian/hlc'
 import type { Clock } from '@meridian/loop'
 import type { Transport } from '@meridian/rpc'
-import type { Store } from '@meridian/store'
+import type { Store, StoreUsers } from '@meridian/store'
 import type { TaxRecord } from '@meridian/tax'
 import type { Signer } from '@meridian/topology'
 import type { AuditFile } from './audit/audit-archive.ts'
@@ -38,6 +38,8 @@ export interface RegionServerPorts {
   readonly audit?: AuditPorts
   /** Connects in the background if the tier cannot be reached. The server closes it. */
   openStore(tier: 'global' | 'regional'): Promise<Store>
+  /** The users of G. Absent in a world without TLS. The server closes them. */
+  readonly openUsers?: (() => StoreUsers) | undefined
   /** The server closes it. */
   openBus(): Promise<FeedBus>
   /** For snapshots. Absent in a world without TLS. */

@@ -3,6 +3,7 @@ import type { ProcessConfig, ProcessPlace } from '@meridian/deploy'
 import {
   AUTHORITY_ROLE,
   authorizeBy,
+  Confinement,
   electForEvacuations,
   keepIssuerKeys,
   OwnershipService,
@@ -225,11 +226,15 @@ async function open(
   const assignments = new Assignments({ view: regionView, region, ranges, others }, clock)
   const sightOf = regionSights({ region, regionView, router })
   const merger = new ShardMerger({ region, globalView, regionView, ownership, sightOf, pool, clock, random, log })
+  const users = running.use(ports.openUsers?.())
+  const confinement = new Confinement({ region, store: globalStore, view: globalView, users, clock, log })
+  // One region does it: that of the leader, if it may.
+  const makesRoom = () =>
+    [voters.leader, ...[...globalView.regions.keys()].toSorted()].find((each) => !confinement.has(each ?? ''))
   const isFirst = serversOfRegion(config)[0] === address
   const space = new SpaceKeeper(
     [
-      // Only in the region of the leader, so that one server does it.
-      { tier: 'global', store: globalStore, isOurs: () => isFirst && voters.leader === region },
+      { tier: 'global', store: globalStore, isOurs: () => isFirst && makesRoom() === region },
       { tier: 'regional', store: regionStore, isOurs: () => isFirst },
     ],
     clock,
@@ -247,17 +252,20 @@ async function open(
     }
   const candidate = { value: address, ttlMs: timing.electionTtlMs, clock, log, random }
   const campaigns = {
-    'global duties': (abort: AbortSignal) =>
+    'global duties': confinement.unlessConfined((abort) =>
       coordinate(globalStore, { ...candidate, role: AUTHORITY_ROLE, signal: abort }, [
         noted(AUTHORITY_ROLE),
         ...operations.duties,
         (_, ended) => keepIssuerKeys({ globalStore, globalView, fetchIssuerKeys, clock, log }, ended),
         distance.placeLeader,
         (_, ended) => runJanitor(globalStore, clock, log, ended),
+        (_, ended) => confinement.keep(ended),
       ]),
+    ),
     membership: (abort: AbortSignal) => whileMember(globalView, region, abort),
-    evacuations: (abort: AbortSignal) =>
+    evacuations: confinement.unlessConfined((abort) =>
       electForEvacuations(globalStore, globalView, candidate, operations.evacuate, abort),
+    ),
     'regional duties': (abort: AbortSignal) =>
       coordinate(regionStore, { ...candidate, role: CONTROLLER_ROLE, signal: abort }, [
         noted(CONTROLLER_ROLE),
@@ -288,6 +296,7 @@ async function open(
     regionStore,
     globalView,
     fetchIssuerKeys,
+    confinement,
     regionView,
     agent,
     ownership,

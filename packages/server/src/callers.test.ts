@@ -68,7 +68,10 @@ it('a server knows its callers by their certificates, and refuses before it read
   // A node of the same machine has got the port of the server.
   const services = [implement(LeadershipServiceDefinition, { handOverShard: heard })]
   const tls = await certificate('us-east/us-east-n1')
-  const misled = await as('clients/alice', opened.use(await serve({ listen: '127.0.0.1:0', log: silentLogger, tls, services })))
+  const misled = await as(
+    'clients/alice',
+    opened.use(await serve({ listen: '127.0.0.1:0', log: silentLogger, tls, services })),
+  )
   expect(await misled.isServing()).toBe(true)
   await expect(misled.handOver()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   expect(parsed).toHaveBeenCalledTimes(2)

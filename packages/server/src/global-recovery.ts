@@ -14,11 +14,12 @@ import {
   makeFolder,
   regionFolderName,
 } from '@meridian/deploy'
+import { issueForOwnEtcd } from '@meridian/deploy/certs'
 import { raiseGenerations } from '@meridian/global'
 import { formatTimestamp } from '@meridian/hlc'
-import { silentLogger, systemClock } from '@meridian/loop'
+import { silentLogger, systemClock, TLS_FILES, TlsIdentity } from '@meridian/loop'
 import { ReadTierResponse } from '@meridian/protocol'
-import { openEtcdStore } from '@meridian/store/etcd'
+import { etcdUsers, openEtcdStore } from '@meridian/store/etcd'
 import type { Store } from '@meridian/store'
 import { AUDIT_KEY, codeOf, decodeStamp, MeridianError, STAMP_KEY } from '@meridian/topology'
 import type { AuditRecord } from '@meridian/topology'
@@ -170,9 +171,13 @@ async function begin(
   if (code !== 0) throw new MeridianError('CONFIG_INVALID', `etcdutl cannot use ${database}: ${text.trim()}`)
 }
 
-/** Runs one etcd on a data folder, reachable from this machine only, for as long as `work` takes. */
+/** Runs one etcd on a data folder, for this process only, for as long as `work` takes. */
 async function withEtcd(folder: string, signal: AbortSignal, work: (store: Store) => Promise<void>): Promise<void> {
-  const [client, peer] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`]
+  // The data may have users, and etcd knows them by their certificates.
+  const certificate = `${folder}.tls`
+  await issueForOwnEtcd(certificate, Date.now())
+  using tls = await TlsIdentity.open(certificate, silentLogger)
+  const [client, peer] = [`https://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`]
   const flags = {
     name: ALONE.name,
     'data-dir': folder,
@@ -181,6 +186,10 @@ async function withEtcd(folder: string, signal: AbortSignal, work: (store: Store
     'listen-peer-urls': peer,
     'initial-advertise-peer-urls': PEER,
     'initial-cluster': ALONE['initial-cluster'],
+    'trusted-ca-file': join(certificate, TLS_FILES.ca),
+    'cert-file': join(certificate, TLS_FILES.cert),
+    'key-file': join(certificate, TLS_FILES.key),
+    'client-cert-auth': 'true',
     'log-level': 'error',
   }
   const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
@@ -191,12 +200,16 @@ async function withEtcd(folder: string, signal: AbortSignal, work: (store: Store
     text = String(error)
   })
   try {
-    for (const untilMs = systemClock.nowMs() + READY_MS_MAX; !(await etcdHealthy(client));) {
+    for (const untilMs = systemClock.nowMs() + READY_MS_MAX; !(await etcdHealthy(client, certificate));) {
       if (child.exitCode !== null || child.pid === undefined || systemClock.nowMs() > untilMs)
         throw new MeridianError('UNAVAILABLE', `etcd does not start with ${folder}: ${text.trim()}`)
       await systemClock.sleep(100, signal)
     }
-    await using store = await openEtcdStore({ endpoints: [client], clock: systemClock, log: silentLogger })
+    const options = { endpoints: [client], clock: systemClock, log: silentLogger, tls }
+    // Perhaps only confined regions are left. Any other one sets the rights again.
+    await using users = etcdUsers(options)
+    await users.stopEnforcing(signal)
+    await using store = await openEtcdStore(options)
     await work(store)
   } finally {
     child.kill('SIGTERM')

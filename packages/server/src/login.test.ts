@@ -40,7 +40,13 @@ it('somebody who has logged in has the roles of his name and groups, also while 
       implement(MapServiceDefinition, { getSnapshot: notAllowed, reportPositions: notAllowed }),
       implement(
         AccessServiceDefinition,
-        accessHandlers(() => ({ globalStore, globalView, fetchIssuerKeys, wallMs: Date.now })),
+        accessHandlers(() => ({
+          globalStore,
+          globalView,
+          fetchIssuerKeys,
+          confinement: { set: notAllowed },
+          wallMs: Date.now,
+        })),
       ),
     ],
   })

@@ -303,9 +303,7 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
     expect(await as('admin', `access grant client:admin ${roles}`)).toBe(`client:admin: ${roles}\n`)
     expect(JSON.parse(await runOn(rest, STOLEN, [granting]))[0].answers).toEqual(people.map(() => 'OK'))
     expect(await as('bob', 'range list')).toContain('us-east')
-    expect(await as('bob', 'access revoke client:admin')).toContain(
-      'FORBIDDEN: client:bob needs the permission access',
-    )
+    expect(await as('bob', 'access revoke client:admin')).toContain('FORBIDDEN: client:bob needs the permission access')
     await waitFor('the roles at the nodes', async () => (await as('bob', 'get k/x')).includes('permission data:read'), {
       timeoutMs: 30_000,
     })

@@ -9,7 +9,7 @@ import { startRegionServer } from '@meridian/region-server'
 import type { RegionServerPorts } from '@meridian/region-server'
 import { grpcTransport } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
-import { openEtcdStore } from '@meridian/store/etcd'
+import { etcdUsers, openEtcdStore } from '@meridian/store/etcd'
 import type { Release } from '@meridian/topology'
 import { openAuditFile } from './audit-files.ts'
 import { fsyncProbe } from './fsync-probe.ts'
@@ -61,6 +61,7 @@ export function systemPorts({ config, place, dataDir, log, tls }: ServerProcessO
         tls,
         onTxn: (outcome) => metrics.events.txn(tier, outcome),
       }),
+    openUsers: tls && (() => etcdUsers({ endpoints: config.global.endpoints, clock, log, tls })),
     openBus: () =>
       openNatsBus({ servers: config.nats.servers, name: place.id, log, tls, onRefused: metrics.events.feedRefused }),
     signatures: tls && new FeedSignatures(tls),

@@ -5,9 +5,11 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { readWorldFile } from '@meridian/cli'
-import { silentLogger, TlsIdentity } from '@meridian/loop'
+import { silentLogger, systemClock, TlsIdentity } from '@meridian/loop'
 import { ChannelPool } from '@meridian/rpc'
+import { etcdUsers, openEtcdStore } from '@meridian/store/etcd'
 import { freeBasePort, freePort, seededRandom, seedOf, tempDir, waitFor } from '@meridian/testkit'
+import { isMeridianError } from '@meridian/topology'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { NODE_SERVICES, sendGarbage, SERVER_SERVICES } from '../test/garbage-calls.ts'
 import { meridianProcess as meridian } from '../test/meridian-process.ts'
@@ -141,7 +143,9 @@ describe('meridian up', () => {
     const certs = join(data, 'certs')
     expect((await meridian(data, 'certs', 'issue', '--client', 'eve', '--dir', certs)).code).toBe(0)
     for (const stolen of ['clients/eve', 'us-east-n1'])
-      expect((await secureGet(`https://${listen}/v1/route/places/zebra`, join(certs, 'issued', stolen))).text).toContain('FORBIDDEN')
+      expect(
+        (await secureGet(`https://${listen}/v1/route/places/zebra`, join(certs, 'issued', stolen))).text,
+      ).toContain('FORBIDDEN')
 
     const changes = await openSecure(`https://${listen}/v1/changes?keyspace=places`, certificate)
     let told = ''
@@ -287,6 +291,39 @@ describe('meridian up', () => {
     expect(JSON.parse(read('status.json'))).toMatchObject({ regions: expect.any(Array) })
     expect(read('readyz/us-east-s1.txt')).toBe('ready\n')
     expect(read('metrics/etcd-us-east-etcd-1.txt')).toContain('etcd_server_has_leader 1')
+  })
+
+  // The region stays confined in all later tests.
+  it('a stolen server of a confined region can write only the records of that region', async () => {
+    const run = async (line: string): Promise<void> => {
+      const { code, err } = await meridian(data, ...line.split(' '))
+      expect(code, `${line}: ${err}`).toBe(0)
+    }
+    await run('access confine ap-southeast')
+    using tls = await TlsIdentity.open(join(data, 'certs/issued/ap-southeast-s1'), silentLogger)
+    const options = { endpoints: [`https://127.0.0.1:${BASE_PORT}`], clock: systemClock, log: silentLogger, tls }
+    await using store = await openEtcdStore(options)
+    await using users = etcdUsers(options)
+    const isRefused = (call: Promise<unknown>) =>
+      call.then(
+        () => false,
+        (error: unknown) => isMeridianError(error, 'FORBIDDEN'),
+      )
+    // etcd checks the rights although the guard fails.
+    const guards = [{ kind: 'value-equals', key: '/inc', value: Buffer.from('never') }] as const
+    const remove = (key: string) => store.txn({ guards, operations: [{ kind: 'delete', key }] })
+    const { memberId } = await store.status()
+    const attacks = [
+      ...['/range/places/', '/region/us-east', '/access', '/settings', '/elect/authority/1'].map(remove),
+      store.changeMembers({ kind: 'remove', memberId }),
+      users.stopEnforcing(new AbortController().signal),
+    ]
+    expect(await Promise.all(attacks.map(isRefused))).toEqual(attacks.map(() => true))
+
+    await run('range split places t --region ap-southeast')
+    await remove('/range/places/74')
+    await run('range transfer places/t --to eu-west')
+    await waitFor('the right to follow the range', () => isRefused(remove('/range/places/74')), { timeoutMs: 30_000 })
   })
 
   it('moves the leader of the global tier to the preferred region; no change fails meanwhile, and the reason is shown', async () => {

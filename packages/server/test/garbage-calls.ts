@@ -1,3 +1,5 @@
+import { Readable } from 'node:stream'
+import { finished } from 'node:stream/promises'
 import * as protocol from '@meridian/protocol'
 import type { Channel, MethodDefinition, ServiceDefinition } from '@meridian/rpc'
 import { isMeridianError } from '@meridian/topology'
@@ -22,7 +24,12 @@ export const NODE_SERVICES = SERVICES.filter(({ fullName }) => OF_NODES.includes
  * @param own fields that are not garbage, in the requests that have them: a process gets past the door only with its own name
  * @returns the number of calls, and the methods that failed instead of refusing them
  */
-export async function sendGarbage(channel: Channel, services: readonly ServiceDefinition[], random: () => number, own: object = {}) {
+export async function sendGarbage(
+  channel: Channel,
+  services: readonly ServiceDefinition[],
+  random: () => number,
+  own: object = {},
+) {
   const failed = new Set<string>()
   let calls = 0
   const methods = services.flatMap((service) => Object.values(service.methods).map((method) => ({ service, method })))
@@ -30,15 +37,15 @@ export async function sendGarbage(channel: Channel, services: readonly ServiceDe
     const request = { ...readableGarbage(method, random), ...own }
     calls += 1
     try {
-      if (method.responseStream)
-        await Array.fromAsync(channel.stream(service, method, request, { signal: AbortSignal.timeout(CALL_MS_MAX) }))
-      else await channel.unary(service, method, request, { timeoutMs: CALL_MS_MAX })
+      if (method.responseStream) {
+        const signal = AbortSignal.timeout(CALL_MS_MAX)
+        await finished(Readable.from(channel.stream(service, method, request, { signal })).resume())
+      } else await channel.unary(service, method, request, { timeoutMs: CALL_MS_MAX })
     } catch (error) {
       if (!isMeridianError(error) || error.code === 'INTERNAL') failed.add(`${method.name}: ${String(error)}`)
     }
   }
-  for (let round = 0; round < 4; round += 1)
-    await Promise.all(methods.map(send))
+  for (let round = 0; round < 4; round += 1) await Promise.all(methods.map(send))
   return { calls, failed: [...failed] }
 }
 

@@ -37,3 +37,4 @@ export type {
   WatchEvent,
   WatchOptions,
 } from './store.ts'
+export type { KeySpan, StoreUsers, UserRights } from './users.ts'

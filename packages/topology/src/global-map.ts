@@ -4,7 +4,7 @@ import type { RegionRecord } from './node-record.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
 import { RangeMap } from './range-map.ts'
 import { decodeRange, decodeRegion } from './record-codec.ts'
-import { MEMBER_PREFIX, RANGE_PREFIX } from './records.ts'
+import { MEMBER_PREFIX, RANGE_PREFIX, rangeKey } from './records.ts'
 import { UnreadableRecords } from './unreadable-records.ts'
 
 /**
@@ -49,7 +49,7 @@ export class GlobalMap {
     for (const { key, value } of changes) {
       if (key.startsWith(RANGE_PREFIX)) {
         const known = this.#byKey.get(key)
-        const range = this.#unreadable.read(key, value, this.#decoder.read)
+        const range = this.#unreadable.read(key, value, (bytes) => inItsPlace(key, this.#decoder.read(bytes)))
         if (range !== undefined) {
           this.#byKey.set(key, range)
           puts.push(range)
@@ -66,4 +66,11 @@ export class GlobalMap {
     }
     if (puts.length > 0 || removes.length > 0) this.#ranges = this.#ranges.apply(puts, removes)
   }
+}
+
+/** Otherwise, whoever may write the key of one range could replace any other. */
+function inItsPlace(key: string, range: RangeDescriptor): RangeDescriptor {
+  const place = rangeKey(range.keyspace, range.start)
+  if (place !== key) throw new Error(`the record is that of ${place}`)
+  return range
 }

@@ -54,3 +54,9 @@ export const hasRole =
 
 /** The name of the client certificate that may do everything in a new world, until somebody can give roles. */
 export const FIRST_OPERATOR = 'admin'
+
+/** The common name in the certificates of the servers of a region. etcd takes it as the name of their user. */
+export const serversUser = (region: string): string => `servers.${region}`
+
+/** The user and the role that may do everything at etcd. */
+export const ETCD_ROOT = 'root'

@@ -9,7 +9,17 @@ export type { AuditChange, AuditedWrite, AuditFields, AuditOrigin, AuditRecord }
 export { ADDRESS_BYTES_MAX, hostOf, isAddress, isLoopback, isProxied } from './address.ts'
 export { certificatesIn, isTrusted } from './certificate-chain.ts'
 export { evenBounds } from './even-bounds.ts'
-export { FIRST_OPERATOR, hasRole, ROLES, identityIn, identityText, identityUri, parseIdentity } from './identity.ts'
+export {
+  ETCD_ROOT,
+  FIRST_OPERATOR,
+  hasRole,
+  identityIn,
+  identityText,
+  identityUri,
+  parseIdentity,
+  ROLES,
+  serversUser,
+} from './identity.ts'
 export type { Identity, Role } from './identity.ts'
 export { formatByteSize, parseByteSize } from './byte-size.ts'
 export { counted, formatMs } from './figures.ts'

@@ -3,10 +3,11 @@ import type { Command } from 'commander'
 import type { CallsOf } from '@meridian/client'
 import { AccessServiceDefinition } from '@meridian/protocol'
 import type { GrantRolesResponse } from '@meridian/protocol'
-import { MeridianError } from '@meridian/topology'
+import { MeridianError, regionId } from '@meridian/topology'
+import type { RegionId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
-import { accessLines, identityLines, OPEN, proposalLines } from '../print/access.ts'
+import { accessLines, confinedLine, identityLines, OPEN, proposalLines } from '../print/access.ts'
 import { printable } from '../printable.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
@@ -30,6 +31,7 @@ export function addAccess(program: Command): void {
   addIssuer(group)
   addApprove(group)
   addSecondPerson(group)
+  addConfine(group)
 }
 
 export function addWhoami(program: Command): void {
@@ -169,6 +171,30 @@ function addSecondPerson(group: Command): void {
       }),
     )
   withExamples(command, 'meridian access second-person off')
+}
+
+function addConfine(group: Command): void {
+  const command = group
+    .command('confine')
+    .summary('Keep the servers of a region from the records of all others.')
+    .description(
+      'Lets the servers of a region write only its own records and ranges in the global tier, so that a stolen certificate of ' +
+        'one cannot change those of other regions, or the roles. They then do no takeovers and transfers, and refuse commands ' +
+        'that change the whole world. Leave at least two regions that are not confined.',
+    )
+    .argument('<region>', 'the region', regionId)
+    .option('--lift', 'let them write everything again')
+    .action(async (region: RegionId, { lift = false }: { lift?: boolean }, self: Command) => {
+      const context = contextOf(self)
+      await using connection = await connect(context, { need: 'nothing', awayFrom: region })
+      const server = connection.client.calls.of(AccessServiceDefinition, callOptions(context))
+      const { confined } = await server.confineRegion({ region, lift })
+      context.terminal.show(
+        () => ({ confined }),
+        () => [confinedLine(confined)],
+      )
+    })
+  withExamples(command, 'meridian access confine ap-southeast', 'meridian access confine ap-southeast --lift')
 }
 
 interface IssuerOptions {

@@ -9,7 +9,9 @@ const listed = (names: readonly string[]): string => printable(names.join(' '))
 export const OPEN =
   'client:admin may do everything until a client certificate is security-officer: meridian access grant client:NAME security-officer'
 
-export function accessLines({ grants, roles }: GetAccessResponse, layout: Layout): string[] {
+export const confinedLine = (regions: readonly string[]): string => `confined regions: ${listed(regions) || 'none'}`
+
+export function accessLines({ grants, roles, confined }: GetAccessResponse, layout: Layout): string[] {
   const table = (titles: readonly [string, string], rows: readonly (readonly [string, readonly string[]])[]) =>
     tableLines(
       [{ title: titles[0] }, { title: titles[1], wrap: true }],
@@ -26,6 +28,8 @@ export function accessLines({ grants, roles }: GetAccessResponse, layout: Layout
       ['role', 'permissions'],
       roles.map((role) => [role.name, role.permissions]),
     ),
+    '',
+    confinedLine(confined),
   ]
 }
 

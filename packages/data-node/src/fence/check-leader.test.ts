@@ -11,7 +11,11 @@ const standby = { ...oldStandby, ownerToken: token(4, 7), ownerLeader: nodeId('f
 
 /** At a replica that has promised g4.e2. */
 const check = (records: readonly Parameters<typeof withLeaderOf>[1][], from: string, epoch: number) => () =>
-  checkLeader({ newest: records.at(-1), leaders: records.reduce(withLeaderOf, []), promised: token(4, 2) }, from, token(4, epoch))
+  checkLeader(
+    { newest: records.at(-1), leaders: records.reduce(withLeaderOf, []), promised: token(4, 2) },
+    from,
+    token(4, epoch),
+  )
 
 it.each([
   ['the leader', [led(2, 'n1')], 'n1', 2],

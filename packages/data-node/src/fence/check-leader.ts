@@ -26,7 +26,11 @@ export function withLeaderOf(known: ToldLeaders, record: Told): ToldLeaders {
  * @throws MeridianError FORBIDDEN
  */
 export function checkLeader(
-  { newest, leaders, promised }: { readonly newest: Told | undefined; readonly leaders: ToldLeaders; readonly promised: Token },
+  {
+    newest,
+    leaders,
+    promised,
+  }: { readonly newest: Told | undefined; readonly leaders: ToldLeaders; readonly promised: Token },
   from: string,
   token: Token,
 ): void {

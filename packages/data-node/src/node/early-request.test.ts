@@ -23,17 +23,32 @@ it('of the appends that wait for the next token, only that of its leader is stor
   })
   const append = (from: string, ...indexes: number[]) =>
     host.leaderRequest(from, {
-      kind: 'append', token: next, previous: { index: 0, token: token(0, 0) },
+      kind: 'append',
+      token: next,
+      previous: { index: 0, token: token(0, 0) },
       entries: indexes.map((index) => ({ index, token: next, session: '', items: [] })),
-      commitIndex: 0, install: false,
+      commitIndex: 0,
+      install: false,
     })
   const [forged, real] = [append('n3', 1, 2), append('n2', 1)]
-  host.learn({
-    shardId: id, rangeId: rangeId(1), keyspace: keyspaceName('k'), start: EMPTY_KEY, end: EMPTY_KEY, token: next, region: regionId('eu'),
-    leader: { nodeId: nodeId('n2'), address: '', nodeEpoch: nodeEpoch(1) },
-    replicas: ['n1', 'n2', 'n3'].map((name) => ({ nodeId: nodeId(name), address: '' })),
-    prior: undefined, role: 'owner', freeze: undefined, learners: [],
-  }, nodeEpoch(1))
+  host.learn(
+    {
+      shardId: id,
+      rangeId: rangeId(1),
+      keyspace: keyspaceName('k'),
+      start: EMPTY_KEY,
+      end: EMPTY_KEY,
+      token: next,
+      region: regionId('eu'),
+      leader: { nodeId: nodeId('n2'), address: '', nodeEpoch: nodeEpoch(1) },
+      replicas: ['n1', 'n2', 'n3'].map((name) => ({ nodeId: nodeId(name), address: '' })),
+      prior: undefined,
+      role: 'owner',
+      freeze: undefined,
+      learners: [],
+    },
+    nodeEpoch(1),
+  )
   await expect(forged).rejects.toMatchObject({ code: 'FORBIDDEN' })
   expect(await real).toMatchObject({ matched: true })
   expect(host.status.lastIndex).toBe(1)

@@ -420,7 +420,10 @@ export class ShardHost {
       }
       // The record of a new leader reaches the replicas at about the same time as the leader's first request.
       if (isEarly(this.#state, request) && this.#early.length < NODE_LIMITS.earlyRequestsMax)
-        this.#early = [...this.#early, { request, handle, untilMs: this.#options.clock.nowMs() + NODE_LIMITS.earlyMsMax }]
+        this.#early = [
+          ...this.#early,
+          { request, handle, untilMs: this.#options.clock.nowMs() + NODE_LIMITS.earlyMsMax },
+        ]
       else handle()
     })
   }

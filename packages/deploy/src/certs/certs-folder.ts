@@ -2,7 +2,7 @@ import { globSync } from 'node:fs'
 import { rename, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { TLS_FILES } from '@meridian/loop'
-import { FIRST_OPERATOR, MeridianError, parseIdentity } from '@meridian/topology'
+import { ETCD_ROOT, FIRST_OPERATOR, MeridianError, parseIdentity } from '@meridian/topology'
 import { fileRefusal } from '../file-refusal.ts'
 import { readIfThere } from '../rendered-folder.ts'
 import type { Topology } from '../topology.ts'
@@ -13,7 +13,7 @@ import type { CertificateFacts, Validity } from './certificate-facts.ts'
 import { accessNames } from './etcd-access.ts'
 import { newAuthority, newCertificate, newRoot } from './issuer.ts'
 import type { Credential, Life } from './issuer.ts'
-import { wantedCertificates } from './wanted.ts'
+import { LOOPBACK_HOSTS, wantedCertificates } from './wanted.ts'
 import type { Subject } from './wanted.ts'
 
 const DAY_MS = 24 * 3_600_000
@@ -98,7 +98,12 @@ export async function issueCerts(
 export const issueClient = (
   dir: string,
   topology: Topology,
-  { region, name, hosts = [], feed = name === FIRST_OPERATOR }: Pick<Subject, 'region' | 'name'> & Partial<Subject> & { readonly feed?: boolean | undefined },
+  {
+    region,
+    name,
+    hosts = [],
+    feed = name === FIRST_OPERATOR,
+  }: Pick<Subject, 'region' | 'name'> & Partial<Subject> & { readonly feed?: boolean | undefined },
   life: Life,
   folder = join(dir, ISSUED, 'clients', name),
 ): Promise<Issued> => {
@@ -186,4 +191,17 @@ async function writeTogether(files: readonly (readonly [path: string, text: stri
   } catch (error) {
     throw fileRefusal(path, 'written', error)
   }
+}
+
+/** Writes a certificate for both ends of an etcd that a command runs for itself, as its user `root`. Nobody else trusts it. */
+export async function issueForOwnEtcd(folder: string, nowMs: number): Promise<void> {
+  const [world, life] = ['own', { nowMs, lifeMs: DAY_MS }]
+  const root = await newRoot(world, life)
+  const subject = { region: world, role: 'etcd-global', name: ETCD_ROOT, hosts: LOOPBACK_HOSTS } as const
+  const { key, certificate } = await newCertificate(root, world, subject, life)
+  await writeTogether([
+    [join(folder, TLS_FILES.ca), root.certificate],
+    [join(folder, TLS_FILES.key), key],
+    [join(folder, TLS_FILES.cert), certificate],
+  ])
 }

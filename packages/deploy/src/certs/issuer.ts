@@ -14,8 +14,9 @@ import {
   X509CertificateGenerator,
 } from '@peculiar/x509'
 import type { Extension, JsonGeneralNames } from '@peculiar/x509'
-import { identityUri } from '@meridian/topology'
+import { ETCD_ROOT, identityUri, serversUser } from '@meridian/topology'
 import { BACKDATED_MS } from './certificate-facts.ts'
+import { globalAccess } from './etcd-access.ts'
 import { hostKind } from './wanted.ts'
 import type { Subject } from './wanted.ts'
 
@@ -52,13 +53,19 @@ export async function newCertificate(
     { type: 'url', value: identityUri({ world, ...subject }) },
     ...subject.hosts.map((value) => ({ type: hostKind(value), value })),
   ]
-  const { certificate, key } = await sign(authority, life, subject.name, [
+  const { certificate, key } = await sign(authority, life, commonNameOf(world, subject), [
     new BasicConstraintsExtension(false, undefined, true),
     new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
     new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth, ExtendedKeyUsage.clientAuth]),
     new SubjectAlternativeNameExtension(names),
   ])
   return { certificate: certificate + authority.certificate, key }
+}
+
+/** Only etcd reads it. The only clients that it lets in are tools that watch or repair a whole store. */
+function commonNameOf(world: string, { role, region, name, hosts }: Subject): string {
+  if (role === 'server') return serversUser(region)
+  return role === 'client' && hosts.includes(globalAccess(world).clients) ? ETCD_ROOT : name
 }
 
 const authorityExtensions = (world: string, below: number | undefined): Extension[] => [

@@ -57,6 +57,8 @@ export interface AccessRecord {
   readonly proposals?: readonly Proposal[]
   /** Whether operations that can do much harm need two persons. */
   readonly secondPerson: boolean
+  /** Regions whose servers may write only their own records of G. Absent: there never was one. */
+  readonly confined?: readonly string[]
 }
 
 export const ACCESS_KEY = '/access'
@@ -116,6 +118,7 @@ const accesses = new RecordCodec<AccessRecord>('access', {
   issuer: optional(issuer),
   proposals: optional(list(proposal)),
   secondPerson: absentAs(true, flag),
+  confined: optional(list(text())),
 })
 
 export const encodeAccess = (record: AccessRecord): Uint8Array => accesses.encode(record)

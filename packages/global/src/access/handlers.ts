@@ -1,13 +1,14 @@
 import type { AccessServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
-import { MeridianError } from '@meridian/topology'
+import { MeridianError, regionId } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { bounded, knownRegion } from '../request-checks.ts'
 import { grantOf, grantRoles, revokeRoles, setIssuer, setRole } from './access-changes.ts'
 import { parsePattern, parseRoleName, parseSubject, PERMISSIONS_MAX } from './access-record.ts'
 import type { AccessRecord, Grant, Proposal } from './access-record.ts'
 import { changeAccess } from './access-store.ts'
+import type { Confinement } from './confinement.ts'
 import type { FetchIssuerKeys } from './keep-issuer-keys.ts'
 import { BUILT_IN_ROLES, isOpen, rightsOf, rolesIn, splitRole, subjectsOf } from './roles.ts'
 import { approve, waiting } from './second-person.ts'
@@ -16,6 +17,7 @@ export interface AccessParts {
   readonly globalStore: Store
   readonly globalView: Pick<GlobalView, 'access' | 'mirror' | 'regions'>
   readonly fetchIssuerKeys: FetchIssuerKeys
+  readonly confinement: Pick<Confinement, 'set'>
   readonly wallMs: () => number
 }
 
@@ -55,6 +57,7 @@ export function accessHandlers(parts: () => AccessParts): HandlersOf<typeof Acce
       return Promise.resolve({
         isOpen: isOpen(access),
         issuer: access.issuer,
+        confined: [...(access.confined ?? [])],
         grants: access.grants.map(wire),
         roles: rolesIn(access).map((role) => ({
           name: role.name,
@@ -89,6 +92,11 @@ export function accessHandlers(parts: () => AccessParts): HandlersOf<typeof Acce
     setSecondPerson: async ({ needed }, { signal }) => {
       await commit((each) => ({ ...each, secondPerson: needed }), signal)
       return {}
+    },
+
+    confineRegion: async ({ region, lift }, { signal }) => {
+      const named = lift ? regionId(region) : knownRegion(parts(), region)
+      return { confined: [...(await parts().confinement.set(named, !lift, signal))] }
     },
 
     approveOperation: async ({ id }, { caller, signal }) => {

@@ -16,7 +16,13 @@ it('an operation that needs two persons runs after another one with the permissi
   await using rig = await openOperationRig()
   const { store: globalStore, globalView } = rig
   let nowMs = 1_800_000_000_000
-  const parts = () => ({ globalStore, globalView, wallMs: () => nowMs, fetchIssuerKeys: () => Promise.resolve('') })
+  const parts = () => ({
+    globalStore,
+    globalView,
+    wallMs: () => nowMs,
+    confinement: { set: () => Promise.resolve([]) },
+    fetchIssuerKeys: () => Promise.resolve(''),
+  })
   const access = accessHandlers(parts)
   const ran: string[] = []
   const remove = withSecondPerson(

@@ -3,6 +3,7 @@ import type { HandlersOf } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
 import { MeridianError, operationId, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
+import type { Confinement } from '../access/confinement.ts'
 import { works } from './member-steps.ts'
 import { addMember, dropMember } from './members.ts'
 import type { RegionRemoval } from './region-removal.ts'
@@ -11,6 +12,7 @@ export interface MembershipParts {
   /** Region of this server. */
   readonly region: RegionId
   readonly removal: Pick<RegionRemoval, 'plan' | 'next' | 'readmit'>
+  readonly confinement: Pick<Confinement, 'admit'>
   readonly globalStore: Store
   readonly regionStore: Store
 }
@@ -36,9 +38,10 @@ export function membershipHandlers(
       return { steps: steps.map(({ text }) => text) }
     },
 
-    readmitRegion: async ({ region, dryRun }, call) => ({
-      wasRemoved: await parts().removal.readmit(regionId(region), dryRun, call.signal),
-    }),
+    readmitRegion: async ({ region, dryRun }, call) => {
+      if (!dryRun) await parts().confinement.admit(regionId(region), call.signal)
+      return { wasRemoved: await parts().removal.readmit(regionId(region), dryRun, call.signal) }
+    },
 
     addMember: async (request, call) => {
       checkMember(request.name)

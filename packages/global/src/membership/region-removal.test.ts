@@ -14,7 +14,13 @@ async function rig() {
   await opened.cities('FR', 'IT')
   const { store, globalView: view, ownership, hlc } = opened
   const removal = new RegionRemoval({ store, view, ownership, verbs: opened.parts().verbs, hlc, log: silentLogger })
-  const parts = { region: US, removal, globalStore: store, regionStore: store }
+  const parts = {
+    region: US,
+    removal,
+    globalStore: store,
+    confinement: { admit: () => Promise.resolve() },
+    regionStore: store,
+  }
   const { removeRegion, ...members } = membershipHandlers(() => parts)
   const remove = (region: string, dryRun = false) =>
     removeRegion({ region, operation: nextOperation(), dryRun }, call).then(({ steps }) => steps)

@@ -3,6 +3,7 @@ import {
   changeSettings,
   decodeSettings,
   encodeSettings,
+  isMeridianError,
   MeridianError,
   SETTINGS_KEY,
   UnreadableRecords,
@@ -23,14 +24,21 @@ export async function openSettings(
   signal: AbortSignal,
 ): Promise<SettingsRecord | undefined> {
   const record = { ...own, earlier: [] }
-  const outcome = await store.txn(
-    {
-      guards: [{ kind: 'create-revision', key: SETTINGS_KEY, equals: NONE }],
-      operations: [{ kind: 'put', key: SETTINGS_KEY, value: encodeSettings(record) }],
-      onRefusalRead: [SETTINGS_KEY],
-    },
-    signal,
-  )
+  const outcome = await store
+    .txn(
+      {
+        guards: [{ kind: 'create-revision', key: SETTINGS_KEY, equals: NONE }],
+        operations: [{ kind: 'put', key: SETTINGS_KEY, value: encodeSettings(record) }],
+        onRefusalRead: [SETTINGS_KEY],
+      },
+      signal,
+    )
+    .catch(async (error: unknown) => {
+      // etcd refuses this to a confined region, also if it would write nothing.
+      const found = isMeridianError(error, 'FORBIDDEN') ? await store.get(SETTINGS_KEY, { signal }) : undefined
+      if (found === undefined) throw error
+      return { committed: false, records: [found] } as const
+    })
   const [stored] = outcome.committed ? [] : outcome.records
   return stored === undefined ? record : new UnreadableRecords().read(SETTINGS_KEY, stored.value, decodeSettings)
 }

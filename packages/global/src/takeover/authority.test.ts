@@ -3,7 +3,15 @@ import { LoopScope } from '@meridian/loop'
 import { ManualClock } from '@meridian/loop/testing'
 import { coordinate, electionPrefix } from '@meridian/store'
 import { MemoryCluster } from '@meridian/store/memory'
-import { keyOfText, MeridianError, memberKey, OWNERSHIP_BATCH_MAX, regionId, regionLeaseKey, waitMsOf } from '@meridian/topology'
+import {
+  keyOfText,
+  MeridianError,
+  memberKey,
+  OWNERSHIP_BATCH_MAX,
+  regionId,
+  regionLeaseKey,
+  waitMsOf,
+} from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import { Authority, AUTHORITY_ROLE } from './authority.ts'
@@ -100,7 +108,9 @@ describe('the failover controller', () => {
     isConfirmed = true
     await w.seconds(2)
     expect(w.owners()).toEqual({ [WEST]: 1 })
-    expect(w.first.view.journal.get(taking(2n))).toMatchObject({ note: expect.stringContaining(`${SOUTH} confirms it`) })
+    expect(w.first.view.journal.get(taking(2n))).toMatchObject({
+      note: expect.stringContaining(`${SOUTH} confirms it`),
+    })
   })
 
   it('takes over the ranges of a silent region in batches, and records the reason in the journal', async () => {

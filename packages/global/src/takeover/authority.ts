@@ -229,7 +229,10 @@ export class Authority {
   }
 
   /** The same takeover with the word of another region in its note. Undefined if none has confirmed it yet. */
-  async #confirmed(effect: TakeoverEffect & { kind: 'declare' }, signal: AbortSignal): Promise<typeof effect | undefined> {
+  async #confirmed(
+    effect: TakeoverEffect & { kind: 'declare' },
+    signal: AbortSignal,
+  ): Promise<typeof effect | undefined> {
     const { askAboutSilence, region: own, log } = this.#options
     if (askAboutSilence === undefined) return effect
     const { region, counter, note } = effect

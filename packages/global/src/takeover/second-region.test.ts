@@ -5,7 +5,11 @@ import type { RegionVerdict } from './lease-watch.ts'
 import { confirms, secondRegion } from './second-region.ts'
 
 const silence = { region: regionId('lost'), counter: 7n }
-const sight = (region: string, verdict: RegionVerdict, counter = 7n) => ({ region: regionId(region), verdict, record: { counter } })
+const sight = (region: string, verdict: RegionVerdict, counter = 7n) => ({
+  region: regionId(region),
+  verdict,
+  record: { counter },
+})
 const ALONE = 'there is no other region that could confirm it'
 
 it.each([
@@ -28,6 +32,10 @@ it.each<[string, Record<string, ErrorCode | 'yes' | 'hangs'>, string | undefined
     if (answer === 'hangs') return new Promise(() => {})
     return answer === 'yes' ? Promise.resolve() : Promise.reject(new MeridianError(answer, 'no'))
   }
-  const sights = [sight('lost', 'overdue'), sight('gone', 'silent'), ...['own', ...Object.keys(answers)].map((each) => sight(each, 'renewing'))]
+  const sights = [
+    sight('lost', 'overdue'),
+    sight('gone', 'silent'),
+    ...['own', ...Object.keys(answers)].map((each) => sight(each, 'renewing')),
+  ]
   expect(await secondRegion(ask, regionId('own'), sights, silence, new AbortController().signal)).toBe(wanted)
 })

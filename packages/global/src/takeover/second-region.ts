@@ -40,12 +40,18 @@ export async function secondRegion(
   silence: Silence,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  const others = sights.filter(({ region, verdict }) => verdict === 'renewing' && region !== own && region !== silence.region)
+  const others = sights.filter(
+    ({ region, verdict }) => verdict === 'renewing' && region !== own && region !== silence.region,
+  )
   try {
-    return await Promise.any(others.map(({ region }) => ask(region, silence, signal).then(() => `${region} confirms it`)))
+    return await Promise.any(
+      others.map(({ region }) => ask(region, silence, signal).then(() => `${region} confirms it`)),
+    )
   } catch (error) {
     signal.throwIfAborted()
     if (!(error instanceof AggregateError) || !error.errors.every((each) => isMeridianError(each))) throw error
-    return error.errors.every((each) => isMeridianError(each, 'VERSION_MISMATCH')) ? 'there is no other region that could confirm it' : undefined
+    return error.errors.every((each) => isMeridianError(each, 'VERSION_MISMATCH'))
+      ? 'there is no other region that could confirm it'
+      : undefined
   }
 }

@@ -96,13 +96,20 @@ export async function startRouterProcess(options: RouterProcessOptions): Promise
     registers: [metrics.registry],
   })
   const tls = insecure ? undefined : place.dialling.tls
-  const roles = tls && started.use(new AskedRoles({ regionServers: servers, dial: { ...dialling, tls }, clock: systemClock, log }))
+  const roles =
+    tls && started.use(new AskedRoles({ regionServers: servers, dial: { ...dialling, tls }, clock: systemClock, log }))
   const readiness = (): Readiness =>
     roles?.areKnown === false
       ? { isReady: false, notes: ['the roles have not arrived; to get them, its certificate needs the role router'] }
       : routerReadiness(router.reports())
   const lookups = new Lookups(router, systemClock, (outcome) => counter.inc({ outcome }))
-  const api = new RouteApi({ router, lookups, clock: systemClock, ownName, admit: tls && roles && mapReaders(tls, roles.authorize) })
+  const api = new RouteApi({
+    router,
+    lookups,
+    clock: systemClock,
+    ownName,
+    admit: tls && roles && mapReaders(tls, roles.authorize),
+  })
   const monitoring = monitoringListener({ readiness, metrics: () => metrics.text() }, ownName)
 
   const ending = new AbortController()
@@ -112,7 +119,16 @@ export async function startRouterProcess(options: RouterProcessOptions): Promise
   })
   if (grpc !== undefined) {
     const services = [routeService(router.map, lookups)]
-    started.use(await serve({ listen: grpc, log, services, protoDir: PROTO_DIR, tls, ...(roles && { authorize: roles.authorize }) }))
+    started.use(
+      await serve({
+        listen: grpc,
+        log,
+        services,
+        protoDir: PROTO_DIR,
+        tls,
+        ...(roles && { authorize: roles.authorize }),
+      }),
+    )
   }
   await listening(server, listen, 'the router')
   started.defer(async () => {

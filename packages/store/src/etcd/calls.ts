@@ -3,11 +3,13 @@ import { MeridianError } from '@meridian/topology'
 import { AnswerNotNeeded } from '../answer-not-needed.ts'
 import type { EtcdEndpoint, Service } from './endpoint.ts'
 import type { Endpoints } from './endpoints.ts'
-import { asNotDone, asReadError, asWriteError, failureKindOf } from './errors.ts'
+import { asNotDone, asReadError, asWriteError, failureKindOf, haveUsersChanged } from './errors.ts'
 import type { NewestRevision } from './newest-revision.ts'
 
 /** Longest wait for a connection to one server, if there is another server to try. */
 const CONNECT_TIMEOUT_MS = 1500
+/** More than the commits that follow each other in one change of the users. */
+const REPEATS_MAX = 8
 
 export interface CallContext {
   readonly endpoints: Endpoints
@@ -71,7 +73,9 @@ function calling({ isWrite, provesLeader }: Kind) {
         await endpoint.connect(service, Math.min(timeoutMs, CONNECT_TIMEOUT_MS), bounds.signal)
         bounds.throwIfEnded()
         sent = true
-        const answer = await attempt(endpoint, { timeoutMs, signal: bounds.signal })
+        const answer = await whileUsersChange(() =>
+          attempt(endpoint, { timeoutMs: Math.min(timeoutMs, bounds.leftMs()), signal: bounds.signal }),
+        )
         if (provesLeader) endpoints.answered(endpoint)
         return answer
       } catch (error) {
@@ -86,6 +90,17 @@ function calling({ isWrite, provesLeader }: Kind) {
       }
     }
     throw isWrite ? asNotDone(failure, what) : asReadError(failure, what)
+  }
+}
+
+/** Asks the same member again: it is healthy, and the next one may be far away. */
+async function whileUsersChange<T>(attempt: () => Promise<T>): Promise<T> {
+  for (let repeats = 0; ; repeats += 1) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (repeats === REPEATS_MAX || !haveUsersChanged(error)) throw error
+    }
   }
 }
 

@@ -5,7 +5,7 @@ import { serverCheck } from '@meridian/loop'
 import type { TlsIdentity } from '@meridian/loop'
 import { hasRole, isProxied, MeridianError } from '@meridian/topology'
 
-export type Service = 'KV' | 'Watch' | 'Lease' | 'Maintenance' | 'Cluster'
+export type Service = 'KV' | 'Watch' | 'Lease' | 'Maintenance' | 'Cluster' | 'Auth'
 
 /** There was no connection in time, so nothing was sent. Only after this failure may a write go to another member. */
 export class NotConnected extends Error {

@@ -19,7 +19,8 @@ const ROWS: readonly (readonly [code: status, details: string, read: string, wri
   [status.OUT_OF_RANGE, 'etcdserver: mvcc: required revision is a future revision', 'UNAVAILABLE', 'INTERNAL'],
   [status.NOT_FOUND, 'etcdserver: requested lease not found', 'INVALID_ARGUMENT', 'INVALID_ARGUMENT'],
   [status.INVALID_ARGUMENT, '', 'INVALID_ARGUMENT', 'INVALID_ARGUMENT'],
-  [status.PERMISSION_DENIED, '', 'INTERNAL', 'INTERNAL'],
+  [status.PERMISSION_DENIED, '', 'FORBIDDEN', 'FORBIDDEN'],
+  [status.INVALID_ARGUMENT, 'etcdserver: revision of auth store is old', 'UNAVAILABLE', 'UNAVAILABLE'],
 ]
 
 describe('gRPC errors', () => {

@@ -23,6 +23,7 @@ const NOT_PROPOSED: ReadonlySet<string> = new Set([
   // Sent by a member without a leader, or by a leader during a leader transfer.
   'raft proposal dropped',
 ])
+const USERS_CHANGED = 'etcdserver: revision of auth store is old'
 const NO_SPACE = 'etcdserver: mvcc: database space exceeded'
 
 /**
@@ -31,6 +32,7 @@ const NO_SPACE = 'etcdserver: mvcc: database space exceeded'
  */
 export function failureKindOf(error: unknown): FailureKind {
   if (isServiceError(error) && NOT_PROPOSED.has(error.details)) return 'not-done'
+  if (haveUsersChanged(error)) return 'not-done'
   if (isNoSpace(error)) return 'refused'
   switch (codeOf(error)) {
     case status.INVALID_ARGUMENT:
@@ -54,6 +56,14 @@ export function failureKindOf(error: unknown): FailureKind {
  */
 function isNoSpace(error: unknown): boolean {
   return isServiceError(error) && error.details === NO_SPACE
+}
+
+/**
+ * The rights of some user changed while the request was on its way, so it had no effect. A request that began before etcd checked
+ * any rights has no user.
+ */
+export function haveUsersChanged(error: unknown): boolean {
+  return isServiceError(error) && [USERS_CHANGED, 'etcdserver: user name is empty'].includes(error.details)
 }
 
 export function isNotFound(error: unknown): boolean {
@@ -96,12 +106,16 @@ function refusal(error: unknown, what: string): MeridianError {
     return storeError('STORE_FULL', `The etcd cluster is full and refused ${what}; nothing was changed.`, error)
   }
   const code = codeOf(error)
+  if (code === status.PERMISSION_DENIED) {
+    const why = 'the region of this server is confined, or has not joined. Ask a server of another region'
+    return storeError('FORBIDDEN', `etcd does not allow ${what}: ${why}.`, error)
+  }
   const ours = code === status.INVALID_ARGUMENT || code === status.NOT_FOUND ? 'INVALID_ARGUMENT' : 'INTERNAL'
   return storeError(ours, `etcd refused ${what}: ${isServiceError(error) ? error.details : String(error)}`, error)
 }
 
 function storeError(
-  code: 'UNAVAILABLE' | 'OUTCOME_UNKNOWN' | 'COMPACTED' | 'INVALID_ARGUMENT' | 'STORE_FULL' | 'INTERNAL',
+  code: 'UNAVAILABLE' | 'OUTCOME_UNKNOWN' | 'COMPACTED' | 'INVALID_ARGUMENT' | 'STORE_FULL' | 'FORBIDDEN' | 'INTERNAL',
   message: string,
   cause: unknown,
 ): MeridianError {

@@ -43,12 +43,16 @@ async function statusAt(
 
 export async function changeMembers(context: CallContext, change: MemberChange, signal?: AbortSignal): Promise<void> {
   const [what, method, request] = requestOf(change)
+  // A follower passes a promotion on without the name of the user, and a leader that checks rights refuses that.
+  const leader =
+    change.kind === 'promote' && context.tls !== undefined ? leaderIn(await answering(context, signal)) : undefined
   try {
     await write(
       context,
       what,
       'Cluster',
-      (endpoint, bounds) => endpoint.unary('Cluster', method, request, { ...bounds, requireLeader: true }),
+      (endpoint, bounds) =>
+        (leader?.endpoint ?? endpoint).unary('Cluster', method, request, { ...bounds, requireLeader: true }),
       signal,
     )
   } catch (error) {
@@ -70,6 +74,11 @@ function requestOf(change: MemberChange): readonly [what: string, method: string
   }
 }
 
+const leaderIn = (answers: readonly Answer[]): Answer | undefined =>
+  answers
+    .filter(({ status }) => status.leader === status.memberId)
+    .toSorted((a, b) => Number(b.status.raftTerm - a.status.raftTerm))[0]
+
 const idOf = (memberId: string): string => BigInt(`0x${memberId}`).toString()
 
 export async function moveLeader(context: CallContext, memberId: string, signal?: AbortSignal): Promise<void> {
@@ -78,9 +87,7 @@ export async function moveLeader(context: CallContext, memberId: string, signal?
   if (target === undefined || target.learner) {
     throw new MeridianError('INVALID_ARGUMENT', `${JSON.stringify(memberId)} is not a voting member of this cluster.`)
   }
-  const [leader] = answers
-    .filter(({ status }) => status.leader === status.memberId)
-    .toSorted((a, b) => Number(b.status.raftTerm - a.status.raftTerm))
+  const leader = leaderIn(answers)
   if (leader === undefined) {
     throw new MeridianError('UNAVAILABLE', `No leader answered among ${members.length} members; nothing was changed.`)
   }

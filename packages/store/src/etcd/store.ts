@@ -71,6 +71,19 @@ export async function openEtcdStore(options: EtcdStoreOptions): Promise<Store> {
   return new EtcdStore(options)
 }
 
+/** What calls to one cluster share. @param closed aborts when no more calls are made */
+export function contextOf(options: EtcdStoreOptions, closed: AbortSignal): WatchContext {
+  const { clock, log, tls, random = Math.random, requestTimeoutMs = 5000 } = options
+  const endpoints = new Endpoints(
+    options.endpoints.map((url) => new EtcdEndpoint(url, tls, false)),
+    clock,
+    random,
+  )
+  // Every running call adds a listener to it.
+  setMaxListeners(0, closed)
+  return { endpoints, newest: new NewestRevision(clock), clock, log, requestTimeoutMs, closed, tls, random }
+}
+
 class EtcdStore implements Store {
   readonly #context: WatchContext
   readonly #closing = new AbortController()
@@ -78,22 +91,9 @@ class EtcdStore implements Store {
   readonly #onTxn: EtcdStoreOptions['onTxn']
 
   constructor(options: EtcdStoreOptions) {
-    const { clock, log, tls, random = Math.random } = options
-    const endpoints = options.endpoints.map((url) => new EtcdEndpoint(url, tls, false))
-    // Every running call adds a listener to it.
-    setMaxListeners(0, this.#closing.signal)
     this.#pageRecords = options.listPageRecords ?? 10_000
     this.#onTxn = options.onTxn
-    this.#context = {
-      endpoints: new Endpoints(endpoints, clock, random),
-      newest: new NewestRevision(clock),
-      clock,
-      log,
-      requestTimeoutMs: options.requestTimeoutMs ?? 5000,
-      closed: this.#closing.signal,
-      tls,
-      random,
-    }
+    this.#context = contextOf(options, this.#closing.signal)
   }
 
   async get(key: string, options: ReadOptions = {}): Promise<StoreRecord | undefined> {

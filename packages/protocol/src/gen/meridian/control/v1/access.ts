@@ -42,9 +42,13 @@ export interface GetAccessResponse {
   grants: Grant[];
   /** Those of this release first. */
   roles: AccessRole[];
-  /** Everybody may do everything, because no client certificate can give roles yet. */
+  /** client:admin may do everything, because no client certificate can give roles yet. */
   isOpen: boolean;
-  issuer: Issuer | undefined;
+  issuer:
+    | Issuer
+    | undefined;
+  /** Regions. */
+  confined: string[];
 }
 
 export interface Issuer {
@@ -114,6 +118,17 @@ export interface SetSecondPersonRequest {
 }
 
 export interface SetSecondPersonResponse {
+}
+
+export interface ConfineRegionRequest {
+  region: string;
+  /** End it instead. */
+  lift: boolean;
+}
+
+export interface ConfineRegionResponse {
+  /** All regions that are confined now. */
+  confined: string[];
 }
 
 export interface ApproveOperationRequest {
@@ -375,7 +390,7 @@ export const GetAccessRequest: MessageFns<GetAccessRequest> = {
 };
 
 function createBaseGetAccessResponse(): GetAccessResponse {
-  return { grants: [], roles: [], isOpen: false, issuer: undefined };
+  return { grants: [], roles: [], isOpen: false, issuer: undefined, confined: [] };
 }
 
 export const GetAccessResponse: MessageFns<GetAccessResponse> = {
@@ -391,6 +406,9 @@ export const GetAccessResponse: MessageFns<GetAccessResponse> = {
     }
     if (message.issuer !== undefined) {
       Issuer.encode(message.issuer, writer.uint32(34).fork()).join();
+    }
+    for (const v of message.confined) {
+      writer.uint32(42).string(v!);
     }
     return writer;
   },
@@ -438,6 +456,14 @@ export const GetAccessResponse: MessageFns<GetAccessResponse> = {
             }
 
             message.issuer = Issuer.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.confined.push(reader.string());
             continue;
           }
         }
@@ -1161,6 +1187,109 @@ export const SetSecondPersonResponse: MessageFns<SetSecondPersonResponse> = {
   },
 };
 
+function createBaseConfineRegionRequest(): ConfineRegionRequest {
+  return { region: "", lift: false };
+}
+
+export const ConfineRegionRequest: MessageFns<ConfineRegionRequest> = {
+  encode(message: ConfineRegionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.region !== "") {
+      writer.uint32(10).string(message.region);
+    }
+    if (message.lift !== false) {
+      writer.uint32(16).bool(message.lift);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ConfineRegionRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseConfineRegionRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.region = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.lift = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseConfineRegionResponse(): ConfineRegionResponse {
+  return { confined: [] };
+}
+
+export const ConfineRegionResponse: MessageFns<ConfineRegionResponse> = {
+  encode(message: ConfineRegionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.confined) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ConfineRegionResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseConfineRegionResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.confined.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseApproveOperationRequest(): ApproveOperationRequest {
   return { id: "" };
 }
@@ -1317,6 +1446,15 @@ export const AccessServiceDefinition = {
       requestType: SetSecondPersonRequest as typeof SetSecondPersonRequest,
       requestStream: false,
       responseType: SetSecondPersonResponse as typeof SetSecondPersonResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Lets the servers of a region write only its own records of the global tier. Answers when etcd goes by it. */
+    confineRegion: {
+      name: "ConfineRegion",
+      requestType: ConfineRegionRequest as typeof ConfineRegionRequest,
+      requestStream: false,
+      responseType: ConfineRegionResponse as typeof ConfineRegionResponse,
       responseStream: false,
       options: {},
     },

@@ -207,6 +207,16 @@ export interface ProbeRegionResponse {
   answering: string[];
 }
 
+export interface ConfirmSilenceRequest {
+  region: string;
+  /** Of the last renewal that the caller has seen. */
+  counter: bigint;
+}
+
+export interface ConfirmSilenceResponse {
+  isSilent: boolean;
+}
+
 export interface PredictRegionLossRequest {
   region: string;
 }
@@ -2296,6 +2306,112 @@ export const ProbeRegionResponse: MessageFns<ProbeRegionResponse> = {
             }
 
             message.answering.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseConfirmSilenceRequest(): ConfirmSilenceRequest {
+  return { region: "", counter: 0n };
+}
+
+export const ConfirmSilenceRequest: MessageFns<ConfirmSilenceRequest> = {
+  encode(message: ConfirmSilenceRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.region !== "") {
+      writer.uint32(10).string(message.region);
+    }
+    if (message.counter !== 0n) {
+      if (BigInt.asUintN(64, message.counter) !== message.counter) {
+        throw new globalThis.Error("value provided for field message.counter of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.counter);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ConfirmSilenceRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseConfirmSilenceRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.region = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.counter = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseConfirmSilenceResponse(): ConfirmSilenceResponse {
+  return { isSilent: false };
+}
+
+export const ConfirmSilenceResponse: MessageFns<ConfirmSilenceResponse> = {
+  encode(message: ConfirmSilenceResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.isSilent !== false) {
+      writer.uint32(8).bool(message.isSilent);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ConfirmSilenceResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseConfirmSilenceResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.isSilent = reader.bool();
             continue;
           }
         }
@@ -5283,6 +5399,15 @@ export const RegionServiceDefinition = {
       requestType: ProbeRegionRequest as typeof ProbeRegionRequest,
       requestStream: false,
       responseType: ProbeRegionResponse as typeof ProbeRegionResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Whether this server also misses the renewals of a region. Asked from another region before an automatic takeover. */
+    confirmSilence: {
+      name: "ConfirmSilence",
+      requestType: ConfirmSilenceRequest as typeof ConfirmSilenceRequest,
+      requestStream: false,
+      responseType: ConfirmSilenceResponse as typeof ConfirmSilenceResponse,
       responseStream: false,
       options: {},
     },
