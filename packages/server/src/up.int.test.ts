@@ -407,25 +407,26 @@ describe('meridian up', () => {
 
     // Last, because nobody knows what a call without a meaning may change.
     const [region] = (await readWorldFile(data)).regions
-    const random = seededRandom(seedOf('garbage'))
     const begunMs = performance.now()
-    // Each kind of caller reaches other handlers.
-    for (const [name, own] of [
-      ['local', {}],
-      ['us-east-s1', {}],
-      ['us-east-n3', { nodeId: 'us-east-n3', from: 'us-east-n3' }],
-    ] as const) {
+    const sendAs = async (name: string, own = {}): Promise<readonly string[]> => {
       using tls = await TlsIdentity.open(join(data, 'certs/issued', name), silentLogger)
       await using pool = new ChannelPool({ hosts: region?.hosts ?? {}, proxy: region?.proxy ?? '', tls })
-      for (const [address, services] of [
-        [region?.servers[0], SERVER_SERVICES],
-        [region?.nodes[0]?.address, NODE_SERVICES],
-      ] as const) {
-        const { calls, failed } = await sendGarbage(pool.channel(address ?? ''), services, () => random.next(), own)
-        expect(calls).toBeGreaterThan(20)
-        expect.soft(failed).toEqual([])
+      const send = (services: typeof NODE_SERVICES, address = '') => {
+        const random = seededRandom(seedOf('garbage'))
+        return sendGarbage(pool.channel(address), services, () => random.next(), own)
       }
+      const sent = await Promise.all([
+        send(SERVER_SERVICES, region?.servers[0]),
+        send(NODE_SERVICES, region?.nodes[0]?.address),
+      ])
+      for (const { calls } of sent) expect(calls).toBeGreaterThan(20)
+      return sent.flatMap(({ failed }) => failed)
     }
+    // Each kind of caller reaches other handlers.
+    const node = 'us-east-n3'
+    expect(
+      await Promise.all([sendAs('local'), sendAs('us-east-s1'), sendAs(node, { nodeId: node, from: node })]),
+    ).toEqual([[], [], []])
     process.stdout.write(`calls without a meaning took ${Math.round(performance.now() - begunMs)} ms\n`)
     expect((await meridian(data, 'status')).code).toBe(0)
     await stop()

@@ -176,7 +176,7 @@ function addSecondPerson(group: Command): void {
 function addConfine(group: Command): void {
   const command = group
     .command('confine')
-    .summary('Keep the servers of a region from the records of all others.')
+    .summary('Let a region write only its records.')
     .description(
       'Lets the servers of a region write only its own records and ranges in the global tier, so that a stolen certificate of ' +
         'one cannot change those of other regions, or the roles. They then do no takeovers and transfers, and refuse commands ' +

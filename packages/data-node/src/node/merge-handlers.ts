@@ -1,7 +1,7 @@
 import { toWireToken } from '@meridian/protocol'
 import type { ReplicaServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
-import { MeridianError, operationId, parseShardId } from '@meridian/topology'
+import { isAddress, MeridianError, operationId, parseShardId } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import { mergeItems } from '../replica/merge-piece.ts'
 import { fromWireIndex, toWireItem } from '../wire.ts'
@@ -39,6 +39,7 @@ export function mergeHandlers({
       )
     },
     absorbShard: async ({ operation, shardId, sourceShardId, sourceIndex, sourceAddress }, { signal }) => {
+      if (!isAddress(sourceAddress)) throw new MeridianError('INVALID_ARGUMENT', 'the source is not HOST:PORT')
       const pieces = await peers.mergePieces(
         sourceAddress,
         { operation, shardId: sourceShardId, index: sourceIndex },

@@ -40,13 +40,13 @@ it('an operation that needs two persons runs after another one with the permissi
     await globalView.mirror.waitFor(revision, call.signal)
   }
 
-  await remove('eu', as('alice'))
+  await remove('eu', as('admin'))
   await grant('alice', 'global-operator')
   await grant('bob', 'global-operator')
   await grant('eve', 'viewer')
   await grant('olga', 'security-officer')
   await remove('none', as('alice'))
-  expect(ran.splice(0)).toEqual(['alice eu', 'alice none'])
+  expect(ran.splice(0)).toEqual(['admin eu', 'alice none'])
 
   const refusal = await remove('eu', as('alice')).then(String, String)
   const [, id = ''] = /meridian access approve (\w+)/.exec(refusal) ?? []
