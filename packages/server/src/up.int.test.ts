@@ -379,6 +379,8 @@ describe('meridian up', () => {
 
   it('stops all processes on SIGINT, and keeps the data', async () => {
     expect(running(data).length).toBeGreaterThan(12)
+    // The next start has to do without a role.
+    expect((await meridian(data, 'access', 'grant', 'client:eve', 'security-officer')).code).toBe(0)
     await stop()
     expect(said).toMatch(/stopped; the data is kept/)
     expect(existsSync(join(data, 'world.json'))).toBe(false)
@@ -388,6 +390,8 @@ describe('meridian up', () => {
 
   it('starts again without lost or decommissioned nodes, and names the missing ones', async () => {
     await start()
+    const grant = 'access grant client:admin application global-operator security-officer'.split(' ')
+    expect((await meridian(data, '--tls', join(data, 'certs/issued/clients/eve'), ...grant)).code).toBe(0)
     const gone = await meridian(data, 'node', 'decommission', 'eu-west-n3', '--force', '--yes')
     expect(gone.code, gone.err).toBe(0)
     await stop()

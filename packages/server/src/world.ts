@@ -4,7 +4,7 @@ import { StatusServiceDefinition } from '@meridian/protocol'
 import type { GetStatusResponse } from '@meridian/protocol'
 import { join } from 'node:path'
 import type { WorldNode, WorldOptions, WorldRegion } from '@meridian/lab'
-import { MeridianError } from '@meridian/topology'
+import { isMeridianError, MeridianError } from '@meridian/topology'
 import { regionBinaries, toxiproxyBinary } from './binaries.ts'
 import { REGIONS } from './paths.ts'
 
@@ -46,10 +46,14 @@ export async function regionLacks(
   return away.map(({ processName }) => processName)
 }
 
-async function servingStatus(region: WorldRegion, address: string): Promise<GetStatusResponse> {
+async function servingStatus(region: WorldRegion, address: string): Promise<Pick<GetStatusResponse, 'nodes'>> {
   const status = await asked(region, address, (server) =>
     clientOf(StatusServiceDefinition, server).getStatus({}, { timeoutMs: ASK_MS_MAX }),
-  )
+  ).catch((error: unknown) => {
+    if (!isMeridianError(error, 'FORBIDDEN')) throw error
+  })
+  // The certificate of this machine may have no role any more. Then the health of the nodes has to do.
+  if (status === undefined) return { nodes: [] }
   if (status.controller !== '' && (status.lease?.remainingMs ?? 0) > 0) return status
   throw new MeridianError('UNAVAILABLE', `${address} knows no controller or has no region lease yet`)
 }
