@@ -7,7 +7,7 @@ import { isMeridianError } from '@meridian/topology'
 /** What somebody tries with the certificate in `folder`. */
 export interface Theft {
   readonly folder: string
-  /** `host:port` of region servers and data nodes. Every method is called there, with an empty request. */
+  /** `host:port` of a region server and a data node, or none. Each of their methods is called, with an empty request. */
   readonly targets: readonly string[]
   /** Calls with a request that could do harm. */
   readonly attacks?: readonly {
@@ -56,10 +56,11 @@ async function codeOf(channel: Channel, name: string, request: object): Promise<
 async function steal({ folder, targets, attacks = [] }: Theft): Promise<Loot> {
   using tls = await TlsIdentity.open(folder, silentLogger)
   await using pool = new ChannelPool({ tls })
-  const tried = [...methods.keys()].map(async (name) => {
-    const codes = await Promise.all(targets.map((target) => codeOf(pool.channel(target), name, {})))
-    // Each service is only in one kind of process; the other answers VERSION_MISMATCH.
-    return codes.every((code) => code === 'FORBIDDEN' || code === 'VERSION_MISMATCH') ? [] : [name]
+  const tried = [...methods].map(async ([name, { service }]) => {
+    const roles = protocol.servedBy(service.fullName)
+    const serving = targets.filter((_, i) => roles.includes(i === 0 ? 'server' : 'node'))
+    const codes = await Promise.all(serving.map((target) => codeOf(pool.channel(target), name, {})))
+    return codes.every((code) => code === 'FORBIDDEN') ? [] : [name]
   })
   const possible = (await Promise.all(tried)).flat().toSorted()
   const answers: string[] = []
