@@ -1,3 +1,4 @@
+import { ROLES } from '@meridian/topology'
 import type { Identity, Role } from '@meridian/topology'
 import type * as generated from './generated.ts'
 
@@ -113,6 +114,7 @@ export const ACCESS: AccessTable = {
     getEvacuation: { permission: 'status:read' },
     failOverRegion: inRegion('region:failover'),
     probeRegion: { processes: servers },
+    confirmSilence: { processes: servers },
     predictRegionLoss: { permission: 'status:read' },
     listRegions: { permission: 'status:read' },
     removeRegion: { permission: 'region:remove' },
@@ -143,6 +145,7 @@ export const ACCESS: AccessTable = {
     revokeRoles: { permission: 'access:change' },
     setRole: { permission: 'access:change' },
     setIssuer: { permission: 'access:change' },
+    confineRegion: { permission: 'access:change' },
     setSecondPerson: { permission: 'access:change' },
     // The handler checks the permission for the operation.
     approveOperation: { permission: 'identity:read' },
@@ -237,3 +240,14 @@ export const isRegional = (permission: Permission): boolean =>
 
 /** They show the state of the whole world, also to those who may change only one region. */
 export const VIEWS: readonly Permission[] = ['status:read', 'map:read']
+
+const SERVED_BY: Partial<Record<string, readonly Role[]>> = {
+  DataService: ['node'],
+  ReplicaService: ['node'],
+  ProcessService: ['server', 'node'],
+  RouteService: ['client'],
+} satisfies Partial<Record<keyof Services, readonly Role[]>>
+
+/** Whose answers a caller believes. @param service its full name; anybody may serve those of gRPC, such as health */
+export const servedBy = (service: string): readonly Role[] =>
+  service.startsWith('meridian.') ? (SERVED_BY[service.slice(service.lastIndexOf('.') + 1)] ?? ['server']) : ROLES

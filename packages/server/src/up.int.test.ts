@@ -5,9 +5,11 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { readWorldFile } from '@meridian/cli'
-import { silentLogger, TlsIdentity } from '@meridian/loop'
+import { silentLogger, systemClock, TlsIdentity } from '@meridian/loop'
 import { ChannelPool } from '@meridian/rpc'
+import { etcdUsers, openEtcdStore } from '@meridian/store/etcd'
 import { freeBasePort, freePort, seededRandom, seedOf, tempDir, waitFor } from '@meridian/testkit'
+import { isMeridianError } from '@meridian/topology'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { NODE_SERVICES, sendGarbage, SERVER_SERVICES } from '../test/garbage-calls.ts'
 import { meridianProcess as meridian } from '../test/meridian-process.ts'
@@ -138,6 +140,12 @@ describe('meridian up', () => {
     idle.on('error', () => {}).resume()
     const route = JSON.parse(await ask('/v1/route/places/zebra'))
     expect(route).toMatchObject({ region: 'ap-southeast', start: 't', end: null, address: expect.any(String) })
+    const certs = join(data, 'certs')
+    expect((await meridian(data, 'certs', 'issue', '--client', 'eve', '--dir', certs)).code).toBe(0)
+    for (const stolen of ['clients/eve', 'us-east-n1'])
+      expect(
+        (await secureGet(`https://${listen}/v1/route/places/zebra`, join(certs, 'issued', stolen))).text,
+      ).toContain('FORBIDDEN')
 
     const changes = await openSecure(`https://${listen}/v1/changes?keyspace=places`, certificate)
     let told = ''
@@ -285,6 +293,39 @@ describe('meridian up', () => {
     expect(read('metrics/etcd-us-east-etcd-1.txt')).toContain('etcd_server_has_leader 1')
   })
 
+  // The region stays confined in all later tests.
+  it('a stolen server of a confined region can write only the records of that region', async () => {
+    const run = async (line: string): Promise<void> => {
+      const { code, err } = await meridian(data, ...line.split(' '))
+      expect(code, `${line}: ${err}`).toBe(0)
+    }
+    await run('access confine ap-southeast')
+    using tls = await TlsIdentity.open(join(data, 'certs/issued/ap-southeast-s1'), silentLogger)
+    const options = { endpoints: [`https://127.0.0.1:${BASE_PORT}`], clock: systemClock, log: silentLogger, tls }
+    await using store = await openEtcdStore(options)
+    await using users = etcdUsers(options)
+    const isRefused = (call: Promise<unknown>) =>
+      call.then(
+        () => false,
+        (error: unknown) => isMeridianError(error, 'FORBIDDEN'),
+      )
+    // etcd checks the rights although the guard fails.
+    const guards = [{ kind: 'value-equals', key: '/inc', value: Buffer.from('never') }] as const
+    const remove = (key: string) => store.txn({ guards, operations: [{ kind: 'delete', key }] })
+    const { memberId } = await store.status()
+    const attacks = [
+      ...['/range/places/', '/region/us-east', '/access', '/settings', '/elect/authority/1'].map(remove),
+      store.changeMembers({ kind: 'remove', memberId }),
+      users.stopEnforcing(new AbortController().signal),
+    ]
+    expect(await Promise.all(attacks.map(isRefused))).toEqual(attacks.map(() => true))
+
+    await run('range split places t --region ap-southeast')
+    await remove('/range/places/74')
+    await run('range transfer places/t --to eu-west')
+    await waitFor('the right to follow the range', () => isRefused(remove('/range/places/74')), { timeoutMs: 30_000 })
+  })
+
   it('moves the leader of the global tier to the preferred region; no change fails meanwhile, and the reason is shown', async () => {
     const explain = async () => JSON.parse((await meridian(data, 'leader', 'explain', '--json')).out)
     await waitFor('a placer', async () => (await explain()).candidates?.length === 3, { timeoutMs: 60_000 })
@@ -338,6 +379,8 @@ describe('meridian up', () => {
 
   it('stops all processes on SIGINT, and keeps the data', async () => {
     expect(running(data).length).toBeGreaterThan(12)
+    // The next start has to do without a role.
+    expect((await meridian(data, 'access', 'grant', 'client:eve', 'security-officer')).code).toBe(0)
     await stop()
     expect(said).toMatch(/stopped; the data is kept/)
     expect(existsSync(join(data, 'world.json'))).toBe(false)
@@ -347,6 +390,8 @@ describe('meridian up', () => {
 
   it('starts again without lost or decommissioned nodes, and names the missing ones', async () => {
     await start()
+    const grant = 'access grant client:admin application global-operator security-officer'.split(' ')
+    expect((await meridian(data, '--tls', join(data, 'certs/issued/clients/eve'), ...grant)).code).toBe(0)
     const gone = await meridian(data, 'node', 'decommission', 'eu-west-n3', '--force', '--yes')
     expect(gone.code, gone.err).toBe(0)
     await stop()
@@ -366,18 +411,26 @@ describe('meridian up', () => {
 
     // Last, because nobody knows what a call without a meaning may change.
     const [region] = (await readWorldFile(data)).regions
-    const random = seededRandom(seedOf('garbage'))
-    using tls = await TlsIdentity.open(certificate, silentLogger)
-    await using pool = new ChannelPool({ hosts: region?.hosts ?? {}, proxy: region?.proxy ?? '', tls })
     const begunMs = performance.now()
-    for (const [address, services] of [
-      [region?.servers[0], SERVER_SERVICES],
-      [region?.nodes[0]?.address, NODE_SERVICES],
-    ] as const) {
-      const { calls, failed } = await sendGarbage(pool.channel(address ?? ''), services, () => random.next())
-      expect(calls).toBeGreaterThan(20)
-      expect(failed).toEqual([])
+    const sendAs = async (name: string, own = {}): Promise<readonly string[]> => {
+      using tls = await TlsIdentity.open(join(data, 'certs/issued', name), silentLogger)
+      await using pool = new ChannelPool({ hosts: region?.hosts ?? {}, proxy: region?.proxy ?? '', tls })
+      const send = (services: typeof NODE_SERVICES, address = '') => {
+        const random = seededRandom(seedOf('garbage'))
+        return sendGarbage(pool.channel(address), services, () => random.next(), own)
+      }
+      const sent = await Promise.all([
+        send(SERVER_SERVICES, region?.servers[0]),
+        send(NODE_SERVICES, region?.nodes[0]?.address),
+      ])
+      for (const { calls } of sent) expect(calls).toBeGreaterThan(20)
+      return sent.flatMap(({ failed }) => failed)
     }
+    // Each kind of caller reaches other handlers.
+    const node = 'us-east-n3'
+    expect(
+      await Promise.all([sendAs('local'), sendAs('us-east-s1'), sendAs(node, { nodeId: node, from: node })]),
+    ).toEqual([[], [], []])
     process.stdout.write(`calls without a meaning took ${Math.round(performance.now() - begunMs)} ms\n`)
     expect((await meridian(data, 'status')).code).toBe(0)
     await stop()
