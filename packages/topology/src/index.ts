@@ -232,3 +232,4 @@ export { changeSettings, decodeSettings, encodeSettings, SETTINGS_KEY } from './
 export type { SettingsRecord, SharedSettings, StoredSettings } from './shared-settings.ts'
 export { canRun, checkRelease, CUT_SHARDS_VERSION, FIRST_CLUSTER_VERSION, RELEASE, reportedRelease } from './release.ts'
 export type { Release, ReportedRelease } from './release.ts'
+export { losslessSince } from './lossless.ts'

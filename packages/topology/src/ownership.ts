@@ -2,6 +2,7 @@ import { MeridianError } from './errors.ts'
 import type { RangeId, RegionId } from './ids.ts'
 import { EMPTY_KEY, EVERY_KEY, formatKey } from './key.ts'
 import type { Key } from './key.ts'
+import { asLossless } from './lossless.ts'
 import { shardStarts } from './opening.ts'
 import type { Opening } from './opening.ts'
 import { changeTransfer, markLost, setPolicy, setReplication, takeOver } from './ownership-moves.ts'
@@ -117,11 +118,11 @@ function decideOnRanges(
 ): OwnershipChange {
   switch (command.kind) {
     case 'split':
-      return split(map, command, context)
+      return asLossless(split(map, command, context))
     case 'merge':
-      return merge(map, command, context)
+      return asLossless(merge(map, command, context))
     case 'merge-shards':
-      return mergeShards(map, command, context)
+      return asLossless(mergeShards(map, command, context))
     case 'assign':
       return assign(map, command, context)
     case 'activate':
@@ -130,7 +131,7 @@ function decideOnRanges(
     case 'freeze-transfer':
     case 'commit-transfer':
     case 'abort-transfer':
-      return changeTransfer(map, command, context)
+      return asLossless(changeTransfer(map, command, context))
     case 'take-over':
       return takeOver(map, command, context)
     case 'set-policy':

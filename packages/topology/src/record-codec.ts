@@ -65,6 +65,7 @@ const ranges = new RecordCodec<RangeDescriptor>(
         nodes: list(text(nodeId)),
       }),
     ),
+    lossless: optional(object({ from: counter(generation), to: counter(generation) })),
     stamp: stampField,
   },
   rangeComplaint,

@@ -79,7 +79,7 @@ export const UPKEEP_MUTANTS: readonly Mutant[] = [
       received: (_, method, response, { request }) => {
         if (method !== 'NodeService/ReleaseShards') return response
         const { shardIds } = request as ReleaseShardsRequest
-        return { shards: shardIds.map((shardId) => ({ shardId, generation: 1n, leaderAddress: '' })) }
+        return { shards: shardIds.map((shardId) => ({ shardId, generation: 1n, leaderAddress: '', parts: [] })) }
       },
     }),
     // Its leaders would call it without end, because it lacks what it has confirmed.

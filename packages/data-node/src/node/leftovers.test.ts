@@ -45,6 +45,9 @@ async function leftover(entries = 1) {
   const record = {
     shardId: ID,
     rangeId: rangeId(1),
+    keyspace: 'k',
+ start: 'a',
+ end: '',
     token: G2,
     region: regionId('eu'),
     leader: undefined,
@@ -55,12 +58,12 @@ async function leftover(entries = 1) {
   }
   const hosts = new Map([[ID, host]])
   const asked: string[][] = []
-  const region = { released: [] as { shardId: string; generation: bigint }[], during: () => {}, hasEntry: false }
+  const region = { released: [] as { shardId: string; generation: bigint; parts?: string[] }[], during: () => {}, hasEntry: false }
   const client = {
     releaseShards: ({ shardIds }: { readonly shardIds: string[] }) => {
       asked.push(shardIds)
       region.during()
-      return Promise.resolve({ shards: region.released })
+      return Promise.resolve({ shards: region.released.map((each) => ({ parts: [], ...each })) })
     },
   }
   const api = { ask: (call: (to: typeof client) => Promise<unknown>) => call(client) } as unknown as RegionApi
@@ -111,6 +114,7 @@ it('data of a shard that moved away is deleted after a while, and its promise st
 
 it.each<[string, (node: Awaited<ReturnType<typeof leftover>>) => void]>([
   ['the region does not release it', () => {}],
+  ['a part of it here has no log yet', ({ region }) => (region.released = [{ shardId: ID, generation: 2n, parts: ['2.0'] }])],
   [
     'the log ends in another generation, and the leader lacks its end',
     ({ region }) => (region.released = [{ shardId: ID, generation: 3n }]),
@@ -180,4 +184,11 @@ it('what a copy leaves that broke off is deleted', async () => {
   node.region.released = [{ shardId: ID, generation: 2n }]
   await node.pass(1.5 * DELETE_AFTER_MS)
   expect(node.hosts.size).toBe(0)
+})
+
+it('the keys of a shard are stored with its data', async () => {
+  await using node = await leftover()
+  node.assign()
+  await node.append(2)
+  expect(node.storage.keysOf(ID)).toEqual({ keyspace: 'k', start: 'a', end: '' })
 })

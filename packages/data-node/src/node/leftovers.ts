@@ -1,7 +1,9 @@
 import type { Clock, Logger } from '@meridian/loop'
-import { generation, keyBytes, MeridianError, parseShardId } from '@meridian/topology'
+import type { LeftShard } from '@meridian/protocol'
+import { generation, MeridianError, parseShardId } from '@meridian/topology'
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import type { NodeStorage } from '../storage/node-storage.ts'
+import { toWireKey } from '../wire.ts'
 import { NODE_LIMITS } from './node-config.ts'
 import type { RegionApi } from './region-api.ts'
 import type { ReplicaPeers } from './replica-peers.ts'
@@ -98,9 +100,10 @@ export class Leftovers {
     try {
       await storage.settled()
       const keys = [...this.#asked.values()].flatMap(({ someKey }) =>
-        someKey === undefined ? [] : [Buffer.from(keyBytes(someKey))],
+        someKey === undefined ? [] : [toWireKey(someKey)],
       )
-      const request = { nodeId, shardIds: [...this.#asked.keys()], keys }
+      const left = [...this.#asked.values()].flatMap(leftShardOf)
+      const request = { nodeId, shardIds: [...this.#asked.keys()], keys, left }
       const { shards } = await api.ask((client) =>
         client.releaseShards(request, { timeoutMs: NODE_LIMITS.releaseMs, signal }),
       )
@@ -109,6 +112,7 @@ export class Leftovers {
         const shard = parseShardId(released.shardId)
         const host = this.#asked.get(shard)
         if (host === undefined || storage.quarantined(shard) > 0) continue
+        if (released.parts.some((part) => (hosts.get(parseShardId(part))?.position.last.index ?? 0) === 0)) continue
         const { last } = host.position
         const isKnown = last.index === 0 || last.token.generation === generation(released.generation)
         // Under another generation, another region may have gone on without the end of this log.
@@ -127,4 +131,10 @@ export class Leftovers {
       this.#asked.clear()
     }
   }
+}
+
+function leftShardOf({ shardId, keys, position }: ShardHost): LeftShard[] {
+  if (keys === undefined) return []
+  const { keyspace, start, end } = keys
+  return [{ shardId, keyspace, start: toWireKey(start), end: toWireKey(end), generation: position.last.token.generation }]
 }

@@ -25,7 +25,7 @@ import type { Effect, ReplicaEvent, ReplicaState } from '../replica/replica-stat
 import type { ItemOutcome, ShardState } from '../replica/shard-state.ts'
 import { barrierOf, isEarly, step, wantsTicks } from '../replica/step.ts'
 import { roleName } from '../replica/turn.ts'
-import type { NodeStorage } from '../storage/node-storage.ts'
+import type { NodeStorage, ShardKeys } from '../storage/node-storage.ts'
 import { backlogBytes, stateBytes } from './copy-budget.ts'
 import type { CopyBudget } from './copy-budget.ts'
 import { NODE_LIMITS } from './node-config.ts'
@@ -78,6 +78,7 @@ export class ShardHost {
    */
   #unusedSinceMs: number | undefined
   #ended = false
+  #storedKeys: ShardKeys | undefined
   #quarantined: number
   /** Addresses from the requests of other nodes. A leader of another region is in no record of this region. */
   readonly #addresses = new Map<string, string>()
@@ -100,6 +101,7 @@ export class ShardHost {
     })
     this.#quarantined = options.storage.quarantined(options.shardId)
     this.#unusedSinceMs = options.clock.nowMs()
+    this.#storedKeys = options.storage.keysOf(options.shardId)
     this.#sync = new SyncMeter(this.#state)
     this.#staleReads = new StaleReads({
       clock: options.clock,
@@ -253,6 +255,7 @@ export class ShardHost {
   inherit(origin: ShardHost, record: ShardRecord): void {
     if (this.#state.log.lastIndex > 0) return
     origin.#retire({ generation: record.token.generation, epoch: epoch(0) })
+    this.#storeKeys(record)
     this.#step({ kind: 'inherit', origin: origin.#state, originId: origin.shardId, keys: record })
   }
 
@@ -286,7 +289,7 @@ export class ShardHost {
   isWithin(parts: readonly KeyRange[]): boolean {
     const { shard, log } = this.#state
     const isKept = (key: Key): boolean => parts.some((part) => rangeContains(part, key))
-    const own = this.#newest
+    const own = this.keys
     // The log may also have keys of neighbours, from earlier cuts. So the bounds decide, if they are known.
     if (own !== undefined)
       return [own.start, ...parts.map(({ end }) => end)].every((key) => !rangeContains(own, key) || isKept(key))
@@ -310,9 +313,21 @@ export class ShardHost {
     return this.#options.clock.nowMs() - this.#unusedSinceMs >= ms && (log.lastIndex > 0 || installs > 0)
   }
 
+  /** Undefined if the region has never told them. */
+  get keys(): ShardKeys | undefined {
+    return this.#newest ?? this.#storedKeys
+  }
+
+  /** After a restart, only its keys tell what has become of a shard that has ended. They share the fsync of the first write. */
+  #storeKeys(keys: ShardKeys | undefined): void {
+    if (keys === undefined || this.#storedKeys !== undefined) return
+    this.#storedKeys = keys
+    void this.#options.storage.storeKeys(this.shardId, keys)
+  }
+
   /** A key of this shard, if one is known. */
   get someKey(): Key | undefined {
-    return this.#newest?.start ?? this.#state.shard.someKey
+    return this.keys?.start ?? this.#state.shard.someKey
   }
 
   /** Waits anew before the data counts as a leftover. */
@@ -456,6 +471,7 @@ export class ShardHost {
     const { storage, log } = this.#options
     switch (effect.kind) {
       case 'persist':
+        this.#storeKeys(this.#newest)
         void storage
           .write(this.shardId, effect.write)
           .then(() => this.#persisted(effect.ticket, effect.write.quarantine.length > 0))

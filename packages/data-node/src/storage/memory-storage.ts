@@ -6,13 +6,14 @@ import type { Quarantined } from '../replica/quarantine.ts'
 import type { DurableShard, Inheritance, ShardWrite } from '../replica/replica-state.ts'
 import type { Checkpoint, StatePiece } from '../replica/shard-state.ts'
 import { comparePlaces } from './node-storage.ts'
-import type { NodeIdentity, NodeStorage, QuarantinePlace } from './node-storage.ts'
+import type { NodeIdentity, NodeStorage, QuarantinePlace, ShardKeys } from './node-storage.ts'
 
 type Write = (disk: MemoryDisk) => void
 
 /** The disk of a node, as a value that outlives the node. Used to simulate a crash and a restore from an old copy. */
 export class MemoryDisk {
   identity: NodeIdentity = { nodeEpoch: nodeEpoch(0), attempt: '' }
+  keys = new Map<ShardId, ShardKeys>()
   readonly #shards = new Map<ShardId, DurableImage>()
 
   get shards(): readonly ShardId[] {
@@ -45,6 +46,7 @@ export class MemoryDisk {
   copy(): MemoryDisk {
     const copy = new MemoryDisk()
     copy.identity = this.identity
+    copy.keys = new Map(this.keys)
     for (const [shard, image] of this.#shards) copy.#shards.set(shard, image.copy())
     return copy
   }
@@ -83,6 +85,14 @@ export class MemoryStorage implements NodeStorage {
 
   load(shard: ShardId): DurableShard | undefined {
     return this.#disk.load(shard)
+  }
+
+  keysOf(shard: ShardId): ShardKeys | undefined {
+    return this.#disk.keys.get(shard)
+  }
+
+  storeKeys(shard: ShardId, { keyspace, start, end }: ShardKeys): Promise<void> {
+    return this.#add((disk) => disk.keys.set(shard, { keyspace, start, end }))
   }
 
   stage(shard: ShardId, id: number, piece: StatePiece): Promise<void> {

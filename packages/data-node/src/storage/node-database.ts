@@ -14,6 +14,8 @@ const SCHEMA = `
     promised_generation INTEGER NOT NULL, promised_epoch INTEGER NOT NULL, commit_index INTEGER NOT NULL,
     base_index INTEGER NOT NULL, base_generation INTEGER NOT NULL, base_epoch INTEGER NOT NULL,
     lineage BLOB NOT NULL, applied_index INTEGER NOT NULL);
+  CREATE TABLE IF NOT EXISTS shard_keys (
+    shard_id TEXT PRIMARY KEY, keyspace TEXT NOT NULL, start_key BLOB NOT NULL, end_key BLOB NOT NULL) WITHOUT ROWID;
   -- number * 2^40 + index: appended at the end of each shard's stretch of the tree.
   CREATE TABLE IF NOT EXISTS entry (position INTEGER PRIMARY KEY, payload BLOB NOT NULL);
   CREATE TABLE IF NOT EXISTS value (shard INTEGER NOT NULL, key BLOB NOT NULL, value BLOB NOT NULL, entry INTEGER NOT NULL,

@@ -1,5 +1,5 @@
 import { compareTokens } from '@meridian/topology'
-import type { NodeEpoch, NodeId, ShardId } from '@meridian/topology'
+import type { KeyRange, KeyspaceName, NodeEpoch, NodeId, ShardId } from '@meridian/topology'
 import type { LogBase } from '../replica/lineage.ts'
 import type { LogPosition } from '../replica/log-entry.ts'
 import type { Quarantined } from '../replica/quarantine.ts'
@@ -19,6 +19,11 @@ export interface NodeIdentity {
   readonly nodeEpoch: NodeEpoch
   /** A registration that was started and whose answer is not stored yet. Empty if there is none. */
   readonly attempt: string
+}
+
+/** The keys of a shard. They never change. */
+export interface ShardKeys extends KeyRange {
+  readonly keyspace: KeyspaceName
 }
 
 export interface NodeStorageOptions {
@@ -42,6 +47,9 @@ export interface NodeStorage extends AsyncDisposable {
   storeIdentity(identity: NodeIdentity): Promise<void>
   /** The data of the shard that would survive a crash now, without writes that are not on disk yet. */
   load(shard: ShardId): DurableShard | undefined
+  /** Undefined if they were never stored. */
+  keysOf(shard: ShardId): ShardKeys | undefined
+  storeKeys(shard: ShardId, keys: ShardKeys): Promise<void>
   /** Stores a part of a state beside the shard's current one. A part with another id replaces all staged parts. */
   stage(shard: ShardId, id: number, piece: StatePiece): Promise<void>
   /** Applied completely or not at all, together with the parts staged under the id of its `install`, if any. */

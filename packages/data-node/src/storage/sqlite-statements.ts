@@ -20,6 +20,8 @@ export class Statements {
   readonly readIdentity: StatementSync
   readonly writeIdentity: StatementSync
   readonly addShard: StatementSync
+  readonly readKeys: StatementSync
+  readonly writeKeys: StatementSync
   readonly addGarbage: StatementSync
   readonly dropQuarantine: StatementSync
   readonly probe: StatementSync
@@ -57,6 +59,8 @@ export class Statements {
     this.readIdentity = prepare('SELECT node_epoch, attempt FROM node')
     this.writeIdentity = prepare('UPDATE node SET node_epoch = ?, attempt = ?')
     this.addShard = prepare("INSERT INTO shard VALUES (?, ?, 0, 0, 0, 0, 0, 0, x'', 0)")
+    this.readKeys = prepare('SELECT * FROM shard_keys WHERE shard_id = ?')
+    this.writeKeys = prepare('INSERT OR REPLACE INTO shard_keys VALUES (?, ?, ?, ?)')
     this.probe = prepare('INSERT OR REPLACE INTO probe VALUES (1, ?)')
     this.#readShard = prepare('SELECT * FROM shard WHERE number = ?')
     this.#updateShard = prepare(

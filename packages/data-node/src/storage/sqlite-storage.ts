@@ -1,5 +1,5 @@
 import type { DatabaseSync } from 'node:sqlite'
-import { MeridianError, nodeEpoch, parseShardId } from '@meridian/topology'
+import { keyBytes, keyOfBytes, keyspaceName, MeridianError, nodeEpoch, parseShardId } from '@meridian/topology'
 import type { NodeId, ShardId } from '@meridian/topology'
 import type { LogBase } from '../replica/lineage.ts'
 import type { Quarantined } from '../replica/quarantine.ts'
@@ -7,7 +7,7 @@ import type { DurableShard, Inheritance, ShardWrite } from '../replica/replica-s
 import type { Checkpoint, StatePiece } from '../replica/shard-state.ts'
 import { GroupCommit } from './group-commit.ts'
 import { DATABASE_FORMAT, openNodeDatabase } from './node-database.ts'
-import type { NodeIdentity, NodeStorage, NodeStorageOptions, QuarantinePlace } from './node-storage.ts'
+import type { NodeIdentity, NodeStorage, NodeStorageOptions, QuarantinePlace, ShardKeys } from './node-storage.ts'
 import { asBigint, Statements } from './sqlite-statements.ts'
 
 type Write = (statements: Statements) => void
@@ -81,6 +81,17 @@ export class SqliteStorage implements NodeStorage {
   load(shard: ShardId): DurableShard | undefined {
     const number = this.#numbers.get(shard)
     return number === undefined ? undefined : this.#statements.load(number)
+  }
+
+  keysOf(shard: ShardId): ShardKeys | undefined {
+    const row = this.#statements.readKeys.get(shard)
+    if (row === undefined) return undefined
+    const key = (column: string) => keyOfBytes(row[column] as Uint8Array)
+    return { keyspace: keyspaceName(String(row['keyspace'])), start: key('start_key'), end: key('end_key') }
+  }
+
+  storeKeys(shard: ShardId, { keyspace, start, end }: ShardKeys): Promise<void> {
+    return this.#commits.add(({ writeKeys }) => writeKeys.run(shard, keyspace, keyBytes(start), keyBytes(end)))
   }
 
   write(shard: ShardId, write: ShardWrite): Promise<void> {

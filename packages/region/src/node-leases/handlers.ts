@@ -2,7 +2,7 @@ import type { NodeServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
   checkRelease,
-  keyOfBytes,
+  generation, keyOfBytes, keyspaceName,
   MeridianError,
   nodeEpoch,
   nodeId,
@@ -67,10 +67,11 @@ export function nodeHandlers(
       return {}
     },
 
-    releaseShards: async ({ nodeId: id, shardIds, keys }, call) => {
-      if (Math.max(shardIds.length, keys.length) > RegionLimits.releasesMax)
+    releaseShards: async ({ nodeId: id, shardIds, keys, left }, call) => {
+      if (Math.max(shardIds.length, keys.length, left.length) > RegionLimits.releasesMax)
         throw new MeridianError('REQUEST_TOO_LARGE', `a request names at most ${RegionLimits.releasesMax} shards`)
-      const question = { node: nodeId(id), shards: shardIds.map(parseShardId), keys: keys.map(keyOfBytes) }
+      const question = { node: nodeId(id), shards: shardIds.map(parseShardId), keys: keys.map(keyOfBytes), left: left.map((each) => ({
+shardId: parseShardId(each.shardId), keyspace: keyspaceName(each.keyspace), start: keyOfBytes(each.start), end: keyOfBytes(each.end), generation: generation(each.generation) })) }
       return { shards: await parts().controller.acting(({ moves }) => moves.release(question, call.signal)) }
     },
   }

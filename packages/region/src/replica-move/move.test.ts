@@ -17,6 +17,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { missingReplicas } from '../node-leases/node-leases.ts'
 import { REGION_TIMING, RegionLimits } from '../region-timing.ts'
 import { NODE_WAIT_MS, Rig } from '../../test/rig.ts'
+import { range } from '../../test/rig-ranges.ts'
 import type { RigServer } from '../../test/rig.ts'
 
 const SHARD = shardId(rangeId(1), 0)
@@ -227,7 +228,7 @@ describe('the data that a moved replica leaves (R23)', () => {
     (
       await server.controller.acting(({ moves }) =>
         moves.release(
-          { node: nodeId(node), shards: [SHARD, shardId(rangeId(9), 9)], keys: [keyOfText('a')] },
+          { node: nodeId(node), shards: [SHARD, shardId(rangeId(9), 9)], keys: [keyOfText('a')], left: [] },
           rig.signal,
         ),
       )
@@ -249,6 +250,26 @@ describe('the data that a moved replica leaves (R23)', () => {
     await rig.pass(1100)
     await release(server, 'c', rig)
     expect([await release(server, 'c', rig), await release(server, 'd', rig)]).toEqual([['1.0 g1'], []])
+  })
+
+  it.each([
+    ['a cut', { from: generationOf(1), to: generationOf(3) }, true],
+    ['a takeover and a cut', { from: generationOf(2), to: generationOf(3) }, false],
+    ['a cut and a takeover', { from: generationOf(1), to: generationOf(2) }, false],
+  ])('after %s', async (_, lossless, isReleased) => {
+    const { rig, server } = await opened()
+    await using _rig = rig
+    rig.ranges.set('1:-c#3', '2:c-#3')
+    rig.ranges.want(rangeId(1), { lossless: { from: generationOf(1), to: generationOf(3) } })
+    rig.ranges.want(rangeId(2), { lossless })
+    await rig.pass(3000)
+    const left = [{ ...range('1:-m'), shardId: SHARD }]
+    const ask = (node: string) =>
+      server.controller.acting(({ moves }) => moves.release({ node: nodeId(node), shards: [SHARD], keys: [], left }, rig.signal))
+    // The leaders of the parts do not serve yet.
+    expect(await ask('d')).toEqual([])
+    expect(await ask('d')).toMatchObject(isReleased ? [{ shardId: SHARD, generation: 1n, parts: [] }] : [])
+    expect(await ask('c')).toMatchObject(isReleased ? [{ parts: ['2.1', '2.0'] }] : [])
   })
 
   it.each([1, 7])(

@@ -1,6 +1,6 @@
-import { nodesOfShard, shardIdParts, shardToken, tokensEqual } from '@meridian/topology'
-import type { Generation, Key, NodeId, Page, Shard, ShardId } from '@meridian/topology'
-import type { OtherRegions, OwnerPage } from '../other-regions.ts'
+import { compareEnds, EMPTY_KEY, losslessSince, nodesOfShard, shardIdParts, shardIndexOf, shardToken, tokensEqual } from '@meridian/topology'
+import type { Generation, Key, KeyRange, KeyspaceName, NodeId, Page, RangeId, Shard, ShardId } from '@meridian/topology'
+import type { OtherRegions } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import type { RegionView } from '../region-view.ts'
 import type { PositionSurvey } from './position-survey.ts'
@@ -11,36 +11,31 @@ import type { ShardPosition } from './replica-positions.ts'
 export interface ReleasedShard {
   readonly shardId: ShardId
   readonly generation: Generation
-  /** `host:port` */
+  /** `host:port`. Empty for a shard that was cut or merged. */
   readonly leaderAddress: string
-}
-
-/**
- * The shards among `asked` that `page` gives to other nodes, and that no page gives to `node`. A standby page proves
- * nothing: if the owner region is lost, each copy may be needed.
- */
-export function freeShards(pages: readonly Page[], page: Page, node: NodeId, asked: readonly ShardId[]): Shard[] {
-  if (page.role !== 'owner') return []
-  const wanted = new Set(asked)
-  const found = page.shards.filter(({ shardId, change }) => wanted.has(shardId) && change === undefined)
-  if (found.length === 0) return []
-  const held = new Set(
-    pages.flatMap((each) => (factsOf(each).places.get(node) ?? []).map((place) => each.shards[place]?.shardId)),
-  )
-  return found.filter((shard) => !held.has(shard.shardId) && !nodesOfShard(shard).includes(node))
+  /** Shards of the node that continue this log. They must get it first. */
+  readonly parts: ShardId[]
 }
 
 /** Whether the leader reports that it serves. Then a write quorum has everything that was ever committed here. */
-export function isServed(page: Page, shard: Shard, positions: ReadonlyMap<NodeId, ShardPosition>): boolean {
+function isServed(page: Page, shard: Shard, positions: ReadonlyMap<NodeId, ShardPosition>): boolean {
   const position = shard.status === 'assigned' ? positions.get(shard.leader) : undefined
   return position?.role === 'serving' && tokensEqual(position.promised, shardToken(page, shard))
 }
 
 export interface ReleaseParts {
-  readonly view: Pick<RegionView, 'pages' | 'nodes'>
+  readonly view: Pick<RegionView, 'pages' | 'nodes' | 'shard'>
   readonly ranges: OwnedRanges
   readonly others: Pick<OtherRegions, 'ownerPage'>
   readonly survey: Pick<PositionSurvey, 'askAt'>
+}
+
+/** A shard of which a node has data. */
+export interface LeftShard extends KeyRange {
+  readonly shardId: ShardId
+  readonly keyspace: KeyspaceName
+  /** Of the last entry of its log. 0: it has none. */
+  readonly generation: Generation
 }
 
 export interface ReleaseQuestion {
@@ -48,6 +43,18 @@ export interface ReleaseQuestion {
   readonly shards: readonly ShardId[]
   /** Keys of these shards. They only help to find the ranges. */
   readonly keys: readonly Key[]
+  /** Those of them whose bounds the node knows. */
+  readonly left: readonly LeftShard[]
+}
+
+/** The page of the region that owns a range. A standby page proves nothing: if the owner is lost, each copy may be needed. */
+interface Owned {
+  readonly page: Page
+  readonly addressOf?: (node: NodeId) => string | undefined
+}
+
+interface OwnedShard extends Owned {
+  readonly shard: Shard
 }
 
 /** The shards that other nodes serve without the one that asks, in this region or in the one that owns them now (R23). */
@@ -56,37 +63,82 @@ export async function releasedShards(
   question: ReleaseQuestion,
   signal: AbortSignal,
 ): Promise<ReleasedShard[]> {
-  const { view, ranges, survey } = parts
-  const pages = [...view.pages.values()].map(({ page }) => page)
-  const here = pages.map((page) => ({ page, addressOf: (node: NodeId) => view.nodes.get(node)?.node.address }))
-  const found = [...here, ...pagesElsewhere(parts, question)]
-    .filter(({ page }) => ranges.get(page.rangeId)?.generation === page.generation)
-    .flatMap(({ page, addressOf }) =>
-      freeShards(pages, page, question.node, question.shards).flatMap((shard) =>
-        shard.status === 'assigned' ? [{ page, shard, address: addressOf?.(shard.leader) }] : [],
-      ),
-    )
-  const answers = [...Map.groupBy(found, ({ shard }) => shard.leader)].map(async ([leader, led]) => {
-    const leaderAddress = led[0]?.address
-    if (leaderAddress === undefined) return []
-    const ids = led.map(({ shard }) => shard.shardId)
-    const positions = await survey.askAt(leader, leaderAddress, ids, signal)
-    return led
-      .filter(({ page, shard }) => isServed(page, shard, positions.get(shard.shardId) ?? new Map()))
-      .map(({ page, shard }) => ({ shardId: shard.shardId, generation: page.generation, leaderAddress }))
-  })
-  return (await Promise.all(answers)).flat()
+  const held = [...parts.view.pages.values()].flatMap(({ page }) =>
+    (factsOf(page).places.get(question.node) ?? []).flatMap((place) => page.shards[place] ?? []),
+  )
+  const free = new Set(question.shards)
+  for (const { shardId } of held) free.delete(shardId)
+  const living = likelyPages(parts, question).flatMap((owned) =>
+    owned.page.shards
+      .filter((shard) => free.has(shard.shardId) && !nodesOfShard(shard).includes(question.node))
+      .map((shard) => ({ ...owned, shard })),
+  )
+  const ended = question.left.filter(({ shardId }) => free.has(shardId)).map((left) => ({ ...left, successors: successorsOf(parts, left) }))
+  const leaders = await servingLeaders(parts, [...living, ...ended.flatMap(({ successors }) => successors)], signal)
+  const released: ReleasedShard[] = []
+  for (const { page, shard: { shardId } } of living) {
+    const leaderAddress = leaders.get(shardId)
+    if (leaderAddress !== undefined) released.push({ shardId, generation: page.generation, leaderAddress, parts: [] })
+  }
+  for (const { shardId, generation, successors } of ended) {
+    if (successors.length === 0 || !successors.every(({ shard }) => leaders.has(shard.shardId))) continue
+    const own = held.filter(({ origin }) => origin === shardId).map((part) => part.shardId)
+    released.push({ shardId, generation, leaderAddress: '', parts: own })
+  }
+  return released
 }
 
-/** Pages of other regions that may have these shards. To unpack all their pages would take seconds. */
-function pagesElsewhere({ ranges, others }: ReleaseParts, { shards, keys }: ReleaseQuestion): OwnerPage[] {
+/** The shards that have the keys and all committed writes of one that was cut or merged. Empty if that is not certain. */
+function successorsOf(parts: ReleaseParts, left: LeftShard): OwnedShard[] {
+  const found: OwnedShard[] = []
+  for (let key = left.start; ; ) {
+    const range = parts.ranges.find(left.keyspace, key)
+    if (range === undefined || range.generation <= left.generation) return []
+    if (left.generation > 0n && left.generation < losslessSince(range)) return []
+    const owned = ownedPage(parts, range.rangeId)
+    if (owned === undefined) return []
+    for (const shard of owned.page.shards.slice(shardIndexOf(owned.page, key))) {
+      if (shard.shardId === left.shardId) return []
+      if (left.end !== EMPTY_KEY && shard.start >= left.end) break
+      found.push({ ...owned, shard })
+    }
+    if (compareEnds(range.end, left.end) >= 0) return found
+    key = range.end
+  }
+}
+
+/** The address of the leader of each of these shards that is served, and of which no replica moves. */
+async function servingLeaders({ survey }: ReleaseParts, shards: readonly OwnedShard[], signal: AbortSignal): Promise<ReadonlyMap<ShardId, string>> {
+  const byLeader = Map.groupBy(shards, ({ shard }) => shard.status === 'assigned' && shard.change === undefined ? shard.leader : undefined)
+  const answers = [...byLeader].map(async ([leader, led]) => {
+    const address = leader && led[0]?.addressOf?.(leader)
+    if (leader === undefined || address === undefined) return []
+    const ids = led.map(({ shard }) => shard.shardId)
+    const positions = await survey.askAt(leader, address, ids, signal)
+    return led
+      .filter(({ page, shard }) => isServed(page, shard, positions.get(shard.shardId) ?? new Map()))
+      .map(({ shard }) => [shard.shardId, address] as const)
+  })
+  return new Map((await Promise.all(answers)).flat())
+}
+
+/** Pages that may have these shards. To look through all pages would take seconds. */
+function likelyPages(parts: ReleaseParts, { shards, keys }: ReleaseQuestion): Owned[] {
+  const { view, ranges } = parts
   const keyspaces = new Set([...ranges.ranges()].map(({ keyspace }) => keyspace))
   const ids = new Set([
-    ...shards.map((shard) => shardIdParts(shard).range),
+    ...shards.map((shard) => view.shard(shard)?.stored.page.rangeId ?? shardIdParts(shard).range),
     ...[...keyspaces].flatMap((keyspace) => keys.flatMap((key) => ranges.find(keyspace, key)?.rangeId ?? [])),
   ])
-  return [...ids].flatMap((id) => {
-    const [range, theirs] = [ranges.get(id), others.ownerPage(id)]
-    return range?.status === 'active' && theirs?.region === range.owner ? [theirs] : []
-  })
+  return [...ids].flatMap((id) => ownedPage(parts, id) ?? [])
+}
+
+/** Undefined unless it has the generation that G shows. */
+function ownedPage({ view, ranges, others }: ReleaseParts, id: RangeId): Owned | undefined {
+  const [range, page] = [ranges.get(id), view.pages.get(id)?.page]
+  if (page?.role === 'owner' && page.generation === range?.generation)
+    return { page, addressOf: (node) => view.nodes.get(node)?.node.address }
+  if (range?.status !== 'active') return undefined
+  const theirs = others.ownerPage(id)
+  return theirs?.region === range.owner && theirs.page.generation === range.generation ? theirs : undefined
 }
