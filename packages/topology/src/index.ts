@@ -75,7 +75,7 @@ export {
   sameReplication,
   STANDBYS_MAX,
 } from './range-descriptor.ts'
-export { isMerging, withoutMerge } from './shard-merge.ts'
+export { hasOpenMerge, isMerging, withoutMerge } from './shard-merge.ts'
 export type { MergeStep } from './shard-merge.ts'
 export type { FailoverPolicy, RangeDescriptor, RangeStatus, ReplicationPolicy } from './range-descriptor.ts'
 export {

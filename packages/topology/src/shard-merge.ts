@@ -25,6 +25,9 @@ export interface MergeShardsCommand extends OnRanges {
 export const isMerging = ({ status, merging, operation }: RangeDescriptor): boolean =>
   status === 'frozen' && merging === operation
 
+/** Whether a merge of the shards of the range has begun, and is neither aborted nor finished. */
+export const hasOpenMerge = (range: RangeDescriptor): boolean => isMerging(range) || range.merged !== undefined
+
 export function withoutMerge(range: RangeDescriptor): RangeDescriptor {
   const { merging: _, merged: __, ...rest } = range
   return rest

@@ -24,6 +24,7 @@ export function operationJson({ startedWallMs, updatedWallMs, ...operation }: Op
 export function operationSubject({ kind, keyspace, rangeId, source, target, moved, left }: Operation): string {
   if (kind === 'takeover') return printable(`${source}: ${moved} ranges taken, ${left} left`)
   if (kind === 'evacuate') return printable(`${source}: ${moved} ranges moved out, ${left} left`)
+  if (kind === 'merge') return printable(`${keyspace} range ${rangeId}: merge of two shards in ${source}`)
   if (kind === 'return') return printable(`${target}: ${moved} ranges moved back, ${left} left`)
   return printable(`${keyspace} range ${rangeId}: ${source} -> ${target}`)
 }

@@ -8,7 +8,7 @@ import type { GlobalView } from '../global-view.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
 import type { PlanParts } from '../transfer/plan-request.ts'
 import type { JournalEntry } from './journal.ts'
-import { byRelevance, toWireOperation } from './wire-operation.ts'
+import { byRelevance, runningMerges, toWireOperation } from './wire-operation.ts'
 
 /** Most operations in one answer: all that run, and the newest of the others. */
 const OPERATIONS_MAX = 2000
@@ -27,19 +27,28 @@ export function journalHandlers(
   return {
     listOperations: ({ all }) => {
       const server = parts()
-      const { journal, evacuations } = server.globalView
+      const { journal, evacuations, ranges } = server.globalView
       const operations = [...evacuations.values(), ...journal.values()]
         .map((stored) => toldOperation(server, stored))
         .filter(({ ended }) => all || !ended)
+.concat(runningMerges(ranges.list()))
       return Promise.resolve({ operations: operations.toSorted(byRelevance).slice(0, OPERATIONS_MAX) })
     },
 
     getOperation: async (request, call) => {
       const server = parts()
+      const merge = runningMerge(server, request.operation)
+      if (merge !== undefined) return { operation: merge }
       const stored = await remembered(server, operationId(request.operation), call.signal)
       return { operation: toldOperation(server, stored) }
     },
   }
+}
+
+export function runningMerge({ globalView }: JournalParts, id: string): Operation | undefined {
+  // A transfer or takeover of the range gives its own id to a merge that is not finished.
+  if (globalView.journal.has(operationId(id))) return undefined
+  return runningMerges(globalView.ranges.list()).find(({ operation }) => operation === id)
 }
 
 export function toldOperation(server: JournalParts, stored: StoredOperation): Operation {

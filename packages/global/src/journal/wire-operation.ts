@@ -1,5 +1,6 @@
 import type { Operation } from '@meridian/protocol'
-import { formatMs } from '@meridian/topology'
+import { formatMs, hasOpenMerge } from '@meridian/topology'
+import type { RangeDescriptor } from '@meridian/topology'
 import { hasEnded } from './journal.ts'
 import type { JournalEntry } from './journal.ts'
 
@@ -38,6 +39,28 @@ export function toWireOperation(entry: JournalEntry): Operation {
     moved: entry.ranges,
     left: entry.left,
   }
+}
+
+/** The merges of shards that are under way. They have no journal entry, so their times are those of their last step. */
+export function runningMerges(ranges: readonly RangeDescriptor[]): Operation[] {
+  return ranges.filter(hasOpenMerge).map(({ operation, keyspace, rangeId, owner, generation, merged, stamp }) => ({
+    operation,
+    kind: 'merge',
+    phase: merged === undefined ? 'copy' : 'clean',
+    note: merged === undefined ? 'writes wait while one shard is copied into the other' : `waits until every region of the range has shard ${merged.shard}`,
+    ended: false,
+    requester: '',
+    keyspace,
+    rangeId,
+    source: owner,
+    target: '',
+    generation,
+    reason: '',
+    startedWallMs: BigInt(stamp.wallMs),
+    updatedWallMs: BigInt(stamp.wallMs),
+    moved: 0,
+    left: 0,
+  }))
 }
 
 /** Running operations first, then the newest first. */

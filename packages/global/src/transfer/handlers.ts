@@ -4,7 +4,7 @@ import type { HandlersOf } from '@meridian/rpc'
 import { generation, keyOfBytes, keyspaceName, MeridianError, operationId } from '@meridian/topology'
 import type { Evacuations } from '../evacuation/evacuations.ts'
 import { progressOf, toWireEvacuation } from '../evacuation/wire-evacuation.ts'
-import { remembered } from '../journal/handlers.ts'
+import { remembered, runningMerge } from '../journal/handlers.ts'
 import type { JournalParts } from '../journal/handlers.ts'
 import { toWireOperation } from '../journal/wire-operation.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
@@ -49,6 +49,8 @@ export function transferHandlers(
     abortOperation: async (request, call) => {
       const server = parts()
       const reason = checkedReason(request.reason)
+      if (runningMerge(server, request.operation) !== undefined)
+ throw new MeridianError('INVALID_ARGUMENT', 'a merge cannot be aborted by hand: its region aborts it if writes wait for more than a few seconds')
       const entry = await remembered(server, operationId(request.operation), call.signal)
       const refusal = call.caller && outsideRoles(call.caller, 'verb' in entry ? entry.region : undefined)
       if (refusal !== undefined) throw new MeridianError('FORBIDDEN', refusal)

@@ -1,7 +1,8 @@
 import type { BoundsParts, GlobalView, OwnershipService } from '@meridian/global'
+import { unlessAborted } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import type { ChannelPool } from '@meridian/rpc'
-import { CUT_SHARDS_VERSION, isMerging, isMeridianError, MeridianError, operationId } from '@meridian/topology'
+import { CUT_SHARDS_VERSION, hasOpenMerge, isMerging, isMeridianError, MeridianError, operationId } from '@meridian/topology'
 import type {
   Key,
   KeyspaceName,
@@ -83,19 +84,36 @@ export class ShardMerger {
 
   /** Aborts or finishes the merges whose caller has failed. Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
-    const { region, globalView, clock } = this.#options
+    const { clock } = this.#options
     const nameOf = (range: RangeDescriptor): string => range.merged?.shard ?? range.operation
     let since = new Map<string, number>()
     for (;;) {
+      await this.#someOpen(signal)
       await clock.sleep(SWEEP_EVERY_MS, signal)
       const nowMs = clock.nowMs()
-      const open = globalView.ranges
-        .list()
-        .filter((range) => range.owner === region && (isMerging(range) || range.merged !== undefined))
+      const open = this.#open()
       since = new Map(open.map(nameOf).map((name) => [name, since.get(name) ?? nowMs]))
       const overdue = open.filter((range) => nowMs - (since.get(nameOf(range)) ?? nowMs) >= OVERDUE_MS)
       for (const range of overdue) if (!isMerging(range)) since.delete(nameOf(range))
       await Promise.all(overdue.map((range) => this.#end(range, signal)))
+    }
+  }
+
+  #open(): RangeDescriptor[] {
+    const { region, globalView } = this.#options
+    return globalView.ranges.list().filter((range) => range.owner === region && hasOpenMerge(range))
+  }
+
+  /** Resolves when a merge of this region is under way. Until then it looks only when a range has changed. */
+  async #someOpen(signal: AbortSignal): Promise<void> {
+    const { globalView } = this.#options
+    while (this.#open().length === 0) {
+      const seen = globalView.ranges
+      const changed = Promise.withResolvers<void>()
+      const unsubscribe = globalView.subscribe(() => {
+        if (globalView.ranges !== seen) changed.resolve()
+      })
+      await unlessAborted(changed.promise, signal).finally(unsubscribe)
     }
   }
 
