@@ -5,8 +5,8 @@ import type { RangeDescriptor } from './range-descriptor.ts'
 import type { Generation } from './token.ts'
 
 /** The shards of the range have every write to its keys that was committed in this generation or a later one (T12). */
-export function losslessSince({ lossless, generation }: RangeDescriptor): Generation {
-  return lossless?.to === generation ? lossless.from : generation
+export function losslessSince({ generation, losslessFrom = generation, losslessTo }: RangeDescriptor): Generation {
+  return losslessTo === generation ? losslessFrom : generation
 }
 
 /** Notes in each range that gets a new generation that this change loses no write. */
@@ -15,7 +15,7 @@ export function asLossless(change: OwnershipChange): OwnershipChange {
     const before = change.touched.filter((range) => rangesOverlap(range, put))
     if (!rangeIsOpen(put) || before.every(({ generation }) => generation === put.generation)) return put
     const from = before.map(losslessSince).reduce((a, b) => (a > b ? a : b))
-    return { ...put, lossless: { from, to: put.generation } }
+    return { ...put, losslessFrom: from, losslessTo: put.generation }
   })
   return { ...change, puts }
 }

@@ -82,10 +82,11 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy {
   /** Present from the commit of a merge until all regions of the range have the new shard. The bounds stay meanwhile. */
   readonly merged?: MergedShards
   /**
-   * Only splits, merges and planned transfers led from one of these generations to the other. It means nothing once the range has
-   * another generation than `to`, so a takeover need not know of it. See `losslessSince`.
+   * Only splits, merges and planned transfers led from one of these generations to the other. They mean nothing once the range has
+   * another generation than `losslessTo`, so a takeover need not know of them. See `losslessSince`.
    */
-  readonly lossless?: { readonly from: Generation; readonly to: Generation }
+  readonly losslessFrom?: Generation
+  readonly losslessTo?: Generation
   /** When it was decided; rises with the revision of the global tier. */
   readonly stamp: Timestamp
 }

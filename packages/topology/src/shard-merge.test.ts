@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { nodesOf, pageText, rangesOf } from '../test/one-line-states.ts'
 import { keyspaceName, operationId, parseShardId, rangeId, regionId } from './ids.ts'
 import { EMPTY_KEY, keyOfText } from './key.ts'
+import { losslessSince } from './lossless.ts'
 import { decideOwnership } from './ownership.ts'
 import type { OwnershipCommand } from './ownership.ts'
 import type { PageDecision } from './page-decision.ts'
@@ -68,4 +69,12 @@ test('the bounds stay until the merge is finished', () => {
     expect(() => after(freeze, commit, next)).toThrow('have the merged shard 7.0 yet')
     expect(after(freeze, commit, finish, next).merged).toBeUndefined()
   }
+})
+
+test('splits and merges lose no write, and a takeover may (T12)', () => {
+  const split = (at: string): OwnershipCommand => ({ kind: 'split', keyspace, at: [keyOfText(at)] })
+  expect(losslessSince(after(freeze, commit))).toBe(1n)
+  expect(losslessSince(after(split('m'), split('g')))).toBe(1n)
+  expect(losslessSince(after(split('m'), takeOver))).toBe(3n)
+  expect(losslessSince(after(split('m'), takeOver, split('g')))).toBe(3n)
 })

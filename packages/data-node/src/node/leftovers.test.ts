@@ -46,8 +46,8 @@ async function leftover(entries = 1) {
     shardId: ID,
     rangeId: rangeId(1),
     keyspace: 'k',
- start: 'a',
- end: '',
+    start: 'a',
+    end: '',
     token: G2,
     region: regionId('eu'),
     leader: undefined,
@@ -58,7 +58,11 @@ async function leftover(entries = 1) {
   }
   const hosts = new Map([[ID, host]])
   const asked: string[][] = []
-  const region = { released: [] as { shardId: string; generation: bigint; parts?: string[] }[], during: () => {}, hasEntry: false }
+  const region = {
+    released: [] as { shardId: string; generation: bigint; parts?: string[] }[],
+    during: () => {},
+    hasEntry: false,
+  }
   const client = {
     releaseShards: ({ shardIds }: { readonly shardIds: string[] }) => {
       asked.push(shardIds)
@@ -114,7 +118,10 @@ it('data of a shard that moved away is deleted after a while, and its promise st
 
 it.each<[string, (node: Awaited<ReturnType<typeof leftover>>) => void]>([
   ['the region does not release it', () => {}],
-  ['a part of it here has no log yet', ({ region }) => (region.released = [{ shardId: ID, generation: 2n, parts: ['2.0'] }])],
+  [
+    'a part of it here has no log yet',
+    ({ region }) => (region.released = [{ shardId: ID, generation: 2n, parts: ['2.0'] }]),
+  ],
   [
     'the log ends in another generation, and the leader lacks its end',
     ({ region }) => (region.released = [{ shardId: ID, generation: 3n }]),

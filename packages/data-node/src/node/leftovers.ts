@@ -136,5 +136,7 @@ export class Leftovers {
 function leftShardOf({ shardId, keys, position }: ShardHost): LeftShard[] {
   if (keys === undefined) return []
   const { keyspace, start, end } = keys
-  return [{ shardId, keyspace, start: toWireKey(start), end: toWireKey(end), generation: position.last.token.generation }]
+  return [
+    { shardId, keyspace, start: toWireKey(start), end: toWireKey(end), generation: position.last.token.generation },
+  ]
 }

@@ -1,6 +1,15 @@
 import { cpSync, statSync } from 'node:fs'
 import { tempDir } from '@meridian/testkit'
-import { generation as generationOf, keyOfText, nodeEpoch, nodeId, rangeId, shardId, token } from '@meridian/topology'
+import {
+  generation as generationOf,
+  keyOfText,
+  keyspaceName,
+  nodeEpoch,
+  nodeId,
+  rangeId,
+  shardId,
+  token,
+} from '@meridian/topology'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { REPLICA_BOUNDS } from '../replica/bounds.ts'
@@ -404,4 +413,15 @@ describe('the store of a node', () => {
     await using second = new SqliteStorage({ dataDir: folder, nodeId: self })
     expect(second.identity).toEqual({ nodeEpoch: 5n, attempt: 'x' })
   })
+})
+
+it('the keys of a shard are known after a restart', async () => {
+  await using dir = await tempDir()
+  const keys = { keyspace: keyspaceName('cities'), start: keyOfText('é'), end: keyOfText('') }
+  {
+    await using first = new SqliteStorage({ dataDir: dir.path, nodeId: self })
+    await first.storeKeys(SHARDS[0], keys)
+  }
+  await using storage = new SqliteStorage({ dataDir: dir.path, nodeId: self })
+  expect(SHARDS.map((shard) => storage.keysOf(shard))).toEqual([keys, undefined, undefined])
 })

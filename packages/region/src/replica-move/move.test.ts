@@ -253,19 +253,21 @@ describe('the data that a moved replica leaves (R23)', () => {
   })
 
   it.each([
-    ['a cut', { from: generationOf(1), to: generationOf(3) }, true],
-    ['a takeover and a cut', { from: generationOf(2), to: generationOf(3) }, false],
-    ['a cut and a takeover', { from: generationOf(1), to: generationOf(2) }, false],
+    ['a cut', { losslessFrom: generationOf(1), losslessTo: generationOf(3) }, true],
+    ['a takeover and a cut', { losslessFrom: generationOf(2), losslessTo: generationOf(3) }, false],
+    ['a cut and a takeover', { losslessFrom: generationOf(1), losslessTo: generationOf(2) }, false],
   ])('after %s', async (_, lossless, isReleased) => {
     const { rig, server } = await opened()
     await using _rig = rig
     rig.ranges.set('1:-c#3', '2:c-#3')
-    rig.ranges.want(rangeId(1), { lossless: { from: generationOf(1), to: generationOf(3) } })
-    rig.ranges.want(rangeId(2), { lossless })
+    rig.ranges.want(rangeId(1), { losslessFrom: generationOf(1), losslessTo: generationOf(3) })
+    rig.ranges.want(rangeId(2), lossless)
     await rig.pass(3000)
     const left = [{ ...range('1:-m'), shardId: SHARD }]
     const ask = (node: string) =>
-      server.controller.acting(({ moves }) => moves.release({ node: nodeId(node), shards: [SHARD], keys: [], left }, rig.signal))
+      server.controller.acting(({ moves }) =>
+        moves.release({ node: nodeId(node), shards: [SHARD], keys: [], left }, rig.signal),
+      )
     // The leaders of the parts do not serve yet.
     expect(await ask('d')).toEqual([])
     expect(await ask('d')).toMatchObject(isReleased ? [{ shardId: SHARD, generation: 1n, parts: [] }] : [])

@@ -1,4 +1,13 @@
-import { compareEnds, EMPTY_KEY, losslessSince, nodesOfShard, shardIdParts, shardIndexOf, shardToken, tokensEqual } from '@meridian/topology'
+import {
+  compareEnds,
+  EMPTY_KEY,
+  losslessSince,
+  nodesOfShard,
+  shardIdParts,
+  shardIndexOf,
+  shardToken,
+  tokensEqual,
+} from '@meridian/topology'
 import type { Generation, Key, KeyRange, KeyspaceName, NodeId, Page, RangeId, Shard, ShardId } from '@meridian/topology'
 import type { OtherRegions } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
@@ -18,7 +27,7 @@ export interface ReleasedShard {
 }
 
 /** Whether the leader reports that it serves. Then a write quorum has everything that was ever committed here. */
-function isServed(page: Page, shard: Shard, positions: ReadonlyMap<NodeId, ShardPosition>): boolean {
+export function isServed(page: Page, shard: Shard, positions: ReadonlyMap<NodeId, ShardPosition>): boolean {
   const position = shard.status === 'assigned' ? positions.get(shard.leader) : undefined
   return position?.role === 'serving' && tokensEqual(position.promised, shardToken(page, shard))
 }
@@ -73,10 +82,15 @@ export async function releasedShards(
       .filter((shard) => free.has(shard.shardId) && !nodesOfShard(shard).includes(question.node))
       .map((shard) => ({ ...owned, shard })),
   )
-  const ended = question.left.filter(({ shardId }) => free.has(shardId)).map((left) => ({ ...left, successors: successorsOf(parts, left) }))
+  const ended = question.left
+    .filter(({ shardId }) => free.has(shardId))
+    .map((left) => ({ ...left, successors: successorsOf(parts, left) }))
   const leaders = await servingLeaders(parts, [...living, ...ended.flatMap(({ successors }) => successors)], signal)
   const released: ReleasedShard[] = []
-  for (const { page, shard: { shardId } } of living) {
+  for (const {
+    page,
+    shard: { shardId },
+  } of living) {
     const leaderAddress = leaders.get(shardId)
     if (leaderAddress !== undefined) released.push({ shardId, generation: page.generation, leaderAddress, parts: [] })
   }
@@ -91,7 +105,7 @@ export async function releasedShards(
 /** The shards that have the keys and all committed writes of one that was cut or merged. Empty if that is not certain. */
 function successorsOf(parts: ReleaseParts, left: LeftShard): OwnedShard[] {
   const found: OwnedShard[] = []
-  for (let key = left.start; ; ) {
+  for (let key = left.start; ;) {
     const range = parts.ranges.find(left.keyspace, key)
     if (range === undefined || range.generation <= left.generation) return []
     if (left.generation > 0n && left.generation < losslessSince(range)) return []
@@ -108,8 +122,14 @@ function successorsOf(parts: ReleaseParts, left: LeftShard): OwnedShard[] {
 }
 
 /** The address of the leader of each of these shards that is served, and of which no replica moves. */
-async function servingLeaders({ survey }: ReleaseParts, shards: readonly OwnedShard[], signal: AbortSignal): Promise<ReadonlyMap<ShardId, string>> {
-  const byLeader = Map.groupBy(shards, ({ shard }) => shard.status === 'assigned' && shard.change === undefined ? shard.leader : undefined)
+async function servingLeaders(
+  { survey }: ReleaseParts,
+  shards: readonly OwnedShard[],
+  signal: AbortSignal,
+): Promise<ReadonlyMap<ShardId, string>> {
+  const byLeader = Map.groupBy(shards, ({ shard }) =>
+    shard.status === 'assigned' && shard.change === undefined ? shard.leader : undefined,
+  )
   const answers = [...byLeader].map(async ([leader, led]) => {
     const address = leader && led[0]?.addressOf?.(leader)
     if (leader === undefined || address === undefined) return []

@@ -10,7 +10,7 @@ import { Range } from "../../topology/v1/topology.ts";
 
 export interface Operation {
   operation: string;
-  /** "transfer", "takeover", "evacuate" or "return". */
+  /** "transfer", "takeover", "evacuate", "return" or "merge". */
   kind: string;
   phase: string;
   keyspace: string;

@@ -112,6 +112,17 @@ export interface ReleaseShardsRequest {
   shardIds: string[];
   /** One key of each of these shards that has any. It finds the range, if another region owns it. */
   keys: Buffer[];
+  /** Of those shards whose keys the node knows. They find what has become of a shard that was cut or merged. */
+  left: LeftShard[];
+}
+
+export interface LeftShard {
+  shardId: string;
+  keyspace: string;
+  start: Buffer;
+  end: Buffer;
+  /** Of the last entry of its log. 0: it has none. */
+  generation: bigint;
 }
 
 export interface ReleasedShard {
@@ -120,6 +131,8 @@ export interface ReleasedShard {
   generation: bigint;
   /** It may delete any other log if this leader holds the last entry. */
   leaderAddress: string;
+  /** Shards of this node that continue the log. The node deletes nothing before each of them has a log there. */
+  parts: string[];
 }
 
 export interface ReleaseShardsResponse {
@@ -973,7 +986,7 @@ export const WatchAssignmentsResponse: MessageFns<WatchAssignmentsResponse> = {
 };
 
 function createBaseReleaseShardsRequest(): ReleaseShardsRequest {
-  return { nodeId: "", shardIds: [], keys: [] };
+  return { nodeId: "", shardIds: [], keys: [], left: [] };
 }
 
 export const ReleaseShardsRequest: MessageFns<ReleaseShardsRequest> = {
@@ -986,6 +999,9 @@ export const ReleaseShardsRequest: MessageFns<ReleaseShardsRequest> = {
     }
     for (const v of message.keys) {
       writer.uint32(482).bytes(v!);
+    }
+    for (const v of message.left) {
+      LeftShard.encode(v!, writer.uint32(490).fork()).join();
     }
     return writer;
   },
@@ -1027,6 +1043,107 @@ export const ReleaseShardsRequest: MessageFns<ReleaseShardsRequest> = {
             message.keys.push(Buffer.from(reader.bytes()));
             continue;
           }
+          case 61: {
+            if (tag !== 490) {
+              break;
+            }
+
+            message.left.push(LeftShard.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLeftShard(): LeftShard {
+  return { shardId: "", keyspace: "", start: Buffer.alloc(0), end: Buffer.alloc(0), generation: 0n };
+}
+
+export const LeftShard: MessageFns<LeftShard> = {
+  encode(message: LeftShard, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.shardId !== "") {
+      writer.uint32(10).string(message.shardId);
+    }
+    if (message.keyspace !== "") {
+      writer.uint32(18).string(message.keyspace);
+    }
+    if (message.start.length !== 0) {
+      writer.uint32(26).bytes(message.start);
+    }
+    if (message.end.length !== 0) {
+      writer.uint32(34).bytes(message.end);
+    }
+    if (message.generation !== 0n) {
+      if (BigInt.asUintN(64, message.generation) !== message.generation) {
+        throw new globalThis.Error("value provided for field message.generation of type uint64 too large");
+      }
+      writer.uint32(40).uint64(message.generation);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LeftShard {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLeftShard();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.shardId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.start = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.end = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.generation = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1041,7 +1158,7 @@ export const ReleaseShardsRequest: MessageFns<ReleaseShardsRequest> = {
 };
 
 function createBaseReleasedShard(): ReleasedShard {
-  return { shardId: "", generation: 0n, leaderAddress: "" };
+  return { shardId: "", generation: 0n, leaderAddress: "", parts: [] };
 }
 
 export const ReleasedShard: MessageFns<ReleasedShard> = {
@@ -1057,6 +1174,9 @@ export const ReleasedShard: MessageFns<ReleasedShard> = {
     }
     if (message.leaderAddress !== "") {
       writer.uint32(26).string(message.leaderAddress);
+    }
+    for (const v of message.parts) {
+      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -1096,6 +1216,14 @@ export const ReleasedShard: MessageFns<ReleasedShard> = {
             }
 
             message.leaderAddress = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.parts.push(reader.string());
             continue;
           }
         }
