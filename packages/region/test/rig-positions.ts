@@ -17,6 +17,8 @@ export class RigPositions implements ReplicaPositions {
   feedStandbys = false
   /** Nodes that never catch up. */
   readonly stuck = new Set<string>()
+  /** Where the logs of these nodes end. */
+  readonly lastIndexes = new Map<string, number>()
   /** How much of their shards these nodes have, 0 to 1. */
   copied = 0
   /** `1.0 g1.e2`: tokens under which a leader reported that it serves. */
@@ -55,7 +57,7 @@ export class RigPositions implements ReplicaPositions {
       shardId,
       promised: record.role === 'standby' && !this.feedStandbys ? ZERO_TOKEN : now,
       lastToken: fed,
-      lastIndex: tokensEqual(fed, ZERO_TOKEN) ? 0 : INDEX,
+      lastIndex: this.lastIndexes.get(node.id) ?? (tokensEqual(fed, ZERO_TOKEN) ? 0 : INDEX),
       commitIndex: INDEX,
       replicas: [...this.stuck].map((nodeId) => ({ nodeId, copied: this.copied })),
       installing: this.stuck.has(node.id),

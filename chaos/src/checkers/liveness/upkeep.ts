@@ -42,7 +42,7 @@ export function checkCleaned(history: readonly HistoryEvent[], { settledMs }: Bo
 }
 
 /**
- * Liveness J20: in the end, each shard that a region owns is in as many zones as possible, and none of its nodes has two replicas
+ * Liveness J20: in the end, each shard that a region owns or follows is in as many zones as possible, and none of its nodes has two replicas
  * and a tenth more than another one of its zone that could take it. All nodes have the same capacity.
  */
 export function checkEvenReplicas(history: readonly HistoryEvent[], { settledMs }: Bounds): Verdict {
@@ -54,7 +54,7 @@ export function checkEvenReplicas(history: readonly HistoryEvent[], { settledMs 
     const differenceMax = Math.max(1, loads.reduce((sum, { count }) => sum + count, 0) / loads.length / 10)
     const zonesOf = (some: typeof loads): number => new Set(some.map(({ zone }) => zone)).size
     return shards.flatMap(({ shard, replicas, page }) => {
-      if (page === 'standby') return []
+      if (page === 'standby' && replicas.length === 1) return []
       const own = loads.filter(({ node }) => replicas.includes(node))
       if (zonesOf(own) < Math.min(own.length, zonesOf(loads)))
         return [`shard ${shard} is in only ${zonesOf(own)} zones`]

@@ -18,7 +18,8 @@ export function addOps(program: Command): void {
     .command('ops')
     .summary('Show or abort transfers, evacuations and takeovers.')
     .description(
-      'Shows transfers, evacuations of regions and takeovers, running and recent, from the journal of the global tier. ' + 'Merges of shards are shown while they run.',
+      'Shows transfers, evacuations of regions and takeovers, running and recent, from the journal of the global tier. ' +
+        'Merges of shards are shown while they run.',
     )
   withExamples(group, 'meridian ops list')
   addList(group)

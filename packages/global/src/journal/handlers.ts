@@ -31,7 +31,7 @@ export function journalHandlers(
       const operations = [...evacuations.values(), ...journal.values()]
         .map((stored) => toldOperation(server, stored))
         .filter(({ ended }) => all || !ended)
-.concat(runningMerges(ranges.list()))
+        .concat(runningMerges(ranges.list()))
       return Promise.resolve({ operations: operations.toSorted(byRelevance).slice(0, OPERATIONS_MAX) })
     },
 

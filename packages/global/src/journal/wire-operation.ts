@@ -47,7 +47,10 @@ export function runningMerges(ranges: readonly RangeDescriptor[]): Operation[] {
     operation,
     kind: 'merge',
     phase: merged === undefined ? 'copy' : 'clean',
-    note: merged === undefined ? 'writes wait while one shard is copied into the other' : `waits until every region of the range has shard ${merged.shard}`,
+    note:
+      merged === undefined
+        ? 'writes wait while one shard is copied into the other'
+        : `waits until every region of the range has shard ${merged.shard}`,
     ended: false,
     requester: '',
     keyspace,

@@ -50,7 +50,10 @@ export function transferHandlers(
       const server = parts()
       const reason = checkedReason(request.reason)
       if (runningMerge(server, request.operation) !== undefined)
- throw new MeridianError('INVALID_ARGUMENT', 'a merge cannot be aborted by hand: its region aborts it if writes wait for more than a few seconds')
+        throw new MeridianError(
+          'INVALID_ARGUMENT',
+          'a merge cannot be aborted by hand: its region aborts it if writes wait for more than a few seconds',
+        )
       const entry = await remembered(server, operationId(request.operation), call.signal)
       const refusal = call.caller && outsideRoles(call.caller, 'verb' in entry ? entry.region : undefined)
       if (refusal !== undefined) throw new MeridianError('FORBIDDEN', refusal)

@@ -2,7 +2,14 @@ import type { BoundsParts, GlobalView, OwnershipService } from '@meridian/global
 import { unlessAborted } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import type { ChannelPool } from '@meridian/rpc'
-import { CUT_SHARDS_VERSION, hasOpenMerge, isMerging, isMeridianError, MeridianError, operationId } from '@meridian/topology'
+import {
+  CUT_SHARDS_VERSION,
+  hasOpenMerge,
+  isMerging,
+  isMeridianError,
+  MeridianError,
+  operationId,
+} from '@meridian/topology'
 import type {
   Key,
   KeyspaceName,

@@ -265,3 +265,21 @@ it('spreads replicas over the values of any label, and no later step takes that 
     }),
   )
 })
+
+it('added nodes get owned shards and standby copies alike, so that every node can lead', () => {
+  const { nodes, pages: all } = regionOf([1, 1, 1, 1, 1, 1], 3, 2 * SHARDS_PER_PAGE, 3, 1)
+  const followed = all.slice(1).map((page): Page => ({ ...page, role: 'standby' }))
+  const world = {
+    ...worldOf({ nodes, pages: all }),
+    pages: all.slice(0, 1),
+    standby: worldOf({ nodes, pages: followed }),
+  }
+  const steps = [...new BalancePlan('replicas', world).steps()].filter((step) => step !== undefined)
+  expect(steps.filter((step) => step.shardId.startsWith('1.')).length / steps.length).toBeCloseTo(0.5, 1)
+})
+
+it('a second plan does not look at the shards of an even region again', () => {
+  const world = { ...worldOf(regionOf([1, 1, 1], 3, 5000, 3, 1)), wellSpread: new WeakSet<Page>() }
+  const pauses = () => [...new BalancePlan('replicas', world).steps()].length
+  expect([pauses(), pauses()]).toEqual([2, 0])
+})

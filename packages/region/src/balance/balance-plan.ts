@@ -1,21 +1,14 @@
 import { canGetReplicas, crowding, DEFAULT_SPREAD, domainOf, nodesById, nodesOfShard } from '@meridian/topology'
-import type {
-  AssignedShard,
-  NodeId,
-  NodeLoad,
-  NodeLoads,
-  NodeRecord,
-  Page,
-  Shard,
-  ShardId,
-  Spread,
-  ZoneId,
-} from '@meridian/topology'
+import type { NodeId, NodeLoad, NodeLoads, NodeRecord, Page, Shard, ShardId, Spread, ZoneId } from '@meridian/topology'
 import { factsOf } from '../pages/page-facts.ts'
 
 export interface BalanceWorld {
   /** Owner pages that are not frozen and have the generation that G shows. */
   readonly pages: readonly Page[]
+  /** Standby pages whose copies may move, and how many of them each node has. Absent: none. */
+  readonly standby?: { readonly pages: readonly Page[]; readonly load: NodeLoads }
+  /** Pages whose shards are known to be spread evenly. The plan adds to it. It is valid until a node or a range changes. */
+  readonly wellSpread?: WeakSet<Page>
   readonly nodes: readonly NodeRecord[]
   readonly load: NodeLoads
   /** Nodes that get no replicas for now, see `suspectsOf`. */
@@ -30,6 +23,16 @@ export interface BalanceWorld {
 
 /** A shard, and a node to or from which it moved. */
 export const endText = (shard: ShardId, node: NodeId): string => `${shard} ${node}`
+
+/** 0: leaders are wanted in this zone most of all. */
+export const zoneRank = (zones: readonly ZoneId[], zone: ZoneId): number =>
+  zones.includes(zone) ? zones.indexOf(zone) : zones.length
+
+const leaderOf = (shard: Shard): NodeId | undefined => (shard.status === 'assigned' ? shard.leader : undefined)
+
+/** A standby copy is dropped before the new one is filled, so there must be another one. */
+const canMove = ({ role }: Page, { status, change, replicas }: Shard): boolean =>
+  change === undefined && (role === 'standby' ? replicas.length > 1 : status === 'assigned')
 
 /** One shard whose leadership or replica goes from one node to another. */
 export interface BalanceStep {
@@ -66,6 +69,13 @@ interface Share {
   /** Capacity in proportion to the mean capacity. */
   readonly weight: number
   count: number
+  /** Of these, standby copies. */
+  copies: number
+}
+
+interface Movable {
+  readonly owned: Set<Shard>
+  readonly copies: Set<Shard>
 }
 
 /** How much the cost falls when the node gives one shard away, and how much it rises when the node takes one. */
@@ -92,10 +102,13 @@ export class BalancePlan {
   /** Those that take at the least cost come first. */
   readonly #takers = new Map<ZoneId, Share[]>()
   readonly #mean: number
+  /** The part of all replicas that are standby copies. */
+  readonly #copyShare: number
+  readonly #pages: readonly Page[]
   /** As `BalanceWorld.moved`, with the steps of this plan. */
   readonly #moved: Set<string>
   /** What a node can still give. */
-  readonly #movable = new Map<NodeId, Set<Shard>>()
+  readonly #movable = new Map<NodeId, Movable>()
   /** Replicas of shards that steps of this plan have changed. */
   readonly #replicas = new Map<ShardId, readonly NodeId[]>()
   /** Only of shards whose leaders are not equally good in all zones. */
@@ -115,6 +128,7 @@ export class BalancePlan {
       node,
       weight: node.capacity / capacity,
       count: world.load.get(node.nodeId)?.[what] ?? 0,
+      copies: world.standby?.load.get(node.nodeId)?.[what] ?? 0,
     }))
     this.#shares = new Map(this.#givers.map((share) => [share.node.nodeId, share]))
     for (const share of this.#givers) {
@@ -126,6 +140,8 @@ export class BalancePlan {
     this.#givers.sort(byRelief)
     for (const takers of this.#takers.values()) takers.sort(byBurden)
     this.#mean = this.#givers.reduce((sum, { count }) => sum + count, 0) / nodes.length
+    this.#copyShare = this.#givers.reduce((sum, { copies }) => sum + copies, 0) / (this.#mean * nodes.length)
+    this.#pages = what === 'replicas' ? [...world.pages, ...(world.standby?.pages ?? [])] : world.pages
     this.#cost = this.#givers.reduce((sum, { count, weight }) => sum + (count - this.#mean * weight) ** 2 / weight, 0)
   }
 
@@ -180,27 +196,33 @@ export class BalancePlan {
   }
 
   *#spread(): Generator<BalanceStep | undefined, void> {
-    for (const page of this.#world.pages) {
+    for (const page of this.#pages) {
+      if (this.#world.wellSpread?.has(page) === true) continue
+      let isEven = true
       const spread = this.#world.spread?.(page) ?? DEFAULT_SPREAD
       for (const shard of page.shards) {
         this.#looks += 1
         if (this.#isPauseDue()) yield undefined
-        if (shard.status !== 'assigned' || shard.change !== undefined) continue
-        if (spread !== DEFAULT_SPREAD) this.#spreads.set(shard.shardId, spread)
+        const replicas = this.#recordsOf(shard)
+        if (spread.every((label) => this.#isEven(replicas, label))) continue
+        isEven = false
+        if (!canMove(page, shard)) continue
         for (let step = this.#spreadOf(shard, spread); step !== undefined; step = this.#spreadOf(shard, spread))
           yield step
       }
+      if (isEven) this.#world.wellSpread?.add(page)
     }
   }
 
   /** The step after which the fewest replicas of the shard can fail together. The leader stays if possible. */
-  #spreadOf(shard: AssignedShard, spread: Spread): BalanceStep | undefined {
+  #spreadOf(shard: Shard, spread: Spread): BalanceStep | undefined {
     const replicas = this.#recordsOf(shard)
     if (spread.every((label) => this.#isEven(replicas, label))) return undefined
     const givers = replicas
       .flatMap(({ nodeId }) => (this.#hasMoved(shard, nodeId) ? [] : (this.#shares.get(nodeId) ?? [])))
       .toSorted(
-        (a, b) => Number(a.node.nodeId === shard.leader) - Number(b.node.nodeId === shard.leader) || byRelief(a, b),
+        (a, b) =>
+          Number(a.node.nodeId === leaderOf(shard)) - Number(b.node.nodeId === leaderOf(shard)) || byRelief(a, b),
       )
     const takers = [...this.#takers.values()]
       .flat()
@@ -254,9 +276,7 @@ export class BalancePlan {
 
   /** 0: the shard's leader is wanted in the zone of this node most of all. */
   #rankOf({ shardId }: Shard, { node }: Share): number {
-    const zones = this.#leaderZones.get(shardId) ?? []
-    const rank = zones.indexOf(node.zone)
-    return rank < 0 ? zones.length : rank
+    return zoneRank(this.#leaderZones.get(shardId) ?? [], node.zone)
   }
 
   #recordsOf(shard: Shard): NodeRecord[] {
@@ -282,7 +302,10 @@ export class BalancePlan {
 
   #stepFrom(giver: Share, least: number, burdenMax: number): BalanceStep | undefined {
     let best: { readonly shard: Shard; readonly taker: Share } | undefined
-    for (const shard of this.#movableOf(giver.node)) {
+    const { owned, copies } = this.#movableOf(giver.node)
+    // Each node keeps the same mix. One that is left with standby copies only could lead nothing.
+    const kinds = giver.copies > this.#copyShare * giver.count ? [copies, owned] : [owned, copies]
+    for (const shard of kinds.values().flatMap((shards) => shards)) {
       this.#looks += 1
       const taker = this.#takerOf(shard, giver)
       if (taker === undefined || burden(taker) >= (best === undefined ? burdenMax : burden(best.taker))) continue
@@ -302,7 +325,12 @@ export class BalancePlan {
       resort(this.#givers, share, byRelief)
       resort(this.#takers.get(share.node.zone) ?? [], share, byBurden)
     }
-    this.#movableOf(giver.node).delete(shard)
+    const { owned, copies } = this.#movableOf(giver.node)
+    owned.delete(shard)
+    if (copies.delete(shard)) {
+      giver.copies -= 1
+      taker.copies += 1
+    }
     for (const end of [from, to]) this.#moved.add(endText(shard.shardId, end))
     if (this.#what === 'replicas') {
       const replicas = this.#replicasOf(shard).map((node) => (node === from ? to : node))
@@ -320,22 +348,24 @@ export class BalancePlan {
   }
 
   /** Shards that the node leads come last: moving their replica takes a hand-over too. */
-  #movableOf({ nodeId: node }: NodeRecord): Set<Shard> {
+  #movableOf({ nodeId: node }: NodeRecord): Movable {
     const known = this.#movable.get(node)
     if (known !== undefined) return known
-    const { pages } = this.#world
+    const pages = this.#pages
     this.#looks += pages.length
-    const [held, led]: [Shard[], Shard[]] = [[], []]
+    const [held, led, copies]: [Shard[], Shard[], Shard[]] = [[], [], []]
     for (const page of pages) {
       for (const place of factsOf(page).places.get(node) ?? []) {
         const shard = page.shards[place]
-        if (shard?.status !== 'assigned' || shard.change !== undefined) continue
-        if (this.#hasMoved(shard, node)) continue
-        if (shard.leader === node) led.push(shard)
+        if (shard === undefined || !canMove(page, shard) || this.#hasMoved(shard, node)) continue
+        const spread = this.#world.spread?.(page) ?? DEFAULT_SPREAD
+        if (spread !== DEFAULT_SPREAD) this.#spreads.set(shard.shardId, spread)
+        if (page.role === 'standby') copies.push(shard)
+        else if (leaderOf(shard) === node) led.push(shard)
         else held.push(shard)
       }
     }
-    const movable = new Set(this.#what === 'leaders' ? led : [...held, ...led])
+    const movable = { owned: new Set(this.#what === 'leaders' ? led : [...held, ...led]), copies: new Set(copies) }
     this.#movable.set(node, movable)
     return movable
   }

@@ -1,18 +1,21 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Clock, Logger } from '@meridian/loop'
 import { formatMs, isMeridianError, LoadTally, MeridianError, operationId } from '@meridian/topology'
-import type { NodeId, NodeLoad, RangeId, Revision, ShardId } from '@meridian/topology'
+import type { NodeId, NodeLoad, Page, RangeId, Revision, ShardId } from '@meridian/topology'
 import { BalancePlan, endText, reasonOf } from './balance-plan.ts'
 import type { BalanceStep, BalanceWorld, NodeShare } from './balance-plan.ts'
 import { BALANCE_KEY, encodeBalance } from './balance-record.ts'
 import { busyShards, busyStep, fitNodes, slowSteps } from './measured-steps.ts'
 import type { Measured } from './measured-steps.ts'
+import { BUSY_PER_S } from './request-plan.ts'
 import type { RequestStep } from './request-plan.ts'
 import { unrestOf } from './unrest.ts'
+import type { Journal } from '../explain/journal.ts'
 import { spreadWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { loadOf } from '../pages/page-world.ts'
 import { settledPages } from '../pages/settled-pages.ts'
+import { ShardCounts } from '../pages/shard-counts.ts'
 import { RegionLimits } from '../region-timing.ts'
 import type { RegionTiming } from '../region-timing.ts'
 import type { TermWriter } from '../controller/term-writer.ts'
@@ -25,12 +28,15 @@ import { BALANCE_MOVE, isOver } from '../replica-move/move-record.ts'
 import type { ReplicaMove } from '../replica-move/move-record.ts'
 import { PositionSurvey } from '../replica-move/position-survey.ts'
 import type { ReplicaPositions } from '../replica-move/replica-positions.ts'
+import type { StandbyRepairer } from '../standby-repair/standby-repairer.ts'
 
 export interface BalancerOptions {
   readonly view: RegionView
   readonly ranges: OwnedRanges
   readonly positions: ReplicaPositions
   readonly measured: Measured
+  readonly standbys: Pick<StandbyRepairer, 'pages' | 'moving' | 'check' | 'move'>
+  readonly journal: Journal
   readonly timing: RegionTiming
   readonly clock: Clock
   readonly wallMs: () => number
@@ -66,6 +72,8 @@ export interface BalanceOutlook {
 
 type Step = Omit<RequestStep, 'what'>
 
+const COPIES_LAG = 'standby copies have not caught up with the region that owns them'
+
 /** Pages that change between two pauses, 500 shards each. */
 const PAGES_PER_TURN = 16
 
@@ -83,12 +91,16 @@ export class Balancer {
   #own: ReadonlySet<ShardId> = new Set()
   /** Somebody asked for balance, so it does not matter for how long the region was at rest. */
   #isAsked = false
-  /** At the last measurement, a node was slow or a shard had requests. */
+  /** At the last measurement, a node was slow or a shard was busy. */
   #didLoadMatter = false
   /** Why the last hand-over had to wait. */
   #lag: string | undefined
   /** What moved since the region was last balanced. */
   readonly #moved = { leaders: new Set<string>(), replicas: new Set<string>() }
+  /** Standby copies that could not move, see `endText`. They are tried again when nothing else is left. */
+  readonly #postponed = new Set<string>()
+  readonly #copies = new ShardCounts()
+  #wellSpread = new WeakSet<Page>()
 
   constructor(options: BalancerOptions) {
     this.#options = options
@@ -100,8 +112,11 @@ export class Balancer {
     const { view, ranges, clock, timing, log } = this.#options
     const unsubscribes = [
       view.subscribe((event) => this.#note(event)),
-      // A range may want its leaders in other zones.
-      ranges.subscribe(() => (this.#changed = true)),
+      // A range may want its leaders in other zones, or another spread.
+      ranges.subscribe(() => {
+        this.#changed = true
+        this.#wellSpread = new WeakSet()
+      }),
     ]
     try {
       while (!signal.aborted) {
@@ -111,6 +126,7 @@ export class Balancer {
           if (signal.aborted) return
           if (!isMeridianError(error)) throw error
           log.warn({ err: error }, 'balancing interrupted')
+          this.#changed = true
           this.#restSinceMs = clock.nowMs()
         }
         await clock.sleep(timing.balanceEveryMs, signal).catch(() => {})
@@ -135,7 +151,7 @@ export class Balancer {
   /** There are new figures of the load. */
   measured(): void {
     const { slow, shards } = this.#options.measured
-    const matters = slow.size > 0 || shards.values().some(({ requestsPerS }) => requestsPerS > 0)
+    const matters = slow.size > 0 || shards.values().some(({ requestsPerS }) => requestsPerS >= BUSY_PER_S)
     if (matters || this.#didLoadMatter) this.#changed = true
     this.#didLoadMatter = matters
   }
@@ -174,8 +190,8 @@ export class Balancer {
     }
     return {
       paused: view.balance?.record.paused ?? false,
-      waits: this.#waits() ?? this.#lag,
-      moving: this.#ownMoves().length,
+      waits: this.#waits() ?? this.#lag ?? (this.#postponed.size > 0 ? COPIES_LAG : undefined),
+      moving: this.#ownMoves().length + this.#options.standbys.moving,
       replicas,
       leaders: await unevennessOf(this.#plan('leaders', pages)),
     }
@@ -184,6 +200,7 @@ export class Balancer {
   /** The region is not at rest when a node changes, or when somebody else changes a leader. */
   #note({ pages, nodes, removals }: RegionViewEvent): void {
     if (pages.length > 0 || nodes.length > 0) this.#changed = true
+    if (nodes.length > 0) this.#wellSpread = new WeakSet()
     if (nodes.length > 0 || removals.some(({ shardId }) => !this.#own.has(shardId)))
       this.#restSinceMs = this.#options.clock.nowMs()
   }
@@ -191,22 +208,25 @@ export class Balancer {
   async #round(signal: AbortSignal): Promise<void> {
     const own = this.#ownMoves()
     this.#own = new Set(own.map(({ shardId }) => shardId))
-    const { view, measured } = this.#options
+    const { view, measured, standbys } = this.#options
+    await standbys.check(signal)
     // Clients of a slow node suffer now, so this does not wait until the region is at rest.
     if (measured.slow.size > 0 && this.held() === undefined) {
       const steps = slowSteps(this.#world('leaders', view.pages), measured).take(RegionLimits.handOversMax)
       await Promise.all(steps.map((step) => this.#handOver(step, signal)))
     }
     if (this.#waits() !== undefined) return
-    this.#changed = own.length > 0 || measured.slow.size > 0
+    this.#changed = own.length + standbys.moving + this.#postponed.size > 0 || measured.slow.size > 0
     const world = this.#world('replicas', view.pages)
     const busy = busyStep(world, busyShards(world, view, measured), measured)
     if (busy !== undefined) this.#changed = true
     if (busy?.what === 'leaders' && (await this.#handOver(busy, signal))) return
     // One at a time, because the plan does not know what a running move will bring.
     if (busy?.what === 'replicas' && own.length === 0) return this.#moveReplica(busy, signal)
-    const replicas = await this.#next('replicas', RegionLimits.balanceMovesMax - own.length)
-    for (const step of replicas) await this.#moveReplica(step, signal)
+    const replicas = await this.#next('replicas', RegionLimits.balanceMovesMax - own.length - standbys.moving)
+    const copies = replicas.filter(({ shardId }) => view.shard(shardId)?.stored.page.role === 'standby')
+    for (const step of replicas) if (!copies.includes(step)) await this.#moveReplica(step, signal)
+    await this.#moveCopies(copies, signal)
     const [leader] = await this.#next('leaders', 1)
     if (leader !== undefined) await this.#handOver(leader, signal)
     if (replicas.length > 0 || leader !== undefined) this.#changed = true
@@ -244,7 +264,7 @@ export class Balancer {
   async #next(what: keyof NodeLoad, count: number): Promise<Step[]> {
     const steps: Step[] = []
     if (count <= 0) return steps
-    for (const step of this.#plan(what, this.#options.view.pages).steps()) {
+    for (const step of this.#plan(what, this.#options.view.pages, this.#postponed).steps()) {
       if (step === undefined) await turn()
       else if (
         steps.some(({ shardId }) => shardId === step.shardId) ||
@@ -253,16 +273,21 @@ export class Balancer {
         return steps
     }
     if (steps.length === 0) this.#moved[what].clear()
+    if (steps.length === 0 && what === 'replicas') this.#postponed.clear()
     return steps
   }
 
-  #plan(what: keyof NodeLoad, pages: RegionView['pages']): BalancePlan {
-    const { view, measured } = this.#options
+  #plan(what: keyof NodeLoad, pages: RegionView['pages'], postponed: Iterable<string> = []): BalancePlan {
+    const { view, measured, standbys } = this.#options
     const world = this.#world(what, pages)
     // Leaders of busy shards are placed by their requests. Numbers are evened out with the other shards.
     const placed = busyShards(world, view, measured).map(({ shard }) => endText(shard.shardId, shard.leader))
     const nodes = what === 'leaders' ? fitNodes(world.nodes, measured) : world.nodes
-    return new BalancePlan(what, { ...world, nodes, moved: new Set([...world.moved, ...placed]) })
+    const followed = standbys.pages
+    this.#copies.update(new Map(followed.map((page) => [page.rangeId, { page }])))
+    const standby = { pages: followed, load: this.#copies.loads(new Map()) }
+    const moved = new Set([...world.moved, ...placed, ...postponed])
+    return new BalancePlan(what, { ...world, nodes, standby, moved, wellSpread: this.#wellSpread })
   }
 
   #world(what: keyof NodeLoad, pages: RegionView['pages']): BalanceWorld {
@@ -290,6 +315,16 @@ export class Balancer {
     for (const end of [from, to]) this.#moved.replicas.add(endText(shardId, end))
     await move({ operation: operationId(`${BALANCE_MOVE}${shardId}.${view.revision}`), shardId, from, to }, signal)
     log.info({ shard: shardId, from, to, why: step.why }, 'replica moves for balance')
+  }
+
+  async #moveCopies(steps: readonly Step[], signal: AbortSignal): Promise<void> {
+    const { standbys, journal } = this.#options
+    const made = await standbys.move(steps, signal)
+    for (const { shardId, from } of steps) if (!made.includes(shardId)) this.#postponed.add(endText(shardId, from))
+    for (const { shardId, from, to, why } of steps.filter((step) => made.includes(step.shardId))) {
+      for (const end of [from, to]) this.#moved.replicas.add(endText(shardId, end))
+      journal.note({ shardId, nodes: [from, to] }, `standby copy of shard ${shardId}: ${from} -> ${to}`, why)
+    }
   }
 
   /** @returns false if it has to wait */

@@ -4,9 +4,9 @@ import type { LoadSurvey } from '../load/load-survey.ts'
 import { WINDOW } from '../load/shard-load.ts'
 import { factsOf } from '../pages/page-facts.ts'
 import type { RegionView } from '../region-view.ts'
-import { endText } from './balance-plan.ts'
+import { endText, zoneRank } from './balance-plan.ts'
 import type { BalanceWorld } from './balance-plan.ts'
-import { BUSY_PER_S, requestStep, zoneRank } from './request-plan.ts'
+import { BUSY_PER_S, requestStep } from './request-plan.ts'
 import type { LedShard, RequestStep } from './request-plan.ts'
 
 export type Measured = Pick<LoadSurvey, 'shards' | 'slow'>

@@ -1,4 +1,5 @@
 import type { AssignedShard, NodeId, NodeRecord, ShardId, Spread, ZoneId } from '@meridian/topology'
+import { zoneRank } from './balance-plan.ts'
 import { rateText, sum } from '../load/shard-load.ts'
 
 /** A shard with at least this many requests per second is busy. It is placed by its requests, and all others by their number. */
@@ -35,10 +36,6 @@ export interface RequestStep {
 
 /** Of the busiest nodes and of the idlest ones, one step looks at this many. */
 const CANDIDATES_MAX = 16
-
-/** 0: leaders are wanted in this zone most of all. */
-export const zoneRank = (zones: readonly ZoneId[], zone: ZoneId): number =>
-  zones.includes(zone) ? zones.indexOf(zone) : zones.length
 
 /**
  * The next step that evens out the requests of busy shards. The cost is the requests of the busier of two nodes, by capacity.

@@ -132,6 +132,8 @@ export class ControllerTerm implements AsyncDisposable {
     this.balancer = new Balancer({
       ...parts,
       measured: this.loads.survey,
+      standbys: repairer,
+      journal: this.#journal,
       handOver: (shard, to, why, signal) => this.commands.handOver(shard, to, signal, why),
       move: (order, signal) => this.moves.begin(order, signal),
     })

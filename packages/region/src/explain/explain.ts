@@ -95,7 +95,6 @@ export function explainShard(id: ShardId, sight: ExplainSight): Finding[] | unde
     tell('move', `from ${move.from} to ${move.to}, ${move.phase}: ${sight.moveWaits(move) || 'it goes on'}`)
   }
 
-  if (page.role === 'standby') return findings
   const steps = [
     ...balance.replicas.steps.map((step) => ({ ...step, what: 'its replica' })),
     ...balance.leaders.steps.map((step) => ({ ...step, what: 'its leadership' })),

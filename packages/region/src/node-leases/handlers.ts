@@ -2,7 +2,9 @@ import type { NodeServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
   checkRelease,
-  generation, keyOfBytes, keyspaceName,
+  generation,
+  keyOfBytes,
+  keyspaceName,
   MeridianError,
   nodeEpoch,
   nodeId,
@@ -70,8 +72,18 @@ export function nodeHandlers(
     releaseShards: async ({ nodeId: id, shardIds, keys, left }, call) => {
       if (Math.max(shardIds.length, keys.length, left.length) > RegionLimits.releasesMax)
         throw new MeridianError('REQUEST_TOO_LARGE', `a request names at most ${RegionLimits.releasesMax} shards`)
-      const question = { node: nodeId(id), shards: shardIds.map(parseShardId), keys: keys.map(keyOfBytes), left: left.map((each) => ({
-shardId: parseShardId(each.shardId), keyspace: keyspaceName(each.keyspace), start: keyOfBytes(each.start), end: keyOfBytes(each.end), generation: generation(each.generation) })) }
+      const question = {
+        node: nodeId(id),
+        shards: shardIds.map(parseShardId),
+        keys: keys.map(keyOfBytes),
+        left: left.map((each) => ({
+          shardId: parseShardId(each.shardId),
+          keyspace: keyspaceName(each.keyspace),
+          start: keyOfBytes(each.start),
+          end: keyOfBytes(each.end),
+          generation: generation(each.generation),
+        })),
+      }
       return { shards: await parts().controller.acting(({ moves }) => moves.release(question, call.signal)) }
     },
   }

@@ -57,3 +57,10 @@ export function factsOf(page: Page): PageFacts {
   known.set(page, facts)
   return facts
 }
+
+/** The shards of the page that any of these nodes holds, in key order. */
+export function shardsOn(page: Page, nodes: readonly NodeId[]): Shard[] {
+  const { places } = factsOf(page)
+  const found = new Set(nodes.flatMap((node) => places.get(node) ?? []))
+  return [...found].toSorted((a, b) => a - b).flatMap((place) => page.shards[place] ?? [])
+}

@@ -12,7 +12,7 @@ import type {
   Token,
 } from '@meridian/topology'
 import { IntervalIndex } from './interval-index.ts'
-import { factsOf } from './page-facts.ts'
+import { ShardCounts } from './shard-counts.ts'
 import type { OwnerPage } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import type { StoredPage } from '../region-view.ts'
@@ -92,24 +92,15 @@ export function livesOf(nodes: readonly NodeRecord[]): Lives {
   )
 }
 
+/** The view changes its map of pages in place. So the next call counts only the pages that have changed. */
+const counted = new WeakMap<PageWorld['pages'], ShardCounts>()
+
 /** Replicas held and shards led per node. Leaderships of earlier lives, or of nodes that are down, do not count. */
 export function loadOf(world: Pick<PageWorld, 'pages' | 'nodes'>): LoadTally['loads'] {
-  const loads = new Map<NodeId, { replicas: number; leaders: number }>()
-  const lives = livesOf(world.nodes)
-  const of = (node: NodeId): { replicas: number; leaders: number } => {
-    const known = loads.get(node)
-    if (known !== undefined) return known
-    const fresh = { replicas: 0, leaders: 0 }
-    loads.set(node, fresh)
-    return fresh
-  }
-  for (const { page } of world.pages.values()) {
-    const { places, leaders } = factsOf(page)
-    for (const [node, { length }] of places) of(node).replicas += length
-    for (const { nodeId, nodeEpoch, shards } of leaders)
-      if (lives.get(nodeId) === nodeEpoch) of(nodeId).leaders += shards
-  }
-  return loads
+  const counts = counted.get(world.pages) ?? new ShardCounts()
+  counted.set(world.pages, counts)
+  counts.update(world.pages)
+  return counts.loads(livesOf(world.nodes))
 }
 
 /** A world with indexes for frequent lookups. */

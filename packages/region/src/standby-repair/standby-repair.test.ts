@@ -7,17 +7,17 @@ import type { RigServer } from '../../test/rig.ts'
 import { range } from '../../test/rig-ranges.ts'
 
 const { standbyRepairMs } = REGION_TIMING
-const TIMING = { ...REGION_TIMING, replaceAfterMs: standbyRepairMs }
+const TIMING = { ...REGION_TIMING, replaceAfterMs: standbyRepairMs, balanceAfterMs: Infinity }
 const US = regionId('us')
 
 /**
  * A region that follows a range of us, with two shards on a, b and c. Node d is up too. us feeds the copies by default.
  */
-async function following(nodes = 'a@z1 b@z2 c@z3') {
-  const rig = new Rig(TIMING)
+async function following(timing = TIMING) {
+  const rig = new Rig(timing)
   const server = await rig.server('s1')
   await rig.pass(1000)
-  await rig.join(nodes)
+  await rig.join('a@z1 b@z2 c@z3')
   const opened = await rig.open('1:-', 'm')
   rig.ranges.set('1:-@us/eu#2')
   rig.others.put('us', { ...opened, generation: range('1:-#2').generation })
@@ -63,6 +63,7 @@ it('a followed range gets as many replicas as it wants', async () => {
 
 it.each<[string, (rig: Rig) => void]>([
   ['the other replicas get no log', (rig) => (rig.positions.feedStandbys = false)],
+  ['another replica still catches up', (rig) => rig.positions.lastIndexes.set('b', 9).set('c', 3)],
   ['another replica is down as well', (rig) => rig.node('b').kill()],
   ['a transfer moves the range', (rig) => rig.ranges.set('1:-@us/eu#2>!t1')],
   ['the feed of the owner is silent', (rig) => rig.others.ages.set(US, 60_000)],
@@ -109,4 +110,19 @@ it('a node that is leaving loses its standby replicas, and is then decommissione
   await rig.pass(20_000)
   expect(replicasOf(server)).toBe('bcd bcd')
   expect(server.view.nodes.get(nodeId('a'))?.node.duty).toBe('decommissioned')
+})
+
+it('added nodes get standby copies, and a shard gives the next one when the last one has caught up', async () => {
+  const { rig, server } = await following(REGION_TIMING)
+  await using _ = rig
+  for (const node of 'abc') rig.positions.lastIndexes.set(node, 9)
+  await rig.join('d@z1 e@z2 f@z3')
+  await rig.pass(REGION_TIMING.balanceAfterMs + 20_000)
+  expect(replicasOf(server)).toMatch(/^[abc]{2}[def] [abc]{2}[def]$/)
+  rig.positions.lastIndexes.clear()
+  await rig.pass(10_000)
+  expect(replicasOf(server).split('').toSorted().join('')).toBe(' abcdef')
+  const outlook = await server.controller.acting(({ balancer }) => balancer.outlook())
+  expect(outlook).toMatchObject({ moving: 0, waits: undefined, replicas: { steps: [] } })
+  expect(rig.violations()).toEqual([])
 })

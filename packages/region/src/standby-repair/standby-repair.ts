@@ -1,12 +1,13 @@
-import { chooseReplacement, chooseSurplus, LoadTally } from '@meridian/topology'
+import { chooseReplacement, chooseSurplus, compareTokens, LoadTally } from '@meridian/topology'
 import type { NodeId, NodeRecord, Page, ShardId, Spread } from '@meridian/topology'
-import type { ShardPosition } from '../replica-move/replica-positions.ts'
+import { haveReplicas, shardsOn } from '../pages/page-facts.ts'
+import type { Survey } from '../replica-move/position-survey.ts'
 
-/** A shard that this region follows, and that needs a new replica in place of a lost one, one more, or one fewer. */
+/** A shard that this region follows, and that needs a new replica in place of another one, one more, or one fewer. */
 export interface Repair {
   readonly page: Page
   readonly shardId: ShardId
-  /** The nodes that keep their replica. Each must report that it is fed before the page changes. */
+  /** The nodes that keep their replica. Each must have caught up before the page changes. */
   readonly staying: readonly NodeId[]
   /** Undefined: the shard has more replicas than wanted, and loses one. */
   readonly added: NodeId | undefined
@@ -41,7 +42,7 @@ export function repairsOf(world: RepairWorld): Repair[] {
   for (const page of pages) {
     const count = wanted(page)
     const spread = world.spread?.(page)
-    for (const { shardId, replicas } of page.shards) {
+    for (const { shardId, replicas } of haveReplicas(page, count) ? shardsOn(page, [...lost]) : page.shards) {
       if (repairs.length >= repairsMax) return repairs
       const gone = replicas.find((node) => lost.has(node))
       if (gone === undefined && replicas.length === count) continue
@@ -59,11 +60,18 @@ export function repairsOf(world: RepairWorld): Repair[] {
   return repairs
 }
 
-/** Whether every node that stays reports that it is fed under the page's generation. */
-export function isFed(repair: Repair, positions: ReadonlyMap<NodeId, ReadonlyMap<ShardId, ShardPosition>>): boolean {
-  return repair.staying.every((node) => {
-    const position = positions.get(node)?.get(repair.shardId)
-    return position !== undefined && !position.installing && position.promised.generation === repair.page.generation
+/** Whether each of `nodes` follows the shard under the page's generation, and has all that any copy here had `earlier`. */
+export function haveCaughtUp(
+  { page, shardId }: Repair,
+  nodes: readonly NodeId[],
+  earlier: Survey,
+  now: Survey,
+): boolean {
+  const ends = [...(earlier.get(shardId)?.values() ?? [])]
+  return nodes.every((node) => {
+    const own = now.get(shardId)?.get(node)
+    if (own === undefined || own.installing || own.promised.generation !== page.generation) return false
+    return ends.every((end) => (compareTokens(own.lastToken, end.lastToken) || own.lastIndex - end.lastIndex) >= 0)
   })
 }
 

@@ -1,17 +1,19 @@
+import { withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import { isMeridianError } from '@meridian/topology'
 import type { NodeId, Page, RangeId, RegionId, Revision, Shard, ShardId } from '@meridian/topology'
 import type { OtherRegions } from '../other-regions.ts'
 import { replicasWanted, spreadWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
+import { haveReplicas, shardsOn } from '../pages/page-facts.ts'
 import { loadOf } from '../pages/page-world.ts'
 import { lostNodes } from '../replica-move/lost-nodes.ts'
 import { PositionSurvey } from '../replica-move/position-survey.ts'
 import { RegionLimits } from '../region-timing.ts'
 import type { RegionTiming } from '../region-timing.ts'
 import type { RegionView } from '../region-view.ts'
-import type { ReplicaPositions, ShardPosition } from '../replica-move/replica-positions.ts'
-import { isFed, repaired, repairsOf } from './standby-repair.ts'
+import type { ReplicaPositions } from '../replica-move/replica-positions.ts'
+import { haveCaughtUp, repaired, repairsOf } from './standby-repair.ts'
 import type { Repair } from './standby-repair.ts'
 import type { TermWriter } from '../controller/term-writer.ts'
 import type { Turns } from '../controller/turns.ts'
@@ -36,11 +38,25 @@ const LOOKS = 12
 /** With an older feed, ms, the owner region may be lost. Then the copies here may be the only ones. */
 const OWNER_AGE_MS_MAX = 5000
 
-/** Replaces copies of followed ranges whose nodes are lost for good or are leaving (R19). */
+/** A copy has caught up if it has what the others had this long before, ms. While clients write, they are never equal. */
+const LAG_MS_MAX = 1000
+/** Time limit for an answer of G, ms. */
+const GLOBAL_MS_MAX = 5000
+
+/** The copy of a followed shard that goes to another node. */
+export interface CopyMove {
+  readonly shardId: ShardId
+  readonly from: NodeId
+  readonly to: NodeId
+}
+
+/** Replaces copies of followed ranges: those of nodes that are lost or leaving, and those that the balancer names (R19). */
 export class StandbyRepairer {
   readonly #options: StandbyRepairerOptions
   readonly #survey: PositionSurvey
   readonly #repairedMs = new Map<ShardId, number>()
+  /** Moves for balance whose new copy has not caught up. */
+  #filling: readonly Repair[] = []
 
   constructor(options: StandbyRepairerOptions) {
     this.#options = options
@@ -63,21 +79,75 @@ export class StandbyRepairer {
   }
 
   async round(signal: AbortSignal): Promise<void> {
-    const { view, writer, turns, clock, log } = this.#options
-    const repairs = this.#planned()
-    if (repairs.length === 0) return
-    const survey = await this.#survey.ask(
-      repairs.map(({ page, shardId }) => ({ shard: shardOf(page, shardId), also: [] })),
-      signal,
-    )
-    const positions = new Map<NodeId, Map<ShardId, ShardPosition>>()
-    for (const [shard, byNode] of survey) {
-      for (const [node, position] of byNode) {
-        const known = positions.get(node) ?? new Map<ShardId, ShardPosition>()
-        positions.set(node, known.set(shard, position))
-      }
+    await this.#commit(await this.#caughtUp(this.#planned(), ({ staying }) => staying, signal), signal)
+  }
+
+  /** Standby pages of ranges that no transfer moves. */
+  get pages(): Page[] {
+    return [...this.#options.view.pages.values()].map(({ page }) => page).filter((page) => this.#isFollowed(page))
+  }
+
+  /** The number of copies that `move` has begun, and that had not caught up at the last `check`. */
+  get moving(): number {
+    return this.#filling.length
+  }
+
+  /** Asks how far these copies are. One counts for at most `standbyRepairMs`. */
+  async check(signal: AbortSignal): Promise<void> {
+    const done = await this.#caughtUp(this.#filling, ({ added }) => (added === undefined ? [] : [added]), signal)
+    this.#filling = this.#filling.filter((repair) => !done.includes(repair) && this.#repairedMs.has(repair.shardId))
+  }
+
+  /**
+   * Moves copies for balance, at most one of each shard.
+   *
+   * @returns the shards that changed. The others have to wait for the conditions of R19
+   * @throws MeridianError if the regional store does not answer
+   */
+  async move(moves: readonly CopyMove[], signal: AbortSignal): Promise<ShardId[]> {
+    const { view, ranges, clock } = this.#options
+    const repairs = moves.flatMap(({ shardId, from, to }): Repair[] => {
+      const found = view.shard(shardId)
+      if (found === undefined || !this.#mayChange(found.stored.page)) return []
+      const { replicas } = found.shard
+      if (!replicas.includes(from) || replicas.includes(to)) return []
+      return [{ page: found.stored.page, shardId, staying: replicas.filter((node) => node !== from), added: to }]
+    })
+    // The copy that leaves must answer too: it may be the only one that has everything.
+    const ready = await this.#caughtUp(repairs, ({ page, shardId }) => shardOf(page, shardId).replicas, signal)
+    if (ready.length === 0) return []
+    // It may also have confirmed the barrier of a transfer of which this server has not heard.
+    try {
+      await withTimeLimit(clock, GLOBAL_MS_MAX, (abort) => ranges.catchUp(abort), signal)
+    } catch {
+      signal.throwIfAborted()
+      return []
     }
-    const fed = repairs.filter((repair) => isFed(repair, positions))
+    const made = view.balance?.record.paused === true ? [] : await this.#commit(ready, signal)
+    this.#filling = [...this.#filling, ...made]
+    return made.map(({ shardId }) => shardId)
+  }
+
+  async #caughtUp(
+    repairs: readonly Repair[],
+    nodesOf: (repair: Repair) => readonly NodeId[],
+    signal: AbortSignal,
+  ): Promise<Repair[]> {
+    if (repairs.length === 0) return []
+    const asked = repairs.map((repair) => ({ shard: shardOf(repair.page, repair.shardId), also: nodesOf(repair) }))
+    const earlier = await this.#survey.ask(asked, signal)
+    const answered = repairs.filter((repair) => nodesOf(repair).every((node) => earlier.get(repair.shardId)?.has(node)))
+    if (answered.every((repair) => haveCaughtUp(repair, nodesOf(repair), earlier, earlier))) return answered
+    await this.#options.clock.sleep(LAG_MS_MAX, signal)
+    const now = await this.#survey.ask(asked, signal)
+    return answered.filter((repair) => haveCaughtUp(repair, nodesOf(repair), earlier, now))
+  }
+
+  /** @returns those that were committed */
+  async #commit(fed: readonly Repair[], signal: AbortSignal): Promise<Repair[]> {
+    const { view, writer, turns, clock, log } = this.#options
+    const made: Repair[] = []
+    if (fed.length === 0) return made
     await turns.take(signal, async (either) => {
       for (const page of repaired(fed)) {
         const stored = view.pages.get(page.rangeId)
@@ -90,8 +160,10 @@ export class StandbyRepairer {
         if (!(await writer.writePages(txn, either))) continue
         for (const { shardId } of changed) this.#repairedMs.set(shardId, clock.nowMs())
         log.info({ rangeId: page.rangeId, shards: changed.length }, 'standby copies replaced')
+        made.push(...changed)
       }
     })
+    return made
   }
 
   #planned(): Repair[] {
@@ -103,7 +175,11 @@ export class StandbyRepairer {
     for (const [shard, atMs] of this.#repairedMs) {
       if (nowMs - atMs >= timing.standbyRepairMs) this.#repairedMs.delete(shard)
     }
-    const pages = [...view.pages.values()].map(({ page }) => page).filter((page) => this.#mayChange(page))
+    const pages = this.pages
+      // The last check unpacks the page of the owner.
+      .filter((page) => !haveReplicas(page, replicasWanted(ranges, page)) || shardsOn(page, [...lost]).length > 0)
+      .filter((page) => this.#mayChange(page))
+    if (pages.length === 0) return []
     return repairsOf({
       pages,
       nodes,
@@ -116,11 +192,17 @@ export class StandbyRepairer {
     })
   }
 
-  #mayChange(page: Page): boolean {
-    const { region, ranges, others } = this.#options
+  #isFollowed(page: Page): boolean {
+    const { region, ranges } = this.#options
     const range = ranges.get(page.rangeId)
     if (page.role !== 'standby' || range?.generation !== page.generation || range.status !== 'active') return false
-    if (range.owner === region || !range.standbys.includes(region)) return false
+    return range.owner !== region && range.standbys.includes(region)
+  }
+
+  #mayChange(page: Page): boolean {
+    const { ranges, others } = this.#options
+    const range = ranges.get(page.rangeId)
+    if (range === undefined || !this.#isFollowed(page)) return false
     const owner = others.ownerPage(page.rangeId)
     const ageMs = others.ageMs(range.owner)
     return (
