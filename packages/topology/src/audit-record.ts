@@ -73,7 +73,18 @@ const ROUTINE = [
   '/leader/last-move',
 ] as const
 /** Fields that change with every write, or with every renewal of a region lease. */
-const UNTOLD = new Set(['stamp', 'operation', 'reason', 'opSeq', 'updatedWallMs', 'counter', 'leaseMs', 'starting', 'losslessFrom', 'losslessTo'])
+const UNTOLD = new Set([
+  'stamp',
+  'operation',
+  'reason',
+  'opSeq',
+  'updatedWallMs',
+  'counter',
+  'leaseMs',
+  'starting',
+  'losslessFrom',
+  'losslessTo',
+])
 const ABOUT = ['keyspace', 'rangeId', 'end', 'shardId', 'evacuation'] as const
 /** Fields whose value stays out of the log. */
 const SECRET = /secret|password|hash|token$/i

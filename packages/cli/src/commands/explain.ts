@@ -61,7 +61,15 @@ export function addExplain(program: Command): void {
       const known = connection.client.router.map.global.ranges.find(keyspace, key)
       if (known === undefined) throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`)
       const older = await changesSince(context, connection, since, { range: known.rangeId })
-      await explain(context, connection.client, known.owner, { rangeId: known.rangeId }, older)
+      // The region that decided a transfer is not the one that is asked now.
+      const transfers = (await connection.client.operations.list(true, callOptions(context)))
+        .filter(({ kind, rangeId }) => kind === 'transfer' && rangeId === known.rangeId)
+        .map(({ startedWallMs: wallMs, source, target, phase, reason }) => ({
+          wallMs,
+          what: `transfer: ${source} -> ${target} (${phase})`,
+          why: reason || 'somebody asked for it',
+        }))
+      await explain(context, connection.client, known.owner, { rangeId: known.rangeId }, [...older, ...transfers])
     })
   withExamples(range, 'meridian explain range cities/FR', 'meridian explain range cities/FR --since 30d')
   const node = group

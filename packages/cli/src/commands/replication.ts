@@ -225,7 +225,10 @@ function addSet(group: Command): void {
         () => ({ changed: [...changed.values()].map(rangeJson) }),
         () => [`${changed.size} of ${counted(ranges.length, 'range')} changed`],
       )
-      if (changed.size > 0)
+      if (changed.size === 0) return
+      if ((splitSize ?? splitRequests ?? mergeSize ?? followDemand) !== undefined)
+        context.terminal.note(`see what follows from it: meridian explain range ${place.keyspace}/KEY`)
+      if ((replicas ?? spread ?? leaders ?? standbys) !== undefined)
         context.terminal.note(`see how far it is: meridian replication show ${place.keyspace} --watch`)
     })
   withExamples(

@@ -257,7 +257,7 @@ export class Balancer {
     if (unrest !== undefined || this.#isAsked) return unrest
     if (timing.balanceAfterMs === Infinity) return 'it is switched off by timing.balanceAfter'
     const leftMs = this.#restSinceMs + timing.balanceAfterMs - clock.nowMs()
-    return leftMs > 0 ? `something changed lately, so it begins in ${formatMs(leftMs)}` : undefined
+    return leftMs > 0 ? `something changed lately, so it looks again in ${formatMs(leftMs)}` : undefined
   }
 
   /** The next steps, at most `count`, and one per shard: its replicas change one after the other. */

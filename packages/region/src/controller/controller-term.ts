@@ -192,7 +192,7 @@ export class ControllerTerm implements AsyncDisposable {
     if ('range' in about) {
       const range = ranges.get(about.range)
       const findings = range && explainRange(range, this.loads.ranges.get(about.range), this.balancer.held())
-      return findings && { findings, decisions: this.#journal.of(about) }
+      return findings && { findings, decisions: this.#journal.of(about, range) }
     }
     const sight: ExplainSight = {
       view,

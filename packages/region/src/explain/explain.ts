@@ -105,6 +105,12 @@ export function explainShard(id: ShardId, sight: ExplainSight): Finding[] | unde
   return findings
 }
 
+/** Why a node may stay far from its share. */
+const UNEVEN = {
+  replicas: 'because the spread of each shard over zones and hosts comes first',
+  leaderships: 'because only replicas can lead, and wanted zones and busy shards come first',
+}
+
 /** Undefined if the region has no such node. */
 export function explainNode(id: NodeId, sight: ExplainSight): Finding[] | undefined {
   const { nodes, moves, balance, health, wallMs } = sight
@@ -128,7 +134,9 @@ export function explainNode(id: NodeId, sight: ExplainSight): Finding[] | undefi
     if (load === undefined) continue
     const come = steps.filter(({ to }) => to === id).length
     const go = steps.filter(({ from }) => from === id).length
-    const change = come + go === 0 ? 'it stays so' : `${come} would come, and ${go} go`
+    const stays =
+      Math.abs(load.count - load.fair) <= Math.max(1, load.fair / 10) ? 'it stays so' : `it stays so, ${UNEVEN[what]}`
+    const change = come + go === 0 ? stays : `${come} would come, and ${go} go`
     tell(what, `${load.count}, its fair share is ${load.fair.toFixed(1)}: ${change}`)
     if (come + go > 0 && balance.waits !== undefined) tell(what, `not balanced now: ${balance.waits}`)
   }

@@ -1,4 +1,6 @@
-import type { NodeId, RangeId, ShardId } from '@meridian/topology'
+import { isDeepStrictEqual } from 'node:util'
+import { rangeContains } from '@meridian/topology'
+import type { Key, KeyspaceName, NodeId, RangeDescriptor, RangeId, ShardId } from '@meridian/topology'
 
 /** Something that was decided about a shard, a range or a node, and why. */
 export interface Decision {
@@ -11,6 +13,8 @@ export type Subject = { readonly shard: ShardId } | { readonly range: RangeId } 
 
 export interface About {
   readonly rangeId?: RangeId
+  /** Where a shard was split or merged. The range that has this key afterwards may have another id. */
+  readonly at?: { readonly keyspace: KeyspaceName; readonly key: Key }
   readonly shardId?: ShardId
   readonly nodes: readonly NodeId[]
 }
@@ -26,15 +30,20 @@ export class Journal {
     this.#wallMs = wallMs
   }
 
+  /** Of a decision that is repeated, only the last time is kept. */
   note(about: About, what: string, why: string): void {
+    const last = this.#entries.at(-1)
+    if (last?.what === what && last.why === why && isDeepStrictEqual(last.about, about)) this.#entries.pop()
     this.#entries.push({ about, wallMs: this.#wallMs(), what, why })
     if (this.#entries.length > 2 * ENTRIES_MAX) this.#entries.splice(0, ENTRIES_MAX)
   }
 
-  /** Those about this subject, oldest first. */
-  of(asked: Subject): Decision[] {
+  /** Those about this subject, oldest first. @param range the subject, if it is a range */
+  of(asked: Subject, range?: RangeDescriptor): Decision[] {
     return this.#entries
       .filter(({ about }) => {
+        if (range !== undefined && about.at?.keyspace === range.keyspace && rangeContains(range, about.at.key))
+          return true
         if ('range' in asked) return about.rangeId === asked.range
         return 'shard' in asked ? about.shardId === asked.shard : about.nodes.includes(asked.node)
       })

@@ -1,4 +1,4 @@
-import { counted, formatByteSize, formatMs, loadPolicyOf } from '@meridian/topology'
+import { counted, formatByteSize, formatKeyRange, formatMs, loadPolicyOf } from '@meridian/topology'
 import type { NodeId, RangeDescriptor } from '@meridian/topology'
 import type { Finding } from '../explain/explain.ts'
 import type { RangeFigures } from './load-keeper.ts'
@@ -9,6 +9,7 @@ import type { ShardLoad } from './shard-load.ts'
 import { NORMAL_AFTER } from './slow-nodes.ts'
 
 const UNMEASURED: Finding = { about: 'load', says: 'not measured yet' }
+const VACANT: Finding = { about: 'load', says: 'none: it has no shards before meridian range open' }
 
 const loadOf = (requestsPerS: number, bytes: number): Finding => ({
   about: 'load',
@@ -63,9 +64,10 @@ export function explainRange(
     Boolean,
   )
   const findings: Finding[] = [
+    { about: 'range', says: `${range.rangeId} of ${range.keyspace}, ${formatKeyRange(range)}` },
     { about: 'owner', says: `${owner}, ${status}, generation ${generation}; last changed by ${operation}` },
     { about: 'standbys', says: standbys.join(', ') || 'none' },
-    figures === undefined ? UNMEASURED : loadOf(figures.requestsPerS, figures.bytes),
+    figures === undefined ? (status === 'vacant' ? VACANT : UNMEASURED) : loadOf(figures.requestsPerS, figures.bytes),
     { about: 'split', says: limits.length === 0 ? 'never by itself' : `shards above ${limits.join(' or ')}` },
     {
       about: 'merge',

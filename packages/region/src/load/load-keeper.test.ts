@@ -33,6 +33,8 @@ describe('splits, merges and transfers by load (R30)', () => {
     await rig.pass(3000)
     expect(rig.load.changes[0]).toMatchObject({ kind: 'split', key: 'd', shardId: '1.1' })
     expect(await rig.explained({ range: RANGE })).toContain('it has 1500 requests/s, and the limit is 1000')
+    rig.ranges.set('1:-d#2', '2:d-#2')
+    expect(await rig.explained({ range: rangeId(2) })).toContain('split of shard 1.1 at d')
   })
 
   it('a large shard is split where its leader finds the middle', async () => {
@@ -67,6 +69,8 @@ describe('splits, merges and transfers by load (R30)', () => {
     await rig.pass(7000)
     expect(rig.load.changes).toHaveLength(1)
     expect(await rig.explained({ range: RANGE })).toContain('a replica is moving')
+    await rig.pass(15_000)
+    expect((await rig.explained({ range: RANGE })).match(/a replica is moving/g)).toHaveLength(1)
   })
 
   it('only small and quiet neighbours are merged, and only if the range asks for it', async () => {
@@ -78,6 +82,11 @@ describe('splits, merges and transfers by load (R30)', () => {
     rig.ranges.want(RANGE, { mergeBytes: MIB })
     await rig.pass(1500)
     expect(rig.load.changes[0]).toMatchObject({ kind: 'merge', key: 'i' })
+    // One that fails is not tried again soon.
+    rig.load.refusal = 'a replica is behind'
+    const before = rig.load.changes.length
+    await rig.pass(30_000)
+    expect(rig.load.changes).toHaveLength(before + 1)
   })
 
   it('a range is proposed for the region of its writers, and moves once its policy allows it', async () => {

@@ -71,8 +71,8 @@ export class LoadKeeper {
   #ranges: ReadonlyMap<RangeId, RangeFigures> = new Map()
   /** Shards that are too large, by their leader. */
   #large = new Map<NodeId, ShardId[]>()
-  /** Ranges whose last change was refused, and when they are tried again. Meanwhile others get their turn. */
-  readonly #retryMs = new Map<RangeId, number>()
+  /** Changes that were refused, and when they are tried again. Meanwhile others get their turn. */
+  readonly #retryMs = new Map<`${RangeId} ${LoadChange['kind']}`, number>()
 
   constructor(options: LoadKeeperOptions) {
     this.#options = options
@@ -113,8 +113,10 @@ export class LoadKeeper {
       if (range?.generation !== page.generation) continue
       const figures = this.#figuresOf(range, page, world)
       measured.set(range.rangeId, figures)
-      if (range.status === 'active' && !this.#retryMs.has(range.rangeId)) {
-        const change = this.#splitOf(range, page) ?? transferOf(figures) ?? this.#mergeOf(range, page)
+      if (range.status === 'active') {
+        const change = [this.#splitOf(range, page), transferOf(figures), this.#mergeOf(range, page)].find(
+          (each) => each !== undefined && !this.#retryMs.has(`${range.rangeId} ${each.kind}`),
+        )
         if (change !== undefined) changes.push(change)
       }
       looks += page.shards.length
@@ -186,8 +188,12 @@ export class LoadKeeper {
 
   async #make(change: LoadChange, signal: AbortSignal): Promise<void> {
     const { load, journal, clock, timing, log } = this.#options
-    const { rangeId } = change.range
-    const about = { rangeId, nodes: [], ...('shardId' in change && { shardId: change.shardId }) }
+    const { rangeId, keyspace } = change.range
+    const about = {
+      rangeId,
+      nodes: [],
+      ...('shardId' in change && { shardId: change.shardId, at: { keyspace, key: change.key } }),
+    }
     const what =
       change.kind === 'transfer'
         ? `transfer to ${change.target}`
@@ -198,7 +204,9 @@ export class LoadKeeper {
       log.info({ rangeId, what, why: change.why }, 'changed because of load')
     } catch (error) {
       signal.throwIfAborted()
-      this.#retryMs.set(rangeId, clock.nowMs() + WINDOW * timing.measureEveryMs)
+      // A merge is never urgent, and an attempt that fails may have stopped writes for seconds.
+      const measurements = change.kind === 'merge' ? 10 * WINDOW : WINDOW
+      this.#retryMs.set(`${rangeId} ${change.kind}`, clock.nowMs() + measurements * timing.measureEveryMs)
       journal.note(about, `no ${what} yet`, messageOf(error))
       log.info({ rangeId, what, err: error }, 'change because of load postponed')
     }
