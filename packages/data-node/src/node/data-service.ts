@@ -44,6 +44,9 @@ async function write(
 ): Promise<WriteResponse> {
   const session = checkedSession(request.session)
   checkWriteBounds(request)
+  // A refusal would cost the client a pause, and this node more requests while it has the most to do.
+  const starting = options.shard(request.shardId)?.starting
+  if (starting !== undefined) await starting
   const host = options.shard(request.shardId)
   const admission = admit(host?.view, fromWireToken(request.token), options.leases.region, options.clock.nowMs())
   if (!admission.admitted || host === undefined)

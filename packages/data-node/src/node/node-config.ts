@@ -97,6 +97,8 @@ export const NODE_LIMITS = {
   /** Limit for leaderships that start at the same time, and how long one counts if it does not become ready. */
   startingMax: 64,
   startingMsMax: 2_000,
+  /** For this long after a leadership began, writes wait until it serves. Later they are refused: it may have no quorum. */
+  holdWritesMs: 300,
   appendMs: 2_000,
   replicaCallMs: 1_000,
   /**

@@ -90,6 +90,7 @@ export class ShardHost {
   readonly #waiting = new Map<number, Waiting>()
   readonly #replies = new Map<number, (response: ReplicaResponse) => void>()
   #early: readonly EarlyRequest[] = []
+  #start: (PromiseWithResolvers<void> & { readonly untilMs: number }) | undefined
 
   constructor(options: ShardHostOptions) {
     this.shardId = options.shardId
@@ -212,7 +213,7 @@ export class ShardHost {
 
   /** True if this replica may need to act because of time alone. */
   get wantsTicks(): boolean {
-    return this.#early.length > 0 || wantsTicks(this.#state)
+    return this.#early.length > 0 || this.#start !== undefined || wantsTicks(this.#state)
   }
 
   /** True if others asked for the shard, but the region never told of it, and nothing of it is here. */
@@ -303,6 +304,11 @@ export class ShardHost {
   remove(): void {
     this.#unusedSinceMs ??= this.#options.clock.nowMs()
     this.stepDown()
+  }
+
+  /** Present while a leadership has just begun. Resolves when it serves, ends, or takes longer than usual. */
+  get starting(): Promise<void> | undefined {
+    return this.#start?.promise
   }
 
   /** Whether there is data here that nobody has used for `ms`. Entries in quarantine keep it. */
@@ -429,6 +435,7 @@ export class ShardHost {
   /** Stops all work. Callers that still wait get "unknown". */
   end(): void {
     this.#ended = true
+    this.#start?.resolve()
     for (const waiting of this.#waiting.values())
       waiting.reject(new MeridianError('OUTCOME_UNKNOWN', 'the node is shutting down'))
     this.#waiting.clear()
@@ -465,6 +472,13 @@ export class ShardHost {
     }
     for (const effect of effects) this.#perform(effect)
     this.#staleReads.moved()
+    if (
+      this.#start !== undefined &&
+      (this.#role() !== 'sealing' || this.#options.clock.nowMs() >= this.#start.untilMs)
+    ) {
+      this.#start.resolve()
+      this.#start = undefined
+    }
   }
 
   #perform(effect: Effect): void {
@@ -509,6 +523,11 @@ export class ShardHost {
         this.#take(effect.id)?.answerRead()
         return
       case 'role':
+        if (effect.from === 'follower')
+          this.#start ??= {
+            ...Promise.withResolvers(),
+            untilMs: this.#options.clock.nowMs() + NODE_LIMITS.holdWritesMs,
+          }
         log.info(
           { shard: this.shardId, token: formatToken(effect.token), from: effect.from, to: effect.to, why: effect.why },
           'shard role',

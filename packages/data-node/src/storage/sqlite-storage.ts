@@ -19,6 +19,8 @@ const SHRINK_PAGES = 512
 /** Inherited rows are copied in steps of this size, with this pause: up to 10 MiB/s. */
 const COPY_BYTES = 256 * 1024
 const COPY_PAUSE_MS = 25
+/** The first step waits until the parts serve: their leaders need the disk first. */
+const COPY_AFTER_MS = 500
 
 /**
  * The storage of a node in one SQLite database. Every write and checkpoint is a transaction, with one fsync for all of
@@ -138,10 +140,10 @@ export class SqliteStorage implements NodeStorage {
     void this.forget(shard)
     const [number, source] = [this.#number(shard), this.#number(inheritance.originId)]
     await this.#commits.add(({ copies }) => copies.begin(number, source, inheritance))
-    this.#copySoon()
+    this.#copySoon(COPY_AFTER_MS)
   }
 
-  #copySoon(): void {
+  #copySoon(afterMs = COPY_PAUSE_MS): void {
     if (this.#closed || this.#copyTimer !== undefined) return
     const number = this.#statements.copies.unfinished
     if (number === undefined) return
@@ -150,7 +152,7 @@ export class SqliteStorage implements NodeStorage {
       this.#copyTimer = undefined
       this.#copySoon()
     }
-    this.#copyTimer = setTimeout(() => void advance(), COPY_PAUSE_MS)
+    this.#copyTimer = setTimeout(() => void advance(), afterMs)
   }
 
   forget(shard: ShardId): Promise<void> {
