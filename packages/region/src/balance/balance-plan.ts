@@ -1,6 +1,6 @@
 import { canGetReplicas, crowding, DEFAULT_SPREAD, domainOf, nodesById, nodesOfShard } from '@meridian/topology'
 import type { NodeId, NodeLoad, NodeLoads, NodeRecord, Page, Shard, ShardId, Spread, ZoneId } from '@meridian/topology'
-import { factsOf } from '../pages/page-facts.ts'
+import { shardsOn } from '../pages/page-facts.ts'
 
 export interface BalanceWorld {
   /** Owner pages that are not frozen and have the generation that G shows. */
@@ -74,8 +74,8 @@ interface Share {
 }
 
 interface Movable {
-  readonly owned: Set<Shard>
-  readonly copies: Set<Shard>
+  readonly owned: Map<ShardId, Shard>
+  readonly copies: Map<ShardId, Shard>
 }
 
 /** How much the cost falls when the node gives one shard away, and how much it rises when the node takes one. */
@@ -288,7 +288,7 @@ export class BalancePlan {
 
   /** The page after all steps so far, if they move replicas. Another replica leads a shard whose leader gave it away. */
   after(page: Page): Page {
-    if (!page.shards.some(({ shardId }) => this.#replicas.has(shardId))) return page
+    if (this.#replicas.size === 0 || !page.shards.some(({ shardId }) => this.#replicas.has(shardId))) return page
     const shards = page.shards.map((shard): Shard => {
       const replicas = this.#replicas.get(shard.shardId)
       if (replicas === undefined) return shard
@@ -305,7 +305,7 @@ export class BalancePlan {
     const { owned, copies } = this.#movableOf(giver.node)
     // Each node keeps the same mix. One that is left with standby copies only could lead nothing.
     const kinds = giver.copies > this.#copyShare * giver.count ? [copies, owned] : [owned, copies]
-    for (const shard of kinds.values().flatMap((shards) => shards)) {
+    for (const shard of kinds.values().flatMap((shards) => shards.values())) {
       this.#looks += 1
       const taker = this.#takerOf(shard, giver)
       if (taker === undefined || burden(taker) >= (best === undefined ? burdenMax : burden(best.taker))) continue
@@ -326,8 +326,8 @@ export class BalancePlan {
       resort(this.#takers.get(share.node.zone) ?? [], share, byBurden)
     }
     const { owned, copies } = this.#movableOf(giver.node)
-    owned.delete(shard)
-    if (copies.delete(shard)) {
+    owned.delete(shard.shardId)
+    if (copies.delete(shard.shardId)) {
       giver.copies -= 1
       taker.copies += 1
     }
@@ -355,9 +355,8 @@ export class BalancePlan {
     this.#looks += pages.length
     const [held, led, copies]: [Shard[], Shard[], Shard[]] = [[], [], []]
     for (const page of pages) {
-      for (const place of factsOf(page).places.get(node) ?? []) {
-        const shard = page.shards[place]
-        if (shard === undefined || !canMove(page, shard) || this.#hasMoved(shard, node)) continue
+      for (const shard of shardsOn(page, [node])) {
+        if (!canMove(page, shard) || this.#hasMoved(shard, node)) continue
         const spread = this.#world.spread?.(page) ?? DEFAULT_SPREAD
         if (spread !== DEFAULT_SPREAD) this.#spreads.set(shard.shardId, spread)
         if (page.role === 'standby') copies.push(shard)
@@ -365,7 +364,7 @@ export class BalancePlan {
         else held.push(shard)
       }
     }
-    const movable = { owned: new Set(this.#what === 'leaders' ? led : [...held, ...led]), copies: new Set(copies) }
+    const movable = { owned: byId(this.#what === 'leaders' ? led : [...held, ...led]), copies: byId(copies) }
     this.#movable.set(node, movable)
     return movable
   }
@@ -397,6 +396,7 @@ export class BalancePlan {
   }
 }
 
+const byId = (shards: readonly Shard[]) => new Map(shards.map((shard) => [shard.shardId, shard]))
 const byRelief = (a: Share, b: Share): number => relief(b) - relief(a)
 const byBurden = (a: Share, b: Share): number => burden(a) - burden(b)
 

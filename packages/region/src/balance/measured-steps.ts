@@ -2,7 +2,7 @@ import { canGetReplicas, chooseLeader, crowding, DEFAULT_SPREAD, nodesById } fro
 import type { AssignedShard, NodeId, NodeRecord } from '@meridian/topology'
 import type { LoadSurvey } from '../load/load-survey.ts'
 import { WINDOW } from '../load/shard-load.ts'
-import { factsOf } from '../pages/page-facts.ts'
+import { shardsOn } from '../pages/page-facts.ts'
 import type { RegionView } from '../region-view.ts'
 import { endText, zoneRank } from './balance-plan.ts'
 import type { BalanceWorld } from './balance-plan.ts'
@@ -20,9 +20,8 @@ export function* slowSteps({ pages, nodes, load }: BalanceWorld, measured: Measu
   const fit = fitNodes(nodes, measured)
   for (const [from, { evidence }] of measured.slow) {
     for (const page of pages) {
-      for (const place of factsOf(page).places.get(from) ?? []) {
-        const shard = page.shards[place]
-        if (shard?.status !== 'assigned' || shard.leader !== from || shard.change !== undefined) continue
+      for (const shard of shardsOn(page, [from])) {
+        if (shard.status !== 'assigned' || shard.leader !== from || shard.change !== undefined) continue
         const to = chooseLeader(shard.replicas, fit, load, from)?.nodeId
         if (to !== undefined)
           yield { what: 'leaders', shardId: shard.shardId, from, to, why: `${from} is slow: ${evidence}` }

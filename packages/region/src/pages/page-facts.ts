@@ -62,5 +62,5 @@ export function factsOf(page: Page): PageFacts {
 export function shardsOn(page: Page, nodes: readonly NodeId[]): Shard[] {
   const { places } = factsOf(page)
   const found = new Set(nodes.flatMap((node) => places.get(node) ?? []))
-  return [...found].toSorted((a, b) => a - b).flatMap((place) => page.shards[place] ?? [])
+  return [...found].toSorted((a, b) => a - b).map((place) => shardAt(page, place))
 }

@@ -24,7 +24,7 @@ import type { ReplicaMove } from './move-record.ts'
 import type { OtherRegions } from '../other-regions.ts'
 import { replicasWanted, spreadWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
-import { haveReplicas } from '../pages/page-facts.ts'
+import { haveReplicas, shardsOn } from '../pages/page-facts.ts'
 import { loadOf } from '../pages/page-world.ts'
 import { settledPages } from '../pages/settled-pages.ts'
 import { PositionSurvey } from './position-survey.ts'
@@ -257,7 +257,9 @@ export class MoveDriver {
   /** If a shard is cut while two sets of its replicas count, its move goes on for each part. */
   async #passOn(move: ReplicaMove, signal: AbortSignal): Promise<void> {
     const { view, writer } = this.#options
-    const shards = [...view.pages.values()].flatMap(({ page }) => (page.role === 'owner' ? page.shards : []))
+    const shards = [...view.pages.values()].flatMap(({ page }) =>
+      page.role === 'owner' ? shardsOn(page, [move.to]) : [],
+    )
     for (const { shardId, origin, change } of shards) {
       const isMoving = this.#moves().some((other) => other.shardId === shardId && !isOver(other))
       if (origin !== move.shardId || change?.kind !== 'joint' || isMoving) continue

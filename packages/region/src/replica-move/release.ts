@@ -13,7 +13,7 @@ import type { OtherRegions } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import type { RegionView } from '../region-view.ts'
 import type { PositionSurvey } from './position-survey.ts'
-import { factsOf } from '../pages/page-facts.ts'
+import { shardsOn } from '../pages/page-facts.ts'
 import type { ShardPosition } from './replica-positions.ts'
 
 /** A shard of which a node may delete its data, if its log ends in this generation or the leader has its last entry. */
@@ -72,9 +72,7 @@ export async function releasedShards(
   question: ReleaseQuestion,
   signal: AbortSignal,
 ): Promise<ReleasedShard[]> {
-  const held = [...parts.view.pages.values()].flatMap(({ page }) =>
-    (factsOf(page).places.get(question.node) ?? []).flatMap((place) => page.shards[place] ?? []),
-  )
+  const held = [...parts.view.pages.values()].flatMap(({ page }) => shardsOn(page, [question.node]))
   const free = new Set(question.shards)
   for (const { shardId } of held) free.delete(shardId)
   const living = likelyPages(parts, question).flatMap((owned) =>
