@@ -25,6 +25,7 @@ import type { DataNodeConfig } from './node-config.ts'
 import { RegionApi } from './region-api.ts'
 import { ReplicaPeers } from './replica-peers.ts'
 import { replicaService } from './replica-service.ts'
+import { RetryPacer } from './retry-pacer.ts'
 import { ShardHost } from './shard-host.ts'
 import type { ShardStatus } from './shard-status.ts'
 
@@ -53,6 +54,7 @@ export class DataNode implements AsyncDisposable {
   readonly #hosts = new Map<ShardId, ShardHost>()
   readonly #leftovers: Leftovers
   readonly #copies: CopyBudget
+  readonly #retries: RetryPacer
   readonly #nodeLease = new LeaseClock()
   readonly #regionLeases = new RegionLeases()
   readonly #leases: DoorLeases = { node: this.#nodeLease, region: this.#regionLeases }
@@ -114,6 +116,7 @@ export class DataNode implements AsyncDisposable {
     })
     this.#loops = new LoopScope(config.log, (_loop, error) => this.#broken(error))
     this.#region = new LoopScope(config.log, (_loop, error) => this.#broken(error))
+    this.#retries = new RetryPacer(clock, this.#loops.signal)
     for (const shard of storage.shards) this.#hosts.set(shard, this.#open(shard))
   }
 
@@ -385,6 +388,7 @@ export class DataNode implements AsyncDisposable {
       log,
       bounds,
       rules,
+      retries: this.#retries,
       budget: { take: (shard, to, bytes) => this.#copies.take(shard, to, bytes, this.#loops.signal) },
       confirm: (host) => confirmedIndex({ clock, leases: this.#leases }, host),
       onBroken: (error) => this.#broken(error),

@@ -31,6 +31,7 @@ import type { CopyBudget } from './copy-budget.ts'
 import { NODE_LIMITS } from './node-config.ts'
 import type { ReplicaPeers } from './replica-peers.ts'
 import { RequestCounter } from './request-counter.ts'
+import type { RetryPacer } from './retry-pacer.ts'
 import type { ShardPosition, ShardStatus } from './shard-status.ts'
 import { StaleReads } from './stale-reads.ts'
 import { SyncMeter } from './sync-meter.ts'
@@ -47,6 +48,8 @@ export interface ShardHostOptions {
   readonly rules: Rules | undefined
   /** Absent: copies are not paced. */
   readonly budget?: Pick<CopyBudget, 'take'>
+  /** Absent: appends that got no answer are not paced. */
+  readonly retries?: RetryPacer
   /** `confirmedIndex` of a shard that this node leads, with a check of the region lease, as for a quorum read. */
   readonly confirm: (host: ShardHost) => Promise<ConfirmedIndex>
   /** Called for a broken invariant. It must end the process. */
@@ -555,7 +558,8 @@ export class ShardHost {
 
   #send(to: NodeId, request: ReplicaRequest): void {
     const bytes = backlogBytes(request)
-    const turn = bytes === 0 ? undefined : this.#turnToCopy(to, bytes)
+    const retry = request.kind === 'append' ? this.#options.retries?.turn(this.shardId, to) : undefined
+    const turn = retry ?? (bytes === 0 ? undefined : this.#turnToCopy(to, bytes))
     if (turn === undefined) this.#ask(to, request)
     else void turn.then(() => this.#ask(to, request))
   }
@@ -563,6 +567,7 @@ export class ShardHost {
   #ask(to: NodeId, request: ReplicaRequest): void {
     if (this.#ended) return
     const settle = (event: ReplicaEvent): void => {
+      this.#options.retries?.note(this.shardId, to, event.kind === 'response')
       this.#step(event)
       if (request.kind === 'append') this.#sync.appended(to, event.kind === 'response', this.#options.clock.nowMs())
     }

@@ -1,0 +1,47 @@
+import type { Clock } from '@meridian/loop'
+import type { NodeId, ShardId } from '@meridian/topology'
+
+const RETRY_EVERY_MS = 50
+
+interface Silence {
+  /** Those whose last request got no answer. */
+  readonly shards: Set<ShardId>
+  readonly over: AbortController
+  nextMs: number
+}
+
+/**
+ * Lets the shards of a node take turns in calling another node that does not answer. If each tried by itself, a dead node would cost
+ * thousands of calls per second until its replicas are replaced.
+ */
+export class RetryPacer {
+  readonly #clock: Clock
+  readonly #ended: AbortSignal
+  readonly #silent = new Map<NodeId, Silence>()
+
+  constructor(clock: Clock, ended: AbortSignal) {
+    this.#clock = clock
+    this.#ended = ended
+  }
+
+  /** Resolves at the turn of the shard, or as soon as the node answers another one. Undefined: at once. */
+  turn(shard: ShardId, to: NodeId): Promise<void> | undefined {
+    const silence = this.#silent.get(to)
+    if (silence?.shards.has(shard) !== true) return undefined
+    const nowMs = this.#clock.nowMs()
+    const waitMs = Math.max(0, silence.nextMs - nowMs)
+    silence.nextMs = nowMs + waitMs + RETRY_EVERY_MS
+    if (waitMs === 0) return undefined
+    return this.#clock.sleep(waitMs, AbortSignal.any([silence.over.signal, this.#ended])).catch(() => {})
+  }
+
+  note(shard: ShardId, to: NodeId, isAnswered: boolean): void {
+    if (isAnswered) {
+      this.#silent.get(to)?.over.abort()
+      this.#silent.delete(to)
+    } else {
+      const begin = (): Silence => ({ shards: new Set(), over: new AbortController(), nextMs: -Infinity })
+      this.#silent.getOrInsertComputed(to, begin).shards.add(shard)
+    }
+  }
+}
