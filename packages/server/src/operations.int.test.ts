@@ -136,6 +136,7 @@ describe('a range', () => {
     expect(await told('ops show move-a')).toMatchObject({ operation: { phase: 'done' } })
     expect((await told('ops list')).operations).toEqual([])
     expect((await told('ops list --all')).operations).toMatchObject([{ operation: 'move-a' }])
+    expect((await told('explain range k/a')).decisions).toMatchObject([{ why: 'test' }])
   })
 
   it('has its history in the audit log of every server: who moved it, why, and what followed', async () => {

@@ -167,3 +167,16 @@ describe('operations', () => {
     await expect(abort('nobody')).rejects.toMatchObject({ code: 'OPERATION_UNKNOWN' })
   })
 })
+
+it('a merge of shards is listed and shown while it runs', async () => {
+  await using opened = await rig()
+  await opened.cities()
+  const { handlers, ownership } = opened
+  const freeze = { kind: 'merge-shards', keyspace: CITIES, start: keyOfText(''), step: { kind: 'freeze' } } as const
+  await ownership.mutate(operationId('m1'), freeze, call.signal)
+  await ownership.catchUp(call.signal)
+  const { operation } = await handlers.getOperation({ operation: 'm1' }, call)
+  expect(operation).toMatchObject({ kind: 'merge', phase: 'copy', rangeId: 1, source: US })
+  expect(await handlers.listOperations({ all: false }, call)).toEqual({ operations: [operation] })
+  await expect(handlers.abortOperation({ operation: 'm1', reason: '' }, call)).rejects.toThrow('cannot be aborted')
+})

@@ -1,5 +1,4 @@
 import type { Clock, Logger } from '@meridian/loop'
-import type { Operation } from '@meridian/store'
 import {
   abortMove,
   beginMove,
@@ -14,6 +13,7 @@ import {
 import type { NodeId, OperationId, Page, PageDecision, Revision, ShardId } from '@meridian/topology'
 import { copyingShards } from './copies.ts'
 import { lostNodes } from './lost-nodes.ts'
+import { MoveBatch } from './move-batch.ts'
 import { copiedOf, nextStep, progressOf } from './move-core.ts'
 import type { MoveSight, MoveStep } from './move-core.ts'
 import { gone, movesToBegin, suspectsOf, targetOf } from './move-planner.ts'
@@ -125,7 +125,9 @@ export class MoveDriver {
           'UNAVAILABLE',
           `Moves to node ${to} failed lately; try again in some minutes, or choose another node.`,
         )
-      const move = await this.#begin({ shardId: order.shardId, from: order.from, to }, order.operation, either)
+      const batch = new MoveBatch(this.#options)
+      const move = this.#begin({ shardId: order.shardId, from: order.from, to }, order.operation, batch)
+      await batch.commit(either)
       ring()
       return move
     })
@@ -142,7 +144,10 @@ export class MoveDriver {
       const decision = found === undefined ? undefined : abortMove(found.stored.page, stored.move.shardId)
       if (decision?.ok === false) throw decision.error
       const aborted = { ...stored.move, phase: 'aborted' as const, note: 'aborted by request', withdrawn: true }
-      return this.#commit(stored.modRevision, aborted, found?.stored, decision, either)
+      const batch = new MoveBatch(this.#options)
+      const move = batch.add(stored.modRevision, aborted, found?.stored, decision?.page)
+      await batch.commit(either)
+      return move
     })
   }
 
@@ -206,8 +211,10 @@ export class MoveDriver {
     )
     const handing = await this.#options.turns.take(signal, async (either) => {
       const leading: ShardId[] = []
+      const batch = new MoveBatch(this.#options)
       for (const move of open)
-        if ((await this.#advance(move, survey, either)) === 'hand-over') leading.push(move.shardId)
+        if ((await this.#advance(move, survey, batch, either)) === 'hand-over') leading.push(move.shardId)
+      await batch.commit(either)
       if (isIncomplete) await this.#complete(either)
       await this.#sweep(either)
       return leading
@@ -219,7 +226,7 @@ export class MoveDriver {
     return movesOf(this.#options.view)
   }
 
-  async #advance(move: ReplicaMove, survey: Survey, signal: AbortSignal): Promise<MoveStep['kind']> {
+  async #advance(move: ReplicaMove, survey: Survey, batch: MoveBatch, signal: AbortSignal): Promise<MoveStep['kind']> {
     const { view, clock, timing, log } = this.#options
     const stored = view.moves.get(move.operation)
     if (stored === undefined || isOver(stored.move)) return 'wait'
@@ -244,13 +251,15 @@ export class MoveDriver {
     const step = nextStep({ ...sight, stalledMs: nowMs - sinceMs })
     this.#progress.set(move.operation, { seen, copied, sinceMs, waits: step.kind === 'wait' ? step.note : '' })
     if (step.kind === 'wait' || step.kind === 'hand-over') return step.kind
-    const page = owned?.stored.page
+    const page = owned && batch.pageOf(owned.stored)
+    // Another move has changed this shard in this round, so the step is out of date.
+    if (batch.has(move.shardId)) return 'wait'
     const decision = page === undefined || step.kind === 'close' ? undefined : decide(step.kind, page, stored.move)
     if (decision?.ok === false) {
       log.warn({ operation: move.operation, step: step.kind, err: decision.error }, 'move waits')
       return 'wait'
     }
-    await this.#commit(stored.modRevision, { ...stored.move, ...outcomeOf(step) }, owned?.stored, decision, signal)
+    batch.add(stored.modRevision, { ...stored.move, ...outcomeOf(step) }, owned?.stored, decision?.page)
     return step.kind
   }
 
@@ -286,6 +295,7 @@ export class MoveDriver {
     const load = loadOf({ pages: view.pages, nodes })
     const pages = settledPages(view, ranges)
     const copying = copyingShards(view)
+    const batch = new MoveBatch(this.#options)
     for (const planned of movesToBegin({
       pages,
       nodes,
@@ -298,8 +308,9 @@ export class MoveDriver {
       wallMs,
     })) {
       const operation = operationId(`${planned.why}${planned.shardId}.${view.revision}`)
-      await this.#begin(planned, operation, signal)
+      this.#begin(planned, operation, batch)
     }
+    await batch.commit(signal)
     for (const node of gone(nodes, load)) {
       const stored = view.nodes.get(node.nodeId)
       if (stored === undefined) continue
@@ -329,15 +340,15 @@ export class MoveDriver {
     )
   }
 
-  async #begin(
+  #begin(
     { shardId, from, to }: Pick<ReplicaMove, 'shardId' | 'from' | 'to'>,
     operation: OperationId,
-    signal: AbortSignal,
-  ): Promise<ReplicaMove> {
+    batch: MoveBatch,
+  ): ReplicaMove {
     const { view, wallMs } = this.#options
     const found = view.shard(shardId)
     if (found === undefined) throw new MeridianError('SHARD_UNKNOWN', `No page here has shard ${shardId}.`)
-    const { page } = found.stored
+    const page = batch.pageOf(found.stored)
     const needsCopy = !found.shard.replicas.includes(to)
     const decision = needsCopy ? beginMove(page, shardId, to, view.nodeRecords()) : undefined
     if (decision?.ok === false) throw decision.error
@@ -352,42 +363,7 @@ export class MoveDriver {
       startedWallMs,
       updatedWallMs: startedWallMs,
     }
-    return this.#commit(0n as Revision, move, found.stored, decision, signal)
-  }
-
-  /** Writes the move record, and the page if it changes, in one transaction. */
-  async #commit(
-    modRevision: Revision,
-    move: ReplicaMove,
-    stored: StoredPage | undefined,
-    decision: PageDecision | undefined,
-    signal: AbortSignal,
-  ): Promise<ReplicaMove> {
-    const { writer, wallMs, log } = this.#options
-    const key = moveKey(move.operation)
-    const written = { ...move, updatedWallMs: wallMs() }
-    const also = {
-      guards: [{ kind: 'mod-revision' as const, key, equals: modRevision }],
-      operations: [{ kind: 'put', key, value: encodeMove(written) } satisfies Operation],
-    }
-    const changes = stored !== undefined && decision?.ok === true && decision.page !== stored.page
-    const committed = changes
-      ? await writer.writePages(
-          {
-            purpose: 'tidy',
-            expects: new Map([[stored.page.rangeId, stored.modRevision]]),
-            puts: [decision.page],
-            deletes: [],
-            shards: 1,
-          },
-          signal,
-          also,
-        )
-      : await writer.commit(also.guards, also.operations, signal)
-    if (!committed) throw new MeridianError('RANGE_BUSY', `Shard ${move.shardId} changed just now.`)
-    const { operation, shardId, from, to, phase, note } = written
-    log.info({ operation, shard: shardId, from, to, phase, note }, 'replica move')
-    return written
+    return batch.add(0n as Revision, move, found.stored, decision?.page)
   }
 
   /** Deletes the records of moves that ended long ago. */

@@ -467,3 +467,13 @@ describe('a node that is leaving', () => {
     expect(movesOf(server.view)).toEqual([])
   })
 })
+
+it('moves of one page share their commits', async () => {
+  const { rig, server } = await opened()
+  await using _ = rig
+  await server.setDuty(nodeId('c'), 'leaving', false, rig.signal)
+  await rig.pass(10_000)
+  const stored = [...server.view.moves.values()]
+  expect(stored.map(({ move }) => move.phase)).toEqual(['done', 'done'])
+  expect(new Set(stored.map(({ modRevision }) => modRevision)).size).toBe(1)
+})
