@@ -36,6 +36,7 @@ export type { TransferLine, TransferOptions, TransferResult } from './outage/tra
 export { parseResults } from './report/parse-results.ts'
 export { resultsBlock } from './documents/results-blocks.ts'
 export { withBlocks } from './documents/marked-blocks.ts'
+export { upkeepFigures } from './documents/upkeep-figures.ts'
 export { outageFigures } from './documents/outage-figures.ts'
 export { mapFigures } from './documents/map-figures.ts'
 export { runMap } from './map/run-map.ts'

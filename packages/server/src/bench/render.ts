@@ -7,6 +7,7 @@ import {
   renderMatrixSvg,
   renderReport,
   resultsBlock,
+  upkeepFigures,
   withBlocks,
 } from '@meridian/bench'
 import { MeridianError } from '@meridian/topology'
@@ -37,6 +38,7 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
     rendered.set(
       path,
       withBlocks(text, (name) => {
+        if (name === 'repair' || name === 'split') return upkeepFigures(name, texts)
         if (name === 'outages') return outageFigures(texts)
         return name === 'map' ? mapFigures(texts.get(name)) : resultsBlock(name, texts.get(name))
       }),
