@@ -80,13 +80,22 @@ export async function runSplit(
     return round(Math.max(...writer.gapsMs(begunMs, clock.nowMs())))
   }
   const bound = keyIn(0, 1, '')
+  // A merge is refused while a standby copy is behind.
+  const tryMerge = () =>
+    client.control.mergeShards(KEYSPACE, bound, false, { signal }).then(
+      () => true,
+      (error: unknown) => {
+        if (isMeridianError(error, 'NOT_SERVING')) return false
+        throw error
+      },
+    )
   const lines: SplitLine[] = []
   while (lines.length < rounds) {
     const quietGapMs = await gapOf()
     const splitGapMs = await gapOf(() =>
       client.control.splitShard(world.operation('split'), KEYSPACE, bound, false, { signal }),
     )
-    const mergeGapMs = await gapOf(() => client.control.mergeShards(KEYSPACE, bound, false, { signal })).catch(
+    const mergeGapMs = await gapOf(() => waitUntil('the merge', clock, WAIT_MS_MAX, signal, tryMerge)).catch(
       (error: unknown) => {
         if (isMeridianError(error, 'REQUEST_TOO_LARGE')) return undefined
         throw error
