@@ -124,5 +124,9 @@ it('added nodes get standby copies, and a shard gives the next one when the last
   expect(replicasOf(server).split('').toSorted().join('')).toBe(' abcdef')
   const outlook = await server.controller.acting(({ balancer }) => balancer.outlook())
   expect(outlook).toMatchObject({ moving: 0, waits: undefined, replicas: { steps: [] } })
+  // A repair does not wait because of these moves.
+  await server.setDuty(nodeId('d'), 'leaving', false, rig.signal)
+  await rig.pass(20_000)
+  expect(replicasOf(server)).not.toContain('d')
   expect(rig.violations()).toEqual([])
 })

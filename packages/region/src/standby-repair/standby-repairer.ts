@@ -56,7 +56,7 @@ export class StandbyRepairer {
   readonly #survey: PositionSurvey
   readonly #repairedMs = new Map<ShardId, number>()
   /** Moves for balance whose new copy has not caught up. */
-  #filling: readonly Repair[] = []
+  #filling: readonly (Repair & { readonly untilMs: number })[] = []
 
   constructor(options: StandbyRepairerOptions) {
     this.#options = options
@@ -79,7 +79,9 @@ export class StandbyRepairer {
   }
 
   async round(signal: AbortSignal): Promise<void> {
-    await this.#commit(await this.#caughtUp(this.#planned(), ({ staying }) => staying, signal), signal)
+    const fed = await this.#caughtUp(this.#planned(), ({ staying }) => staying, signal)
+    for (const { shardId } of await this.#commit(fed, signal))
+      this.#repairedMs.set(shardId, this.#options.clock.nowMs())
   }
 
   /** Standby pages of ranges that no transfer moves. */
@@ -95,7 +97,9 @@ export class StandbyRepairer {
   /** Asks how far these copies are. One counts for at most `standbyRepairMs`. */
   async check(signal: AbortSignal): Promise<void> {
     const done = await this.#caughtUp(this.#filling, ({ added }) => (added === undefined ? [] : [added]), signal)
-    this.#filling = this.#filling.filter((repair) => !done.includes(repair) && this.#repairedMs.has(repair.shardId))
+    this.#filling = this.#filling.filter(
+      (repair) => !done.includes(repair) && this.#options.clock.nowMs() < repair.untilMs,
+    )
   }
 
   /**
@@ -105,7 +109,7 @@ export class StandbyRepairer {
    * @throws MeridianError if the regional store does not answer
    */
   async move(moves: readonly CopyMove[], signal: AbortSignal): Promise<ShardId[]> {
-    const { view, ranges, clock } = this.#options
+    const { view, ranges, clock, timing } = this.#options
     const repairs = moves.flatMap(({ shardId, from, to }): Repair[] => {
       const found = view.shard(shardId)
       if (found === undefined || !this.#mayChange(found.stored.page)) return []
@@ -124,7 +128,10 @@ export class StandbyRepairer {
       return []
     }
     const made = view.balance?.record.paused === true ? [] : await this.#commit(ready, signal)
-    this.#filling = [...this.#filling, ...made]
+    this.#filling = [
+      ...this.#filling,
+      ...made.map((repair) => ({ ...repair, untilMs: clock.nowMs() + timing.standbyRepairMs })),
+    ]
     return made.map(({ shardId }) => shardId)
   }
 
@@ -145,7 +152,7 @@ export class StandbyRepairer {
 
   /** @returns those that were committed */
   async #commit(fed: readonly Repair[], signal: AbortSignal): Promise<Repair[]> {
-    const { view, writer, turns, clock, log } = this.#options
+    const { view, writer, turns, log } = this.#options
     const made: Repair[] = []
     if (fed.length === 0) return made
     await turns.take(signal, async (either) => {
@@ -158,7 +165,6 @@ export class StandbyRepairer {
         const expects = new Map<RangeId, Revision>([[page.rangeId, stored.modRevision]])
         const txn = { purpose: 'follow' as const, expects, puts: [page], deletes: [], shards: changed.length }
         if (!(await writer.writePages(txn, either))) continue
-        for (const { shardId } of changed) this.#repairedMs.set(shardId, clock.nowMs())
         log.info({ rangeId: page.rangeId, shards: changed.length }, 'standby copies replaced')
         made.push(...changed)
       }
