@@ -85,7 +85,7 @@ export {
   sameReplication,
   STANDBYS_MAX,
 } from './range-descriptor.ts'
-export { isMerging, withoutMerge } from './shard-merge.ts'
+export { hasOpenMerge, isMerging, withoutMerge } from './shard-merge.ts'
 export type { MergeStep } from './shard-merge.ts'
 export type { FailoverPolicy, RangeDescriptor, RangeStatus, ReplicationPolicy } from './range-descriptor.ts'
 export {
@@ -242,3 +242,4 @@ export { changeSettings, decodeSettings, encodeSettings, SETTINGS_KEY } from './
 export type { SettingsRecord, SharedSettings, StoredSettings } from './shared-settings.ts'
 export { canRun, checkRelease, CUT_SHARDS_VERSION, FIRST_CLUSTER_VERSION, RELEASE, reportedRelease } from './release.ts'
 export type { Release, ReportedRelease } from './release.ts'
+export { losslessSince } from './lossless.ts'

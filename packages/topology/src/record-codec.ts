@@ -65,6 +65,8 @@ const ranges = new RecordCodec<RangeDescriptor>(
         nodes: list(text(nodeId)),
       }),
     ),
+    losslessFrom: optional(counter(generation)),
+    losslessTo: optional(counter(generation)),
     stamp: stampField,
   },
   rangeComplaint,

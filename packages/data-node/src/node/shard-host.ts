@@ -27,12 +27,13 @@ import type { Effect, ReplicaEvent, ReplicaState } from '../replica/replica-stat
 import type { ItemOutcome, ShardState } from '../replica/shard-state.ts'
 import { barrierOf, isEarly, step, wantsTicks } from '../replica/step.ts'
 import { roleName } from '../replica/turn.ts'
-import type { NodeStorage } from '../storage/node-storage.ts'
+import type { NodeStorage, ShardKeys } from '../storage/node-storage.ts'
 import { backlogBytes, stateBytes } from './copy-budget.ts'
 import type { CopyBudget } from './copy-budget.ts'
 import { NODE_LIMITS } from './node-config.ts'
 import type { ReplicaPeers } from './replica-peers.ts'
 import { RequestCounter } from './request-counter.ts'
+import type { RetryPacer } from './retry-pacer.ts'
 import type { ShardPosition, ShardStatus } from './shard-status.ts'
 import { StaleReads } from './stale-reads.ts'
 import { SyncMeter } from './sync-meter.ts'
@@ -49,6 +50,8 @@ export interface ShardHostOptions {
   readonly rules: Rules | undefined
   /** Absent: copies are not paced. */
   readonly budget?: Pick<CopyBudget, 'take'>
+  /** Absent: appends that got no answer are not paced. */
+  readonly retries?: RetryPacer
   /** `confirmedIndex` of a shard that this node leads, with a check of the region lease, as for a quorum read. */
   readonly confirm: (host: ShardHost) => Promise<ConfirmedIndex>
   /** Called for a broken invariant. It must end the process. */
@@ -82,6 +85,7 @@ export class ShardHost {
    */
   #unusedSinceMs: number | undefined
   #ended = false
+  #storedKeys: ShardKeys | undefined
   #quarantined: number
   /** Addresses from the requests of other nodes. A leader of another region is in no record of this region. */
   readonly #addresses = new Map<string, string>()
@@ -93,6 +97,7 @@ export class ShardHost {
   readonly #waiting = new Map<number, Waiting>()
   readonly #replies = new Map<number, (response: ReplicaResponse) => void>()
   #early: readonly EarlyRequest[] = []
+  #start: (PromiseWithResolvers<void> & { readonly untilMs: number }) | undefined
 
   constructor(options: ShardHostOptions) {
     this.shardId = options.shardId
@@ -104,6 +109,7 @@ export class ShardHost {
     })
     this.#quarantined = options.storage.quarantined(options.shardId)
     this.#unusedSinceMs = options.clock.nowMs()
+    this.#storedKeys = options.storage.keysOf(options.shardId)
     this.#sync = new SyncMeter(this.#state)
     this.#staleReads = new StaleReads({
       clock: options.clock,
@@ -214,7 +220,7 @@ export class ShardHost {
 
   /** True if this replica may need to act because of time alone. */
   get wantsTicks(): boolean {
-    return this.#early.length > 0 || wantsTicks(this.#state)
+    return this.#early.length > 0 || this.#start !== undefined || wantsTicks(this.#state)
   }
 
   /** True if others asked for the shard, but the region never told of it, and nothing of it is here. */
@@ -258,6 +264,7 @@ export class ShardHost {
   inherit(origin: ShardHost, record: ShardRecord): void {
     if (this.#state.log.lastIndex > 0) return
     origin.#retire({ generation: record.token.generation, epoch: epoch(0) })
+    this.#storeKeys(record)
     this.#step({ kind: 'inherit', origin: origin.#state, originId: origin.shardId, keys: record })
   }
 
@@ -291,7 +298,7 @@ export class ShardHost {
   isWithin(parts: readonly KeyRange[]): boolean {
     const { shard, log } = this.#state
     const isKept = (key: Key): boolean => parts.some((part) => rangeContains(part, key))
-    const own = this.#newest
+    const own = this.keys
     // The log may also have keys of neighbours, from earlier cuts. So the bounds decide, if they are known.
     if (own !== undefined)
       return [own.start, ...parts.map(({ end }) => end)].every((key) => !rangeContains(own, key) || isKept(key))
@@ -307,6 +314,11 @@ export class ShardHost {
     this.stepDown()
   }
 
+  /** Present while a leadership has just begun. Resolves when it serves, ends, or takes longer than usual. */
+  get starting(): Promise<void> | undefined {
+    return this.#start?.promise
+  }
+
   /** Whether there is data here that nobody has used for `ms`. Entries in quarantine keep it. */
   isLeftover(ms: number): boolean {
     // A copy that broke off has no log, but its parts are on disk.
@@ -315,9 +327,21 @@ export class ShardHost {
     return this.#options.clock.nowMs() - this.#unusedSinceMs >= ms && (log.lastIndex > 0 || installs > 0)
   }
 
+  /** Undefined if the region has never told them. */
+  get keys(): ShardKeys | undefined {
+    return this.#newest ?? this.#storedKeys
+  }
+
+  /** After a restart, only its keys tell what has become of a shard that has ended. They share the fsync of the first write. */
+  #storeKeys(keys: ShardKeys | undefined): void {
+    if (keys === undefined || this.#storedKeys !== undefined) return
+    this.#storedKeys = keys
+    void this.#options.storage.storeKeys(this.shardId, keys)
+  }
+
   /** A key of this shard, if one is known. */
   get someKey(): Key | undefined {
-    return this.#newest?.start ?? this.#state.shard.someKey
+    return this.keys?.start ?? this.#state.shard.someKey
   }
 
   /** Waits anew before the data counts as a leftover. */
@@ -446,6 +470,7 @@ export class ShardHost {
   /** Stops all work. Callers that still wait get "unknown". */
   end(): void {
     this.#ended = true
+    this.#start?.resolve()
     for (const waiting of this.#waiting.values())
       waiting.reject(new MeridianError('OUTCOME_UNKNOWN', 'the node is shutting down'))
     this.#waiting.clear()
@@ -482,12 +507,20 @@ export class ShardHost {
     }
     for (const effect of effects) this.#perform(effect)
     this.#staleReads.moved()
+    if (
+      this.#start !== undefined &&
+      (this.#role() !== 'sealing' || this.#options.clock.nowMs() >= this.#start.untilMs)
+    ) {
+      this.#start.resolve()
+      this.#start = undefined
+    }
   }
 
   #perform(effect: Effect): void {
     const { storage, log } = this.#options
     switch (effect.kind) {
       case 'persist':
+        this.#storeKeys(this.#newest)
         void storage
           .write(this.shardId, effect.write)
           .then(() => this.#persisted(effect.ticket, effect.write.quarantine.length > 0))
@@ -525,6 +558,11 @@ export class ShardHost {
         this.#take(effect.id)?.answerRead()
         return
       case 'role':
+        if (effect.from === 'follower')
+          this.#start ??= {
+            ...Promise.withResolvers(),
+            untilMs: this.#options.clock.nowMs() + NODE_LIMITS.holdWritesMs,
+          }
         log.info(
           { shard: this.shardId, token: formatToken(effect.token), from: effect.from, to: effect.to, why: effect.why },
           'shard role',
@@ -552,7 +590,8 @@ export class ShardHost {
 
   #send(to: NodeId, request: ReplicaRequest): void {
     const bytes = backlogBytes(request)
-    const turn = bytes === 0 ? undefined : this.#turnToCopy(to, bytes)
+    const retry = request.kind === 'append' ? this.#options.retries?.turn(this.shardId, to) : undefined
+    const turn = retry ?? (bytes === 0 ? undefined : this.#turnToCopy(to, bytes))
     if (turn === undefined) this.#ask(to, request)
     else void turn.then(() => this.#ask(to, request))
   }
@@ -560,6 +599,7 @@ export class ShardHost {
   #ask(to: NodeId, request: ReplicaRequest): void {
     if (this.#ended) return
     const settle = (event: ReplicaEvent): void => {
+      this.#options.retries?.note(this.shardId, to, event.kind === 'response')
       this.#step(event)
       if (request.kind === 'append') this.#sync.appended(to, event.kind === 'response', this.#options.clock.nowMs())
     }

@@ -1,5 +1,5 @@
 import type { DatabaseSync } from 'node:sqlite'
-import { MeridianError, nodeEpoch, parseShardId } from '@meridian/topology'
+import { keyBytes, keyOfBytes, keyspaceName, MeridianError, nodeEpoch, parseShardId } from '@meridian/topology'
 import type { NodeId, ShardId } from '@meridian/topology'
 import type { LogBase } from '../replica/lineage.ts'
 import type { Quarantined } from '../replica/quarantine.ts'
@@ -7,7 +7,7 @@ import type { DurableShard, Inheritance, ShardWrite } from '../replica/replica-s
 import type { Checkpoint, StatePiece } from '../replica/shard-state.ts'
 import { GroupCommit } from './group-commit.ts'
 import { DATABASE_FORMAT, openNodeDatabase } from './node-database.ts'
-import type { NodeIdentity, NodeStorage, NodeStorageOptions, QuarantinePlace } from './node-storage.ts'
+import type { NodeIdentity, NodeStorage, NodeStorageOptions, QuarantinePlace, ShardKeys } from './node-storage.ts'
 import { asBigint, Statements } from './sqlite-statements.ts'
 
 type Write = (statements: Statements) => void
@@ -19,6 +19,8 @@ const SHRINK_PAGES = 512
 /** Inherited rows are copied in steps of this size, with this pause: up to 10 MiB/s. */
 const COPY_BYTES = 256 * 1024
 const COPY_PAUSE_MS = 25
+/** The first step waits until the parts serve: their leaders need the disk first. */
+const COPY_AFTER_MS = 500
 
 /**
  * The storage of a node in one SQLite database. Every write and checkpoint is a transaction, with one fsync for all of
@@ -83,6 +85,17 @@ export class SqliteStorage implements NodeStorage {
     return number === undefined ? undefined : this.#statements.load(number)
   }
 
+  keysOf(shard: ShardId): ShardKeys | undefined {
+    const row = this.#statements.readKeys.get(shard)
+    if (row === undefined) return undefined
+    const key = (column: string) => keyOfBytes(row[column] as Uint8Array)
+    return { keyspace: keyspaceName(String(row['keyspace'])), start: key('start_key'), end: key('end_key') }
+  }
+
+  storeKeys(shard: ShardId, { keyspace, start, end }: ShardKeys): Promise<void> {
+    return this.#commits.add(({ writeKeys }) => writeKeys.run(shard, keyspace, keyBytes(start), keyBytes(end)))
+  }
+
   write(shard: ShardId, write: ShardWrite): Promise<void> {
     const { install } = write
     const before = this.#number(shard)
@@ -127,10 +140,10 @@ export class SqliteStorage implements NodeStorage {
     void this.forget(shard)
     const [number, source] = [this.#number(shard), this.#number(inheritance.originId)]
     await this.#commits.add(({ copies }) => copies.begin(number, source, inheritance))
-    this.#copySoon()
+    this.#copySoon(COPY_AFTER_MS)
   }
 
-  #copySoon(): void {
+  #copySoon(afterMs = COPY_PAUSE_MS): void {
     if (this.#closed || this.#copyTimer !== undefined) return
     const number = this.#statements.copies.unfinished
     if (number === undefined) return
@@ -139,7 +152,7 @@ export class SqliteStorage implements NodeStorage {
       this.#copyTimer = undefined
       this.#copySoon()
     }
-    this.#copyTimer = setTimeout(() => void advance(), COPY_PAUSE_MS)
+    this.#copyTimer = setTimeout(() => void advance(), afterMs)
   }
 
   forget(shard: ShardId): Promise<void> {

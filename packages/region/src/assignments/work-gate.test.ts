@@ -8,7 +8,7 @@ it('requests that arrive together are served in order, a few per turn of the eve
   const work = Array.from({ length: 10 }, (_, id) =>
     gate.run(
       () => served.push(id),
-      () => 800,
+      () => 200,
     ),
   )
   const counts = [served.length]

@@ -132,6 +132,8 @@ export class ControllerTerm implements AsyncDisposable {
     this.balancer = new Balancer({
       ...parts,
       measured: this.loads.survey,
+      standbys: repairer,
+      journal: this.#journal,
       handOver: (shard, to, why, signal) => this.commands.handOver(shard, to, signal, why),
       move: (order, signal) => this.moves.begin(order, signal),
     })
@@ -190,7 +192,7 @@ export class ControllerTerm implements AsyncDisposable {
     if ('range' in about) {
       const range = ranges.get(about.range)
       const findings = range && explainRange(range, this.loads.ranges.get(about.range), this.balancer.held())
-      return findings && { findings, decisions: this.#journal.of(about) }
+      return findings && { findings, decisions: this.#journal.of(about, range) }
     }
     const sight: ExplainSight = {
       view,
