@@ -125,8 +125,8 @@ export class RigServer implements AsyncDisposable {
   }
 
   /** See `Assignments.follow`. */
-  assignments(node: NodeId, signal: AbortSignal): ReturnType<Assignments['follow']> {
-    return this.#assignments.follow(node, signal)
+  assignments(node: NodeId, signal: AbortSignal, digest = 0n): ReturnType<Assignments['follow']> {
+    return this.#assignments.follow(node, signal, digest)
   }
 
   /** Resigns, and does not campaign any more. */

@@ -39,6 +39,20 @@ describe('assignments', () => {
     expect(updates.flatMap(({ shards }) => shards).at(-1)).toMatchObject({ shardId: '1.0', leader: 'b' })
   })
 
+  it('are not sent again by another server, unless the node has missed a change', async () => {
+    const { rig, server, updates } = await followed('b')
+    await using _ = rig
+    const digest = updates.at(-1)?.digest
+    const other = await rig.server('s2')
+    const resumed = other.assignments(nodeId('b'), rig.signal, digest)
+    expect((await resumed.next()).value).toMatchObject({ complete: false, shards: [], digest })
+    void server.controller.handOver(shardId(rangeId(1), 0), nodeId('b'), rig.signal)
+    await rig.pass(3000)
+    expect((await resumed.next()).value).toMatchObject({ complete: false, shards: [{ shardId: '1.0', leader: 'b' }] })
+    const late = await other.assignments(nodeId('b'), rig.signal, digest).next()
+    expect(late.value).toMatchObject({ complete: true, shards: [{ leader: 'b' }, { leader: 'b' }] })
+  })
+
   it('report the revision from time to time when nothing changes, because nodes have to prove it (R6)', async () => {
     const { rig, server, updates } = await followed('b')
     await using _ = rig

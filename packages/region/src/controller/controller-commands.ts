@@ -16,7 +16,7 @@ import type { NodeHoldings } from '../node-leases/node-leases.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { factsOf } from '../pages/page-facts.ts'
 import { vacate } from '../pages/page-leaders.ts'
-import { loadsIn } from '../pages/page-world.ts'
+import { loadOf } from '../pages/page-world.ts'
 import type { PageTxn } from '../pages/page-world.ts'
 import type { RegionView } from '../region-view.ts'
 import type { TermWriter } from './term-writer.ts'
@@ -76,7 +76,7 @@ export class ControllerCommands {
       }
       const nodes = view.nodeRecords()
       const leader = shard.status === 'assigned' ? shard.leader : undefined
-      const chosen = target ?? chooseLeader(shard.replicas, nodes, loadsIn(view), leader)?.nodeId
+      const chosen = target ?? chooseLeader(shard.replicas, nodes, loadOf({ pages: view.pages, nodes }), leader)?.nodeId
       const node = chosen && view.nodes.get(chosen)?.node
       if (chosen === undefined)
         throw new MeridianError('NOT_ENOUGH_NODES', `Shard ${id} has no other replica that is up.`)

@@ -76,7 +76,7 @@ export interface LeaderRequest {
 
 export type RegionWorld = Pick<
   PageWorld,
-  'nodes' | 'pages' | 'loads' | 'ranges' | 'rangesRevision' | 'openings' | 'ownerPage' | 'isLost'
+  'nodes' | 'pages' | 'ranges' | 'rangesRevision' | 'openings' | 'ownerPage' | 'isLost'
 >
 
 export type ControllerEvent =

@@ -31,7 +31,7 @@ import type { ControllerHealth } from './controller-health.ts'
 import type { OtherRegions } from '../other-regions.ts'
 import { replicasWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
-import { loadsIn, PAGE_PURPOSES } from '../pages/page-world.ts'
+import { PAGE_PURPOSES } from '../pages/page-world.ts'
 import type { RegionTiming } from '../region-timing.ts'
 import type { RegionView, Removal } from '../region-view.ts'
 import { nodeReports } from '../node-leases/node-reports.ts'
@@ -417,7 +417,6 @@ export class ControllerTerm implements AsyncDisposable {
     return {
       nodes: view.nodeRecords(),
       pages: view.pages,
-      loads: loadsIn(view),
       // Leave out ranges whose page cannot be read. Otherwise they would look like ranges without a page.
       ranges: [...ranges.ranges()].filter(
         ({ rangeId }) => view.unreadable.size === 0 || !view.unreadable.has(pageKey(rangeId)),

@@ -2,8 +2,6 @@ import { LoadTally, rangeIsOpen } from '@meridian/topology'
 import type {
   MeridianError,
   NodeId,
-  NodeLoad,
-  NodeLoads,
   NodeRecord,
   Page,
   RangeDescriptor,
@@ -17,7 +15,7 @@ import { IntervalIndex } from './interval-index.ts'
 import { ShardCounts } from './shard-counts.ts'
 import type { OwnerPage } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
-import type { RegionView, StoredPage } from '../region-view.ts'
+import type { StoredPage } from '../region-view.ts'
 
 /**
  * The purpose of a transaction. Transactions are committed in this order.
@@ -48,8 +46,6 @@ export interface PageWorld {
   readonly rangesRevision: Revision
   readonly pages: ReadonlyMap<RangeId, StoredPage>
   readonly nodes: readonly NodeRecord[]
-  /** The same as `loadOf` gives, for a caller that knows a faster way. */
-  readonly loads?: NodeLoads
   /** The page of a range in another region, if the feed has delivered it. */
   readonly ownerPage: (range: RangeId) => OwnerPage | undefined
   /** Whether a leaderless shard must wait, because its former leader may still answer lease reads (R6). */
@@ -107,21 +103,6 @@ export function loadOf(world: Pick<PageWorld, 'pages' | 'nodes'>): LoadTally['lo
   return counts.loads(livesOf(world.nodes))
 }
 
-/** Like `loadOf`, but it reads only the pages of the nodes that are asked for. Use it before the view changes. */
-export function loadsIn(view: Pick<RegionView, 'pagesOf' | 'nodeRecords'>): NodeLoads {
-  const known = new Map<NodeId, NodeLoad>()
-  const count = (node: NodeId): NodeLoad => {
-    const life = livesOf(view.nodeRecords()).get(node)
-    const load = { replicas: 0, leaders: 0 }
-    for (const { places, leaders } of view.pagesOf(node).map(factsOf)) {
-      load.replicas += places.get(node)?.length ?? 0
-      load.leaders += leaders.find(({ nodeId, nodeEpoch }) => nodeId === node && nodeEpoch === life)?.shards ?? 0
-    }
-    return load
-  }
-  return { get: (node) => known.getOrInsertComputed(node, count) }
-}
-
 /** A world with indexes for frequent lookups. */
 export class PageIndex {
   readonly world: PageWorld
@@ -158,7 +139,7 @@ export class PageIndex {
 
   /** The load of the nodes, including planned changes. Built at the first use, because most rounds plan nothing. */
   get tally(): LoadTally {
-    this.#tally ??= new LoadTally(this.world.loads ?? loadOf(this.world))
+    this.#tally ??= new LoadTally(loadOf(this.world))
     return this.#tally
   }
 

@@ -3,7 +3,7 @@ import type { AssignedShard, NodeId, NodeRecord, Page, ReplicaStep, Shard, Shard
 import { CopySlots } from './copies.ts'
 import { COUNT_MOVE, isOver, LEAVE_MOVE } from './move-record.ts'
 import type { ReplicaMove } from './move-record.ts'
-import { factsOf, shardsOn } from '../pages/page-facts.ts'
+import { factsOf, haveReplicas, shardsOn } from '../pages/page-facts.ts'
 import { RegionLimits } from '../region-timing.ts'
 
 export interface PlannedMove extends ReplicaStep {
@@ -79,9 +79,11 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
   const waiting: (NeededMove & { readonly spread: Spread | undefined })[][] = []
   // A page does not show that a replica is about to be removed.
   const losing = new Set(running.map(({ shardId }) => shardId))
-  const failed = nodes.map(({ nodeId }) => nodeId).filter((node) => lost.has(node) || !up.has(node))
   for (const page of pages) {
     const count = wanted(page)
+    const { places } = factsOf(page)
+    if (haveReplicas(page, count) && lost.isDisjointFrom(places)) continue
+    const failed = [...places.keys()].filter((node) => lost.has(node) || !up.has(node))
     // Shards whose nodes all work are equally urgent if they have equally many replicas. So the first ones are enough.
     const needsAll = [...factsOf(page).replicaCounts].some((there) => {
       const spare = there > count ? REPLICAS_MAX : Math.ceil(there / 2) - 1
