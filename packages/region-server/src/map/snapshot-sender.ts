@@ -6,7 +6,7 @@ import { compressRecords, toWirePosition, toWireRecord } from '@meridian/protoco
 import type { GetSnapshotResponse, WireRecord } from '@meridian/protocol'
 import { MeridianError } from '@meridian/topology'
 
-/** Bytes of records in one chunk. To hash and compress them takes 2 ms. */
+/** Bytes of records in one chunk. They are hashed and compressed in one turn of the event loop. */
 const CHUNK_BYTES = 256 * 1024
 /** Routers that get one stream at once. If all shared the link, none would be done in time. */
 export const READERS_MAX = 32
