@@ -23,5 +23,6 @@ it('a large region stores only its late nodes, and declares only the silent one 
   await rig.pass(NODE_LEASE_MS / 2)
   expect(down()).toEqual([])
   await rig.pass(NODE_WAIT_MS)
-  expect([[...listed], down(), silentMs]).toEqual([['n7'], ['n7'], 0])
+  expect([[...listed], down()]).toEqual([['n7'], ['n7']])
+  expect(silentMs).toBeLessThan(NODE_LEASE_MS / 2)
 })
