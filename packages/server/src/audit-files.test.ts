@@ -34,6 +34,7 @@ it('audit records are in one file a day, and a line that a crash has cut is writ
   await second.append(['4\u2028é'])
   expect(await readdir(dir.path)).toEqual(['2026-01-01.jsonl', '2026-01-02.jsonl'])
   expect(await all(second.read(0))).toEqual(['1', '2', '3', '4\u2028é'])
+  expect(await all(second.read(2 ** 64))).toEqual([])
   expect(await all(second.read(wallMs + DAY_MS))).toEqual(['3', '4\u2028é'])
 })
 

@@ -38,7 +38,8 @@ export async function openAuditFile(folder: string, wallMs: () => number): Promi
       size += bytes.length
     },
     read: async function* (sinceMs) {
-      const since = `${new Date(sinceMs).toISOString().slice(0, 10)}${SUFFIX}`
+      // The time comes from a caller. A later one has no date of ten characters.
+      const since = `${new Date(Math.min(sinceMs, Date.UTC(9999, 11, 31))).toISOString().slice(0, 10)}${SUFFIX}`
       for (const each of await names()) {
         if (each < since) continue
         // The part that is being written is left out.
