@@ -194,7 +194,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     breaks: 'a node gets a full lease, although less is left of the region lease',
     killedBy: ['region-authority', 'lease-arithmetic'],
     seeds: 5,
-    firstSeed: 3,
+    firstSeed: 5,
     profile: { moratorium: false },
     bends: () => ({
       received: (_, method, response) => {

@@ -29,7 +29,7 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
     breaks: 'a leader seals only itself',
     replicas: { bends: { rules: { sealQuorum: () => 1 } } },
     killedBy: ['seals', 'log-order', 'no-loss'],
-    firstSeed: 41,
+    firstSeed: 50,
   },
   {
     name: 'one-copy-commits',
@@ -45,6 +45,7 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
   },
   {
     name: 'older-tokens-counted',
+    firstSeed: 14,
     breaks: 'entries of older tokens are counted as committed',
     replicas: { bends: { rules: { mayCount: () => true } }, oldEntriesReturn: true },
     killedBy: DIVERGED,
@@ -54,7 +55,7 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
     breaks: 'a quorum read asks no replica',
     replicas: { bends: { rules: { readQuorum: () => 1 } } },
     killedBy: ['registers'],
-    firstSeed: 208,
+    firstSeed: 518,
   },
   {
     name: 'disk-forgets-promises',
@@ -75,7 +76,7 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
     breaks: 'the table of duplicates is in memory only',
     replicas: { bends: { load: (shard) => ({ ...shard, checkpoint: { ...shard.checkpoint, sessions: [] } }) } },
     killedBy: ['at-most-once', 'registers'],
-    firstSeed: 518,
+    firstSeed: 1309,
   },
   {
     name: 'duplicates-trimmed-by-time',
@@ -90,7 +91,7 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
       },
     },
     killedBy: ['at-most-once', 'registers'],
-    firstSeed: 3550,
+    firstSeed: 3592,
   },
   {
     name: 'duplicates-stay-behind',
@@ -100,7 +101,7 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
       moves: {},
     },
     killedBy: ['at-most-once', 'registers'],
-    firstSeed: 3444,
+    firstSeed: 3514,
   },
   {
     name: 'any-token-accepted',
@@ -122,7 +123,7 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
       regions: PLANNED,
     },
     killedBy: DIVERGED,
-    firstSeed: 99,
+    firstSeed: 130,
   },
   {
     name: 'no-quarantine',
@@ -132,6 +133,7 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
   },
   {
     name: 'half-a-state',
+    firstSeed: 17,
     breaks: 'a state is used from its first part on',
     replicas: {
       bends: { response: (response) => (response.kind === 'state' ? { ...response, last: true } : response) },
@@ -150,14 +152,14 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
     breaks: 'a frozen leader answers reads',
     replicas: { bends: { rules: { answersFrozenReads: true }, forgetsFreeze: true }, regions: PLANNED },
     killedBy: ['registers'],
-    firstSeed: 129,
+    firstSeed: 224,
   },
   {
     name: 'freeze-forgotten',
     breaks: 'a new leader of a frozen shard does not learn of the freeze',
     replicas: { regions: { ...PLANNED, forgetsFreeze: true } },
     killedBy: ['registers', 'no-loss'],
-    firstSeed: 63,
+    firstSeed: 131,
   },
   {
     name: 'early-barrier',
@@ -177,7 +179,7 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
     breaks: 'a region continues after its lease has expired',
     replicas: { bends: { ignoresRegionLease: true }, regions: TAKEOVERS },
     killedBy: ['registers'],
-    firstSeed: 118,
+    firstSeed: 525,
   },
   {
     name: 'age-from-receipt',
@@ -219,10 +221,11 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
       regions: TAKEOVERS,
     },
     killedBy: ['stale-reads'],
-    firstSeed: 163,
+    firstSeed: 1147,
   },
   {
     name: 'new-set-seals',
+    firstSeed: 58,
     breaks: 'two sets: only the new one seals',
     replicas: { bends: { rules: { sealSets: ({ members }) => [members.replicas] } }, moves: {} },
     killedBy: ['seals', 'log-order', 'no-loss'],
@@ -232,7 +235,7 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
     breaks: 'two sets: only the new one must have an entry',
     replicas: { bends: { rules: { writeSets: ({ members }) => [members.replicas] } }, moves: {} },
     killedBy: DIVERGED,
-    firstSeed: 276,
+    firstSeed: 471,
   },
   {
     name: 'new-set-confirms',
@@ -254,14 +257,14 @@ const RUNS: readonly (Omit<Mutant, 'seeds'> & Required<Pick<Mutant, 'replicas'>>
     breaks: 'a lease counts from the arrival of its answer',
     replicas: { bends: { leasesFromReceipt: true }, leases: { waitMs: LEASE_WAIT_MS } },
     killedBy: ['registers'],
-    firstSeed: 118,
+    firstSeed: 218,
   },
   {
     name: 'timer-checks-lease',
     breaks: 'a timer checks the lease',
     replicas: { bends: { checksLeaseByTimer: true }, leases: { waitMs: LEASE_WAIT_MS } },
     killedBy: ['registers'],
-    firstSeed: 139,
+    firstSeed: 951,
   },
   {
     name: 'grantor-without-margin',

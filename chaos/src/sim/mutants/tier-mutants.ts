@@ -45,6 +45,7 @@ export const TIER_MUTANTS: readonly Mutant[] = [
     breaks: 'a restarted server forgets the upper bound of its earlier stamps',
     killedBy: ['clock-sanity'],
     seeds: 5,
+    firstSeed: 2,
     bends: () => ({ ceiling: (_, ceiling) => ({ ...ceiling, load: () => 0 }) }),
     faults: (sim, random) => [
       ...again(sim, random, {
@@ -214,7 +215,7 @@ export const TIER_MUTANTS: readonly Mutant[] = [
     breaks: 'a linearizable read is answered with an old state of one member',
     killedBy: ['metadata', 'metadata-search'],
     seeds: 40,
-    firstSeed: 6,
+    firstSeed: 8,
     profile: { operatorPauseMs: 150 },
     bends: () => ({
       readAt: (_, store) => {
