@@ -16,8 +16,8 @@ const PAGE_ENTRIES = 1000
 const SHARDS_PER_CALL = 256
 
 /**
- * Shards of which no replica among `replicas` has, in the current generation, everything that was committed when its
- * leader was asked.
+ * Shards of which no majority of `replicas` has, in the current generation, everything that was committed when its
+ * leader was asked. One replica is not enough: it may never have had a write that the others must put into quarantine.
  */
 export async function caughtUp(
   context: DemoContext,
@@ -45,10 +45,11 @@ export async function caughtUp(
   const byShard = Map.groupBy(held, ({ shardId }) => shardId)
   const behind = led.filter(
     (leader) =>
-      !(byShard.get(leader.shardId) ?? []).some(
+      (byShard.get(leader.shardId) ?? []).filter(
         ({ promised, commitIndex, installing }) =>
           !installing && promised?.generation === leader.promised?.generation && commitIndex >= leader.commitIndex,
-      ),
+      ).length <=
+      replicas.length / 2,
   )
   return unknown + (shards.length - unknown - led.length) + behind.length
 }
