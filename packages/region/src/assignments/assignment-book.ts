@@ -6,7 +6,7 @@ import type { Key, KeyspaceName, NodeId, Page, RangeId, RegionId, Shard, ShardId
 import type { OtherRegions, StandbyPage } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { takenAway } from '../pages/page-authority.ts'
-import { factsOf } from '../pages/page-facts.ts'
+import { factsOf, shardsOn } from '../pages/page-facts.ts'
 import type { RegionView, RegionViewEvent } from '../region-view.ts'
 
 /** The data that assignments are made from, as this server has applied it. */
@@ -72,8 +72,7 @@ export class AssignmentBook {
       if (this.#addresses.get(id) === address) continue
       if (address === undefined) this.#addresses.delete(id)
       else this.#addresses.set(id, address)
-      for (const page of view.pagesOf(id))
-        for (const place of factsOf(page).places.get(id) ?? []) this.#note(page, shardAt(page, place))
+      for (const page of view.pagesOf(id)) for (const shard of shardsOn(page, [id])) this.#note(page, shard)
     }
   }
 

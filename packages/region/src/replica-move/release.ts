@@ -33,7 +33,7 @@ export function isServed(page: Page, shard: Shard, positions: ReadonlyMap<NodeId
 }
 
 export interface ReleaseParts {
-  readonly view: Pick<RegionView, 'pages' | 'nodes' | 'shard'>
+  readonly view: Pick<RegionView, 'pages' | 'pagesOf' | 'nodes' | 'shard'>
   readonly ranges: OwnedRanges
   readonly others: Pick<OtherRegions, 'ownerPage'>
   readonly survey: Pick<PositionSurvey, 'askAt'>
@@ -72,7 +72,7 @@ export async function releasedShards(
   question: ReleaseQuestion,
   signal: AbortSignal,
 ): Promise<ReleasedShard[]> {
-  const held = [...parts.view.pages.values()].flatMap(({ page }) => shardsOn(page, [question.node]))
+  const held = parts.view.pagesOf(question.node).flatMap((page) => shardsOn(page, [question.node]))
   const free = new Set(question.shards)
   for (const { shardId } of held) free.delete(shardId)
   const living = likelyPages(parts, question).flatMap((owned) =>
