@@ -1,5 +1,6 @@
 import type { MeridianClient } from '@meridian/client'
-import { SETTINGS_KEY, streamRegion } from '@meridian/topology'
+import { fromWireToken } from '@meridian/protocol'
+import { formatToken, SETTINGS_KEY, streamRegion } from '@meridian/topology'
 import { ALL_CHECKERS, judgeAll } from '../checkers/all-checkers.ts'
 import type { Judged } from '../checkers/checker.ts'
 import { BOUNDS } from '../checkers/liveness/bounds.ts'
@@ -183,8 +184,9 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
     onWrite: (client, node, request, response) => {
       workersOf(client)?.onWrite(node, request, response)
       if (response.outcome?.$case !== 'results') return
+      const token = formatToken(fromWireToken(response.outcome.value.token))
       for (const { sequence, index, duplicate } of response.outcome.value.items)
-        if (!duplicate) answeredAt.add(`${request.shardId} ${request.session}/${sequence} ${index}`)
+        if (!duplicate) answeredAt.add(`${request.shardId} ${request.session}/${sequence} ${index} ${token}`)
     },
   })
   sim.network.tap = net

@@ -15,7 +15,7 @@ export type RequestOf = (
  * running process knows it.
  *
  * Whether an item was applied follows from the earlier items of its session in the log. A duplicate is skipped, unless
- * a node answered it as newly applied.
+ * a node answered it as newly applied. The token counts too: a lost generation may have had it at the same index.
  */
 export function finalLogOf(
   replica: string,
@@ -43,7 +43,7 @@ export function finalLogOf(
       }
       for (const item of items) {
         const name = `${entry.session}/${item.sequence}`
-        const applied = !seen.has(name) || answeredAt.has(`${shard} ${name} ${idx}`)
+        const applied = !seen.has(name) || answeredAt.has(`${shard} ${name} ${idx} ${token}`)
         seen.add(name)
         rows += 1
         const { client = '', cseq = '' } = requestOf(item, entry) ?? {}

@@ -24,7 +24,7 @@ export interface FinalSources {
   readonly ended?: ReadonlyMap<ShardId, FinalDisk>
   readonly node: (name: string) => Pick<DataNode, 'status'> | undefined
   readonly requestOf: RequestOf
-  /** `shard session/sequence index` of each write that a node answered as newly applied. */
+  /** `shard session/sequence index token` of each write that a node answered as newly applied. */
   readonly answeredAt: ReadonlySet<string>
 }
 

@@ -39,7 +39,7 @@ export const KEYS = ['k0', 'k1', 'k2', 'k3'] as const
  */
 export class ReplicaClient {
   readonly counts = { ok: 0, failed: 0, unknown: 0, reads: 0, leaseReads: 0, staleReads: 0, refusals: 0, duplicates: 0 }
-  /** `shard session/sequence index` of each write that was answered as newly applied. */
+  /** `shard session/sequence index token` of each write that was answered as newly applied. */
   readonly answeredAt = new Set<string>()
   readonly #options: ReplicaClientOptions
   #requests = 0
@@ -96,7 +96,7 @@ export class ReplicaClient {
           for (const { sequence, index, duplicate } of results) {
             const idx = String(index)
             if (duplicate) this.counts.duplicates += 1
-            else this.answeredAt.add(`${SHARD} ${session}/${sequence} ${idx}`)
+            else this.answeredAt.add(`${SHARD} ${session}/${sequence} ${idx} ${under}`)
             const answer = { value: '', idx, token: under, duplicate }
             recorder.record({ kind: 'req.ok', client: session, cseq: String(sequence), ...answer })
           }

@@ -44,8 +44,11 @@ describe('the replicas of one shard', () => {
     expect(perSeed['staleReads']).toBeGreaterThan(2)
   }, 120_000)
 
-  it('may continue after a takeover with an entry that the lost leader had replaced', async () => {
-    const { verdicts } = await runReplicas(1_391_479_687, { regions: { unplanned: 0.7 } })
+  it.each([
+    ['an entry that the lost leader had replaced', 1_391_479_687],
+    ['a duplicate at the index where a lost generation applied that write', 3_110_713_611],
+  ])('may continue after a takeover with %s', async (_, seed) => {
+    const { verdicts } = await runReplicas(seed, { regions: { unplanned: 0.7 } })
     expect(verdicts.filter(({ verdict }) => verdict === 'invalid')).toEqual([])
   })
 
