@@ -1,8 +1,11 @@
-import { availableParallelism } from 'node:os'
 import { configDefaults, defineConfig } from 'vitest/config'
 
-// `unit` holds tables, properties and simulations: no process, no port. `int` starts real servers. Each of
-// its files gets two cores: the processes of two worlds do not keep their timers on less.
+const FOLDERS = '{packages/*/src,chaos/src,bench/src,tools}'
+const WORLDS = 'packages/{server,lab}/src/**/*.int.test.ts'
+const WITH_SERVERS = { maxWorkers: 1, testTimeout: 120_000, hookTimeout: 120_000 }
+
+// `unit` holds tables, properties and simulations: no process, no port. `int` starts a few real servers. `world`
+// starts whole regions, one file at a time: the processes of two worlds do not keep their timers on two cores.
 export default defineConfig({
   test: {
     exclude: [...configDefaults.exclude, '.cache/**', '.meridian/**'],
@@ -11,31 +14,18 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'unit',
-          include: [
-            'packages/*/src/**/*.test.ts',
-            'chaos/src/**/*.test.ts',
-            'bench/src/**/*.test.ts',
-            'tools/**/*.test.ts',
-          ],
-          exclude: ['**/*.int.test.ts', '**/node_modules/**'],
-          testTimeout: 30_000,
+          include: [`${FOLDERS}/**/*.test.ts`],
+          exclude: ['**/*.int.test.ts'],
+          testTimeout: 60_000,
         },
       },
       {
         extends: true,
-        test: {
-          name: 'int',
-          include: [
-            'packages/*/src/**/*.int.test.ts',
-            'chaos/src/**/*.int.test.ts',
-            'bench/src/**/*.int.test.ts',
-            'tools/**/*.int.test.ts',
-          ],
-          globalSetup: 'tools/bundle/compile-for-tests.ts',
-          maxWorkers: availableParallelism() >= 4 ? 2 : 1,
-          testTimeout: 120_000,
-          hookTimeout: 120_000,
-        },
+        test: { name: 'int', include: [`${FOLDERS}/**/*.int.test.ts`], exclude: [WORLDS], ...WITH_SERVERS },
+      },
+      {
+        extends: true,
+        test: { name: 'world', include: [WORLDS], globalSetup: 'tools/bundle/compile-for-tests.ts', ...WITH_SERVERS },
       },
     ],
   },

@@ -23,7 +23,7 @@ const SLOWEST_SHOWN_COUNT = 5
 const USAGE = `usage: meridian test [--only STAGE,...]
        meridian test [PATH...] [--changed[=COMMIT]] [--unit] [--watch]
 
-The first form runs everything, stage by stage:
+The first form runs everything, stage by stage. The last stage runs beside the others:
 ${STAGES.map((stage) => `  ${stage.name.padEnd(7)} ${stage.purpose}`).join('\n')}
 
 The second form checks the types and runs some tests:
@@ -76,23 +76,36 @@ function choose(args: readonly string[]): Choice {
   }
 }
 
-async function runStages(stages: readonly Stage[], root: string, signal: AbortSignal): Promise<number> {
-  const outcomes: StageOutcome[] = []
+type Summarized = StageOutcome & { readonly summary: string }
+
+/** One stage after the other. */
+async function runInOrder(stages: readonly Stage[], root: string, signal: AbortSignal): Promise<Summarized[]> {
+  const outcomes: Summarized[] = []
   for (const stage of stages) {
     print(`\n== ${stage.name}: ${stage.purpose}`)
     const beganMs = performance.now()
     const outcome = await stage.run({ root, signal })
     if (signal.aborted) {
       print(`== ${stage.name}: interrupted`)
-      return 1
+      break
     }
     for (const complaint of outcome.complaints) print(`== ${stage.name}: ${complaint}`)
     const elapsed = ((performance.now() - beganMs) / 1000).toFixed(1)
     const verdict = outcome.failed > 0 ? 'FAILED' : outcome.passed === 0 && outcome.skipped > 0 ? 'skipped' : 'ok'
     const skipped = outcome.skipped === 0 ? '' : `, ${outcome.skipped} skipped`
-    print(`== ${stage.name}: ${verdict} in ${elapsed} s (${totalsLine(outcome)}${skipped})`)
-    outcomes.push(outcome)
+    const summary = `== ${stage.name}: ${verdict} in ${elapsed} s (${totalsLine(outcome)}${skipped})`
+    print(summary)
+    outcomes.push({ ...outcome, summary })
   }
+  return outcomes
+}
+
+async function runStages(stages: readonly Stage[], root: string, signal: AbortSignal): Promise<number> {
+  const groups = [...Map.groupBy(stages, ({ runsBeside }) => runsBeside).values()]
+  // Otherwise two runs of vitest would draw over each other in a terminal.
+  if (groups.length > 1) process.env['CI'] = '1'
+  const outcomes = (await Promise.all(groups.map((group) => runInOrder(group, root, signal)))).flat()
+  if (signal.aborted) return 1
   const timed = slowest(
     outcomes.flatMap((outcome) => outcome.tests),
     SLOWEST_SHOWN_COUNT,
@@ -103,6 +116,7 @@ async function runStages(stages: readonly Stage[], root: string, signal: AbortSi
   }
   const total = sum(outcomes)
   print('')
+  if (groups.length > 1) for (const { summary } of outcomes) print(summary)
   if (total.skipped > 0) print(`${total.skipped} skipped`)
   print(totalsLine(total))
   return total.failed === 0 ? 0 : 1

@@ -23,6 +23,8 @@ export interface StageOutcome extends Tally {
 export interface Stage {
   readonly name: string
   readonly purpose: string
+  /** It waits much of its time, so it runs beside the others from the beginning. */
+  readonly runsBeside?: true
   readonly run: (context: StageContext) => Promise<StageOutcome>
 }
 
@@ -38,8 +40,9 @@ export const STAGES: readonly Stage[] = [
   { name: 'proto', purpose: 'the protocol is well-formed and its generated code is current', run: checkProto },
   { name: 'audit', purpose: 'no package of the program has a severe known weakness', run: auditPackages },
   { name: 'model', purpose: 'the models hold, and each of their mutants is refuted', run: checkModels },
-  { name: 'unit', purpose: 'tables, properties, simulations', run: vitest('--project', 'unit', '--maxWorkers=100%') },
+  { name: 'unit', purpose: 'tables, properties, simulations', run: vitest('--project', 'unit') },
   { name: 'int', purpose: 'against real servers', run: vitest('--project', 'int') },
+  { name: 'world', purpose: 'whole regions on real processes', runsBeside: true, run: vitest('--project', 'world') },
 ]
 
 /**
