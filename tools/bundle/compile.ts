@@ -1,12 +1,12 @@
 import { existsSync } from 'node:fs'
-import { cp, glob, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
+import { cp, glob, mkdtemp, rename, rm } from 'node:fs/promises'
 import { dirname, join, relative, resolve } from 'node:path'
 import { rolldown } from 'rolldown'
 import type { Plugin } from 'rolldown'
 
 /** The programs that run as processes: source -> name in `dist`. */
 const PROGRAMS: Readonly<Record<string, string>> = {
-  'packages/server/src/main.ts': 'meridian',
+  'packages/server/src/main.ts': 'main',
   'packages/deploy/src/reaper/main.ts': 'reaper',
   'packages/deploy/src/etcd-start/main.ts': 'etcd-start',
 }
@@ -15,14 +15,11 @@ const LAB: Readonly<Record<string, string>> = {
   'packages/server/src/lab-commands.ts': 'lab-commands',
   'packages/lab/src/front/main.ts': 'front',
 }
-/** Loaded first. Only modules that are loaded after its first line have a source map. */
-const MAIN = `process.setSourceMapsEnabled(true)
-await import('./meridian.mjs')
-`
 
 /**
  * Joins the sources and their packages into few files, because a process that loads hundreds of them starts slowly.
- * Stack traces name the sources.
+ * Stack traces name the sources with `NODE_OPTIONS=--enable-source-maps`. That is not the default: it slows each start,
+ * and stops a process at its first failed call.
  *
  * @param root the checkout
  * @param home gets the folder `dist` with `main.mjs`, which expects the folder `proto` next to `dist`
@@ -55,7 +52,6 @@ export async function compile(root: string, home: string, { lab }: { readonly la
       chunkFileNames: '[name]-[hash].mjs',
       banner: `const PACKAGES = import.meta.dirname + '/packages/'`,
     })
-    await writeFile(join(made, 'main.mjs'), MAIN)
     for (const folder of readers) {
       for await (const file of glob('**/*.{proto,pbf}', { cwd: folder }))
         await cp(join(folder, file), join(made, 'packages', nameOf(folder), file))
@@ -80,7 +76,7 @@ function ownFiles(root: string): Plugin {
         code: code.replaceAll(/(?<=new URL\()'([^']+)'(?=, import\.meta\.url\))/g, (_, path: string) => {
           const file = relative(root, resolve(dirname(id), path))
           const program = programs[file]
-          return program === undefined ? `'../${file}'` : `'./${program === 'meridian' ? 'main' : program}.mjs'`
+          return program === undefined ? `'../${file}'` : `'./${program}.mjs'`
         }),
         map: null,
       }),

@@ -205,7 +205,8 @@ export class DrillWorld implements AsyncDisposable {
       servers,
       nats,
       tls: this.#certificate('operator'),
-      writePauseMs: 75,
+      // The pause counts into each gap. With more writes, nine hosts would use up two cores, and gaps would measure that.
+      writePauseMs: 200,
       keyspace: KEYSPACE,
       prefixes: PREFIXES,
       voters: this.regions.map((each) => ({ region: each.id, clientUrl: each.voter })),
