@@ -16,6 +16,8 @@ export const LIMITS = {
   'reads of state': { burst: 1000, perS: 100 },
   /** A router reports once a second, and a thousand of them may have one certificate. */
   'calls about the map': { burst: 10_000, perS: 2000 },
+  /** Many keys fit into one call. */
+  'calls to a router': { burst: 25_000, perS: 5000 },
   /** Two thirds of what one core of a data node can do. Many keys fit into one call. */
   'reads and writes of data': { burst: 10_000, perS: 2000 },
 } as const satisfies Record<string, Rate>
@@ -27,13 +29,17 @@ export const SHARED_LIMIT: Rate = { burst: 4000, perS: 500 }
 /** How many calls of the shared limit each kind leaves to more urgent ones. The other kinds do not count there. */
 const RESERVED: Partial<Record<Kind, number>> = { changes: 0, 'reads of state': SHARED_LIMIT.burst / 2 }
 
-/** Refuses calls of somebody who makes too many. If all together make too many, it refuses reads first, then changes. */
-export function withLimits(authorize: Authorize, nowMs: () => number): Authorize {
+/**
+ * Refuses calls of somebody who makes too many. If all together make too many, it refuses reads first, then changes.
+ *
+ * @param only the kind of all calls. Default: it follows from the permission.
+ */
+export function withLimits(authorize: Authorize, nowMs: () => number, only?: Kind): Authorize {
   const filled = tokenBuckets(nowMs)
   return async (client, permission, metadata) => {
     const caller = await authorize(client, permission, metadata)
     if (typeof caller === 'string') return caller
-    const [kind, who] = [kindOf(permission), identityText(caller)]
+    const [kind, who] = [only ?? kindOf(permission), identityText(caller)]
     const own = filled(`${kind} ${who}`, LIMITS[kind])
     if (own.left < 1)
       throw new MeridianError('OVERLOADED', `${who} makes more than ${LIMITS[kind].perS} ${kind} per second`)

@@ -324,6 +324,11 @@ describe('meridian up', () => {
     await remove('/range/places/74')
     await run('range transfer places/t --to eu-west')
     await waitFor('the right to follow the range', () => isRefused(remove('/range/places/74')), { timeoutMs: 30_000 })
+
+    await run('access confine ap-southeast --lift')
+    expect(await isRefused(remove('/settings'))).toBe(false)
+    // The following tests run with the users of etcd on.
+    await run('access confine ap-southeast')
   })
 
   it('moves the leader of the global tier to the preferred region; no change fails meanwhile, and the reason is shown', async () => {

@@ -1,5 +1,9 @@
 import { expect, it } from 'vitest'
 import { auditRecord } from './audit-record.ts'
+import { keyspaceName, nodeId, rangeId, shardId } from './ids.ts'
+import { keyOfText } from './key.ts'
+import { encodePage } from './page-codec.ts'
+import { epoch, generation, nodeEpoch } from './token.ts'
 
 const json = (value: object) => Buffer.from(JSON.stringify(value))
 const origin = () => ({ stamp: '1', server: 's1', by: 'alice', call: 'transferRange' })
@@ -55,7 +59,38 @@ it('tells only what was added to a long list, and what was removed', () => {
   ])
 })
 
-it('names pages without their content, says what a deleted record was, and keeps secrets out', () => {
+/** Node a leads all shards, except the first `moved`. */
+const pageWith = (moved: number) =>
+  encodePage({
+    rangeId: rangeId(7),
+    keyspace: keyspaceName('cities'),
+    role: 'owner',
+    generation: generation(5n),
+    freeze: undefined,
+    start: keyOfText('100'),
+    end: keyOfText('z'),
+    nextOrdinal: 100,
+    shards: Array.from({ length: 100 }, (_, at) => ({
+      shardId: shardId(rangeId(7), at),
+      start: keyOfText(String(100 + at)),
+      epoch: epoch(at < moved ? 2n : 1n),
+      replicas: ['a', 'b', 'c'].map(nodeId),
+      status: 'assigned',
+      leader: nodeId(at < moved ? 'b' : 'a'),
+      leaderNodeEpoch: nodeEpoch(1n),
+    })),
+  })
+
+it('tells the shards of a page that changed, up to a limit', () => {
+  const key = '/page/0000000007'
+  const told = (moved: number) =>
+    auditRecord([{ key, before: pageWith(0), value: pageWith(moved) }], origin)?.changes[0]
+  expect(told(1)).toEqual({ key, before: { 'shard 7.0': 'e1 [*a b c]' }, after: { 'shard 7.0': 'e2 [a *b c]' } })
+  expect(Object.keys(told(64)?.after ?? {}).at(-1)).toBe('shard 7.63')
+  expect(Object.keys(told(100)?.after ?? {}).slice(-2)).toEqual(['shard 7.63', 'and'])
+})
+
+it('names a page that cannot be read, says what a deleted record was, and keeps secrets out', () => {
   const writes = [
     { key: '/page/0000000007', before: Buffer.of(1, 2), value: Buffer.of(1, 3) },
     { key: '/drain/us-east', before: json({ region: 'us-east' }), value: undefined },

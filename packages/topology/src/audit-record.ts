@@ -1,9 +1,11 @@
 import type { SignedCheckpoint } from './audit-checkpoint.ts'
+import { pageFields } from './audit-page.ts'
 import {
   AUDIT_KEY,
   INCARNATION_KEY,
   JOURNAL_PREFIX,
   NEXT_RANGE_ID_KEY,
+  PAGE_PREFIX,
   RENEWALS_KEY,
   STAMP_KEY,
   TRACE_KEY,
@@ -20,7 +22,7 @@ export interface AuditChange {
   readonly about?: AuditFields
   /** The fields that changed, as they were. Absent: there was no record, or this server did not know it. */
   readonly before?: AuditFields
-  /** Absent: the record was deleted, or it is no JSON. */
+  /** Absent: the record was deleted, or it cannot be read. */
   readonly after?: AuditFields
   readonly deleted?: true
 }
@@ -89,11 +91,14 @@ const ABOUT = ['keyspace', 'rangeId', 'end', 'shardId', 'evacuation'] as const
 /** Fields whose value stays out of the log. */
 const SECRET = /secret|password|hash|token$/i
 const TEXT_CHARS_MAX = 160
+/** Shards that one record describes; at least one of each page. */
+const SHARDS_MAX = 64
 const OPERATION_PREFIX = '/op/'
 
 /** The record of a transaction; undefined if the transaction is routine. */
 export function auditRecord(writes: readonly AuditedWrite[], originOf: () => AuditOrigin): AuditRecord | undefined {
-  const changes = writes.flatMap((write) => changeOf(write) ?? [])
+  const shardsMax = Math.ceil(SHARDS_MAX / writes.filter(({ key }) => key.startsWith(PAGE_PREFIX)).length)
+  const changes = writes.flatMap((write) => changeOf(write, shardsMax) ?? [])
   if (changes.length === 0) return undefined
   const origin = originOf()
   const told = writes.map(({ value }) => fieldsOf(value))
@@ -112,9 +117,10 @@ export function auditRecord(writes: readonly AuditedWrite[], originOf: () => Aud
   }
 }
 
-function changeOf({ key, before, value }: AuditedWrite): AuditChange | undefined {
+function changeOf({ key, before, value }: AuditedWrite, shardsMax: number): AuditChange | undefined {
   if (ROUTINE.some((prefix) => key.startsWith(prefix))) return undefined
-  const old = fieldsOf(before)
+  const isPage = key.startsWith(PAGE_PREFIX)
+  const [old, next] = isPage ? pageFields(before, value, shardsMax) : [fieldsOf(before), fieldsOf(value)]
   if (value === undefined) {
     // The outcome of an operation is deleted after some time. That is no change of the world.
     if (key.startsWith(JOURNAL_PREFIX)) return undefined
@@ -125,12 +131,11 @@ function changeOf({ key, before, value }: AuditedWrite): AuditChange | undefined
       deleted: true,
     }
   }
-  const next = fieldsOf(value)
   if (next === undefined) return { key }
   const names = [...new Set([...Object.keys(old ?? {}), ...Object.keys(next)])].filter(
     (name) => !UNTOLD.has(name) && JSON.stringify(old?.[name]) !== JSON.stringify(next[name]),
   )
-  if (names.length === 0) return undefined
+  if (names.length === 0) return isPage ? { key } : undefined
   return {
     key,
     ...aboutOf(next),

@@ -6,6 +6,9 @@ import { printable } from '../printable.ts'
 import { tableLines } from './table.ts'
 import type { Layout } from './table.ts'
 
+/** Larger changes of pages are only named. `--json` has them. */
+const PAGE_FIELDS_MAX = 4
+
 export function auditJson({ store, revision, record }: AuditEntry) {
   return { time: new Date(timeOf(record)).toISOString(), store, revision, ...record }
 }
@@ -39,10 +42,10 @@ export const whoText = ({ by, role, server }: AuditRecord): string =>
 
 /** `range 7 of cities from FR: owner us-east -> eu-west, generation 5 -> 6; pages of ranges 7, 8`. */
 export function changesText(changes: readonly AuditChange[]): string {
-  const pages = changes
-    .filter(({ key }) => key.startsWith(PAGE_PREFIX))
-    .map(({ key }) => Number(key.slice(PAGE_PREFIX.length)))
-  const others = changes.filter(({ key }) => !key.startsWith(PAGE_PREFIX)).map(changeText)
+  const isLong = ({ key, after = {} }: AuditChange): boolean =>
+    key.startsWith(PAGE_PREFIX) && changes.length + Object.keys(after).length > PAGE_FIELDS_MAX
+  const pages = changes.filter(isLong).map(({ key }) => Number(key.slice(PAGE_PREFIX.length)))
+  const others = changes.filter((change) => !isLong(change)).map(changeText)
   const told =
     pages.length === 0 ? [] : [`${pages.length === 1 ? 'page of range' : 'pages of ranges'} ${pages.join(', ')}`]
   return [...others, ...told].join('; ')
@@ -65,6 +68,7 @@ function changeText({ key, about, before = {}, after = {}, deleted }: AuditChang
 
 function subjectOf(key: string, about: AuditFields | undefined): string {
   const [, kind = '', name = '', start = ''] = key.split('/')
+  if (kind === 'page') return `page of range ${Number(name)}`
   if (kind !== 'range') return [kind, name].join(' ').trim()
   const from = start === '' ? '' : ` from ${formatKey(keyOfBytes(Buffer.from(start, 'hex')))}`
   return `range ${about?.['rangeId'] ?? ''} of ${name}${from}`

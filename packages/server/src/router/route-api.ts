@@ -26,6 +26,7 @@ const STATUS: Partial<Record<ErrorCode, number>> = {
   REQUEST_TOO_LARGE: 413,
   KEYSPACE_UNKNOWN: 404,
   RANGE_NOT_ACTIVE: 409,
+  OVERLOADED: 429,
   NO_ROUTE: 503,
   UNAVAILABLE: 503,
 }

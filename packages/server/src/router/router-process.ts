@@ -6,7 +6,7 @@ import { systemClock } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
 import type { Readiness } from '@meridian/region-server'
 import type { StreamReport } from '@meridian/router'
-import { serve } from '@meridian/rpc'
+import { serve, withLimits } from '@meridian/rpc'
 import { formatMs, streamRegion } from '@meridian/topology'
 import { Counter } from 'prom-client'
 import { AskedRoles } from '../asked-roles.ts'
@@ -103,12 +103,13 @@ export async function startRouterProcess(options: RouterProcessOptions): Promise
       ? { isReady: false, notes: ['the roles have not arrived; to get them, its certificate needs the role router'] }
       : routerReadiness(router.reports())
   const lookups = new Lookups(router, systemClock, (outcome) => counter.inc({ outcome }))
+  const authorize = roles && withLimits(roles.authorize, () => systemClock.nowMs(), 'calls to a router')
   const api = new RouteApi({
     router,
     lookups,
     clock: systemClock,
     ownName,
-    admit: tls && roles && mapReaders(tls, roles.authorize),
+    admit: tls && authorize && mapReaders(tls, authorize),
   })
   const monitoring = monitoringListener({ readiness, metrics: () => metrics.text() }, ownName)
 
@@ -126,7 +127,7 @@ export async function startRouterProcess(options: RouterProcessOptions): Promise
         services,
         protoDir: PROTO_DIR,
         tls,
-        ...(roles && { authorize: roles.authorize }),
+        ...(authorize && { authorize }),
       }),
     )
   }
