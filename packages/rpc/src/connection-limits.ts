@@ -116,7 +116,7 @@ function look(
     call.waitedMs = isAwaited ? call.waitedMs + limits.lookEveryMs : 0
     if (call.waitedMs > limits.messageMs) return 'messageMs'
     calls += 1
-    bytes += stream.writableLength + (isSending ? call.receivedBytes : 0)
+    bytes += stream.writableLength + stream.readableLength + (isSending ? call.receivedBytes : 0)
   }
   if (connection.calls.size === 0) connection.idleMs += limits.lookEveryMs
   if (connection.idleMs > limits.idleMs) return 'idleMs'

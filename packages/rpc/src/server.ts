@@ -35,7 +35,6 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
     // Nobody reads these statistics, and each call pays for them.
     'grpc.enable_channelz': 0,
     'grpc.max_concurrent_streams': CONCURRENT_CALLS_MAX,
-    'grpc-node.flow_control_window': FLOW_CONTROL_WINDOW_BYTES,
     // Otherwise the streams of a caller that was cut off would stay for ever.
     'grpc.keepalive_time_ms': SERVER_KEEPALIVE_MS,
     'grpc.keepalive_timeout_ms': SERVER_KEEPALIVE_MS,
@@ -52,9 +51,12 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
   health.addTo(server)
   if (options.protoDir !== undefined) addReflection(server, options.protoDir, names)
   const port = await bindAddress(server, options)
-  if (options.tls !== undefined)
-    for (const each of listenersOf(server))
-      limitConnections(each, { ...CONNECTION_LIMITS, ...options.limits }, options.log)
+  for (const each of listenersOf(server)) {
+    // grpc-js has an option for the window, but only its clients use it.
+    each.updateSettings({ initialWindowSize: FLOW_CONTROL_WINDOW_BYTES })
+    each.on('session', (session) => session.setLocalWindowSize(FLOW_CONTROL_WINDOW_BYTES))
+    if (options.tls !== undefined) limitConnections(each, { ...CONNECTION_LIMITS, ...options.limits }, options.log)
+  }
   health.setServing(true)
   let closed: Promise<void> | undefined
   return {
@@ -65,7 +67,7 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
   }
 }
 
-/** grpc-js does not tell them. If a later version renames this field, no server with TLS starts. */
+/** grpc-js does not tell them. If a later version renames this field, no server starts. */
 const listenersOf = (server: object): Iterable<Http2SecureServer> =>
   (server as { readonly http2Servers: ReadonlyMap<Http2SecureServer, unknown> }).http2Servers.keys()
 
