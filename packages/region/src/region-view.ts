@@ -34,7 +34,7 @@ import type { BalanceRecord } from './balance/balance-record.ts'
 import { IntervalIndex } from './pages/interval-index.ts'
 import type { Interval } from './pages/interval-index.ts'
 import { PageDirectory } from './pages/page-directory.ts'
-import { factsOf } from './pages/page-facts.ts'
+import { changedPlaces, factsOf } from './pages/page-facts.ts'
 import { decodeMove, MOVE_PREFIX } from './replica-move/move-record.ts'
 import type { ReplicaMove } from './replica-move/move-record.ts'
 import { decodeRenewals } from './node-leases/renewals.ts'
@@ -332,19 +332,24 @@ export class RegionView implements Disposable {
   /** Compares by shard id and not by page, because a split or merge moves shards between pages. */
   #removalsOf(before: readonly Page[], changed: readonly RangeId[], revision: Revision): Removal[] {
     if (before.length === 0) return []
+    const places = before.map((page) => changedPlaces(page, this.#pages.get(page.rangeId)?.page))
+    const isInPlace = before.length === changed.length && !places.includes(undefined)
+    const shardsOf = (page: Page, at: number): readonly Shard[] =>
+      (isInPlace ? places[at]?.map((place) => shardAt(page, place)) : undefined) ?? page.shards
     const now = new Map<ShardId, { page: Page; shard: Shard }>()
-    for (const id of changed) {
+    for (const [at, id] of changed.entries()) {
       const page = this.#pages.get(id)?.page
-      for (const shard of page?.shards ?? []) {
+      if (page === undefined) continue
+      for (const shard of shardsOf(page, at)) {
         const other = now.get(shard.shardId)
-        if (page !== undefined && (other === undefined || other.page.generation < page.generation)) {
+        if (other === undefined || other.page.generation < page.generation) {
           now.set(shard.shardId, { page, shard })
         }
       }
     }
     const removals: Removal[] = []
-    for (const page of before) {
-      for (const shard of page.shards) {
+    for (const [at, page] of before.entries()) {
+      for (const shard of shardsOf(page, at)) {
         if (shard.status !== 'assigned') continue
         const next = now.get(shard.shardId)
         // Under another token, even the same leader counts as removed: after a new listing, another node may have led.

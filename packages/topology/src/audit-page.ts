@@ -18,7 +18,8 @@ export function pageFields(
   const [old, next] = [packed(before), packed(after)]
   const [was, is] = [old && headerOf(old), next && headerOf(next)]
   if (next === undefined || is === undefined) return [was, is]
-  for (let index = 0, told = 0; index < next.count; index += 1) {
+  let told = 0
+  for (const index of (old && next.changedSince(old)) ?? Array(next.count).keys()) {
     const shard = next.shard(index)
     const oldIndex = old?.indexOf(shard.shardId)
     const oldShard = oldIndex === undefined ? undefined : old?.shard(oldIndex)

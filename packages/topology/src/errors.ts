@@ -83,7 +83,11 @@ export class MeridianError extends Error {
     message: string,
     options?: { details?: Readonly<Record<string, string>>; cause?: unknown },
   ) {
+    // A server that starts refuses thousands of calls a second. The stack would cost more than the rest of each.
+    const { stackTraceLimit } = Error
+    if (code === 'UNAVAILABLE' || code === 'OVERLOADED') Error.stackTraceLimit = 0
     super(message, options?.cause === undefined ? undefined : { cause: options.cause })
+    Error.stackTraceLimit = stackTraceLimit
     this.code = code
     this.details = options?.details ?? {}
   }

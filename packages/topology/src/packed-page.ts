@@ -23,7 +23,7 @@ import {
 import { nodeNumber, numberedNode } from './node-numbers.ts'
 import { PageInput } from './page-input.ts'
 import { REPLICAS_MAX, SHARDS_PER_PAGE_MAX } from './page.ts'
-import type { Freeze, Page, PageExtension, PageRole, ReplicaChange, Shard } from './page.ts'
+import type { Freeze, Page, PageExtension, PageRole, ReplicaChange, Shard, ShardPlacement } from './page.ts'
 import { epoch, generation, revision } from './token.ts'
 import type { Epoch, Generation, NodeEpoch, Token } from './token.ts'
 
@@ -62,6 +62,8 @@ export class PackedPage {
   readonly #shards: Uint32Array
   /** Index, range and ordinal of each shard whose id does not follow from the one before it. */
   readonly #ids: number[] = []
+  /** Where the first shard begins. */
+  readonly #headerBytes: number
   #births: ReadonlySet<RangeId> | undefined
 
   /** @throws Error that names the page, if the bytes are damaged or of another version */
@@ -98,6 +100,7 @@ export class PackedPage {
       const count = INPUT.number(SHARDS_PER_PAGE_MAX)
       if (count === 0) throw new Error('it has 0 shards')
       this.count = count
+      this.#headerBytes = INPUT.at
       this.#shards = new Uint32Array(count + 1)
       this.#starts = this.#readShards()
       this.#extensions()
@@ -166,10 +169,38 @@ export class PackedPage {
     return undefined
   }
 
+  /**
+   * The shards that may differ from those of an older version of this page; all others are equal. Undefined if the two differ in
+   * more: their header, their nodes, or which shards they have. It compares bytes and unpacks nothing.
+   */
+  changedSince(old: PackedPage): number[] | undefined {
+    const isSame = (from: number, to: number, oldFrom: number, oldTo: number): boolean => {
+      let same = to - from === oldTo - oldFrom
+      for (let i = from; same && i < to; i += 1) same = this.bytes[i] === old.bytes[oldFrom + i - from]
+      return same
+    }
+    if (!isSame(0, this.#headerBytes, 0, old.#headerBytes) || String(this.#ids) !== String(old.#ids)) return undefined
+    const changed: number[] = []
+    for (let index = 0; index < this.count; index += 1) {
+      const otherFlags = ((this.#shards[index] ?? 0) ^ (old.#shards[index] ?? 0)) & FLAGS
+      const next = index + 1
+      if (otherFlags || !isSame(this.#epochAt(index), this.#epochAt(next), old.#epochAt(index), old.#epochAt(next)))
+        changed.push(index)
+    }
+    return changed
+  }
+
   shard(index: number): Shard {
+    return this.#shard(index, this.shardId(index), this.startOf(index))
+  }
+
+  /** A shard without its id and start, which take most of the time to read. */
+  placement(index: number): ShardPlacement {
+    return this.#shard(index, '' as ShardId, this.start)
+  }
+
+  #shard(index: number, id: ShardId, start: Key): Shard {
     const flags = this.#shards[index] ?? 0
-    const id = this.shardId(index)
-    const start = this.startOf(index)
     INPUT.open(this.bytes, this.#epochAt(index))
     const own = INPUT.counter() as Epoch
     const replicas = this.#readNodes()

@@ -1,7 +1,10 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { anyPage } from '../test/arbitraries.ts'
+import { PackedPage } from './packed-page.ts'
 import { decodePage, encodePage } from './page-codec.ts'
+import type { Shard } from './page.ts'
+import { epoch } from './token.ts'
 
 test('every page is decoded unchanged, and has only one encoding', () => {
   fc.assert(
@@ -39,6 +42,25 @@ test('a page with missing or additional bytes is refused', () => {
       const bytes = encodePage(page)
       expect(() => decodePage(bytes.subarray(0, place % bytes.length))).toThrow(/does not decode/)
       expect(() => decodePage(Buffer.concat([bytes, more]))).toThrow(/does not decode/)
+    }),
+  )
+})
+
+test('a comparison of the bytes finds the shard that has changed, and at most its neighbour too', () => {
+  const anyChange = fc.constantFrom<(shard: Shard) => Shard>(
+    (shard) => ({ ...shard, epoch: epoch(shard.epoch === 1n ? 300n : 1n) }),
+    (shard) => ({ ...shard, status: 'leaderless' }),
+    (shard) => ({ ...shard, replicas: shard.replicas.toReversed() }),
+  )
+  fc.assert(
+    fc.property(anyPage, fc.nat(), anyChange, (page, number, change) => {
+      const place = number % page.shards.length
+      const shards = page.shards.map((shard, at) => (at === place ? change(shard) : shard))
+      const [before, after] = [new PackedPage(encodePage(page)), new PackedPage(encodePage({ ...page, shards }))]
+      const changed = after.changedSince(before)
+      fc.pre(changed !== undefined)
+      const isSame = Buffer.compare(before.bytes, after.bytes) === 0
+      expect(changed.filter((at) => at !== place - 1)).toEqual(isSame ? [] : [place])
     }),
   )
 })

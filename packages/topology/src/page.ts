@@ -54,6 +54,7 @@ export interface LeaderlessShard extends ShardFacts {
 }
 
 export type Shard = AssignedShard | LeaderlessShard
+export type ShardPlacement = Omit<AssignedShard, 'shardId' | 'start'> | Omit<LeaderlessShard, 'shardId' | 'start'>
 
 /**
  * - `owner`: the page of the region that owns the range. Its shards have leaders.

@@ -6,7 +6,7 @@ import type { Key, KeyspaceName, NodeId, Page, RangeId, RegionId, Shard, ShardId
 import type { OtherRegions, StandbyPage } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { takenAway } from '../pages/page-authority.ts'
-import { factsOf, shardsOn } from '../pages/page-facts.ts'
+import { changedPlaces, factsOf, shardsOn } from '../pages/page-facts.ts'
 import type { RegionView, RegionViewEvent } from '../region-view.ts'
 
 /** The data that assignments are made from, as this server has applied it. */
@@ -63,10 +63,11 @@ export class AssignmentBook {
 
   /** The region's store changed. */
   viewChanged({ pages, replaced, nodes }: Pick<RegionViewEvent, 'pages' | 'replaced' | 'nodes'>): void {
-    const { view } = this.#sources
+    const { view, ranges } = this.#sources
     const before = new Map(replaced.map((page) => [page.rangeId, page]))
     for (const id of pages) this.#compare(before.get(id), view.pages.get(id)?.page)
-    if (pages.length > 0) this.rangesChanged()
+    const isCurrent = (id: RangeId): boolean => view.pages.get(id)?.page.generation === ranges.get(id)?.generation
+    if (pages.some((id) => this.#taken.has(id) || !isCurrent(id))) this.rangesChanged()
     for (const id of nodes) {
       const address = view.nodes.get(id)?.node.address
       if (this.#addresses.get(id) === address) continue
@@ -150,14 +151,19 @@ export class AssignmentBook {
   }
 
   #compare(before: Page | undefined, after: Page | undefined): void {
-    const same = before !== undefined && after !== undefined && sameFrame(before, after)
-    for (const [place, shard] of (before?.shards ?? []).entries()) {
-      const next = after?.shards[place]
-      if (same && next !== undefined && sameShard(shard, next)) continue
-      if (before !== undefined) this.#note(before, shard)
-      if (same) this.#note(after, next)
+    const places =
+      before && after && (changedPlaces(before, after) ?? (sameFrame(before, after) ? before.shards.keys() : undefined))
+    if (before === undefined || after === undefined || places === undefined) {
+      for (const page of [before, after])
+        if (page !== undefined) for (const shard of page.shards) this.#note(page, shard)
+      return
     }
-    if (!same) for (const shard of after?.shards ?? []) if (after !== undefined) this.#note(after, shard)
+    for (const place of places) {
+      const [shard, next] = [shardAt(before, place), shardAt(after, place)]
+      if (sameShard(shard, next)) continue
+      this.#note(before, shard)
+      this.#note(after, next)
+    }
   }
 
   /** A standby node obeys a new leader of the owner region only after it was told of the leader's token. */
@@ -179,8 +185,7 @@ export class AssignmentBook {
     if (page !== undefined) for (const shard of page.shards) this.#note(page, shard)
   }
 
-  #note(page: Page, shard: Shard | undefined): void {
-    if (shard === undefined) return
+  #note(page: Page, shard: Shard): void {
     const { keyspace } = page
     this.#digests.delete(page)
     for (const node of nodesOfShard(shard))

@@ -4,6 +4,7 @@ import type { ShardRecord } from '@meridian/protocol'
 import type { NodeId, Revision, ShardId } from '@meridian/topology'
 import { AssignmentBook } from './assignment-book.ts'
 import type { AssignmentSources, ChangedShards } from './assignment-book.ts'
+import { factsOf } from '../pages/page-facts.ts'
 import { RegionLimits } from '../region-timing.ts'
 import type { RegionViewEvent } from '../region-view.ts'
 import { WorkGate } from './work-gate.ts'
@@ -186,7 +187,7 @@ export class Assignments {
   }
 
   /** The followers that must get this revision even if their shards did not change. */
-  *#dueAt({ removals }: RegionViewEvent): Generator<Follower> {
+  *#dueAt({ removals, replaced }: RegionViewEvent): Generator<Follower> {
     const elect = this.#sources.view.renewals?.elect
     if (elect !== this.#elect) {
       // A new controller extends a lease only once the node has applied the controller's first commit.
@@ -195,7 +196,11 @@ export class Assignments {
       return
     }
     for (const { nodeId } of removals) yield* this.#byNode.get(nodeId) ?? []
-    const beforeMs = this.#clock.nowMs() - Math.max(PROGRESS_MS, PROGRESS_MS_PER_NODE * this.#followers.size)
+    const progressMs = Math.max(PROGRESS_MS, PROGRESS_MS_PER_NODE * this.#followers.size)
+    // Their digests have changed. With old ones, they would need all their records from the next server.
+    if (progressMs > PROGRESS_MS)
+      for (const page of replaced) for (const node of factsOf(page).places.keys()) yield* this.#byNode.get(node) ?? []
+    const beforeMs = this.#clock.nowMs() - progressMs
     for (const follower of this.#followers) {
       if (follower.toldMs > beforeMs) return
       if (!follower.isDue) yield follower

@@ -8,7 +8,18 @@ import {
   UNRECORDED_LEASE_MS,
   waitMsOf,
 } from '@meridian/topology'
-import type { NodeEpoch, NodeId, NodeRecord, RangeId, RegionId, Revision, ShardId, Token } from '@meridian/topology'
+import type {
+  NodeEpoch,
+  NodeId,
+  NodeRecord,
+  Page,
+  RangeId,
+  RegionId,
+  Revision,
+  Shard,
+  ShardId,
+  Token,
+} from '@meridian/topology'
 import { BRAKE_OFF, braked } from '../node-leases/brake.ts'
 import type { Brake } from '../node-leases/brake.ts'
 import { observe, overdue, signalled } from '../node-leases/node-liveness.ts'
@@ -43,6 +54,8 @@ export interface ControllerState {
   /** W_N, ms, for the longest lease that may still run, as last read from the renewals. */
   readonly nodeWaitMs: number
   readonly watches: NodeWatches
+  /** The counters that `watches` has. Most rounds find the same ones. */
+  readonly counters: Renewals['nodes'] | undefined
   /** Time of the last linearizable read that E answered; undefined before the first one, and after a failure of E. */
   readonly provenMs: number | undefined
   readonly raftTerm: bigint | undefined
@@ -129,6 +142,7 @@ export function initialState(options: Pick<ControllerState, 'region' | 'timing'>
     ...options,
     nodeWaitMs: waitMsOf(UNRECORDED_LEASE_MS),
     watches: new Map(),
+    counters: undefined,
     provenMs: undefined,
     raftTerm: undefined,
     applied: new Map(),
@@ -192,14 +206,17 @@ function observed(
   const restart =
     before.provenMs === undefined || nowMs - before.provenMs > timing.storeGapMsMax || before.raftTerm !== raftTerm
   const nodeWaitMs = waitMsOf(renewals?.leaseMs ?? UNRECORDED_LEASE_MS)
-  const watches = observe(before.watches, world.nodes, renewals, nowMs, restart)
+  const nodes = nodesById(world.nodes)
+  const isSame = !restart && nodes === before.nodes && renewals?.nodes === before.counters
+  const watches = isSame ? before.watches : observe(before.watches, world.nodes, renewals, nowMs, restart)
   const seen: ControllerState = {
     ...before,
     nodeWaitMs,
     watches,
     provenMs: nowMs,
     raftTerm,
-    nodes: nodesById(world.nodes),
+    nodes,
+    counters: renewals?.nodes,
     pagelessMs: since(before.pagelessMs, pagelessOf(before.region, world), nowMs),
     unfollowedMs: since(before.unfollowedMs, unfollowedOf(before.region, world), nowMs),
   }
@@ -209,10 +226,11 @@ function observed(
     [...seen.leaderRequests].filter(([shard, { token }]) => compareTokens(tokens.get(shard) ?? token, token) <= 0),
   )
 
+  const late = overdue(watches, nowMs, nodeWaitMs).flatMap((id) => nodes.get(id) ?? [])
   const [brake, silent] = braked(before.brake, {
     nowMs,
-    silent: overdue(watches, nowMs, nodeWaitMs).flatMap((id) => seen.nodes.get(id) ?? []),
-    up: world.nodes.filter(({ status }) => status === 'up'),
+    silent: late,
+    up: late.length === 0 ? [] : world.nodes.filter(({ status }) => status === 'up'),
     waitMs: nodeWaitMs,
     slowStartEveryMs: timing.slowStartEveryMs,
     most: RegionLimits.nodesPerTxnMax,
@@ -316,7 +334,8 @@ export function isSuspect({ holds }: ControllerState, id: NodeId): boolean {
 
 function stillHeld(state: ControllerState, world: RegionWorld, nowMs: number): ReadonlyMap<ShardId, Hold> {
   if (state.holds.size === 0) return state.holds
-  const vacant = leaderlessOf(world)
+  const vacant = new Set<ShardId>()
+  for (const { shard } of shardsNamed(world, state.holds)) if (shard.status === 'leaderless') vacant.add(shard.shardId)
   return new Map(
     [...state.holds].filter(
       ([shard, { suspects, sinceMs }]) =>
@@ -341,24 +360,33 @@ function tokensOf(
   leaderRequests: ReadonlyMap<ShardId, LeaderRequest>,
 ): ReadonlyMap<ShardId, Token> {
   const tokens = new Map<ShardId, Token>()
-  if (leaderRequests.size === 0) return tokens
-  const births = new Set(leaderRequests.keys().map((shard) => shardIdParts(shard).range))
-  for (const { page } of world.pages.values()) {
-    if (page.packed?.birthRanges.isDisjointFrom(births) === true) continue
-    for (const shard of page.shards) {
-      if (!leaderRequests.has(shard.shardId)) continue
-      const token = shardToken(page, shard)
-      const known = tokens.get(shard.shardId)
-      if (known === undefined || compareTokens(known, token) < 0) tokens.set(shard.shardId, token)
-    }
+  for (const { page, shard } of shardsNamed(world, leaderRequests)) {
+    const token = shardToken(page, shard)
+    const known = tokens.get(shard.shardId)
+    if (known === undefined || compareTokens(known, token) < 0) tokens.set(shard.shardId, token)
   }
   return tokens
 }
 
-function leaderlessOf({ pages }: RegionWorld): ReadonlySet<ShardId> {
-  const found = new Set<ShardId>()
-  for (const { page } of pages.values()) for (const { shardId } of factsOf(page).leaderless) found.add(shardId)
-  return found
+/** These shards, in each page that has them. It unpacks no other shard. */
+function* shardsNamed(
+  { pages }: RegionWorld,
+  ids: ReadonlyMap<ShardId, unknown>,
+): Generator<{ page: Page; shard: Shard }> {
+  if (ids.size === 0) return
+  const byBirth = Map.groupBy(ids.keys(), (id) => shardIdParts(id).range)
+  for (const { page } of pages.values()) {
+    const { packed } = page
+    if (packed === undefined) {
+      for (const shard of page.shards) if (ids.has(shard.shardId)) yield { page, shard }
+      continue
+    }
+    for (const birth of packed.birthRanges)
+      for (const id of byBirth.get(birth) ?? []) {
+        const index = packed.indexOf(id)
+        if (index !== undefined) yield { page, shard: packed.shard(index) }
+      }
+  }
 }
 
 /** Ranges of this region that have a page although G still keeps their openings. */

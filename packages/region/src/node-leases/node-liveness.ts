@@ -66,6 +66,10 @@ export function observe(
       continue
     }
     const signal = signalOf(before, node, counter)
+    if (signal === undefined && !restart && before.phase !== 'down') {
+      next.set(node.nodeId, before)
+      continue
+    }
     const phase = signal === undefined ? before.phase : NODE_TRANSITIONS[before.phase][signal]
     next.set(node.nodeId, {
       nodeEpoch,

@@ -4,6 +4,13 @@ import { factsOf } from './page-facts.ts'
 import { vacate } from './page-leaders.ts'
 import type { HandOver, PageIndex } from './page-world.ts'
 
+const byDuty = (nodes: readonly NodeRecord[]) => ({
+  staying: nodes.filter(canGetReplicas),
+  drained: new Set(nodes.filter((node) => node.status === 'up' && !canGetReplicas(node)).map(({ nodeId }) => nodeId)),
+})
+/** Each round asks, and nodes rarely change. */
+const sorted = new WeakMap<readonly NodeRecord[], ReturnType<typeof byDuty>>()
+
 /** Takes leaderships away from nodes that are up and being drained, a few at a time (R16). */
 export class Drain {
   readonly #index: PageIndex
@@ -13,10 +20,9 @@ export class Drain {
 
   constructor(index: PageIndex) {
     this.#index = index
-    this.#staying = index.world.nodes.filter(canGetReplicas)
-    this.#drained = new Set(
-      index.world.nodes.filter((node) => node.status === 'up' && !canGetReplicas(node)).map(({ nodeId }) => nodeId),
-    )
+    const { staying, drained } = sorted.getOrInsertComputed(index.world.nodes, byDuty)
+    this.#staying = staying
+    this.#drained = drained
   }
 
   /**

@@ -36,7 +36,7 @@ export function factsOf(page: Page): PageFacts {
   const leaderless: Shard[] = []
   const replicaCounts = new Set<number>()
   for (let place = 0; place < shardCount(page); place += 1) {
-    const shard = shardAt(page, place)
+    const shard = page.packed?.placement(place) ?? shardAt(page, place)
     replicaCounts.add(shard.replicas.length)
     for (const node of nodesOfShard(shard)) {
       const held = places.get(node)
@@ -44,7 +44,7 @@ export function factsOf(page: Page): PageFacts {
       else held.push(place)
     }
     if (shard.status === 'leaderless') {
-      leaderless.push(shard)
+      leaderless.push(shardAt(page, place))
       continue
     }
     const { leader: nodeId, leaderNodeEpoch: nodeEpoch } = shard
@@ -64,3 +64,7 @@ export function shardsOn(page: Page, nodes: readonly NodeId[]): Shard[] {
   const found = new Set(nodes.flatMap((node) => places.get(node) ?? []))
   return [...found].toSorted((a, b) => a - b).map((place) => shardAt(page, place))
 }
+
+/** See `PackedPage.changedSince`. Also undefined if one of them is absent or not packed. */
+export const changedPlaces = (before: Page | undefined, after: Page | undefined): number[] | undefined =>
+  before?.packed && after?.packed?.changedSince(before.packed)

@@ -279,6 +279,13 @@ describe('the loss of many leaders', () => {
     const moved = plans.map((txns) => txns.reduce((sum, txn) => sum + txn.shards, 0))
     expect(moved.reduce((sum, each) => sum + each, 0)).toBe(8800)
     expect(Math.max(...moved)).toBeLessThan(RegionLimits.shardsPerPlanMax + 500)
+
+    // A hand-over that has begun does not wait for all of them.
+    const handed = world(ranges, pages.with(0, `${ranges[0]} 1.0@ -`), {
+      nodes: nodes('a- b c'),
+      leaderRequests: new Map([[shardId(rangeId(1), 0), nodeId('b')]]),
+    })
+    expect(planPages(handed).txns.flatMap(({ expects }) => [...expects.keys()])).toContain(1)
   })
 })
 

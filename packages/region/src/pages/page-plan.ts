@@ -2,6 +2,7 @@ import { encodePage } from '@meridian/topology'
 import type { MeridianError, Page, RangeId } from '@meridian/topology'
 import { relaidOut, settle } from './page-adoption.ts'
 import { Drain } from './page-drain.ts'
+import { factsOf } from './page-facts.ts'
 import { familiesOf } from './page-families.ts'
 import type { Family } from './page-families.ts'
 import { changedShards, deadLeaderships, frozenAsG, isForeign, lead, needsLeaders } from './page-leaders.ts'
@@ -51,15 +52,19 @@ function weightOf({ owned, old }: Family): number {
   return old.reduce((sum, { page }) => sum + page.shards.length, owned.length > 0 ? Number.MAX_SAFE_INTEGER / 2 : 0)
 }
 
-/** First the pages to freeze or thaw, because writes wait for them. Then those with the most dead leaders. */
+/** First the pages to freeze or thaw and those in a hand-over, because callers wait for them. Then those with the most dead leaders. */
 function byUrgency(index: PageIndex): readonly StoredPage[] {
-  const { pages, rangesRevision } = index.world
+  const { pages, rangesRevision, leaderRequests } = index.world
   const urgent: { readonly stored: StoredPage; readonly urgency: number }[] = []
   const rest: StoredPage[] = []
   for (const stored of pages.values()) {
     const { page } = stored
     const frozen = frozenAsG(page, index.range(page.rangeId), rangesRevision) !== page
-    const urgency = frozen ? Infinity : page.role === 'owner' ? deadLeaderships(index, page) : 0
+    const isHandedOver =
+      leaderRequests.size > 0 &&
+      page.role === 'owner' &&
+      factsOf(page).leaderless.some(({ shardId }) => leaderRequests.has(shardId))
+    const urgency = frozen || isHandedOver ? Infinity : page.role === 'owner' ? deadLeaderships(index, page) : 0
     if (urgency > 0) urgent.push({ stored, urgency })
     else rest.push(stored)
   }

@@ -20,15 +20,14 @@ export class ShardCounts {
     }
   }
 
-  /** @param lives the node epochs whose leaderships count */
+  /** No copy: it shows later updates too. @param lives the node epochs whose leaderships count */
   loads(lives: ReadonlyMap<NodeId, bigint>): NodeLoads {
-    const holders = this.#nodes.entries().filter(([, { replicas }]) => replicas > 0)
-    return new Map(
-      holders.map(([node, { replicas, ledByEpoch }]) => [
-        node,
-        { replicas, leaders: ledByEpoch.get(lives.get(node) ?? -1n) ?? 0 },
-      ]),
-    )
+    return {
+      get: (node) => {
+        const { replicas = 0, ledByEpoch } = this.#nodes.get(node) ?? {}
+        return replicas === 0 ? undefined : { replicas, leaders: ledByEpoch?.get(lives.get(node) ?? -1n) ?? 0 }
+      },
+    }
   }
 
   #count(page: Page, sign: 1 | -1): void {

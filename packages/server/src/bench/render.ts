@@ -7,6 +7,7 @@ import {
   renderMatrixSvg,
   renderReport,
   resultsBlock,
+  scaleFigures,
   upkeepFigures,
   withBlocks,
 } from '@meridian/bench'
@@ -39,6 +40,7 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
       path,
       withBlocks(text, (name) => {
         if (name === 'repair' || name === 'split') return upkeepFigures(name, texts)
+        if (name === 'scale') return scaleFigures(texts.get(name))
         if (name === 'outages') return outageFigures(texts)
         return name === 'map' ? mapFigures(texts.get(name)) : resultsBlock(name, texts.get(name))
       }),
