@@ -1,6 +1,7 @@
 import type { GlobalView, StandbyFacts } from '@meridian/global'
 import { shardsStopped } from '@meridian/region'
 import type { OtherRegions, RegionView } from '@meridian/region'
+import { hasRoom } from '@meridian/topology'
 import type { NodeRecord, Page, RangeId, RegionId } from '@meridian/topology'
 
 /** Entries that a copy may lack, over all shards of a range, before another standby is preferred. */
@@ -56,8 +57,5 @@ export function standbyFactsOf(
 /** Why another standby is preferred to a region with these nodes. */
 function strainOf(nodes: readonly NodeRecord[], ageMs: number | undefined): string | undefined {
   if (ageMs === undefined || ageMs > UNHEARD_MS_MAX) return 'has told nothing for a while'
-  const serving = nodes.filter(({ duty }) => duty === 'serving')
-  const capacityOf = (of: readonly NodeRecord[]): number => of.reduce((sum, { capacity }) => sum + capacity, 0)
-  const up = capacityOf(serving.filter(({ status }) => status === 'up'))
-  return up * 2 < capacityOf(serving) ? 'has less than half of its capacity' : undefined
+  return hasRoom(nodes) ? undefined : 'has less than half of its capacity'
 }

@@ -115,6 +115,7 @@ export type {
 export {
   DISPLAY_NAME_CHARS_MAX,
   canGetReplicas,
+  hasRoom,
   NODE_CAPACITY_MAX,
   NODE_DUTIES,
   NODE_STATUSES,

@@ -92,3 +92,9 @@ export function regionComplaint(record: RegionRecord): string | undefined {
   const bad = servers.find((server) => !isAddress(server))
   return bad === undefined ? undefined : `its server ${JSON.stringify(bad)} is no host:port`
 }
+
+/** Whether a region with these nodes can take over more leaders: at least half of the capacity of its serving nodes is up. */
+export function hasRoom(nodes: readonly NodeRecord[]): boolean {
+  const capacityOf = (of: readonly NodeRecord[]): number => of.reduce((sum, { capacity }) => sum + capacity, 0)
+  return 2 * capacityOf(nodes.filter(canGetReplicas)) >= capacityOf(nodes.filter(({ duty }) => duty === 'serving'))
+}

@@ -73,14 +73,16 @@ export function regionLossLines(region: RegionId, loss: PredictRegionLossRespons
         { title: 'then', align: 'right' },
         { title: 'nodes up', align: 'right' },
         { title: 'capacity', align: 'right' },
+        { title: 'room' },
       ],
-      heirs.map(({ region: heir, ranges: gets, shardsBefore, shardsAfter, nodesUp, nodes, capacity }) => [
+      heirs.map(({ region: heir, ranges: gets, shardsBefore, shardsAfter, nodesUp, nodes, capacity, hasRoom }) => [
         printable(heir),
         String(gets),
         String(shardsBefore),
         String(shardsAfter),
         { text: `${nodesUp} of ${nodes}`, tone: nodesUp === nodes && nodes > 0 ? 'plain' : 'bad' },
         String(capacity),
+        hasRoom === undefined ? '-' : { text: hasRoom ? 'yes' : 'no', tone: hasRoom ? 'good' : 'bad' },
       ]),
       layout,
     ),

@@ -87,8 +87,8 @@ it('says why nothing is taken over, and whether the global tier goes on', () => 
 
 it('says how much each standby region would have to do, and with which nodes', () => {
   expect(lossOf([auto, rangeSample(2, { owner: EU, standbys: [US] })]).heirs).toEqual([
-    { region: 'ap', ranges: 0, shardsBefore: 0, shardsAfter: 0, nodesUp: 0, nodes: 0, capacity: 0 },
-    { region: 'eu', ranges: 1, shardsBefore: 8, shardsAfter: 16, nodesUp: 1, nodes: 2, capacity: 4 },
+    { region: 'ap', ranges: 0, shardsBefore: 0, shardsAfter: 0, nodesUp: 0, nodes: 0, capacity: 0, hasRoom: false },
+    { region: 'eu', ranges: 1, shardsBefore: 8, shardsAfter: 16, nodesUp: 1, nodes: 2, capacity: 4, hasRoom: true },
   ])
 })
 

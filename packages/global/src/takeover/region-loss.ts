@@ -1,6 +1,6 @@
 import { toWireRange } from '@meridian/protocol'
 import type { PredictRegionLossResponse, RangeLoss, RegionHeir } from '@meridian/protocol'
-import { canGetReplicas, OWNERSHIP_BATCH_MAX } from '@meridian/topology'
+import { canGetReplicas, hasRoom, OWNERSHIP_BATCH_MAX } from '@meridian/topology'
 import type { NodeRecord, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
 import type { VotersLeft } from '../membership/member-steps.ts'
 import type { CopySights } from '../transfer/plan-request.ts'
@@ -89,6 +89,7 @@ function heirsOf(verdicts: TakePlan['verdicts'], { ranges, shardsOf, nodesOf }: 
       nodesUp: up.length,
       nodes: nodes.length,
       capacity: up.reduce((sum, { capacity }) => sum + capacity, 0),
+      hasRoom: up.length > 0 && hasRoom(nodes),
     }
   })
 }

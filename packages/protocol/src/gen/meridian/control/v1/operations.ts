@@ -267,6 +267,8 @@ export interface RegionHeir {
   nodes: number;
   /** Sum of the capacities of the nodes that are up. */
   capacity: number;
+  /** At least half of its capacity is up. It has the data already. Absent from older servers. */
+  hasRoom?: boolean | undefined;
 }
 
 export interface ListRegionsRequest {
@@ -2727,7 +2729,16 @@ export const RangeLoss: MessageFns<RangeLoss> = {
 };
 
 function createBaseRegionHeir(): RegionHeir {
-  return { region: "", ranges: 0, shardsBefore: 0, shardsAfter: 0, nodesUp: 0, nodes: 0, capacity: 0 };
+  return {
+    region: "",
+    ranges: 0,
+    shardsBefore: 0,
+    shardsAfter: 0,
+    nodesUp: 0,
+    nodes: 0,
+    capacity: 0,
+    hasRoom: undefined,
+  };
 }
 
 export const RegionHeir: MessageFns<RegionHeir> = {
@@ -2752,6 +2763,9 @@ export const RegionHeir: MessageFns<RegionHeir> = {
     }
     if (message.capacity !== 0) {
       writer.uint32(56).uint32(message.capacity);
+    }
+    if (message.hasRoom !== undefined) {
+      writer.uint32(64).bool(message.hasRoom);
     }
     return writer;
   },
@@ -2823,6 +2837,14 @@ export const RegionHeir: MessageFns<RegionHeir> = {
             }
 
             message.capacity = reader.uint32();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.hasRoom = reader.bool();
             continue;
           }
         }
