@@ -21,7 +21,13 @@ export default defineConfig({
       },
       {
         extends: true,
-        test: { name: 'int', include: [`${FOLDERS}/**/*.int.test.ts`], exclude: [WORLDS], ...WITH_SERVERS },
+        test: {
+          name: 'int',
+          include: [`${FOLDERS}/**/*.int.test.ts`],
+          exclude: [WORLDS],
+          env: { MERIDIAN_TEST_PORT_HALF: '1' },
+          ...WITH_SERVERS,
+        },
       },
       {
         extends: true,
