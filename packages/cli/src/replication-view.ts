@@ -59,7 +59,9 @@ function regionReplicas(
     complete: shards.filter(({ replicas }, at) => replicas.length === wanted && there[at] === wanted).length,
     changing: shards.filter(({ change }) => change !== undefined).length,
     wellLed: shards.filter(
-      (shard) => zone === undefined || (shard.status === 'assigned' && nodes.get(shard.leader)?.zone === zone),
+      (shard) =>
+        (range.leaderZones ?? []).length === 0 ||
+        (shard.status === 'assigned' && nodes.get(shard.leader)?.zone === zone),
     ).length,
     domains: (range.spread ?? []).map((label) => ({
       label,

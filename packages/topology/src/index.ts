@@ -82,6 +82,7 @@ export {
   rangeComplaint,
   rangeIsOpen,
   replicasOf,
+  replicationComplaint,
   sameReplication,
   STANDBYS_MAX,
 } from './range-descriptor.ts'

@@ -170,7 +170,7 @@ export class PackedPage {
   }
 
   /**
-   * The shards that may differ from those of an older version of this page; all others are equal. Undefined if the two differ in
+   * The shards whose placement may differ from that in an older version of this page. Undefined if the two differ in
    * more: their header, their nodes, or which shards they have. It compares bytes and unpacks nothing.
    */
   changedSince(old: PackedPage): number[] | undefined {

@@ -10,6 +10,7 @@ import {
   rangeContains,
   regionId,
   REPLICAS_MAX,
+  replicationComplaint,
   sameReplication,
   zoneId,
 } from '@meridian/topology'
@@ -187,12 +188,19 @@ function addSet(group: Command): void {
         ...(followDemand !== undefined && { demandRegions: followDemand }),
       }
       const context = contextOf(self)
-      await using connection = await connect(context, { need: 'nothing' })
-      const { control } = connection.client
+      await using connection = await connect(context, { need: 'regions' })
+      const { control, router } = connection.client
       const call = callOptions(context)
       const all = (await control.list(place.keyspace, false, call)).ranges
       if (all.length === 0) throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${place.keyspace}`)
       const ranges = all.filter((range) => isIn(place, range))
+      // Standbys and the policy are two commits. So all is checked before the first.
+      const unknown = [standbys, spares, followDemand]
+        .flatMap((each) => each ?? [])
+        .find((id) => !router.map.global.regions.has(id))
+      if (unknown !== undefined) throw new MeridianError('REGION_UNKNOWN', `there is no region ${unknown}`)
+      const [complaint] = ranges.flatMap((range) => replicationComplaint({ ...range, ...policy }) ?? [])
+      if (complaint !== undefined) throw new MeridianError('INVALID_ARGUMENT', `nothing was changed: ${complaint}`)
       const others = ({ owner }: RangeDescriptor): RegionId[] => (standbys ?? []).filter((region) => region !== owner)
       const changed = new Map<RangeId, RangeDescriptor>()
       const change = async (some: readonly RangeDescriptor[], send: Change): Promise<void> => {

@@ -313,7 +313,10 @@ export class Balancer {
     const { shardId, from, to } = step
     this.#own = new Set(this.#own).add(shardId)
     for (const end of [from, to]) this.#moved.replicas.add(endText(shardId, end))
-    await move({ operation: operationId(`${BALANCE_MOVE}${shardId}.${view.revision}`), shardId, from, to }, signal)
+    await move(
+      { operation: operationId(`${BALANCE_MOVE}${shardId}.${view.revision}`), shardId, from, to, reason: step.why },
+      signal,
+    )
     log.info({ shard: shardId, from, to, why: step.why }, 'replica moves for balance')
   }
 

@@ -95,6 +95,7 @@ export class ControllerCommands {
       if (shard.status === 'assigned') {
         const txn: PageTxn = {
           purpose: 'lead',
+          why,
           expects: new Map([[stored.page.rangeId, stored.modRevision]]),
           puts: [vacant],
           deletes: [],

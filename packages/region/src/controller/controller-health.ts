@@ -2,6 +2,7 @@ import type { NodeDuty, NodeId, RangeId } from '@meridian/topology'
 import type { ControllerState } from './controller-core.ts'
 import { overdue } from '../node-leases/node-liveness.ts'
 import { nodeLoadOf } from '../node-leases/node-leases.ts'
+import { loadOf } from '../pages/page-world.ts'
 import { downNodes } from '../replica-move/lost-nodes.ts'
 import type { DownNode } from '../replica-move/lost-nodes.ts'
 import type { LoadKeeper } from '../load/load-keeper.ts'
@@ -39,7 +40,9 @@ export function healthOf(
 ): ControllerHealth {
   const { on } = state.brake
   const { replaceAfterMs } = state.timing
-  const down = downNodes({ nodes: view.nodeRecords(), wallMs, replaceAfterMs, isBraked: on !== undefined })
+  const nodes = view.nodeRecords()
+  const load = loadOf({ pages: view.pages, nodes })
+  const down = downNodes({ nodes, load, wallMs, replaceAfterMs, isBraked: on !== undefined })
   return {
     brake:
       on === undefined

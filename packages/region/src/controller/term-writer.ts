@@ -19,7 +19,7 @@ const REASONS: Readonly<Record<PagePurpose, string>> = {
   own: 'the range came here, or it was split, merged, frozen or thawed',
   lead: 'shards change their leaders',
   follow: 'copy of a range that another region owns',
-  tidy: 'clean-up',
+  tidy: 'leaders leave a drained node, or a page is no longer needed',
 }
 
 /** Commits the transactions of one leadership to E. Each carries the election guard (R1) and a stamp (R8). */
@@ -69,7 +69,12 @@ export class TermWriter {
     const changed = txn.puts.flatMap(({ rangeId, keyspace, start }) => [pageKey(rangeId), rangeKey(keyspace, start)])
     const trace = currentTrace() ?? causeOf(changed, this.#options.clock.nowMs())
     const committed = await tracedFrom(trace, 'write pages', { purpose: txn.purpose, shards: txn.shards }, () =>
-      this.commit([...guards, ...also.guards], [...operations, ...also.operations], signal, REASONS[txn.purpose]),
+      this.commit(
+        [...guards, ...also.guards],
+        [...operations, ...also.operations],
+        signal,
+        txn.why ?? REASONS[txn.purpose],
+      ),
     )
     if (committed) {
       this.#options.log.info(

@@ -4,7 +4,7 @@ import { reasonOf } from '../balance/balance-plan.ts'
 import type { BalanceOutlook } from '../balance/balancer.ts'
 import type { ControllerHealth } from '../controller/controller-health.ts'
 import { suspectsOf } from '../replica-move/move-planner.ts'
-import { BALANCE_MOVE, COUNT_MOVE, isOver, LEAVE_MOVE } from '../replica-move/move-record.ts'
+import { COUNT_MOVE, isOver, moveReason } from '../replica-move/move-record.ts'
 import type { ReplicaMove } from '../replica-move/move-record.ts'
 import type { RegionView } from '../region-view.ts'
 import type { Decision } from './journal.ts'
@@ -41,19 +41,14 @@ export interface Explanation {
 export function moveDecisions(id: ShardId | NodeId, moves: readonly ReplicaMove[]): Decision[] {
   return moves
     .filter(({ shardId, from, to }) => [shardId, from, to].includes(id))
-    .map(({ operation, shardId, from, to, phase, note, startedWallMs }) => {
-      const reason = REASONS.find(([prefix]) => operation.startsWith(prefix))?.[1] ?? 'somebody asked for it'
+    .map((move) => {
+      const { operation, shardId, from, to, phase, note, startedWallMs } = move
+      const way =
+        from === to ? `added on ${to}` : operation.startsWith(COUNT_MOVE) ? `removed from ${from}` : `${from} -> ${to}`
       const end = note === '' ? phase : `${phase}, ${note}`
-      return { wallMs: startedWallMs, what: `replica of shard ${shardId}: ${from} -> ${to} (${end})`, why: reason }
+      return { wallMs: startedWallMs, what: `replica of shard ${shardId}: ${way} (${end})`, why: moveReason(move) }
     })
 }
-
-/** By the beginning of the operation id. */
-const REASONS = [
-  [BALANCE_MOVE, 'for more zones or a more even load'],
-  [LEAVE_MOVE, 'the node was down for too long, or is leaving'],
-  [COUNT_MOVE, 'the range wants another number of replicas'],
-] as const
 
 /** Undefined if no page here has the shard. */
 export function explainShard(id: ShardId, sight: ExplainSight): Finding[] | undefined {
@@ -119,6 +114,7 @@ export function explainNode(id: NodeId, sight: ExplainSight): Finding[] | undefi
   const findings: Finding[] = []
   const tell = (about: string, says: string): void => void findings.push({ about, says })
   tell('state', `${node.status}, ${node.duty}, in zone ${node.zone}`)
+  if (node.diskLost === true) tell('state', 'it came back with an empty disk, and is refused: decommission it')
   const down = downText(id, health)
   if (down !== undefined) tell('state', down)
   const drain = health.drains.find(({ nodeId }) => nodeId === id)

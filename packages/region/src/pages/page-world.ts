@@ -31,6 +31,8 @@ export type PagePurpose = (typeof PAGE_PURPOSES)[number]
 /** One transaction over pages: its guards, puts and deletes. */
 export interface PageTxn {
   readonly purpose: PagePurpose
+  /** For the audit log. Absent: the purpose says it. */
+  readonly why?: string
   /** The mod revision of every page that it changes, as the decision saw it. 0: the page did not exist. */
   readonly expects: ReadonlyMap<RangeId, Revision>
   readonly puts: readonly Page[]

@@ -41,8 +41,13 @@ it.each([
   // Those that were decommissioned do not count.
   ['a b c d-60 e-60=decommissioned f-60=decommissioned', 'def'],
   ['a b c-60 d-60 e=decommissioned', 'e'],
+  // Nor do those that were replaced: x and y hold nothing.
+  ['a b c d-60 x-60 y-60', 'd'],
+  ['a b c d-60 x-60 y!', 'd'],
+  ['a b c d-60 x! y!', ''],
 ])('of the nodes %s, the replicas of "%s" go to others', (text, lost) => {
-  const sight = { nodes: nodesOf(text), wallMs: NOW_MS, replaceAfterMs: 60_000 }
+  const load = { get: (id: string) => ({ replicas: id < 'x' ? 1 : 0, leaders: 0 }) }
+  const sight = { load, nodes: nodesOf(text), wallMs: NOW_MS, replaceAfterMs: 60_000 }
   expect([...lostNodes({ ...sight, isBraked: false })].toSorted().join('')).toBe(lost)
   const leaving = sight.nodes.filter(({ duty }) => duty === 'leaving' || duty === 'decommissioned')
   expect([...lostNodes({ ...sight, isBraked: true })]).toEqual(leaving.map(({ nodeId: id }) => id))

@@ -1,8 +1,9 @@
 import { isPartition } from '@meridian/topology'
-import type { NodeId, NodeRecord } from '@meridian/topology'
+import type { NodeId, NodeLoads, NodeRecord } from '@meridian/topology'
 
 export interface LossSight {
   readonly nodes: readonly NodeRecord[]
+  readonly load: NodeLoads
   readonly wallMs: number
   readonly replaceAfterMs: number
   /** Whether too many nodes are silent at once to declare them dead (R17). */
@@ -18,9 +19,12 @@ export interface DownNode {
   readonly replacedInMs: number
 }
 
-/** The nodes that are down, except decommissioned ones (R22). */
-export function downNodes({ nodes, wallMs, replaceAfterMs, isBraked }: LossSight): DownNode[] {
-  const present = nodes.filter(({ duty }) => duty !== 'decommissioned')
+/** The nodes that are down, except those that were decommissioned or replaced (R22). */
+export function downNodes({ nodes, load, wallMs, replaceAfterMs, isBraked }: LossSight): DownNode[] {
+  // Otherwise the machines of years would add up to half of the region.
+  const isReplaced = ({ nodeId, status, downSinceMs = wallMs }: NodeRecord): boolean =>
+    status === 'down' && wallMs - downSinceMs >= replaceAfterMs && (load.get(nodeId)?.replicas ?? 0) === 0
+  const present = nodes.filter((node) => node.duty !== 'decommissioned' && !isReplaced(node))
   const down = present.filter(({ status }) => status === 'down')
   const isTooMany = isBraked || isPartition(down.length, present.length)
   return down.map(({ nodeId, downSinceMs = wallMs, diskLost = false }) => ({

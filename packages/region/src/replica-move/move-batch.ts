@@ -3,7 +3,7 @@ import { MeridianError } from '@meridian/topology'
 import type { Page, Revision, ShardId } from '@meridian/topology'
 import type { TermWriter } from '../controller/term-writer.ts'
 import type { StoredPage } from '../region-view.ts'
-import { encodeMove, moveKey } from './move-record.ts'
+import { encodeMove, moveKey, moveReason } from './move-record.ts'
 import type { ReplicaMove } from './move-record.ts'
 
 export interface MoveBatchOptions {
@@ -63,12 +63,14 @@ export class MoveBatch {
         value: encodeMove(move),
       }))
       const page = stored && this.#pages.get(stored)
+      const why = [...new Set(steps.map(({ move }) => moveReason(move)))].join('; ')
       const committed =
         stored === undefined || page === undefined
-          ? await writer.commit(guards, operations, signal)
+          ? await writer.commit(guards, operations, signal, why)
           : await writer.writePages(
               {
                 purpose: 'tidy',
+                why,
                 expects: new Map([[page.rangeId, stored.modRevision]]),
                 puts: [page],
                 deletes: [],

@@ -22,6 +22,9 @@ export type MoveStep =
   | { readonly kind: 'hand-over' }
   | { readonly kind: 'join' }
   | { readonly kind: 'finish' }
+  /** `join` and `finish` of a first change, in which a shard with one replica gets the target too. Then that can lead it. */
+  | { readonly kind: 'add' }
+  | { readonly kind: 'added' }
   | { readonly kind: 'abort'; readonly note: string }
   /** The page shows no trace of a running move, so only the move record is closed. */
   | { readonly kind: 'close'; readonly phase: 'done' | 'aborted'; readonly note: string }
@@ -37,7 +40,8 @@ export function nextStep(sight: MoveSight): MoveStep {
     const isReplaced = move.from === move.to || !replicas.includes(move.from)
     if (change === undefined)
       return isReplaced ? { kind: 'close', phase: 'done', note: '' } : joining(sight, found.page, found.shard)
-    if (isReplaced) return joint(sight, found.page, found.shard)
+    if (isReplaced) return joint(sight, found.page, found.shard) ?? { kind: 'finish' }
+    if (change.prior.join() === move.from) return joint(sight, found.page, found.shard) ?? { kind: 'added' }
   }
   return { kind: 'close', phase: 'aborted', note: `node ${move.to} does not join the shard any more` }
 }
@@ -52,9 +56,12 @@ export function copiedOf(positions: MoveSight['positions'], shard: Shard): numbe
 /** A text that changes whenever the move makes progress. */
 export function progressOf({ move, found, positions }: MoveSight): string {
   const target = positions.get(move.to)
-  const leader = found?.shard.status === 'assigned' ? found.shard.leader : '-'
+  const leader = found?.shard.status === 'assigned' ? found.shard.leader : undefined
   const { freeze } = found?.page ?? {}
-  return [leader, freeze?.operation, target?.installing, target?.lastIndex, found?.shard.change?.kind].join(' ')
+  // Once it has caught up, new writes are no progress.
+  const committed = leader === undefined ? undefined : positions.get(leader)?.commitIndex
+  const reached = target !== undefined && target.lastIndex >= (committed ?? Infinity) ? 'all' : target?.lastIndex
+  return [leader, freeze?.operation, target?.installing, reached, found?.shard.change?.kind].join(' ')
 }
 
 function joining(sight: MoveSight, page: Page, shard: Shard): MoveStep {
@@ -76,20 +83,22 @@ function joining(sight: MoveSight, page: Page, shard: Shard): MoveStep {
   // I40: the new set counts from the next step on, so a quorum of it must hold all committed entries.
   if (synced.length * 2 <= set.length) return wait(`only ${synced.join(', ')} of the new replicas are in sync`)
   if (shard.status !== 'assigned' || shard.leader !== move.from) return { kind: 'join' }
+  if (shard.replicas.length === 1) return { kind: 'add' }
   const heirs = synced.filter((node) => shard.replicas.includes(node))
   const heir = nodes.some((node) => canGetReplicas(node) && heirs.includes(node.nodeId))
   if (!heir) return wait(`node ${move.from} leads it and nobody else could`)
   return stalledMs < deadlineMs ? { kind: 'hand-over' } : wait(`node ${move.from} goes on leading it`)
 }
 
-function joint(sight: MoveSight, page: Page, shard: Shard): MoveStep {
+/** Undefined: the change can end. */
+function joint(sight: MoveSight, page: Page, shard: Shard): MoveStep | undefined {
   if (page.freeze !== undefined) return { kind: 'wait', note: `the range is frozen by ${page.freeze.operation}` }
   const token = servedToken(sight.positions, page, shard)
   if (typeof token === 'string') return { kind: 'wait', note: token }
   const synced = inSync(sight.positions, shard, token, shard.replicas)
   if (synced.length * 2 <= shard.replicas.length)
     return { kind: 'wait', note: `only ${synced.join(', ')} of the new replicas are in sync` }
-  return { kind: 'finish' }
+  return undefined
 }
 
 /**

@@ -60,6 +60,8 @@ export interface MoveOrder {
   readonly from: NodeId
   /** Undefined: the controller chooses a node. */
   readonly to: NodeId | undefined
+  /** See `ReplicaMove.reason`. */
+  readonly reason?: string
 }
 
 /**
@@ -126,7 +128,7 @@ export class MoveDriver {
           `Moves to node ${to} failed lately; try again in some minutes, or choose another node.`,
         )
       const batch = new MoveBatch(this.#options)
-      const move = this.#begin({ shardId: order.shardId, from: order.from, to }, order.operation, batch)
+      const move = this.#begin({ ...order, to }, order.operation, batch)
       await batch.commit(either)
       ring()
       return move
@@ -291,8 +293,8 @@ export class MoveDriver {
     await this.#noteDown(signal)
     const nodes = view.nodeRecords()
     const wallMs = this.#options.wallMs()
-    const lost = lostNodes({ nodes, wallMs, replaceAfterMs: timing.replaceAfterMs, isBraked: isBraked() })
     const load = loadOf({ pages: view.pages, nodes })
+    const lost = lostNodes({ nodes, load, wallMs, replaceAfterMs: timing.replaceAfterMs, isBraked: isBraked() })
     const pages = settledPages(view, ranges)
     const copying = copyingShards(view)
     const batch = new MoveBatch(this.#options)
@@ -341,7 +343,7 @@ export class MoveDriver {
   }
 
   #begin(
-    { shardId, from, to }: Pick<ReplicaMove, 'shardId' | 'from' | 'to'>,
+    { shardId, from, to, reason }: Pick<ReplicaMove, 'shardId' | 'from' | 'to' | 'reason'>,
     operation: OperationId,
     batch: MoveBatch,
   ): ReplicaMove {
@@ -359,6 +361,7 @@ export class MoveDriver {
       from,
       to,
       phase: 'joining',
+      ...(reason !== undefined && { reason }),
       note: '',
       startedWallMs,
       updatedWallMs: startedWallMs,
@@ -405,10 +408,17 @@ export function movesOf(view: Pick<RegionView, 'moves'>): ReplicaMove[] {
     .toSorted((a, b) => a.startedWallMs - b.startedWallMs || (a.operation < b.operation ? -1 : 1))
 }
 
-function decide(step: 'join' | 'finish' | 'abort', page: StoredPage['page'], move: ReplicaMove): PageDecision {
+function decide(
+  step: 'join' | 'finish' | 'add' | 'added' | 'abort',
+  page: StoredPage['page'],
+  move: ReplicaMove,
+): PageDecision {
   switch (step) {
     case 'join':
       return joinMove(page, move.shardId, move)
+    case 'add':
+      return joinMove(page, move.shardId, { from: move.to, to: move.to })
+    case 'added':
     case 'finish':
       return finishMove(page, move.shardId)
     case 'abort':
@@ -420,6 +430,9 @@ function outcomeOf(
   step: Exclude<MoveStep, { kind: 'wait' | 'hand-over' }>,
 ): Pick<ReplicaMove, 'phase' | 'note' | 'withdrawn'> {
   switch (step.kind) {
+    case 'added':
+      return { phase: 'joining', note: '' }
+    case 'add':
     case 'join':
       return { phase: 'joint', note: '' }
     case 'finish':

@@ -105,14 +105,20 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
     }
   }
   const tally = new LoadTally(load)
+  for (const { operation, from, to } of running)
+    if (operation.startsWith(COUNT_MOVE) && from !== to) tally.add(from, { replicas: -1 })
   const slots = new CopySlots(world.copying ?? [])
   const planned: PlannedMove[] = []
-  for (const { shard, from, to: known, why, spread } of waiting.flat().slice(0, RegionLimits.movesMax)) {
+  for (const { shard, from: first, to: known, why, spread } of waiting.flat().slice(0, RegionLimits.movesMax)) {
     if (planned.length === room) break
     const to = known ?? targetOf(shard, from, { ...world, load: tally.loads }, spread)
     // A shard waits for its best target: from a worse one it would have to move again.
     if (to === undefined || (known === undefined && !slots.take(shard.leader, to))) continue
     if (known === undefined) tally.add(to, { replicas: 1 })
+    // With the load after the other removals. Otherwise all shards would leave the same node.
+    const isSurplus = known !== undefined && first !== undefined && !lost.has(first)
+    const from = isSurplus ? chooseSurplus(shard.replicas, nodes, tally.loads, shard.leader, spread) : first
+    if (isSurplus && from !== undefined) tally.add(from, { replicas: -1 })
     planned.push({ shardId: shard.shardId, from: from ?? to, to, why })
   }
   return planned

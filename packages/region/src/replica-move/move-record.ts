@@ -32,6 +32,8 @@ export interface ReplicaMove extends ReplicaStep {
   readonly phase: MovePhase
   /** What the move waits for, or why it ended. */
   readonly note: string
+  /** Why it began, with the figures. Absent: the operation id says it. */
+  readonly reason?: string
   /** An operator aborted it, or its shard was transferred or cut. So it says nothing about its target. */
   readonly withdrawn?: boolean
   readonly startedWallMs: number
@@ -45,6 +47,15 @@ export interface ReplicaMove extends ReplicaStep {
 export const BALANCE_MOVE = 'balance.'
 export const LEAVE_MOVE = 'leave.'
 export const COUNT_MOVE = 'replicas.'
+
+const REASONS = [
+  [BALANCE_MOVE, 'for more zones or a more even load'],
+  [LEAVE_MOVE, 'the node was down for too long, has lost its disk, or is leaving'],
+  [COUNT_MOVE, 'the range wants another number of replicas'],
+] as const
+
+export const moveReason = ({ operation, reason }: ReplicaMove): string =>
+  reason ?? REASONS.find(([prefix]) => operation.startsWith(prefix))?.[1] ?? 'somebody asked for it'
 
 export const MOVE_PREFIX = '/move/'
 export const moveKey = (operation: OperationId): string => MOVE_PREFIX + operation
@@ -60,6 +71,7 @@ const moves = new RecordCodec<ReplicaMove>('move', {
   to: text(nodeId),
   phase: oneOf(MOVE_PHASES),
   note: text(),
+  reason: optional(text()),
   withdrawn: optional(flag),
   startedWallMs: integer(),
   updatedWallMs: integer(),

@@ -57,6 +57,27 @@ function shardText(server: RigServer, id = SHARD): string {
 const moveOf = (server: RigServer, operation: string) => server.view.moves.get(operation as OperationId)?.move
 
 describe('moving a replica (R18)', () => {
+  it('moves the only replica of a shard', async () => {
+    const { rig, server, move } = await opened()
+    await using _ = rig
+    rig.ranges.want(rangeId(1), { replicas: 1 })
+    await rig.pass(10_000)
+    expect(shardText(server)).toMatch(/^a a /)
+    await move('m1', 'a', 'd')
+    await rig.pass(10_000)
+    expect(shardText(server)).toMatch(/^d d /)
+    expect(moveOf(server, 'm1')?.phase).toBe('done')
+    expect(rig.violations()).toEqual([])
+  })
+
+  it('takes surplus replicas from different nodes', async () => {
+    const { rig, server } = await opened('a@z1 b@z2 c@z3')
+    await using _ = rig
+    rig.ranges.want(rangeId(1), { replicas: 2 })
+    await rig.pass(10_000)
+    expect(new Set(movesOf(server.view).map(({ from }) => from)).size).toBe(2)
+  })
+
   it('adds a learner, then counts both replica sets, then only the new set', async () => {
     const { rig, server, move } = await opened()
     await using _ = rig

@@ -48,6 +48,18 @@ it('a standby replica is replaced after its node was down for long, one replica 
   expect(rig.violations()).toEqual([])
 })
 
+it('two dead copies of a shard leave together, and new ones come one at a time', async () => {
+  const { rig, server } = await following()
+  await using _ = rig
+  await rig.join('d@z1 e@z2')
+  for (const node of 'ab') rig.node(node).kill()
+  await rig.pass(standbyRepairMs + 40_000)
+  expect(replicasOf(server)).toMatch(/^c[de] c[de]$/)
+  await rig.pass(standbyRepairMs + 20_000)
+  expect(replicasOf(server)).toMatch(/^c(de|ed) c(de|ed)$/)
+  expect(rig.violations()).toEqual([])
+})
+
 it('a followed range gets as many replicas as it wants', async () => {
   const { rig, server } = await following()
   await using _ = rig

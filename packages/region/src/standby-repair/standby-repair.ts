@@ -30,9 +30,9 @@ export interface RepairWorld {
 }
 
 /**
- * The repairs to begin: one replica of each shard at a time, and only while its other replicas are up (R19). The
+ * The repairs to begin: one new replica of each shard at a time, and only while those that stay are up (R19). The
  * reason: if this region takes the range over, a quorum of its replicas decides which data exists. A quorum of new,
- * empty replicas would lose the data that the others hold.
+ * empty replicas would lose the data that the others hold. Dead replicas leave together, or each would wait for the other.
  */
 export function repairsOf(world: RepairWorld): Repair[] {
   const { pages, nodes, lost, wanted, load, isRecent, repairsMax } = world
@@ -48,12 +48,14 @@ export function repairsOf(world: RepairWorld): Repair[] {
       if (gone === undefined && replicas.length === count) continue
       const leaving =
         gone ?? (replicas.length > count ? chooseSurplus(replicas, nodes, tally.loads, undefined, spread) : undefined)
-      const staying = replicas.filter((node) => node !== leaving)
+      const dead = replicas.filter((node) => lost.has(node) && !up.has(node))
+      const staying = replicas.filter((node) => (dead.length > 0 ? !dead.includes(node) : node !== leaving))
       if (isRecent(shardId) || !staying.every((node) => up.has(node))) continue
       const isAdded = staying.length < count
       const added = isAdded ? chooseReplacement(staying, nodes, tally.loads, spread)?.nodeId : undefined
       if (isAdded && added === undefined) continue
       if (added !== undefined) tally.add(added, { replicas: 1 })
+      if (gone === undefined && leaving !== undefined) tally.add(leaving, { replicas: -1 })
       repairs.push({ page, shardId, staying, added })
     }
   }

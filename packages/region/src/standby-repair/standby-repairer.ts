@@ -80,7 +80,15 @@ export class StandbyRepairer {
 
   async round(signal: AbortSignal): Promise<void> {
     const fed = await this.#caughtUp(this.#planned(), ({ staying }) => staying, signal)
-    for (const { shardId } of await this.#commit(fed, signal))
+    const single = fed.filter(
+      ({ page, shardId, staying }) => shardOf(page, shardId).replicas.length <= staying.length + 1,
+    )
+    const ready = single.length === fed.length || (await this.#catchUp(signal)) ? fed : single
+    for (const { shardId } of await this.#commit(
+      ready,
+      'a node is lost, or the range wants another number of copies',
+      signal,
+    ))
       this.#repairedMs.set(shardId, this.#options.clock.nowMs())
   }
 
@@ -109,7 +117,7 @@ export class StandbyRepairer {
    * @throws MeridianError if the regional store does not answer
    */
   async move(moves: readonly CopyMove[], signal: AbortSignal): Promise<ShardId[]> {
-    const { view, ranges, clock, timing } = this.#options
+    const { view, clock, timing } = this.#options
     const repairs = moves.flatMap(({ shardId, from, to }): Repair[] => {
       const found = view.shard(shardId)
       if (found === undefined || !this.#mayChange(found.stored.page)) return []
@@ -119,20 +127,26 @@ export class StandbyRepairer {
     })
     // The copy that leaves must answer too: it may be the only one that has everything.
     const ready = await this.#caughtUp(repairs, ({ page, shardId }) => shardOf(page, shardId).replicas, signal)
-    if (ready.length === 0) return []
-    // It may also have confirmed the barrier of a transfer of which this server has not heard.
-    try {
-      await withTimeLimit(clock, GLOBAL_MS_MAX, (abort) => ranges.catchUp(abort), signal)
-    } catch {
-      signal.throwIfAborted()
-      return []
-    }
-    const made = view.balance?.record.paused === true ? [] : await this.#commit(ready, signal)
+    if (ready.length === 0 || !(await this.#catchUp(signal))) return []
+    const made =
+      view.balance?.record.paused === true ? [] : await this.#commit(ready, 'standby copies move for balance', signal)
     this.#filling = [
       ...this.#filling,
       ...made.map((repair) => ({ ...repair, untilMs: clock.nowMs() + timing.standbyRepairMs })),
     ]
     return made.map(({ shardId }) => shardId)
+  }
+
+  /** Copies that leave may have confirmed the barrier of a transfer of which this server has not heard. False: G did not answer. */
+  async #catchUp(signal: AbortSignal): Promise<boolean> {
+    const { ranges, clock } = this.#options
+    try {
+      await withTimeLimit(clock, GLOBAL_MS_MAX, (abort) => ranges.catchUp(abort), signal)
+      return true
+    } catch {
+      signal.throwIfAborted()
+      return false
+    }
   }
 
   async #caughtUp(
@@ -151,7 +165,7 @@ export class StandbyRepairer {
   }
 
   /** @returns those that were committed */
-  async #commit(fed: readonly Repair[], signal: AbortSignal): Promise<Repair[]> {
+  async #commit(fed: readonly Repair[], why: string, signal: AbortSignal): Promise<Repair[]> {
     const { view, writer, turns, log } = this.#options
     const made: Repair[] = []
     if (fed.length === 0) return made
@@ -163,7 +177,7 @@ export class StandbyRepairer {
           continue
         const changed = fed.filter((repair) => repair.page === stored.page)
         const expects = new Map<RangeId, Revision>([[page.rangeId, stored.modRevision]])
-        const txn = { purpose: 'follow' as const, expects, puts: [page], deletes: [], shards: changed.length }
+        const txn = { purpose: 'follow' as const, why, expects, puts: [page], deletes: [], shards: changed.length }
         if (!(await writer.writePages(txn, either))) continue
         log.info({ rangeId: page.rangeId, shards: changed.length }, 'standby copies replaced')
         made.push(...changed)
@@ -177,7 +191,8 @@ export class StandbyRepairer {
     const nowMs = clock.nowMs()
     const nodes = view.nodeRecords()
     const { replaceAfterMs } = timing
-    const lost = lostNodes({ nodes, wallMs: wallMs(), replaceAfterMs, isBraked: isBraked() })
+    const load = loadOf({ pages: view.pages, nodes })
+    const lost = lostNodes({ nodes, load, wallMs: wallMs(), replaceAfterMs, isBraked: isBraked() })
     for (const [shard, atMs] of this.#repairedMs) {
       if (nowMs - atMs >= timing.standbyRepairMs) this.#repairedMs.delete(shard)
     }
@@ -192,7 +207,7 @@ export class StandbyRepairer {
       lost,
       wanted: (page) => replicasWanted(ranges, page),
       spread: (page) => spreadWanted(ranges, page),
-      load: loadOf({ pages: view.pages, nodes }),
+      load,
       isRecent: (shard) => this.#repairedMs.has(shard),
       repairsMax: RegionLimits.standbyRepairsMax,
     })
