@@ -1,9 +1,12 @@
+import { writeFile } from 'node:fs/promises'
 import { MeridianError } from '@meridian/topology'
+import { formatEvent } from '../history/history-text.ts'
 import { formatCount } from '../report/figures.ts'
 import { Printer } from '../report/printer.ts'
 import type { TextSink } from '../report/printer.ts'
 import { formatTable } from '../report/table.ts'
 import type { FaultStep } from './faults/fault-step.ts'
+import { eventsBeforeViolation } from './last-events.ts'
 import { mutantNamed } from './mutants/registry.ts'
 import { runMutants } from './mutants/run-mutants.ts'
 import { brokenOf, lineOf, outcomeOf } from './outcome.ts'
@@ -145,10 +148,26 @@ async function replayFile(options: SimCommandOptions, path: string, printer: Pri
   if (base === undefined) throw new Error('assertion: a saved run without a profile')
   const mutant = file.mutant === undefined ? undefined : mutantNamed(file.mutant)
   const profile = { ...base, faultyMs: file.faultyMs }
-  const run = await runSeed(file.seed, profile, { faults: file.faults, ...(mutant && { mutant }) })
+  const trace: string[] = []
+  const run = await runSeed(file.seed, profile, {
+    faults: file.faults,
+    trace: ({ scheduler }) => void (scheduler.trace.lines = trace),
+    ...(mutant && { mutant }),
+  })
   if (json) out.write(`${lineOf(run)}\n`)
   printer.lines(file.faults.map(({ atMs, forMs, kind, target }) => `  ${atMs} ms: ${kind} ${target} for ${forMs} ms`))
   printer.lines(complaintsOf(run))
+  const last = eventsBeforeViolation(run).map((event) => `  ${formatEvent(event)}`)
+  if (last.length > 0) printer.lines(['the last events up to the first violation:', ...last])
+  for (const [ending, lines] of [
+    ['history.jsonl', run.history.map(formatEvent)],
+    ['trace.txt', trace],
+  ] as const) {
+    if (lines.length === 0) continue
+    const written = `${path.replace(/\.json$/, '')}.${ending}`
+    await writeFile(written, `${lines.join('\n')}\n`)
+    printer.lines([`written: ${written}`])
+  }
   if (run.traceHash !== file.traceHash)
     printer.text(
       `The code has changed since this run was saved: the trace was ${file.traceHash} and is now ${run.traceHash}.`,

@@ -1,5 +1,7 @@
 /** Hash of the trace: 64 bits of FNV-1a over all events and their times. Two runs of one seed have the same hash. */
 export class TraceHash {
+  /** If set, each event is added to it as a line. */
+  lines: string[] | undefined
   #low = 0x811c9dc5
   #high = 0x9dc5811c
   readonly #double = new Float64Array(1)
@@ -7,6 +9,7 @@ export class TraceHash {
   readonly #labels = new Map<string, number>()
 
   event(atMs: number, label: string): void {
+    this.lines?.push(`${atMs.toFixed(3)} ${label}`)
     this.#double[0] = atMs
     this.#mix(this.#words[0] ?? 0)
     this.#mix(this.#words[1] ?? 0)

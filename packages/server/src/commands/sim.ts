@@ -22,7 +22,7 @@ export function addSimCommand(program: Command): void {
     .option('--check-determinism', 'run each seed twice and compare the traces')
     .option('--mutants', 'instead: break the program on purpose and test that the named checkers notice')
     .option('--mutant <name...>', 'with --mutants: only these')
-    .option('--replay <file>', 'instead: repeat a failed run that was saved')
+    .option('--replay <file>', 'instead: repeat a saved run, and write its history and trace')
     .addHelpText(
       'after',
       '\nExamples:\n  meridian sim --seeds 200 --json > runs.jsonl\n  meridian sim --seed 7 --seeds 1 --check-determinism' +
