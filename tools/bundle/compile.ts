@@ -9,6 +9,8 @@ const PROGRAMS: Readonly<Record<string, string>> = {
   'packages/server/src/main.ts': 'main',
   'packages/deploy/src/reaper/main.ts': 'reaper',
   'packages/deploy/src/etcd-start/main.ts': 'etcd-start',
+  'packages/deploy/src/nats-start/main.ts': 'nats-start',
+  'packages/deploy/src/health-probe/main.ts': 'health-probe',
 }
 /** What the commands have that run whole worlds on one machine. */
 const LAB: Readonly<Record<string, string>> = {

@@ -7,10 +7,14 @@ import { tlsFolder } from './tls-folder.ts'
 export async function reloadNats(supervisor: Supervisor, data: RegionData | undefined): Promise<Disposable> {
   const { config, nats } = data ?? {}
   if (config?.tls === undefined || nats === undefined) return { [Symbol.dispose]: () => {} }
-  const identity = await TlsIdentity.open(tlsFolder(config.tls, nats.name), silentLogger)
+  return onNewCertificate(tlsFolder(config.tls, nats.name), () => void supervisor.kill(nats.name, 'SIGHUP'))
+}
+
+export async function onNewCertificate(folder: string, reload: () => void): Promise<Disposable> {
+  const identity = await TlsIdentity.open(folder, silentLogger)
   const read = identity.pems
   identity.listen((pems) => {
-    if (pems !== read) void supervisor.kill(nats.name, 'SIGHUP')
+    if (pems !== read) reload()
   })
   return identity
 }

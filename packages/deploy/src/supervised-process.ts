@@ -275,7 +275,11 @@ export class SupervisedProcess {
         refuse('UNAVAILABLE', `exited with ${exit} before it was ready`)
       }
       if (await this.#isReady()) return
-      if (clock.nowMs() - begunMs > readyTimeoutMs) refuse('UNAVAILABLE', `was not ready after ${readyTimeoutMs} ms`)
+      if (clock.nowMs() - begunMs > readyTimeoutMs)
+        refuse(
+          'UNAVAILABLE',
+          `was not ready after ${readyTimeoutMs} ms and is stopped; if the machine is busy, try again`,
+        )
       await clock.sleep(PROBE_EVERY_MS)
     }
   }

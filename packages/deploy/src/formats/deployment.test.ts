@@ -82,8 +82,10 @@ it('kustomize has a StatefulSet for each process, on the node of its machine', (
       readOnly: true,
     })
   }
-  const probes = sets.map(({ spec }) => spec.template.spec.containers[0].livenessProbe?.tcpSocket.port)
-  expect(probes).toEqual([undefined, undefined, undefined, 24_028, 27_040])
+  const probes = sets.map(
+    ({ spec }) => spec.template.spec.containers[0].livenessProbe?.exec.command.at(-1).split(':')[1],
+  )
+  expect(probes).toEqual([undefined, undefined, undefined, '24028', '27040'])
 })
 
 /** The arguments with which a program checks the files of one machine. */

@@ -37,13 +37,16 @@ export function renderDeployment(topology: Topology, format: string): Map<string
     const configDir = `/etc/meridian/${machine.folder}`
     const dataDir = `/var/lib/meridian/regions/${machine.folder}`
     const folder = parseRegionFolder(configDir, new Map(own))
+    const tlsOf = (process: string) => (topology.tls === undefined ? undefined : tlsFolder(topology.tls, process))
     const plan: MachinePlan = {
       name: machine.name,
       configDir,
       dataDir,
-      processes: regionProcesses({ folder, dataDir, binaries: BINARIES, baseEnv: {} }).map(startedAlone),
+      processes: regionProcesses({ folder, dataDir, binaries: BINARIES, baseEnv: {} }).map((spec) =>
+        startedAlone(spec, tlsOf(spec.name)),
+      ),
       health: healthAddresses(folder),
-      tlsOf: (process) => (topology.tls === undefined ? undefined : tlsFolder(topology.tls, process)),
+      tlsOf,
       // The processes get what is in the others as environment variables.
       configFiles: own.map(([file]) => file).filter((file) => !file.endsWith('.env')),
     }

@@ -1,10 +1,10 @@
 import { RELEASE } from '@meridian/topology'
 import { stringify } from 'yaml'
-import { dialHost, splitHostPort } from '../host.ts'
+import { dialHost, hostPort, splitHostPort } from '../host.ts'
 import { STOP_TIMEOUT_MS } from '../process-spec.ts'
 import type { ProcessSpec } from '../process-spec.ts'
 import { RENDERED_MARK } from '../render.ts'
-import { IMAGE_USER } from './machine-plan.ts'
+import { BINARIES, IMAGE_USER, PROGRAM } from './machine-plan.ts'
 import type { MachinePlan } from './machine-plan.ts'
 
 /** The quota of etcd is 2 GiB by default, and it needs room for a second copy and its log. */
@@ -45,7 +45,7 @@ function statefulSet({ name: machine, configDir, health, tlsOf }: MachinePlan, s
       { name: 'data', mountPath: '/var/lib/meridian' },
       ...(tls === undefined ? [] : [{ name: 'tls', mountPath: tls, readOnly: true }]),
     ],
-    ...(asked === undefined ? {} : probes(asked, tls !== undefined)),
+    ...(asked === undefined ? {} : probes(asked, tls)),
     securityContext: {
       allowPrivilegeEscalation: false,
       readOnlyRootFilesystem: true,
@@ -94,13 +94,13 @@ function statefulSet({ name: machine, configDir, health, tlsOf }: MachinePlan, s
 }
 
 /** A process that hangs is started again after a minute, as by the watchdog of systemd. Its start may take longer. */
-function probes(address: string, isSecure: boolean): object {
+function probes(address: string, tls: string | undefined): object {
   const { host, port } = splitHostPort(address)
   const place = { host: dialHost(host), port }
-  // The kubelet has no certificate, so with TLS it can only see that the port is open.
-  const look = isSecure ? { tcpSocket: place } : { httpGet: { ...place, path: '/healthz' } }
+  const command = [BINARIES.node, `${PROGRAM}/program/dist/health-probe.mjs`, tls, hostPort(place.host, port)]
+  const look = tls === undefined ? { httpGet: { ...place, path: '/healthz' } } : { exec: { command } }
   return {
-    startupProbe: { ...look, periodSeconds: 10, failureThreshold: 60 },
+    startupProbe: { ...look, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 60 },
     livenessProbe: { ...look, periodSeconds: 20, timeoutSeconds: 10, failureThreshold: 3 },
   }
 }

@@ -28,10 +28,14 @@ export const BINARIES = {
   main: `${PROGRAM}/program/dist/main.mjs`,
 }
 const START_ETCD = `${PROGRAM}/program/dist/etcd-start.mjs`
+const START_NATS = `${PROGRAM}/program/dist/nats-start.mjs`
 
-/** `region up` asks the other members itself how an etcd member has to start. Here the process does it. */
-export const startedAlone = (spec: ProcessSpec): ProcessSpec =>
-  spec.command === BINARIES.etcd ? { ...spec, command: BINARIES.node, args: [START_ETCD, BINARIES.etcd] } : spec
+/** `region up` finds out how an etcd member has to start, and tells NATS of new certificates. Here each process does it. */
+export function startedAlone(spec: ProcessSpec, tls: string | undefined): ProcessSpec {
+  if (spec.command === BINARIES.etcd) return { ...spec, command: BINARIES.node, args: [START_ETCD, BINARIES.etcd] }
+  if (spec.command !== BINARIES.natsServer || tls === undefined) return spec
+  return { ...spec, command: BINARIES.node, args: [START_NATS, tls, spec.command, ...spec.args] }
+}
 
 /** The names of the processes that are started before this one. */
 export function startedBefore(spec: ProcessSpec, processes: readonly ProcessSpec[]): string[] {
