@@ -49,6 +49,10 @@ export interface SupportBundleOptions {
   readonly folder: string
   /** Data folder of its processes on this machine. */
   readonly dataDir: string
+  /** Folder of the world of `meridian up`, if the region is part of one. */
+  readonly world: string | undefined
+  /** Certificate of the person. That of a process may not ask for the state. */
+  readonly tls: string | undefined
   /** The archive, `*.tar.gz`. */
   readonly out: string
   readonly signal: AbortSignal
@@ -57,6 +61,8 @@ export interface SupportBundleOptions {
 export interface BundledFile {
   readonly file: string
   readonly bytes: number
+  /** False: it has only the reason. */
+  readonly isAnswer: boolean
 }
 
 /**
@@ -78,16 +84,21 @@ export async function writeSupportBundle(options: SupportBundleOptions): Promise
   try {
     const name = basename(out).replace(/\.(tar\.gz|tgz)$/, '')
     const root = join(scratch, name)
+    const failed = new Set<string>()
     const put = async (file: string, content: () => Promise<string | Buffer>): Promise<void> => {
       const path = join(root, file)
       await mkdir(dirname(path), { recursive: true })
-      await writeFile(path, await content().catch((error: unknown) => `no answer: ${reasonOf(error)}\n`))
+      const noAnswer = (error: unknown): string => {
+        failed.add(file)
+        return `no answer: ${reasonOf(error)}\n`
+      }
+      await writeFile(path, await content().catch(noAnswer))
     }
     const servers = region.data === undefined ? [] : serversOfRegion(region.data.config)
-    const [certificate] = certificateFolders(region)
+    const { world, tls = world === undefined ? certificateFolders(region)[0] : undefined } = options
     const place = [
-      ...servers.flatMap((server) => ['--server', server]),
-      ...(certificate === undefined ? [] : ['--tls', certificate]),
+      ...(world === undefined ? servers.flatMap((server) => ['--server', server]) : ['--data', world]),
+      ...(tls === undefined ? [] : ['--tls', tls]),
     ]
     await Promise.all([
       put('machine.json', () => machine(dataDir)),
@@ -106,7 +117,7 @@ export async function writeSupportBundle(options: SupportBundleOptions): Promise
       if (codeOf(error) !== 'ENOENT') throw error
       throw new MeridianError('TOOL_MISSING', 'there is no tar on this machine', { cause: error })
     })
-    return await filesBelow(root)
+    return (await filesBelow(root)).map((each) => ({ ...each, isAnswer: !failed.has(each.file) }))
   } finally {
     await rm(scratch, { recursive: true, force: true })
   }
@@ -201,11 +212,12 @@ async function output(command: string, args: readonly string[], signal: AbortSig
   } catch (error) {
     const told = error instanceof Error && 'stdout' in error ? String(error.stdout) : ''
     if (told === '') throw error
-    return told
+    if (error instanceof Error && 'code' in error && error.code === 6) return told
+    throw new MeridianError('UNAVAILABLE', told)
   }
 }
 
-async function filesBelow(root: string): Promise<BundledFile[]> {
+async function filesBelow(root: string): Promise<Omit<BundledFile, 'isAnswer'>[]> {
   const entries = await readdir(root, { recursive: true, withFileTypes: true })
   const files = entries.filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name))
   const sized = files.map(async (path) => ({ file: path.slice(root.length + 1), bytes: (await stat(path)).size }))

@@ -1,6 +1,6 @@
 import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
-import { contextOf, tableLines, withExamples } from '@meridian/cli'
+import { contextOf, findPlaces, tableLines, withExamples } from '@meridian/cli'
 import { regionId } from '@meridian/topology'
 import { REGIONS, regionData } from '../paths.ts'
 
@@ -10,7 +10,8 @@ export function addSupportBundleCommand(program: Command): void {
     .summary('Collect what explains the state of a region, in one file.')
     .description(
       'Writes an archive with the configuration, the ends of the logs, the metrics and the state of a region. Give the ' +
-        'command on the machine that runs the region. It changes nothing, and works while the region does not.',
+        'command on the machine that runs the region. It changes nothing, and works while the region does not. ' +
+        'With TLS, give --tls with a certificate that has the role viewer.',
     )
     .argument('<region>', 'the region')
     .option('--out <file>', 'the archive; default: meridian-REGION.tar.gz in this folder')
@@ -23,14 +24,23 @@ export function addSupportBundleCommand(program: Command): void {
         regions: string
         data?: string
       }>()
-      const { terminal, signal } = contextOf(self)
+      const { terminal, signal, options } = contextOf(self)
+      const isWorld =
+        regions === REGIONS &&
+        (await findPlaces({ ...options, servers: [] }).then(
+          () => true,
+          () => false,
+        ))
+      const world = isWorld ? options.data : undefined
       const { regionFolderName } = await import('@meridian/deploy')
       const { writeSupportBundle } = await import('../support-bundle.ts')
       const file = resolve(out ?? `meridian-${regionId(id)}.tar.gz`)
       terminal.progress('collecting; this takes up to 30 s if the region does not answer')
       const files = await writeSupportBundle({
-        folder: join(regions, regionFolderName(id, host)),
-        dataDir: data ?? regionData(id, host),
+        folder: join(world === undefined ? regions : join(world, 'regions'), regionFolderName(id, host)),
+        dataDir: world === undefined ? (data ?? regionData(id, host)) : join(world, 'state', id),
+        world,
+        tls: options.tls,
         out: file,
         signal,
       })
@@ -39,7 +49,7 @@ export function addSupportBundleCommand(program: Command): void {
         () => [
           ...tableLines(
             [{ title: 'file' }, { title: 'bytes', align: 'right' }],
-            files.map((each) => [each.file, String(each.bytes)]),
+            files.map((each) => [each.file, each.isAnswer ? String(each.bytes) : { text: 'no answer', tone: 'bad' }]),
             terminal.layout,
           ),
           '',
