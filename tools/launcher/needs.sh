@@ -15,7 +15,7 @@ command_of() {
     fi
     case $word in
       --) break ;;
-      --data | --region | --server | --nats | --tls | --timeout) value=yes ;;
+      --data | --region | --server | --nats | --tls | --reason | --timeout) value=yes ;;
       -*) ;;
       *)
         if [ -n "$command" ]; then
@@ -43,7 +43,7 @@ needs_of() {
   command_of "$@"
   case $command-$subcommand in
     bench-map) printf 'packages\n' ;;
-    test-* | up-* | demo-* | bench-* | drill-* | lab-* | region-up | global-* | backup-try) printf 'servers\n' ;;
+    test-* | up-* | demo-* | bench-* | drill-* | lab-* | region-up | region-check | global-* | backup-try) printf 'servers\n' ;;
     model-*) printf 'model\n' ;;
     bundle-*) printf 'bundle\n' ;;
     *) printf 'packages\n' ;;

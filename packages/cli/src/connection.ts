@@ -68,7 +68,7 @@ export async function connectAt(context: CommandContext, place: Place, options: 
     servers: place.servers,
     ...(place.region === undefined ? {} : { region: place.region }),
     bus,
-    dialling: place.dialling,
+    dialling: { ...place.dialling, reason: context.options.reason },
     name: bus === silentBus ? null : name,
     clock: context.clock,
     log,

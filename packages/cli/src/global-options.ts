@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import type { Command } from 'commander'
 import { Option } from 'commander'
+import { REASON_CHARS_MAX } from '@meridian/protocol'
 import { isAddress, MeridianError, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { durationMs } from './duration.ts'
@@ -19,6 +20,8 @@ export interface GlobalOptions {
   readonly tls: string | undefined
   /** File with the login of the person; see `Login`. */
   readonly login: string
+  /** For the audit log. May be empty. */
+  readonly reason: string
   /** Timeout of one request. */
   readonly timeoutMs: number
   readonly json: boolean
@@ -36,6 +39,7 @@ interface RawOptions {
   readonly server?: readonly string[]
   readonly nats?: readonly string[]
   readonly tls?: string
+  readonly reason?: string
   readonly timeout?: number
   readonly json?: boolean
   readonly color?: boolean
@@ -52,6 +56,7 @@ export function addGlobalOptions(program: Command): void {
     )
     .addOption(new Option('--nats <url>', 'follow the map through this NATS server (repeat)').argParser(nats))
     .addOption(new Option('--tls <dir>', 'folder of your certificate, for a world with TLS (MERIDIAN_TLS)'))
+    .addOption(new Option('--reason <text>', 'why you make this change, for the audit log').argParser(reasonText))
     .addOption(new Option('--timeout <duration>', 'timeout of a request, such as 30s or 250ms').argParser(durationMs))
     .addOption(new Option('--json', 'print JSON on stdout, errors included'))
     .addOption(new Option('--no-color', 'no colors (also NO_COLOR, or when not on a terminal)'))
@@ -72,6 +77,7 @@ export function globalOptions(raw: RawOptions, env: Environment): GlobalOptions 
     login:
       env['MERIDIAN_LOGIN'] ??
       join(env['XDG_CONFIG_HOME'] ?? join(env['HOME'] ?? '.', '.config'), 'meridian/login.json'),
+    reason: raw.reason ?? '',
     timeoutMs: raw.timeout ?? TIMEOUT_MS_DEFAULT,
     json: raw.json ?? false,
     color: (raw.color ?? true) && (env['NO_COLOR'] ?? '') === '' && env['TERM'] !== 'dumb',
@@ -88,4 +94,9 @@ function server(text: string, before: readonly string[] = []): readonly string[]
 function nats(text: string, before: readonly string[] = []): readonly string[] {
   if (URL.canParse(text) && ['nats:', 'tls:'].includes(new URL(text).protocol)) return [...before, text]
   throw new MeridianError('INVALID_ARGUMENT', `${JSON.stringify(text)} is not a NATS URL: write nats://HOST:PORT`)
+}
+
+function reasonText(text: string): string {
+  if (Array.from(text).length <= REASON_CHARS_MAX) return text
+  throw new MeridianError('INVALID_ARGUMENT', `the reason is longer than ${REASON_CHARS_MAX} characters`)
 }

@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { Option } from 'commander'
 import { traced } from '@meridian/loop'
-import { REASON_CHARS_MAX } from '@meridian/protocol'
 import { generation, isMeridianError, MeridianError, operationId } from '@meridian/topology'
 import type { Generation, OperationId } from '@meridian/topology'
 import type { CommandContext } from './program.ts'
@@ -15,9 +14,6 @@ export const operationOption = (): Option =>
 
 export const expectOption = (of: string): Option =>
   new Option('--expect-generation <n>', `refuse unless ${of} has this generation`).argParser(parseGeneration)
-
-export const reasonOption = (): Option =>
-  new Option('--reason <text>', 'note that is stored with the operation').argParser(reasonText)
 
 /**
  * Makes a change under the given operation id or a new one. The id is printed before anything is sent, so a user who
@@ -50,9 +46,4 @@ function parseGeneration(text: string): Generation {
     throw new MeridianError('INVALID_ARGUMENT', `${JSON.stringify(text)} is not a generation: write a whole number`)
   }
   return generation(BigInt(text))
-}
-
-function reasonText(text: string): string {
-  if (Array.from(text).length <= REASON_CHARS_MAX) return text
-  throw new MeridianError('INVALID_ARGUMENT', `the reason is longer than ${REASON_CHARS_MAX} characters`)
 }

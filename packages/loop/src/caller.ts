@@ -8,7 +8,7 @@ export interface CallOrigin {
   readonly role?: string
   /** The method that was called. */
   readonly call: string
-  /** The reason, if the process asked itself. */
+  /** The reason, if the caller gave one. */
   readonly why?: string
 }
 

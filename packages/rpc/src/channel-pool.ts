@@ -25,6 +25,8 @@ export interface Dialling {
   readonly tls?: TlsIdentity | undefined
   /** As for `Via`. */
   readonly login?: (() => Promise<string>) | undefined
+  /** As for `Via`. */
+  readonly reason?: string | undefined
   /** Default: gRPC. */
   readonly transport?: Pick<Transport, 'connect'>
 }
@@ -60,8 +62,8 @@ export class ChannelPool implements AsyncDisposable {
     const colon = address.lastIndexOf(':')
     const host = address.slice(0, colon)
     const ip = this.#dialling.hosts?.[host]
-    const { proxy, hlc, tls, login, transport = grpcTransport(tls) } = this.#dialling
-    const via = hlc === undefined ? { login } : { hlc, login }
+    const { proxy, hlc, tls, login, reason, transport = grpcTransport(tls) } = this.#dialling
+    const via = hlc === undefined ? { login, reason } : { hlc, login, reason }
     if (ip !== undefined) return transport.connect(address, { ...via, dial: ip + address.slice(colon) })
     return transport.connect(address, proxy === undefined || isLoopback(host) ? via : { ...via, proxy })
   }

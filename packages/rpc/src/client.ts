@@ -12,7 +12,7 @@ import type { MethodDefinition, RequestOf, ResponseOf, ServiceDefinition } from 
 import { fromServiceError } from './errors.ts'
 import { FLOW_CONTROL_WINDOW_BYTES, KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS, MESSAGE_BYTES_MAX } from './limits.ts'
 import { decodeMessage, encodeMessage } from './stamped-message.ts'
-import { TRACE_HEADER } from './trace-header.ts'
+import { REASON_HEADER, TRACE_HEADER } from './headers.ts'
 import type { Via } from './transport.ts'
 
 /**
@@ -81,6 +81,7 @@ export class GrpcChannel implements Channel {
     options: UnaryOptions,
   ): Promise<ResponseOf<M>> {
     const send = (metadata: Metadata): Promise<ResponseOf<M>> => {
+      if (this.#via.reason) metadata.set(REASON_HEADER, Buffer.from(this.#via.reason))
       const trace = currentTrace()
       if (trace === undefined) return this.#unary(service, method, request, options, metadata)
       return tracedFrom(trace, `call ${methodPath(service, method)}`, { to: this.address }, () => {

@@ -1,2 +1,4 @@
 /** Metadata of a call that belongs to a trace, see W3C Trace Context. */
 export const TRACE_HEADER = 'traceparent'
+/** Why the caller asks for a change, in UTF-8. */
+export const REASON_HEADER = 'meridian-reason-bin'

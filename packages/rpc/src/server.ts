@@ -18,7 +18,7 @@ import { healthService } from './health.ts'
 import { addReflection } from './reflection.ts'
 import type { AnyHandler, Service } from './service.ts'
 import { decodeMessage, encodeMessage } from './stamped-message.ts'
-import { TRACE_HEADER } from './trace-header.ts'
+import { REASON_HEADER, TRACE_HEADER } from './headers.ts'
 import type { RpcServer, ServeOptions } from './transport.ts'
 
 interface Serving extends ServeOptions {
@@ -152,10 +152,12 @@ async function answerUnary(
   using cut = new CutShort(call, closing)
   try {
     const caller = access?.callerOf(call.metadata)
+    const [reason] = call.metadata.get(REASON_HEADER)
     const origin = {
       by: caller === undefined ? call.getPeer() : identityText(caller),
       ...(caller?.actsAs === undefined ? {} : { role: caller.actsAs.join(', ') }),
       call: name,
+      ...(reason === undefined ? {} : { why: String(reason) }),
     }
     const answer = () => calledBy(origin, () => handler(call.request, { signal: cut.signal, caller }))
     const trace = isTracing() ? String(call.metadata.get(TRACE_HEADER)[0] ?? '') : ''

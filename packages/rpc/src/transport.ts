@@ -43,6 +43,8 @@ export interface Via {
   readonly tls?: TlsIdentity | undefined
   /** The token of the person who has logged in. It is sent over TLS only. */
   readonly login?: (() => Promise<string>) | undefined
+  /** Sent with each call, for the audit log. */
+  readonly reason?: string | undefined
 }
 
 /** Carries calls between processes: gRPC, or the network of a simulation with all processes in one thread. */

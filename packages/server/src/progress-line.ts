@@ -14,6 +14,7 @@ export function progressLine(progress: RegionProgress): string | undefined {
     case 'stopped':
       return undefined
     case 'exited':
+      if (progress.exit === 'code 0') return `${progress.name} has ended`
       if (progress.again) return `${progress.name} exited again (${progress.exit})`
       return `${progress.name} exited (${progress.exit}); last lines of its log:\n${progress.logTail}`
     case 'restarting':

@@ -312,7 +312,8 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
       (await as('bob', `backup create --to ${folder.path}/none`)).includes('this concerns the whole world')
     await waitFor('the role for one region', isRegional, { timeoutMs: 60_000 })
     expect(await as('bob', 'rebalance us-east --dry-run')).not.toContain('FORBIDDEN')
-    expect(await as('admin', 'audit log --since 2m')).toContain('admin (security-officer)')
+    for (const reader of ['auditor', 'security-officer'])
+      expect(await as(reader, 'audit log --since 2m')).toContain('admin (security-officer)')
     // There is only one operator here.
     expect(await as('admin', 'access second-person off')).toBe('one person is enough\n')
 
@@ -364,7 +365,7 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
     const deployment = join(folder.path, 'deployment')
     const rendered = ['region', 'render', '--topology', file, '--format', 'systemd', '--out', deployment]
     expect(await second.meridian(...rendered)).toMatchObject({ code: 0 })
-    running.use(
+    const units = running.use(
       await HostUnits.start({
         host: spare,
         machine: `us-east/${spare.name}`,
@@ -373,6 +374,17 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
       }),
     )
     expect(await command.ended).toMatchObject({ code: 0 })
+    const probe = [
+      join(THIS_SOURCE.home, 'dist/health-probe.mjs'),
+      certificate('us-east-h4-s1'),
+      `127.0.0.1:${BASE_PORT + 28}`,
+    ]
+    const isHealthy = async () => (await once(spare.spawn(process.execPath, probe), 'exit'))[0] === 0
+    await waitFor('the probe of Kubernetes', isHealthy, { timeoutMs: 60_000, everyMs: 500 })
+    await issue(changed)
+    await waitFor('NATS to read its new certificate', () => units.log.includes('Reloaded server configuration'), {
+      timeoutMs: 30_000,
+    })
     // The units also start members that have data.
     await spare.powerOff()
     const copied = async (): Promise<boolean> => {

@@ -281,14 +281,13 @@ describe('meridian up', () => {
 
   it('the support bundle of a region has its configuration, logs, metrics and state', async () => {
     const out = join(folder.path, 'us-east.tar.gz')
-    const place = ['--regions', join(data, 'regions'), '--out', out]
-    const { code, out: said } = await meridian(join(data, 'state/us-east'), 'support-bundle', 'us-east', ...place)
+    const { code, out: said } = await meridian(data, 'support-bundle', 'us-east', '--out', out)
     expect(code, said).toBe(0)
     for (const file of ['configuration/meridian.yaml', 'logs/us-east-s1.log', 'metrics/us-east-n1.txt']) {
       expect(said).toContain(file)
     }
     const read = (file: string) => execFileSync('tar', ['-xzOf', out, `us-east/${file}`], { encoding: 'utf8' })
-    expect(JSON.parse(read('status.json'))).toMatchObject({ regions: expect.any(Array) })
+    expect(JSON.parse(read('status.json')).regions[0].status.nodes).toHaveLength(3)
     expect(read('readyz/us-east-s1.txt')).toBe('ready\n')
     expect(read('metrics/etcd-us-east-etcd-1.txt')).toContain('etcd_server_has_leader 1')
   })
@@ -325,7 +324,11 @@ describe('meridian up', () => {
     await run('range transfer places/t --to eu-west')
     await waitFor('the right to follow the range', () => isRefused(remove('/range/places/74')), { timeoutMs: 30_000 })
 
-    await run('access confine ap-southeast --lift')
+    await run('access confine ap-southeast --lift --reason prüfung')
+    await waitFor('the reason', async () => (await meridian(data, 'audit', 'log')).out.includes('prüfung'), {
+      timeoutMs: 30_000,
+      everyMs: 500,
+    })
     expect(await isRefused(remove('/settings'))).toBe(false)
     // The following tests run with the users of etcd on.
     await run('access confine ap-southeast')
@@ -361,6 +364,7 @@ describe('meridian up', () => {
     [2, 'VALUE_TOO_LARGE', ['put', 'places/x', 'v'.repeat(70_000)]],
     [2, 'KEY_TOO_LARGE', ['put', `places/${'k'.repeat(2000)}`, 'v']],
     [2, 'INVALID_ARGUMENT', ['range', 'split', 'Places', 'x']],
+    [2, 'nothing was changed', ['replication', 'set', 'places', '--standbys', 'none', '--merge-size', '1GiB']],
     [1, 'WORLD_IN_USE', ['up', '--base-port', String(BASE_PORT + 1000)]],
   ])('ends with exit code %i and the error %s', async (code, error, args) => {
     const ended = await meridian(data, ...args)

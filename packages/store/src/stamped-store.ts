@@ -89,8 +89,8 @@ export class StampedStore implements Store {
       return {
         stamp: stamp === undefined ? formatTimestamp(auditor.stamp()) : String(Buffer.from(stamp)),
         server: auditor.server,
-        ...callOrigin(),
         ...(why === undefined ? {} : { why }),
+        ...callOrigin(),
       }
     })
     if (record === undefined) return txn

@@ -186,13 +186,16 @@ function addConfine(group: Command): void {
     .option('--lift', 'let them write everything again')
     .action(async (region: RegionId, { lift = false }: { lift?: boolean }, self: Command) => {
       const context = contextOf(self)
-      await using connection = await connect(context, { need: 'nothing', awayFrom: region })
+      await using connection = await connect(context, { need: 'regions', awayFrom: region })
       const server = connection.client.calls.of(AccessServiceDefinition, callOptions(context))
       const { confined } = await server.confineRegion({ region, lift })
       context.terminal.show(
         () => ({ confined }),
         () => [confinedLine(confined)],
       )
+      const free = [...connection.client.router.map.global.regions.keys()].filter((each) => !confined.includes(each))
+      if (free.length === 1)
+        context.terminal.note(`warning: if ${free.join()} is lost, no region can take over its ranges`)
     })
   withExamples(command, 'meridian access confine ap-southeast', 'meridian access confine ap-southeast --lift')
 }

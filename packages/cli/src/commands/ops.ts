@@ -5,7 +5,6 @@ import type { OperationId } from '@meridian/topology'
 import { SINCE, sinceMs } from '../audit-logs.ts'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
-import { reasonOption } from '../mutation.ts'
 import { findPastOperation, readPastOperations } from '../past-operations.ts'
 import { operationJson, operationLines, operationPage } from '../print/operations.ts'
 import { contextOf } from '../program.ts'
@@ -105,13 +104,12 @@ function addAbort(group: Command): void {
         'when the transfer was already committed, or the evacuation has ended.',
     )
     .argument('<operation>', 'its id', operationId)
-    .addOption(reasonOption())
-    .action(async (operation: OperationId, options: { reason?: string }, self: Command) => {
+    .action(async (operation: OperationId, _: unknown, self: Command) => {
       const context = contextOf(self)
       const { terminal } = context
       await using connection = await connect(context, { need: 'nothing' })
       const { operations } = connection.client
-      const found = await operations.abort(operation, options.reason ?? '', callOptions(context))
+      const found = await operations.abort(operation, context.options.reason, callOptions(context))
       terminal.show(
         () => ({ operation: operationJson(found) }),
         () => operationPage(found, context.now().getTime(), terminal.layout),

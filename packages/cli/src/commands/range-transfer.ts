@@ -10,7 +10,7 @@ import { connect } from '../connection.ts'
 import { followTransfer, persistently } from '../following.ts'
 import { parseKeyPath } from '../key-path.ts'
 import type { KeyPath } from '../key-path.ts'
-import { expectOption, mutate, operationOption, reasonOption } from '../mutation.ts'
+import { expectOption, mutate, operationOption } from '../mutation.ts'
 import type { MutationOptions } from '../mutation.ts'
 import { operationJson, operationPage, operationSubject } from '../print/operations.ts'
 import { isFree, plannedJson, plannedLines, plannedOf } from '../print/planned.ts'
@@ -23,7 +23,6 @@ import { callOptions } from './range-results.ts'
 interface TransferOptions extends MutationOptions {
   readonly to: RegionId
   readonly dryRun?: boolean
-  readonly reason?: string
   readonly wait: boolean
   readonly expectGeneration?: Generation
 }
@@ -40,7 +39,6 @@ export function addRangeTransfer(group: Command): void {
     .argument('<keyspace/key>', 'a key of the range', parseKeyPath)
     .addOption(new Option('--to <region>', 'the new owner region').argParser(regionId).makeOptionMandatory())
     .option('--dry-run', 'only show what would happen, what it would cost and what prevents it')
-    .addOption(reasonOption())
     .option('--no-wait', 'return as soon as the transfer has begun')
     .addOption(operationOption())
     .addOption(expectOption('the range'))
@@ -79,8 +77,8 @@ async function transfer(
 ): Promise<void> {
   const { terminal, clock } = context
   const beganMs = clock.nowMs()
-  const { to: target, reason = '', expectGeneration } = options
-  const order = { keyspace, key, target, reason }
+  const { to: target, expectGeneration } = options
+  const order = { keyspace, key, target, reason: context.options.reason }
   const begun = await mutate(context, options, (id) =>
     persistently(context, () =>
       client.operations.transfer(

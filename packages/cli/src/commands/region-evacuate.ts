@@ -11,7 +11,6 @@ import { connect, connectAt } from '../connection.ts'
 import type { Connection } from '../connection.ts'
 import { persistently } from '../following.ts'
 import { findPlaces, placeFor } from '../place.ts'
-import { reasonOption } from '../mutation.ts'
 import { evacuationJson, evacuationLines, progressText } from '../print/evacuation.ts'
 import { operationJson, operationPage } from '../print/operations.ts'
 import { isFree, plannedJson, plannedLines, plannedOf } from '../print/planned.ts'
@@ -28,7 +27,6 @@ const LOOK_EVERY_MS = 250
 interface EvacuationOptions {
   readonly dryRun?: boolean
   readonly concurrency: number
-  readonly reason?: string
   readonly wait: boolean
 }
 
@@ -53,7 +51,6 @@ export function addRegionEvacuate(group: Command): void {
     .addOption(new Option('--to <region>', 'send all ranges to this region').argParser(regionId))
     .option('--dry-run', 'only show where each range would go, what it would cost and what prevents it')
     .addOption(concurrencyOption())
-    .addOption(reasonOption())
     .option('--no-wait', 'return as soon as the evacuation has begun')
     .action(async (region: RegionId, options: EvacuationOptions & { to?: RegionId }, self: Command) => {
       const context = contextOf(self)
@@ -84,7 +81,6 @@ export function addRegionReturn(group: Command): void {
     .argument('<region>', 'the region that gets its ranges back', regionId)
     .option('--dry-run', 'only show which ranges would come back, what it would cost and what prevents it')
     .addOption(concurrencyOption())
-    .addOption(reasonOption())
     .option('--no-wait', 'return as soon as the return has begun')
     .action(async (region: RegionId, options: EvacuationOptions, self: Command) => {
       const context = contextOf(self)
@@ -110,12 +106,12 @@ async function dryRun(context: CommandContext, query: Exclude<PlanQuery, { kind:
 async function evacuate(
   context: CommandContext,
   order: Pick<EvacuationOrder, 'region' | 'verb' | 'target'>,
-  { concurrency: atOnce, reason = '', wait }: EvacuationOptions,
+  { concurrency: atOnce, wait }: EvacuationOptions,
   begunNote: string,
 ): Promise<void> {
   const { terminal, clock } = context
   const beganMs = clock.nowMs()
-  const request = { ...order, concurrency: atOnce, reason, requester: requester() }
+  const request = { ...order, concurrency: atOnce, reason: context.options.reason, requester: requester() }
   await using begun = await begin(context, request)
   terminal.note(begunNote)
   if (!wait) {

@@ -8,7 +8,6 @@ import { withExamples } from '../command-help.ts'
 import { confirm } from '../confirm.ts'
 import { connect } from '../connection.ts'
 import { LOOK_EVERY_MS, persistently } from '../following.ts'
-import { reasonOption } from '../mutation.ts'
 import { operationJson, operationPage, operationSubject } from '../print/operations.ts'
 import { isFree, plannedJson, plannedLines, plannedOf } from '../print/planned.ts'
 import { contextOf } from '../program.ts'
@@ -20,7 +19,6 @@ interface FailoverOptions {
   readonly poweredOff?: boolean
   readonly evenStranded?: boolean
   readonly evenAlive?: boolean
-  readonly reason?: string
   readonly yes?: boolean
 }
 
@@ -38,7 +36,6 @@ export function addRegionFailover(group: Command): void {
     .option('--powered-off', 'you confirm that nothing in the region runs: do not wait for its lease')
     .option('--even-stranded', 'go on even if no region can take some of the ranges')
     .option('--even-alive', 'go on even if the region may still run; has no effect with --powered-off')
-    .addOption(reasonOption())
     .option('--yes', 'do not ask to type the name of the region')
     .action(async (region: RegionId, options: FailoverOptions, self: Command) => {
       const context = contextOf(self)
@@ -59,7 +56,8 @@ async function failover(
   options: FailoverOptions,
 ): Promise<void> {
   const { terminal, clock, signal } = context
-  const { reason = '', poweredOff = false, evenStranded = false, evenAlive = false } = options
+  const { poweredOff = false, evenStranded = false, evenAlive = false } = options
+  const { reason } = context.options
   const ask = (dryRun: boolean): Promise<FailOverRegionResponse> =>
     operations.failOver(region, { reason, poweredOff, evenStranded, evenAlive, dryRun }, callOptions(context))
 

@@ -36,7 +36,8 @@ export function addRegionRemove(group: Command): void {
         const steps = await next(true)
         terminal.show(
           () => ({ region, steps }),
-          () => (steps.length === 0 ? [`${region} is removed already`] : steps),
+          () =>
+            steps.length === 0 ? [`${region} is removed already`] : ['nothing was changed; after the steps:', ...steps],
         )
         return
       }

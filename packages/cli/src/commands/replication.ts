@@ -188,7 +188,7 @@ function addSet(group: Command): void {
         ...(followDemand !== undefined && { demandRegions: followDemand }),
       }
       const context = contextOf(self)
-      await using connection = await connect(context, { need: 'regions' })
+      await using connection = await connect(context, { need: 'map' })
       const { control, router } = connection.client
       const call = callOptions(context)
       const all = (await control.list(place.keyspace, false, call)).ranges

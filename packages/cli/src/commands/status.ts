@@ -115,6 +115,6 @@ function call({ options, signal }: CommandContext) {
 function conclude(context: CommandContext, regions: readonly RegionStatus[]): void {
   const silent = regions.filter(({ answer }) => !answer.ok).length
   if (silent === 0) return
-  context.terminal.note(`${silent} of ${regions.length} regions gave no answer`)
+  context.terminal.note(`${silent} of ${regions.length} regions gave no answer or refused`)
   context.exitWith(silent === regions.length ? ERROR_TABLE.UNAVAILABLE.exit : ERROR_TABLE.LINK_LEAK.exit)
 }

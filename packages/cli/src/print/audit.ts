@@ -80,6 +80,9 @@ export function verifiedLines(
   silent: readonly string[],
   layout: Layout,
 ): string[] {
+  const unprotected = [...Map.groupBy(copies, ({ store }) => store).values()].flatMap((own) =>
+    own.length === 1 ? own : [],
+  )
   return [
     ...tableLines(
       [
@@ -98,6 +101,9 @@ export function verifiedLines(
     ),
     ...silent.map((address) => layout.paint('bad', printable(`${address} gave no answer: its logs were not checked`))),
     ...findings.map(({ server, store, says }) => layout.paint('bad', printable(`${server}, log ${store}: ${says}`))),
+    ...unprotected.map(({ store, signed }) =>
+      printable(`only one server has the log of ${store}: a change or cut after line ${signed} cannot be noticed yet`),
+    ),
     findings.length === 0
       ? 'nothing was removed, changed or moved'
       : 'somebody has changed these logs, or a disk has lost data',

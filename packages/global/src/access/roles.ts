@@ -45,8 +45,9 @@ export const BUILT_IN_ROLES: readonly WorldRole[] = [
       'quarantine:*',
     ],
   },
-  { name: 'security-officer', permissions: ['status:read', 'access:*', 'audit:*'] },
-  { name: 'auditor', permissions: ['access:read', 'audit:read'] },
+  { name: 'security-officer', permissions: [...VIEWS, 'access:*', 'audit:*'] },
+  // The map says which servers have logs.
+  { name: 'auditor', permissions: ['map:read', 'access:read', 'audit:read'] },
 ]
 
 /** All roles: those of this release, then those of the world. */

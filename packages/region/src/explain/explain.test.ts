@@ -63,8 +63,10 @@ it('says where a shard and a node are, why, what was decided, and why nothing is
   await rig.pass(60_000)
   const later = await told(server, 'shard')
   expect(later).toContain('replicas: 3 wanted, 3 up: d, b, e')
-  expect(later).toContain('replica of shard 1.0: a -> d (done) (the node was down for too long, or is leaving)')
-  expect(later).toContain('replica of shard 1.0: c -> e (done) (for more zones or a more even load)')
+  expect(later).toContain(
+    'replica of shard 1.0: a -> d (done) (the node was down for too long, has lost its disk, or is leaving)',
+  )
+  expect(later).toContainEqual(expect.stringMatching(/c -> e \(done\) \(.*cost [\d.]+ -> [\d.]+\)/))
   expect(rig.violations()).toEqual([])
 })
 

@@ -111,7 +111,7 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
   const planned: PlannedMove[] = []
   for (const { shard, from: first, to: known, why, spread } of waiting.flat().slice(0, RegionLimits.movesMax)) {
     if (planned.length === room) break
-    const to = known ?? targetOf(shard, from, { ...world, load: tally.loads }, spread)
+    const to = known ?? targetOf(shard, first, { ...world, load: tally.loads }, spread)
     // A shard waits for its best target: from a worse one it would have to move again.
     if (to === undefined || (known === undefined && !slots.take(shard.leader, to))) continue
     if (known === undefined) tally.add(to, { replicas: 1 })

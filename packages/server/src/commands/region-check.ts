@@ -16,7 +16,7 @@ export function addRegionCheck(region: Command): void {
     .description(
       'Checks this machine for a region that shall run here or runs here already: programs, ports, disk, kernel, names, ' +
         'connections to the others, clocks, version and shared settings. Creates the data folder, and changes nothing else. ' +
-        'Exits with 6 after a failure.',
+        'Exits with 6 after a failure. It is not for the regions of "meridian up".',
     )
     .argument('<id>', 'the region')
     .option('--host <name>', 'which of its hosts this machine is, if the region has several')

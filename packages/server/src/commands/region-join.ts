@@ -222,7 +222,7 @@ class Steps {
     const [region, done] = [this.#region, this.#done]
     this.#context.terminal.show(
       () => (this.#dryRun ? { region, steps: done } : { region, done }),
-      () => (this.#dryRun ? done : [end]),
+      () => (this.#dryRun ? ['nothing was changed; after the steps:', ...done] : [end]),
     )
   }
 
