@@ -1,5 +1,4 @@
 import { compareTokens } from '@meridian/topology'
-import { ReplicaLog } from './replica-log.ts'
 import type { ReplicaEvent, ReplicaState } from './replica-state.ts'
 import type { Turn } from './turn.ts'
 
@@ -14,12 +13,9 @@ export function onInherit(
   { origin, originId, keys }: ReplicaEvent & { kind: 'inherit' },
 ): void {
   if (state.log.lastIndex > 0 || origin.log.lastIndex === 0) return
-  const { log, commitIndex } = origin
-  const base = log.baseAt(log.base.index)
-  const entries = log.above(base.index)
-  state.log = new ReplicaLog(base, entries)
+  state.log = origin.log.copy()
   state.shard = origin.shard.part(state.bounds, keys)
-  state.commitIndex = commitIndex
+  state.commitIndex = origin.commitIndex
   state.incoming = undefined
   // Not the promise that ended the origin: another part may have been told of first, under a later generation.
   if (compareTokens(state.log.last.token, state.promised) > 0) state.promised = state.log.last.token

@@ -20,6 +20,13 @@ export class ReplicaLog {
     for (const entry of entries) this.append(entry)
   }
 
+  copy(): ReplicaLog {
+    const copy = new ReplicaLog({ ...this.#base, lineage: this.#runs })
+    copy.#entries = this.#entries.slice()
+    copy.#bytes = this.#bytes
+    return copy
+  }
+
   get base(): LogPosition {
     return this.#base
   }

@@ -108,7 +108,13 @@ export class SessionTable {
 
   /** Becomes equal to `other`, also in what the next checkpoint has to store. */
   copyFrom(other: SessionTable): void {
-    this.#load(other.all())
+    for (const [own, theirs] of [
+      [this.#windows, other.#windows],
+      [this.#floors, other.#floors],
+    ] as const) {
+      own.clear()
+      for (const [name, session] of theirs) own.set(name, { ...session, runs: session.runs.slice() })
+    }
     this.#dirty = new Set(other.#dirty)
   }
 

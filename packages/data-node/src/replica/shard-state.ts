@@ -1,4 +1,4 @@
-import { EMPTY_KEY, EVERY_KEY, rangeContains } from '@meridian/topology'
+import { EMPTY_KEY, EVERY_KEY } from '@meridian/topology'
 import type { ErrorCode, Key, KeyRange, Token } from '@meridian/topology'
 import type { ReplicaBounds } from './bounds.ts'
 import type { LogEntry, WriteItem } from './log-entry.ts'
@@ -6,6 +6,7 @@ import { mergePieceOf } from './merge-piece.ts'
 import type { MergePiece } from './merge-piece.ts'
 import { SESSION_RUN_BYTES, SessionTable } from './session-table.ts'
 import type { SessionRecord } from './session-table.ts'
+import { SortedMap } from './sorted-map.ts'
 
 export interface StoredValue {
   readonly value: Uint8Array
@@ -51,36 +52,22 @@ export interface ScanSlice {
  */
 export class ShardState {
   #appliedIndex: number
-  readonly #values: Map<Key, StoredValue>
+  #values = new SortedMap(bytesOf)
   readonly #sessions: SessionTable
-  #bytes = 0
-  #dirtyKeys = new Set<Key>()
-  /** Keys in order. Keys in `#unsorted` are missing, and deleted keys may still be in the list. */
-  #sorted: Key[] = []
-  #unsorted = new Set<Key>()
+  #dirtyKeys = new SortedMap<true>()
 
   constructor(bounds: { readonly sessionSequencesMax: number; readonly sessionWindowsMax: number }, full?: Checkpoint) {
     this.#appliedIndex = full?.appliedIndex ?? 0
-    this.#values = new Map()
-    for (const [key, stored] of full?.values ?? []) if (stored !== undefined) this.#values.set(key, stored)
-    for (const key of this.#values.keys()) this.#bytes += this.#bytesOf(key)
-    this.#unsorted = new Set(this.#values.keys())
+    for (const [key, stored] of full?.values ?? []) this.#values.set(key, stored)
     this.#sessions = new SessionTable(bounds, full?.sessions)
   }
 
   /** A copy with only the values of `keys`. Its next checkpoint continues the last one of this state. */
   part(bounds: ReplicaBounds, keys: KeyRange): ShardState {
     const part = new ShardState(bounds)
-    const isOwn = (key: Key): boolean => rangeContains(keys, key)
     part.#appliedIndex = this.#appliedIndex
-    this.#values.forEach((stored, key) => {
-      if (!isOwn(key)) return
-      part.#values.set(key, stored)
-      part.#bytes += key.length + stored.value.length
-    })
-    part.#sorted = this.#sorted.filter(isOwn)
-    part.#unsorted = new Set([...this.#unsorted].filter(isOwn))
-    part.#dirtyKeys = new Set([...this.#dirtyKeys].filter(isOwn))
+    part.#values = this.#values.part(keys)
+    part.#dirtyKeys = this.#dirtyKeys.part(keys)
     part.#sessions.copyFrom(this.#sessions)
     return part
   }
@@ -95,31 +82,25 @@ export class ShardState {
 
   /** Size of all keys and values. */
   get bytes(): number {
-    return this.#bytes
+    return this.#values.bytes
   }
 
   /** The key at which a split would halve the bytes of `keys`. Undefined if there are fewer than two keys. */
   middle(keys: KeyRange = EVERY_KEY): Key | undefined {
-    this.#sort()
     // A cut, or a merge that was aborted, may have left values of a neighbour.
-    const sorted = this.#sorted.filter((key) => rangeContains(keys, key))
-    const bytes = sorted.reduce((sum, key) => sum + this.#bytesOf(key), 0)
+    const { bytes } = this.#values.part(keys)
     let before = 0
-    for (const key of sorted) {
-      const own = this.#bytesOf(key)
-      if (before > 0 && own > 0 && before + own > bytes / 2) return key
+    for (const [key, stored] of this.#values.entries(keys)) {
+      const own = bytesOf(key, stored)
+      if (before > 0 && before + own > bytes / 2) return key
       before += own
     }
     return undefined
   }
 
-  #bytesOf(key: Key): number {
-    const stored = this.#values.get(key)
-    return stored === undefined ? 0 : key.length + stored.value.length
-  }
-
   get someKey(): Key | undefined {
-    return this.#values.keys().next().value
+    const [first] = this.#values.entries(EVERY_KEY)
+    return first?.[0]
   }
 
   get(key: Key): StoredValue | undefined {
@@ -168,28 +149,21 @@ export class ShardState {
 
   #absorb({ keys, values, sessions }: MergePiece): void {
     // A cut, or a merge that was aborted, may have left values there.
-    for (const key of this.#values.keys()) if (rangeContains(keys, key)) this.#store(key, undefined, 0)
+    for (const [key] of this.#values.part(keys).entries(keys)) this.#store(key, undefined, 0)
     for (const [key, { value, index }] of values) this.#store(key, value, index)
     this.#sessions.absorb(sessions)
   }
 
   /** Whether keys, values and sessions have more bytes than this. */
   isLargerThan(bytes: number): boolean {
-    let left = bytes - this.#bytes
+    let left = bytes - this.bytes
     for (const { session, runs } of this.#sessions.all()) left -= session.length + SESSION_RUN_BYTES * runs.length
     return left < 0
   }
 
   #store(key: Key, value: Uint8Array | undefined, index: number): void {
-    this.#dirtyKeys.add(key)
-    this.#bytes += (value === undefined ? 0 : key.length + value.length) - this.#bytesOf(key)
-    if (value === undefined) {
-      // The key stays in `#sorted` until the next scan sorts again. Scans skip keys without a value.
-      this.#values.delete(key)
-      return
-    }
-    if (!this.#values.has(key)) this.#unsorted.add(key)
-    this.#values.set(key, { value, index })
+    this.#dirtyKeys.set(key, true)
+    this.#values.set(key, value && { value, index })
   }
 
   /** Rows of [start, end) in key order. An empty `end` means no upper bound. */
@@ -198,15 +172,10 @@ export class ShardState {
     end: Key,
     bounds: { readonly rowsMax: number; readonly bytesMax: number; readonly countOnly: boolean },
   ): ScanSlice {
-    this.#sort()
     const rows: [Key, StoredValue][] = []
     let count = 0
     let bytes = 0
-    for (let at = lowerBound(this.#sorted, start); at < this.#sorted.length; at++) {
-      const key = this.#sorted[at]
-      if (key === undefined || (end !== '' && key >= end)) break
-      const stored = this.#values.get(key)
-      if (stored === undefined) continue
+    for (const [key, stored] of this.#values.entries({ start, end })) {
       if (!bounds.countOnly) {
         bytes += key.length + stored.value.length
         if (count >= bounds.rowsMax || (count > 0 && bytes > bounds.bytesMax)) return { rows, count, next: key }
@@ -219,8 +188,8 @@ export class ShardState {
 
   takeDirty(): Checkpoint {
     const values: [Key, StoredValue | undefined][] = []
-    for (const key of this.#dirtyKeys) values.push([key, this.#values.get(key)])
-    this.#dirtyKeys = new Set()
+    for (const [key] of this.#dirtyKeys.entries(EVERY_KEY)) values.push([key, this.#values.get(key)])
+    this.#dirtyKeys = new SortedMap()
     return { appliedIndex: this.#appliedIndex, values, sessions: this.#sessions.takeDirty() }
   }
 
@@ -234,7 +203,7 @@ export class ShardState {
   remains(above: number, through: number, tokenAt: (index: number) => Token): LogEntry[] {
     const within = (index: number): boolean => index > above && index <= through
     const stored = new Map<number, [Key, StoredValue][]>()
-    for (const row of this.#values) {
+    for (const row of this.#values.entries(EVERY_KEY)) {
       const { index } = row[1]
       if (within(index)) stored.set(index, [...(stored.get(index) ?? []), row])
     }
@@ -256,43 +225,12 @@ export class ShardState {
 
   /** The complete current state. Reads all keys, but does not copy the values. */
   full(): StatePiece & { readonly appliedIndex: number } {
-    this.#sort()
-    const values: [Key, StoredValue][] = []
-    for (const key of this.#sorted) {
-      const stored = this.#values.get(key)
-      if (stored !== undefined) values.push([key, stored])
+    return {
+      appliedIndex: this.#appliedIndex,
+      values: [...this.#values.entries(EVERY_KEY)],
+      sessions: this.#sessions.all(),
     }
-    return { appliedIndex: this.#appliedIndex, values, sessions: this.#sessions.all() }
-  }
-
-  #sort(): void {
-    if (this.#unsorted.size === 0) return
-    const fresh = [...this.#unsorted].sort(compareKeys)
-    this.#unsorted = new Set()
-    const merged: Key[] = []
-    let at = 0
-    for (const key of this.#sorted) {
-      for (let next = fresh[at]; next !== undefined && next <= key; next = fresh[++at]) merged.push(next)
-      // A key that was deleted and stored again is in both lists.
-      if (this.#values.has(key) && merged.at(-1) !== key) merged.push(key)
-    }
-    for (let next = fresh[at]; next !== undefined; next = fresh[++at]) merged.push(next)
-    this.#sorted = merged.filter((key) => this.#values.has(key))
   }
 }
 
-function compareKeys(a: Key, b: Key): number {
-  return a < b ? -1 : a > b ? 1 : 0
-}
-
-function lowerBound(keys: readonly Key[], start: Key): number {
-  let low = 0
-  let high = keys.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    const key = keys[middle]
-    if (key !== undefined && key < start) low = middle + 1
-    else high = middle
-  }
-  return low
-}
+const bytesOf = (key: Key, { value }: StoredValue): number => key.length + value.length

@@ -66,7 +66,7 @@ it('says where a shard and a node are, why, what was decided, and why nothing is
   expect(later).toContain(
     'replica of shard 1.0: a -> d (done) (the node was down for too long, has lost its disk, or is leaving)',
   )
-  expect(later).toContainEqual(expect.stringMatching(/c -> e \(done\) \(.*cost [\d.]+ -> [\d.]+\)/))
+  expect(later).toContain('replica of shard 1.0: c -> e (done) (its shard gets spread better by zone, host)')
   expect(rig.violations()).toEqual([])
 })
 
