@@ -64,7 +64,8 @@ export const REPLICA_BOUNDS: ReplicaBounds = {
   retryMs: 100,
   confirmRetryMs: 200,
   logEntriesMax: 4096,
-  logBytesMax: 64 * 1024 * 1024,
+  // A trim stores all changed values in one commit. With 64 MiB, that stopped a node for longer than its lease.
+  logBytesMax: 4 * 1024 * 1024,
   logEntriesHeld: 32_768,
   logBytesHeld: 256 * 1024 * 1024,
   silentMs: 30_000,
