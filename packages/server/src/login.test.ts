@@ -82,6 +82,8 @@ it('somebody who has logged in has the roles of his name and groups, also while 
   expect(await run(`access issuer ${issuer.url}`)).toContain('people log in at')
   await run('access grant group:sre region-operator')
   await run('access grant client:admin security-officer')
+  await logIn({ email: 'eve@example.com', groups: 'guests' })
+  expect(await run('route k/x')).toContain('group:guests needs the permission map:read')
   const bob = { email: 'bob@example.com', groups: 'sre' }
   expect(await logIn(bob)).toContain('logged in')
   expect((await stat(login)).mode & 0o777).toBe(0o600)
@@ -93,5 +95,4 @@ it('somebody who has logged in has the roles of his name and groups, also while 
   expect(await run('whoami')).toContain('group:sre')
   expect(await run('login')).toContain(`${url} did not log you in`)
   expect(await run('whoami')).toContain('names: client:admin\nroles: security-officer')
-  expect(await run('route k/x')).toContain('FORBIDDEN: client:admin needs the permission map:read')
 })
