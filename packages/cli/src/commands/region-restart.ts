@@ -13,6 +13,8 @@ import { lacksOf, untilWhole, WHOLE_MS_MAX } from '../whole-region.ts'
 
 /** Pause between two looks at the region, ms. */
 const LOOK_EVERY_MS = 250
+/** Clients connect to a process again within this time, ms. Before that, it should not get the shards of the next one. */
+const RECONNECT_MS = 2000
 const ASKED_MS_MAX = 2000
 /** How long a process may take until it answers again. Supervisors pause between restarts. */
 const BACK_MS_MAX = 120_000
@@ -90,6 +92,7 @@ async function restart(
       const beganMs = clock.nowMs()
       terminal.progress(printable(`restarting ${member.id}`))
       await restartOne(context, client, member)
+      if (member !== due.at(-1)) await clock.sleep(RECONNECT_MS, signal)
       await untilWhole(context, lacks, WHOLE_MS_MAX)
       const tookMs = clock.nowMs() - beganMs
       restarted.push({ id: member.id, tookMs })
