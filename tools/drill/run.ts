@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util'
 import { claimsOn, eventsOf, judge } from '../../chaos/src/index.ts'
 import type { JudgedClaim } from '../../chaos/src/index.ts'
 import type { Program } from '../../packages/server/test/program.ts'
-import { whyNoHosts } from '../../packages/testkit/src/index.ts'
+import { waitFor, whyNoHosts } from '../../packages/testkit/src/index.ts'
 import { messageOf } from '../../packages/topology/src/errors.ts'
 import { RELEASE } from '../../packages/topology/src/release.ts'
 import { output } from '../bundle/output.ts'
@@ -37,6 +37,7 @@ ${OPERATIONS.map(({ name, says }) => `  ${name.padEnd(9)} ${says}`).join('\n')}
 
 At the end every machine is lost with its disk, and a backup is restored. It needs root, because every host is a network namespace. It takes about ten minutes.
 `
+const WARM_UP_WRITES = 1000
 /** Claims about what clients were told. Nothing else was recorded. */
 const CLAIMS = new Set(['no-loss', 'declared', 'log-order', 'sample', 'one-owner', 'generations'])
 
@@ -114,6 +115,9 @@ async function drill(operations: readonly Operation[], say: (text: string) => vo
     const [first, next] = await install(folder)
     say('starting three regions of three hosts each')
     await using world = await DrillWorld.start(join(folder, 'world'), first, next)
+    // Nine hosts share this machine, and new processes use it up until their code is compiled.
+    const isWarm = (): boolean => eventsOf(world.history(), 'write').length >= WARM_UP_WRITES
+    await waitFor('the first writes', isWarm, { timeoutMs: 300_000, everyMs: 1000 })
     const outcomes: Outcome[] = []
     for (const { name, says, boundMs, writing, play } of operations) {
       say(`${name}: ${says}`)
