@@ -35,7 +35,7 @@ const USAGE = `usage: meridian drill installation
 "operations" does these, in this order:
 ${OPERATIONS.map(({ name, says }) => `  ${name.padEnd(9)} ${says}`).join('\n')}
 
-At the end every machine is lost with its disk, and a backup is restored. It needs root, because every host is a network namespace. It takes about ten minutes.
+At the end every machine is lost with its disk, and a backup is restored. It needs root, because every host is a network namespace. It takes six to ten minutes.
 `
 const WARM_UP_WRITES = 1000
 /** Claims about what clients were told. Nothing else was recorded. */

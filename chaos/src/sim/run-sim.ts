@@ -157,10 +157,10 @@ async function replayFile(options: SimCommandOptions, path: string, printer: Pri
   if (json) out.write(`${lineOf(run)}\n`)
   printer.lines(file.faults.map(({ atMs, forMs, kind, target }) => `  ${atMs} ms: ${kind} ${target} for ${forMs} ms`))
   printer.lines(complaintsOf(run))
-  const last = eventsBeforeViolation(run).map((event) => `  ${formatEvent(event)}`)
+  const last = eventsBeforeViolation(run).map((event) => `  ${formatEvent(event).trimEnd()}`)
   if (last.length > 0) printer.lines(['the last events up to the first violation:', ...last])
   for (const [ending, lines] of [
-    ['history.jsonl', run.history.map(formatEvent)],
+    ['history.jsonl', run.history.map((event) => formatEvent(event).trimEnd())],
     ['trace.txt', trace],
   ] as const) {
     if (lines.length === 0) continue
