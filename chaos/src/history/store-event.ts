@@ -107,6 +107,8 @@ export interface ECommitEvent {
   readonly inc: string
   readonly rev: string
   readonly shard: string
+  /** The shard's first key. Absent if not recorded. */
+  readonly start?: string
   readonly range: number
   readonly gen: string
   readonly epoch: string

@@ -173,6 +173,7 @@ function eCommitOf(region: string, page: Page, shard: Shard, { inc, rev, stamp }
     inc,
     rev,
     shard: shard.shardId,
+    start: formatKey(shard.start),
     range: page.rangeId,
     gen: String(page.generation),
     epoch: String(shard.epoch),
