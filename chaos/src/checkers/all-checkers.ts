@@ -3,6 +3,7 @@ import { missingFor, verdictOf } from './checker.ts'
 import type { Checker, Judged } from './checker.ts'
 import { CLOCK_AND_MOVE_CHECKERS } from './clock-and-move-checkers.ts'
 import { livenessCheckers } from './liveness/liveness-checkers.ts'
+import { MAP_CHECKERS } from './map-checkers.ts'
 import { checkRecording } from './recording.ts'
 import { SHARD_CHECKERS } from './shard-checkers.ts'
 import { STORE_CHECKERS } from './store-checkers.ts'
@@ -11,6 +12,7 @@ import { STORE_CHECKERS } from './store-checkers.ts'
 export const ALL_CHECKERS: readonly Checker[] = [
   ...STORE_CHECKERS,
   ...SHARD_CHECKERS,
+  ...MAP_CHECKERS,
   ...CLOCK_AND_MOVE_CHECKERS,
   ...livenessCheckers(),
 ]

@@ -71,26 +71,9 @@ describe('judging by all checkers', () => {
   const read = (file: string) => parseHistory(readFileSync(new URL(file, FOLDER), 'utf8'))
 
   it('has a checker for each invariant that histories can show', () => {
-    const invariants = new Set(ALL_CHECKERS.map(({ invariant }) => invariant))
-    const due = [...Array(22).keys()].map((i) => `I${i + 1}`)
-    due.push(
-      'I28',
-      'I29',
-      'I30',
-      'I31',
-      'I32',
-      'I33',
-      'I34',
-      'I40',
-      'I46',
-      'J15',
-      'J16',
-      'J17',
-      'J18',
-      'J19',
-      'J20',
-      ...[...Array(8).keys()].map((i) => `J${i + 1}`),
-    )
+    const invariants = new Set(ALL_CHECKERS.flatMap(({ invariant }) => invariant.split(', ')))
+    const due = [...Array(34).keys()].map((i) => `I${i + 1}`)
+    due.push('I40', 'I46', 'J15', 'J16', 'J17', 'J18', 'J19', 'J20', ...[...Array(8).keys()].map((i) => `J${i + 1}`))
     expect([...invariants].filter((each) => each !== '').toSorted()).toEqual(due.toSorted())
     expect(new Set(ALL_CHECKERS.map(({ name }) => name)).size).toBe(ALL_CHECKERS.length)
   })

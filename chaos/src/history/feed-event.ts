@@ -1,42 +1,53 @@
-/** Events of the feed, recorded by publishers and routers. A position is (`inc`, `rev`) of the stream. Counters are text. */
-export type FeedEvent = FeedPublishedEvent | FeedReceivedEvent | FeedAppliedEvent | FeedResyncedEvent | ObservedEvent
+/** What routers have and answer, and what the ledger says about them. Counters are text, keys have the form of `formatKey`. */
+export type FeedEvent = FeedAppliedEvent | RouteSampleEvent | RouteOfferEvent | LedgerClaimEvent
 
-interface FeedPosition {
+/** A router's map of one stream has changed: by an update, a beacon or a snapshot. Its position is now (`inc`, `rev`). */
+export interface FeedAppliedEvent {
+  readonly kind: 'feed.apply'
+  readonly router: string
   /** `g`, or a region. */
   readonly stream: string
   readonly inc: string
   readonly rev: string
+  /** The records that differ from the map before, by key: a mark (see `valueMark`), or empty if the record is gone. */
+  readonly changed: Readonly<Record<string, string>>
 }
 
-export interface FeedPublishedEvent extends FeedPosition {
-  readonly kind: 'feed.pub'
-  /** Revision of the previous change on the stream. */
-  readonly prev: string
+export interface SampledRoute {
+  readonly region: string
+  readonly range: number
+  readonly shard: string
+  readonly start: string
+  readonly end: string
+  readonly token: string
+  readonly leader: string
+  /** The process that listens at the route's address. Empty: none. */
+  readonly reaches: string
 }
 
-export interface FeedReceivedEvent extends FeedPosition {
-  readonly kind: 'feed.recv'
+/** A router was asked for the routes of some keys, at the positions of its last `feed.apply` events. */
+export interface RouteSampleEvent {
+  readonly kind: 'route.sample'
   readonly router: string
-  readonly prev: string
+  readonly keyspace: string
+  /** By key; null: no route. Every other key of its earlier samples got the same answer again. */
+  readonly changed: Readonly<Record<string, SampledRoute | null>>
 }
 
-/** The router applied a message to its map. */
-export interface FeedAppliedEvent extends FeedPosition {
-  readonly kind: 'feed.apply'
+/** A refusal brought a router the record of a shard. The router may use it ahead of the feed. */
+export interface RouteOfferEvent {
+  readonly kind: 'route.offer'
   readonly router: string
-  /** Digest of the stream's whole map after this. */
-  readonly digest: string
+  readonly shard: string
+  readonly token: string
 }
 
-/** A snapshot replaced the router's map of the stream. */
-export interface FeedResyncedEvent extends FeedPosition {
-  readonly kind: 'feed.resync'
+/** The ledger of a region answered that a router has applied this generation of a range, or a later one. */
+export interface LedgerClaimEvent {
+  readonly kind: 'ledger.claim'
   readonly router: string
-  readonly digest: string
-}
-
-/** The registry says that the router has applied that position. */
-export interface ObservedEvent extends FeedPosition {
-  readonly kind: 'obs.claim'
-  readonly router: string
+  /** The `pinc` of the router's process. */
+  readonly life: number
+  readonly range: number
+  readonly gen: string
 }

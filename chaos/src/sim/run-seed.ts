@@ -1,6 +1,5 @@
-import type { MeridianClient } from '@meridian/client'
 import { fromWireToken } from '@meridian/protocol'
-import { formatToken, SETTINGS_KEY, streamRegion } from '@meridian/topology'
+import { formatToken, SETTINGS_KEY } from '@meridian/topology'
 import { ALL_CHECKERS, judgeAll } from '../checkers/all-checkers.ts'
 import type { Judged } from '../checkers/checker.ts'
 import { BOUNDS } from '../checkers/liveness/bounds.ts'
@@ -21,10 +20,13 @@ import { SimRandom } from './kernel/random.ts'
 import type { Mutant } from './mutants/mutant.ts'
 import { clockTapOf } from './record/clock-recording.ts'
 import { DiskRecording } from './record/disk-recording.ts'
+import { recordFeed } from './record/feed-recording.ts'
 import { hasFinalState, newestGenerations, recordFinalState } from './record/final-state.ts'
+import { LedgerRecording } from './record/ledger-recording.ts'
 import { MergeRecording } from './record/merge-recording.ts'
 import { MoveRecording } from './record/move-recording.ts'
 import { NetRecording } from './record/net-recording.ts'
+import { recordOffer, recordRoutes } from './record/route-recording.ts'
 import { SimRecorder } from './record/sim-recorder.ts'
 import { StoreRecording } from './record/store-recording.ts'
 import { SimWitnesses } from './record/witnesses.ts'
@@ -189,7 +191,18 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
         if (!duplicate) answeredAt.add(`${request.shardId} ${request.session}/${sequence} ${index} ${token}`)
     },
   })
-  sim.network.tap = net
+  const ledger = new LedgerRecording(sim, recorder)
+  sim.network.tap = {
+    arrived: (life, method, request) => net.arrived(life, method, request),
+    handled: (call) => {
+      net.handled(call)
+      ledger.handled(call)
+    },
+    answered: (call) => {
+      net.answered(call)
+      recordOffer(call, recorder)
+    },
+  }
   const disks = profile.upkeep ? new DiskRecording(sim, recorder) : undefined
   processes.tap = {
     begun: (life) => recorder.begin(life),
@@ -210,7 +223,8 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
   const clients = sim.plans.map((plan) => {
     const client = processes.startClient(plan, () => {})
     const life = lifeOf(sim, plan.client)
-    recordFeed(client, life, recorder)
+    recordFeed(client.router, life, recorder)
+    recordRoutes(sim, client.router, life, recorder)
     const own = new DataWorkers(client, life, recorder, keysOf(profile), profile.pauseMs)
     workers.push(own)
     return { client, life }
@@ -357,25 +371,6 @@ function recordLeaders(store: SimEtcd, recorder: SimRecorder): void {
     told = store.term
     goneAt = undefined
     recorder.record({ kind: 'store.led', tier: store.name, term: String(told), awayMs })
-  })
-}
-
-/** Every change of a client's map, with the digest of its stream. */
-function recordFeed(client: MeridianClient, life: Life, recorder: SimRecorder): void {
-  const at = new Map<string, string>()
-  const { router } = client
-  router.subscribe(() => {
-    for (const { stream, position } of router.reports()) {
-      const place = `${position.incarnation} ${position.revision}`
-      if (at.get(stream) === place || position.revision === 0n) continue
-      const first = !at.has(stream)
-      at.set(stream, place)
-      const [inc, rev] = [String(position.incarnation), String(position.revision)]
-      const tier = streamRegion(stream) ?? GLOBAL_TIER
-      const digest = router.follower(stream)?.view.digest ?? ''
-      const kind = first ? 'feed.resync' : 'feed.apply'
-      recorder.by(life, { kind, router: life.process.name, stream: tier, inc, rev, digest: String(digest) })
-    }
   })
 }
 

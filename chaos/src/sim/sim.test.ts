@@ -2,6 +2,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { ZERO_TOKEN } from '@meridian/topology'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { MAP_CHECKERS } from '../checkers/map-checkers.ts'
 import { eventsOf } from '../history/event.ts'
 import type { FaultStep } from './faults/fault-step.ts'
 import { mutantNamed } from './mutants/registry.ts'
@@ -39,6 +40,8 @@ describe('a cluster without faults', () => {
     const run = await runSeed(1, PROFILES.small, { faults: [] })
     expect(brokenOf(run)).toEqual([])
     expect(run.counts['faults']).toBe(0)
+    for (const { name } of MAP_CHECKERS)
+      expect(run.verdicts.find((each) => each.name === name)).toMatchObject({ name, verdict: 'valid' })
   })
 })
 

@@ -101,7 +101,7 @@ class Follower {
 }
 
 function followersIn(history: readonly HistoryEvent[], calm: Calm): readonly Follower[] {
-  const steps = [...eventsOf(history, 'feed.apply'), ...eventsOf(history, 'feed.resync')].toSorted((a, b) => a.t - b.t)
+  const steps = eventsOf(history, 'feed.apply').toSorted((a, b) => a.t - b.t)
   const ended = new Map(eventsOf(history, 'proc.end').map(({ proc, pinc, t }) => [`${proc} ${pinc}`, t]))
   return [...Map.groupBy(steps, ({ router, stream, pinc }) => `${router} ${stream} ${pinc}`).values()].flatMap(
     (own) => {

@@ -46,10 +46,7 @@ export function livenessCheckers(bounds: Bounds = BOUNDS): readonly Checker[] {
       invariant: 'J5',
       name: 'commit-seen',
       says: 'every map soon has each commit',
-      needs: [
-        ['feed.apply', 'feed.resync'],
-        ['g.commit', 'e.commit'],
-      ],
+      needs: [['feed.apply'], ['g.commit', 'e.commit']],
       check: (history) => checkCommitSeen(history, bounds),
     },
     {
