@@ -1,6 +1,7 @@
 import type { Rules } from '@meridian/data-node/memory'
 import type { Timing } from '@meridian/deploy'
 import type { CeilingStore } from '@meridian/hlc'
+import type { Router } from '@meridian/router'
 import type { StoreRecord, Txn, TxnOutcome } from '@meridian/store'
 import type { MeridianError } from '@meridian/topology'
 import type { Life } from '../kernel/process.ts'
@@ -14,8 +15,8 @@ export interface Asked {
 }
 
 /**
- * A mutant uses these hooks to make the program appear to have a bug. They are between the program and its ports, and
- * in the rules of its replicas. The recorder sees what the program requested and received, as in every other run.
+ * A mutant uses these hooks to make the program appear to have a bug. They are between the program and its ports, around
+ * its routers, and in the rules of its replicas. The recorder sees what the program requested and received, as in every other run.
  */
 export interface Bends {
   readonly timing?: Partial<Timing>
@@ -48,4 +49,6 @@ export interface Bends {
   readonly deafTo?: readonly ('messages' | 'feed' | 'stores')[]
   /** Changes a message for its subscribers; undefined: it is dropped. */
   readonly feed?: (payload: Uint8Array) => Uint8Array | undefined
+  /** Wraps public methods of a client's router, before it has a map. */
+  readonly router?: (router: Router) => void
 }

@@ -165,7 +165,7 @@ export class Processes {
   startClient({ client: name, servers }: RegionPlan, observe: ClientObserver): MeridianClient {
     const sim = this.#sim
     const life = this.#begin(name)
-    return new MeridianClient({
+    const client = new MeridianClient({
       servers: servers.map(addressOf),
       bus: sim.bus.open(life),
       dialling: { transport: transportOf(sim.network, life) },
@@ -177,6 +177,8 @@ export class Processes {
       random: life.random.next,
       observe,
     })
+    sim.bends.router?.(client.router)
+    return client
   }
 
   /** As after SIGKILL or a power failure: `share` of the unsynced data survives. */

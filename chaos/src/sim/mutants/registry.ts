@@ -1,5 +1,6 @@
 import { MeridianError } from '@meridian/topology'
 import { LEASE_MUTANTS } from './lease-mutants.ts'
+import { MAP_MUTANTS } from './map-mutants.ts'
 import { MERGE_MUTANTS } from './merge-mutants.ts'
 import { MOVE_MUTANTS } from './move-mutants.ts'
 import type { Mutant } from './mutant.ts'
@@ -19,6 +20,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SHARD_MUTANTS,
   ...UPKEEP_MUTANTS,
   ...MERGE_MUTANTS,
+  ...MAP_MUTANTS,
 ]
 
 /** @throws MeridianError INVALID_ARGUMENT */

@@ -33,7 +33,7 @@ const model = (of: string, name: string): Elsewhere => ({
 })
 
 /**
- * The kinds of bugs behind I1-I22, I28-I34 and J1-J8. Bugs that cannot be introduced from outside the simulated cluster
+ * The kinds of bugs behind I1-I34 and J1-J8. Bugs that cannot be introduced from outside the simulated cluster
  * are tested where the code is: clocks without a program around them, and the recorder itself.
  */
 export const ROWS: readonly Row[] = [
@@ -112,6 +112,24 @@ export const ROWS: readonly Row[] = [
     mutants: ['duplicates-stay-behind', 'duplicates-in-memory', 'duplicates-trimmed-by-time'],
   },
   { mistake: 'timeout answered as fail', caughtBy: ['I21'], mutants: ['unknown-answered-as-failed'] },
+  {
+    mistake: 'late update applied; older snapshot accepted',
+    caughtBy: ['I23', 'I25'],
+    mutants: ['late-update-applied', 'older-snapshot-accepted'],
+    elsewhere: [model('feed', 'OLDER_SNAPSHOT')],
+  },
+  {
+    mistake: 'feed skips a gap; an update loses a change',
+    caughtBy: ['I24'],
+    mutants: ['applied-over-a-gap', 'change-dropped'],
+    elsewhere: [model('feed', 'NO_GAP')],
+  },
+  {
+    mistake: 'page of another generation; wrong look-up',
+    caughtBy: ['I26'],
+    mutants: ['page-of-another-generation', 'neighbouring-shard', 'leader-cached'],
+  },
+  { mistake: 'ledger counts sent instead of applied', caughtBy: ['I27'], mutants: ['sent-counts-as-applied'] },
   { mistake: 'no heartbeat of the feed', caughtBy: ['J5'], mutants: ['beacon-of-the-past'] },
   {
     mistake: 'no incarnation in the feed',
