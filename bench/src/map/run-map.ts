@@ -5,7 +5,7 @@ import { StreamView } from '@meridian/feed'
 import type { Snapshot, SnapshotSource } from '@meridian/feed'
 import { MemoryBus } from '@meridian/feed/memory'
 import { silentLogger, systemClock } from '@meridian/loop'
-import { RouteMap, Router } from '@meridian/router'
+import { PackedRoute, RouteMap, Router } from '@meridian/router'
 import {
   decodePage,
   EMPTY_KEY,
@@ -99,8 +99,9 @@ export async function runMap({ shards, rounds, progress }: MapBenchOptions): Pro
 function lookups(sample: MapSample, map: RouteMap, array: readonly ShardObject[], rounds: number) {
   const tree = new btree.default<Key, ShardObject>(array.map((shard) => [shard.start, shard]))
   const pair = tree.getPairOrNextLower(EMPTY_KEY)
+  const into = new PackedRoute()
   const route = (key: Key): number => {
-    const found = map.route(KEYSPACE, key)
+    const found = map.route(KEYSPACE, key, into)
     return found.ok ? found.route.leader.length : 0
   }
   const allocated = allocatedBytes(() => lookupNs(sample, route)) / sample.queries.length

@@ -22,6 +22,8 @@ export interface Timing {
   readonly balanceAfterMs?: number
   /** See `RegionTiming.measureEveryMs`, which has the default. `Infinity`: never. */
   readonly measureEveryMs?: number
+  /** See `RegionTiming.admissionsPerS`, which has the default. */
+  readonly admissionsPerS?: number
 }
 
 /** Instead of a duration: what the timer starts is switched off. */
@@ -42,6 +44,7 @@ const timingFields = z.strictObject({
   deleteAfter: durationField.optional(),
   balanceAfter: durationOrNever.optional(),
   measureEvery: durationOrNever.optional(),
+  admissionsPerSecond: z.int().min(100).optional(),
 })
 
 export const timingField = timingFields.transform((texts, context): Timing => {
@@ -55,6 +58,7 @@ export const timingField = timingFields.transform((texts, context): Timing => {
     ...(texts.deleteAfter === undefined ? {} : { deleteAfterMs: texts.deleteAfter }),
     ...(texts.balanceAfter === undefined ? {} : { balanceAfterMs: texts.balanceAfter }),
     ...(texts.measureEvery === undefined ? {} : { measureEveryMs: texts.measureEvery }),
+    ...(texts.admissionsPerSecond === undefined ? {} : { admissionsPerS: texts.admissionsPerSecond }),
   }
   const message = renewalComplaint(timing)
   if (message !== undefined) context.issues.push({ code: 'custom', message, path: ['regionRenew'], input: texts })

@@ -67,7 +67,7 @@ export const GLOBAL_MIRROR_PREFIXES = [
 export class GlobalView implements Disposable {
   readonly #mirror: Mirror
   readonly #unsubscribe: () => void
-  readonly #listeners = new Set<() => void>()
+  readonly #listeners = new Set<(ranges: readonly RangeId[]) => void>()
   readonly #map = new GlobalMap()
   readonly #journal = new Map<OperationId, JournalEntry>()
   readonly #drained = new Set<RegionId>()
@@ -81,11 +81,13 @@ export class GlobalView implements Disposable {
 
   constructor(mirror: Mirror) {
     this.#mirror = mirror
+    this.#map.apply(mirror.list('/'))
     this.#apply([...mirror.list('/')])
     this.#unsubscribe = mirror.subscribe((event: MirrorEvent) => {
       if (event.changes.length === 0) return
+      const ranges = this.#map.apply(event.changes)
       this.#apply(event.changes)
-      for (const listener of this.#listeners) listener()
+      for (const listener of this.#listeners) listener(ranges)
     })
   }
 
@@ -164,7 +166,7 @@ export class GlobalView implements Disposable {
   }
 
   range(id: RangeId): RangeDescriptor | undefined {
-    return this.#map.ranges.byId(id)
+    return this.#map.range(id)
   }
 
   /** The stored record of a key, for its mod revision. */
@@ -172,8 +174,8 @@ export class GlobalView implements Disposable {
     return this.#mirror.get(key)
   }
 
-  /** Calls `listener` after each change of anything that the mirror follows. `listener` must not throw. */
-  subscribe(listener: () => void): () => void {
+  /** Calls `listener` after each change of anything that the mirror follows, with the ranges that came, changed or went. It must not throw. */
+  subscribe(listener: (ranges: readonly RangeId[]) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
@@ -183,7 +185,6 @@ export class GlobalView implements Disposable {
   }
 
   #apply(changes: readonly { readonly key: string; readonly value: Uint8Array | undefined }[]): void {
-    this.#map.apply(changes)
     const openings = changes.filter(({ key }) => key.startsWith(OPENING_PREFIX))
     if (openings.length > 0) {
       const next = new Map(this.#openings)

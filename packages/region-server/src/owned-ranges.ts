@@ -26,13 +26,9 @@ export function ownedRanges(
     },
     opened: (ids, signal) => forgetOpenings(store, ids, signal),
     // The view also changes with every renewal of a region lease.
-    subscribe: (listener) => {
-      let seen = view.ranges
-      return view.subscribe(() => {
-        if (view.ranges === seen) return
-        seen = view.ranges
-        listener()
-      })
-    },
+    subscribe: (listener) =>
+      view.subscribe((ids) => {
+        if (ids.length > 0) listener(ids)
+      }),
   }
 }

@@ -223,7 +223,7 @@ async function open(
     wallMs,
     log,
   })
-  const assignments = new Assignments({ view: regionView, region, ranges, others }, clock)
+  const assignments = new Assignments({ view: regionView, region, ranges, others }, clock, timing.admissionsPerS)
   const sightOf = regionSights({ region, regionView, router })
   const merger = new ShardMerger({ region, globalView, regionView, ownership, sightOf, pool, clock, random, log })
   const users = running.use(ports.openUsers?.())
@@ -304,7 +304,7 @@ async function open(
     audit,
     controller,
     others,
-    registry: new NodeRegistry({ region, store: regionStore, writer }),
+    registry: new NodeRegistry({ region, store: regionStore, view: regionView, writer }),
     assignments: (node, abort, digest) => assignments.follow(node, AbortSignal.any([abort, closing]), digest),
     clusterVersion: () => globalView.clusterVersion,
     copyProgress: (abort) => askCopyProgress({ view: regionView, positions, clock, log }, abort),

@@ -1,7 +1,7 @@
 import type { OtherRegions } from '@meridian/region'
-import { nodeId, rangeId, regionId, shardId } from '@meridian/topology'
-import type { NodeRecord, Page, Shard } from '@meridian/topology'
-import { rangeSample } from '@meridian/topology/testing'
+import { nodeId, rangeId, regionId } from '@meridian/topology'
+import type { NodeRecord, Page } from '@meridian/topology'
+import { pageSample, rangeSample } from '@meridian/topology/testing'
 import { expect, test } from 'vitest'
 import { standbyFactsOf } from './standby-facts.ts'
 import type { StandbySources } from './standby-facts.ts'
@@ -9,14 +9,10 @@ import type { StandbySources } from './standby-facts.ts'
 const [US, EU] = [regionId('us'), regionId('eu')]
 const ID = rangeId(1)
 
-/** `abc de`: one shard on the nodes a, b and c, and one on d and e. `abd|abc`: it changes from the second set. */
+/** `abc de`: one shard on the nodes a, b and c, and one on d and e. */
 function copyOn(text: string, change: Partial<Page> = {}): Page {
-  const shards = text.split(' ').map((sets, at) => {
-    const [replicas = [], prior] = sets.split('|').map((set) => set.split('').map(nodeId))
-    const joint = prior === undefined ? {} : { change: { kind: 'joint', prior } }
-    return { shardId: shardId(ID, at), status: 'leaderless', replicas, ...joint } as unknown as Shard
-  })
-  return { rangeId: ID, role: 'standby', generation: rangeSample(1).generation, shards, ...change } as Page
+  const shards = text.split(' ').map((set) => ({ replicas: set.split('').map(nodeId) }))
+  return pageSample(ID, shards, { role: 'standby', ...change })
 }
 
 /** Nodes a to f of a region, of which these are down. */
@@ -58,12 +54,6 @@ test.each<[string, Page | undefined, Partial<StandbySources>, object]>([
   ['each shard has lost one node', copyOn('abc def'), { nodesOf: () => nodes('ad') }, { hasPage: true }],
   ['one shard has no quorum', copyOn('abc def'), { nodesOf: () => nodes('ab') }, { hasPage: true, stopped: 'some' }],
   ['no shard has a quorum', copyOn('abc abd'), { nodesOf: () => nodes('ab') }, { hasPage: true, stopped: 'all' }],
-  [
-    'an earlier set has no quorum',
-    copyOn('cde|abc'),
-    { nodesOf: () => nodes('ab') },
-    { hasPage: true, stopped: 'all' },
-  ],
   ['its nodes are not known yet', copyOn('xyz'), { nodesOf: () => undefined }, { hasPage: true }],
   [
     'most nodes of the region are down',

@@ -1,6 +1,6 @@
-import { nodeId, shardId } from '@meridian/topology'
-import type { NodeRecord, Page, RangeDescriptor, RangeId } from '@meridian/topology'
-import { rangeSample } from '@meridian/topology/testing'
+import { nodeId } from '@meridian/topology'
+import type { NodeRecord, RangeDescriptor, RangeId } from '@meridian/topology'
+import { pageSample, rangeSample } from '@meridian/topology/testing'
 import { expect, test } from 'vitest'
 import { hasStopped, STOPPED_MS_MAX } from './stopped-region.ts'
 import type { RegionSources } from './stopped-region.ts'
@@ -17,13 +17,13 @@ const nodes = (text: string): NodeRecord[] =>
     return { nodeId: nodeId(each.slice(0, 1)), ...state } as NodeRecord
   })
 
-/** One shard of each range, on these nodes. */
+/** One shard of each range, on these nodes. `abd|abc`: it changes from the second set. */
 function pages(on: Readonly<Record<number, string>>): RegionSources['pages'] {
   const stored = new Map(
-    Object.entries(on).map(([id, replicas]) => {
+    Object.entries(on).map(([id, sets]) => {
       const range = Number(id) as RangeId
-      const shard = { shardId: shardId(range, 0), replicas: replicas.split('').map(nodeId) }
-      return [range, { page: { role: 'owner', shards: [shard] } as unknown as Page }]
+      const [replicas = [], prior] = sets.split('|').map((set) => set.split('').map(nodeId))
+      return [range, { page: pageSample(range, [{ replicas, ...(prior && { change: { kind: 'joint', prior } }) }]) }]
     }),
   )
   return stored as unknown as RegionSources['pages']
@@ -37,6 +37,7 @@ const alone = rangeSample(1, { standbys: [] })
 test.each<[boolean, string, RangeDescriptor[], string, Record<number, string>]>([
   [true, 'all nodes are down', [followed, other], 'a- b- c-', { 1: 'abc', 2: 'abc' }],
   [true, 'no shard has a quorum', [followed, manual], 'a b- c-', { 1: 'abc', 2: 'abc' }],
+  [true, 'an earlier set has no quorum', [followed], 'a b- c- d', { 1: 'abd|abc' }],
   [false, 'all nodes are up', [followed], 'a b c', { 1: 'abc' }],
   [false, 'one node is down', [followed], 'a b c-', { 1: 'abc' }],
   [false, 'the last node has only just died', [followed], 'a- b- c~', { 1: 'abc' }],

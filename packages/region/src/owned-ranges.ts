@@ -33,8 +33,8 @@ export interface OwnedRanges {
    * yet.
    */
   isLost(range: RangeDescriptor): boolean
-  /** Calls `listener` after each change. Returns a function that ends the subscription. */
-  subscribe(listener: () => void): () => void
+  /** Calls `listener` after each change, with the ranges that came, changed or went. Returns a function that ends the subscription. */
+  subscribe(listener: (changed: readonly RangeId[]) => void): () => void
 }
 
 /** Replicas that each shard of a page is to have. */

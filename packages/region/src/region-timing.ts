@@ -28,6 +28,8 @@ export interface RegionTiming {
   readonly balanceEveryMs: number
   /** Pause between two measurements of the load. What depends on load waits for a number of them. `Infinity`: never. */
   readonly measureEveryMs: number
+  /** Nodes per second whose streams of assignments one server opens. In a storm of reconnects, the others wait in line. */
+  readonly admissionsPerS: number
 }
 
 export const REGION_TIMING: RegionTiming = {
@@ -44,6 +46,7 @@ export const REGION_TIMING: RegionTiming = {
   balanceAfterMs: 60_000,
   balanceEveryMs: 1000,
   measureEveryMs: 10_000,
+  admissionsPerS: 3000,
 }
 
 export const RegionLimits = {
@@ -51,7 +54,7 @@ export const RegionLimits = {
   renewalsWaitingMax: 16_384,
   /** Pages written in one transaction. */
   pagesPerTxnMax: 32,
-  /** Approximate number of shards that change in one plan. Planning them takes about 10 ms. */
+  /** Approximate number of shards that change in one plan, or one transaction. To plan or apply them takes about 10 ms. */
   shardsPerPlanMax: 512,
   /**
    * Pages of one adoption (a split or merge is adopted at once). Guards and operations stay below 128, etcd's limit.

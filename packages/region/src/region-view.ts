@@ -4,16 +4,17 @@ import type { Mirror, MirrorEvent } from '@meridian/store/mirror'
 import type { StoreRecord } from '@meridian/store'
 import {
   AUDIT_KEY,
+  changedPlaces,
   decodeNode,
   EarlyDecoder,
+  factsOf,
   NODE_PREFIX,
-  pageOfPacked,
+  packedOf,
   PackedPage,
   PAGE_PREFIX,
+  pageOfPacked,
   RENEWALS_KEY,
   shardAt,
-  shardToken,
-  tokensEqual,
   UnreadableRecords,
 } from '@meridian/topology'
 import type {
@@ -21,6 +22,7 @@ import type {
   KeyspaceName,
   NodeEpoch,
   NodeId,
+  NodeLoads,
   NodeRecord,
   OperationId,
   Page,
@@ -34,11 +36,11 @@ import type { BalanceRecord } from './balance/balance-record.ts'
 import { IntervalIndex } from './pages/interval-index.ts'
 import type { Interval } from './pages/interval-index.ts'
 import { PageDirectory } from './pages/page-directory.ts'
-import { changedPlaces, factsOf } from './pages/page-facts.ts'
 import { decodeMove, MOVE_PREFIX } from './replica-move/move-record.ts'
 import type { ReplicaMove } from './replica-move/move-record.ts'
 import { decodeRenewals } from './node-leases/renewals.ts'
 import type { Renewals } from './node-leases/renewals.ts'
+import { ShardCounts } from './pages/shard-counts.ts'
 
 /** Prefixes of E that a mirror must follow for this view. They include everything that the region publishes. */
 export const REGION_VIEW_PREFIXES = [
@@ -50,8 +52,8 @@ export const REGION_VIEW_PREFIXES = [
   AUDIT_KEY,
 ] as const
 
-/** Pages read in one turn of the event loop. Each takes less than 1 ms. */
-const PAGES_PER_TURN = 8
+/** Pages read in one turn of the event loop. Each takes about 0.1 ms. */
+const PAGES_PER_TURN = 64
 
 /** @throws Error if a shard of it cannot be read */
 function readPage(bytes: Uint8Array): Page {
@@ -63,6 +65,11 @@ function readPage(bytes: Uint8Array): Page {
 export interface StoredPage {
   readonly page: Page
   readonly modRevision: Revision
+}
+
+export interface ShardLocation {
+  readonly stored: StoredPage
+  readonly index: number
 }
 
 export interface StoredNode {
@@ -94,6 +101,8 @@ export interface RegionViewEvent {
   readonly pages: readonly RangeId[]
   /** The previous versions of `pages`, as far as there were any. */
   readonly replaced: readonly Page[]
+  /** Of each of those, the shards that differ now. Undefined: see `PackedPage.changedSince`, or the page is gone. */
+  readonly places: readonly (readonly number[] | undefined)[]
   readonly nodes: readonly NodeId[]
   readonly removals: readonly Removal[]
 }
@@ -116,6 +125,9 @@ export class RegionView implements Disposable {
   readonly #listeners = new Set<(event: RegionViewEvent) => void>()
   readonly #openedMs: number
   readonly #directory = new PageDirectory()
+  readonly #counts = new ShardCounts()
+  /** Replicas held and shards led per node, now. */
+  readonly load: NodeLoads = this.#counts.loads((id) => this.#nodes.get(id)?.node)
   #byKey: IntervalIndex<Interval & Pick<Page, 'rangeId'>> | undefined
   #nodeRecords: readonly NodeRecord[] | undefined
   #renewalsMs = 0
@@ -190,14 +202,22 @@ export class RegionView implements Disposable {
   }
 
   /** The page of a shard, and its position there. If two pages have the shard, the higher generation counts. */
-  shard(id: ShardId): { readonly stored: StoredPage; readonly index: number; readonly shard: Shard } | undefined {
-    let best: { stored: StoredPage; index: number; shard: Shard } | undefined
-    for (const stored of this.#stored(this.#directory.ofShard(id))) {
-      if (best !== undefined && best.stored.page.generation >= stored.page.generation) continue
-      const index = stored.page.packed?.indexOf(id)
-      if (index !== undefined) best = { stored, index, shard: shardAt(stored.page, index) }
+  locate(id: ShardId): ShardLocation | undefined {
+    let best: ShardLocation | undefined
+    for (const range of this.#directory.ofShard(id)) {
+      const stored = this.#pages.get(range)
+      if (stored === undefined || (best !== undefined && best.stored.page.generation >= stored.page.generation))
+        continue
+      const index = packedOf(stored.page).indexOf(id)
+      if (index !== undefined) best = { stored, index }
     }
     return best
+  }
+
+  /** As `locate`, with the shard. */
+  shard(id: ShardId): (ShardLocation & { readonly shard: Shard }) | undefined {
+    const found = this.locate(id)
+    return found && { stored: found.stored, index: found.index, shard: shardAt(found.stored.page, found.index) }
   }
 
   /** The pages that hold a key. There may be more than one while a split or merge is being adopted. */
@@ -294,6 +314,7 @@ export class RegionView implements Disposable {
         if (page === undefined) this.#pages.delete(id)
         else this.#pages.set(id, { page, modRevision })
         this.#directory.replace(old?.page, page)
+        this.#counts.replace(old?.page, page)
         if (old?.page.start !== page?.start || old?.page.end !== page?.end) this.#byKey = undefined
         pages.push(id)
       } else if (key.startsWith(NODE_PREFIX)) {
@@ -313,9 +334,13 @@ export class RegionView implements Disposable {
       } else if (key === RENEWALS_KEY) this.#noteRenewals(this.#unreadable.read(key, value, decodeRenewals), revision)
     }
     if (nodes.length > 0) this.#nodeRecords = undefined
-    const removals = this.#removalsOf(before, pages, revision)
+    const places = before.map((old) => {
+      const page = this.#pages.get(old.rangeId)?.page
+      return page && changedPlaces(old, page)
+    })
+    const removals = this.#removalsOf(before, places, revision)
     for (const removal of removals) this.#removed.set(removal.nodeId, revision)
-    return { revision, pages, replaced: before, nodes, removals }
+    return { revision, pages, replaced: before, places, nodes, removals }
   }
 
   #noteRenewals(next: Renewals | undefined, revision: Revision): void {
@@ -330,33 +355,20 @@ export class RegionView implements Disposable {
   }
 
   /** Compares by shard id and not by page, because a split or merge moves shards between pages. */
-  #removalsOf(before: readonly Page[], changed: readonly RangeId[], revision: Revision): Removal[] {
-    if (before.length === 0) return []
-    const places = before.map((page) => changedPlaces(page, this.#pages.get(page.rangeId)?.page))
-    const isInPlace = before.length === changed.length && !places.includes(undefined)
-    const shardsOf = (page: Page, at: number): readonly Shard[] =>
-      (isInPlace ? places[at]?.map((place) => shardAt(page, place)) : undefined) ?? page.shards
-    const now = new Map<ShardId, { page: Page; shard: Shard }>()
-    for (const [at, id] of changed.entries()) {
-      const page = this.#pages.get(id)?.page
-      if (page === undefined) continue
-      for (const shard of shardsOf(page, at)) {
-        const other = now.get(shard.shardId)
-        if (other === undefined || other.page.generation < page.generation) {
-          now.set(shard.shardId, { page, shard })
-        }
-      }
-    }
+  #removalsOf(before: readonly Page[], places: RegionViewEvent['places'], revision: Revision): Removal[] {
     const removals: Removal[] = []
     for (const [at, page] of before.entries()) {
-      for (const shard of shardsOf(page, at)) {
+      const old = packedOf(page)
+      for (const index of places[at] ?? Array(old.count).keys()) {
+        const shard = old.placement(index)
         if (shard.status !== 'assigned') continue
-        const next = now.get(shard.shardId)
+        const shardId = old.shardId(index)
+        const now = this.locate(shardId)
+        const next = now && packedOf(now.stored.page).placement(now.index)
         // Under another token, even the same leader counts as removed: after a new listing, another node may have led.
-        const kept =
-          next?.shard.status === 'assigned' && tokensEqual(shardToken(page, shard), shardToken(next.page, next.shard))
-        if (kept) continue
-        removals.push({ shardId: shard.shardId, nodeId: shard.leader, nodeEpoch: shard.leaderNodeEpoch, revision })
+        const isKept =
+          next?.status === 'assigned' && next.epoch === shard.epoch && now?.stored.page.generation === page.generation
+        if (!isKept) removals.push({ shardId, nodeId: shard.leader, nodeEpoch: shard.leaderNodeEpoch, revision })
       }
     }
     return removals

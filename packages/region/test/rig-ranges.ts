@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import {
   generation,
   keyOfText,
@@ -60,7 +61,7 @@ export class RigRanges implements OwnedRanges {
   readonly lost = new Set<RangeId>()
   /** Number of linearizable reads of G. */
   reads = 0
-  readonly #listeners = new Set<() => void>()
+  readonly #listeners = new Set<(changed: readonly RangeId[]) => void>()
 
   get revision(): Revision {
     return this.#revision as Revision
@@ -108,9 +109,12 @@ export class RigRanges implements OwnedRanges {
   }
 
   #change(ranges: Iterable<RangeDescriptor>): void {
+    const before = this.#ranges
     this.#ranges = new Map([...ranges].map((each) => [each.rangeId, each]))
+    const ids = new Set([...before.keys(), ...this.#ranges.keys()])
+    const changed = [...ids].filter((id) => !isDeepStrictEqual(before.get(id), this.#ranges.get(id)))
     this.#revision += 1n
-    for (const listener of this.#listeners) listener()
+    for (const listener of this.#listeners) listener(changed)
   }
 
   ranges(): Iterable<RangeDescriptor> {
@@ -129,7 +133,7 @@ export class RigRanges implements OwnedRanges {
     return [...this.#ranges.values()].find((each) => each.keyspace === keyspace && rangeContains(each, key))
   }
 
-  subscribe(listener: () => void): () => void {
+  subscribe(listener: (changed: readonly RangeId[]) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }

@@ -79,7 +79,7 @@ export class RigServer implements AsyncDisposable {
     this.#mirror = mirror
     this.view = view
     this.#assignments = new Assignments({ view: this.view, region: EU, ranges, others }, clock)
-    this.registry = new NodeRegistry({ region: EU, store, writer })
+    this.registry = new NodeRegistry({ region: EU, store, view, writer })
     this.controller = new RegionController({
       region: EU,
       store,

@@ -1,4 +1,5 @@
 export { RouteMap } from './map.ts'
+export { PackedRoute } from './packed-route.ts'
 export type { RegionMap } from './region-map.ts'
 export { RouteChanges } from './route-changes.ts'
 export type { IntervalRoute } from './route-changes.ts'

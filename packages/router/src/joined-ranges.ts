@@ -1,43 +1,54 @@
-import type { Key, KeyspaceRanges, PackedPage, RangeDescriptor, RegionId } from '@meridian/topology'
+import { EMPTY_KEY, lastAtOrBelow } from '@meridian/topology'
+import type { Key, RangeDescriptor, RegionId } from '@meridian/topology'
+import { KeyTable, want } from './key-table.ts'
 import type { RegionMap } from './region-map.ts'
+import type { IndexedPage } from './indexed-page.ts'
 
-/** A range and what the map of its owner region has for it. */
-export interface JoinedRange {
-  readonly range: RangeDescriptor
-  readonly regional: RegionMap
-  /** Undefined if there is none of the range's generation. */
-  readonly page: PackedPage | undefined
-  /** The changes of the region that `page` takes into account. */
-  readonly changes: number
-}
-
-/** The ranges of a keyspace, each joined with its page at the first look-up after a change of the region. */
+/** The ranges of a keyspace, each joined with its page at the first look-up that needs it. */
 export class JoinedRanges {
-  readonly ranges: KeyspaceRanges
-  readonly #joined: (JoinedRange | undefined)[]
+  readonly ranges: readonly RangeDescriptor[]
+  readonly #pages: (IndexedPage | undefined)[]
   readonly #regionOf: (region: RegionId) => RegionMap
+  #table: KeyTable | undefined
+  /** Look-ups that may still search the list itself. Ranges may change again before a table has paid for itself. */
+  #searches: number
 
-  constructor(ranges: KeyspaceRanges, regionOf: (region: RegionId) => RegionMap) {
+  /** @param ranges in key order */
+  constructor(ranges: readonly RangeDescriptor[], regionOf: (region: RegionId) => RegionMap) {
     this.ranges = ranges
-    this.#joined = Array.from(ranges.sorted, () => undefined)
+    this.#pages = new Array<undefined>(ranges.length).fill(undefined)
     this.#regionOf = regionOf
+    this.#searches = ranges.length
   }
 
-  /** Undefined if `key` belongs to no range. */
-  find(key: Key): JoinedRange | undefined {
-    const index = this.ranges.indexOf(key)
-    const known = this.#joined[index]
-    return known !== undefined && known.changes === known.regional.changes ? known : this.#join(index)
+  startOf(index: number): Key {
+    return this.ranges[index]?.start ?? EMPTY_KEY
   }
 
-  #join(index: number): JoinedRange | undefined {
-    const range = this.ranges.sorted[index]
-    if (range === undefined) return undefined
-    const regional = this.#regionOf(range.owner)
-    const page = regional.pages.packed(range.rangeId)
-    const isServed = page?.generation === range.generation
-    const joined = { range, regional, page: isServed ? page : undefined, changes: regional.changes }
-    this.#joined[index] = joined
-    return joined
+  /** The page of the range that has `key`, if it has the generation of the range. It can then be searched for `key`. */
+  find(key: Key): IndexedPage | undefined {
+    if (this.#table === undefined && (this.#searches -= 1) === 0 && this.ranges[0]?.start === EMPTY_KEY)
+      this.#table = new KeyTable(
+        this.ranges.map(({ start }) => start),
+        EMPTY_KEY,
+      )
+    want(key)
+    const index = this.#table?.find(key, this) ?? lastAtOrBelow(this.ranges, key)
+    const known = this.#pages[index]
+    return known?.isCurrent === true ? known : this.#join(index, key)
+  }
+
+  #join(index: number, key: Key): IndexedPage | undefined {
+    const range = this.ranges[index]
+    if (range === undefined || (range.end !== EMPTY_KEY && key >= range.end)) return undefined
+    const { pages } = this.#regionOf(range.owner)
+    const packed = pages.packed(range.rangeId)
+    if (packed?.generation !== range.generation || packed.start !== range.start || packed.end !== range.end)
+      return undefined
+    const page = pages.indexed(range.rangeId)
+    // If the record of the next range cannot be read, its keys come here too.
+    if (range.end === this.startOf(index + 1)) this.#pages[index] = page
+    want(key)
+    return page
   }
 }

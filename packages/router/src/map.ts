@@ -1,9 +1,8 @@
-import { compareTokens, GlobalMap, numberedNode, token } from '@meridian/topology'
+import { compareTokens, GlobalMap, nodeNumber, token } from '@meridian/topology'
 import type { Key, KeyspaceName, RegionId, Token } from '@meridian/topology'
 import type { ShardRecord } from '@meridian/protocol'
 import { AdoptedRecords } from './adopted-records.ts'
 import { JoinedRanges } from './joined-ranges.ts'
-import type { JoinedRange } from './joined-ranges.ts'
 import { PackedRoute } from './packed-route.ts'
 import { RegionMap } from './region-map.ts'
 import type { Route, RouteResult } from './route.ts'
@@ -19,6 +18,7 @@ export class RouteMap {
   readonly #regions = new Map<RegionId, RegionMap>()
   readonly #joined = new Map<KeyspaceName, JoinedRanges>()
   readonly #adopted: AdoptedRecords
+  readonly #regionOf = (region: RegionId): RegionMap => this.region(region)
 
   /** @param nowMs a monotonic clock */
   constructor(nowMs = () => performance.now()) {
@@ -34,12 +34,13 @@ export class RouteMap {
     return map
   }
 
-  route(keyspace: KeyspaceName, key: Key): RouteResult {
+  /** @param into is filled, if the map has a route. Default: a new object */
+  route(keyspace: KeyspaceName, key: Key, into = new PackedRoute()): RouteResult {
     const adopted = this.#adopted.find(keyspace, key)
-    if (adopted === undefined) return this.#mapped(keyspace, key)
+    if (adopted === undefined) return this.#mapped(keyspace, key, into)
     const known = this.#tokenOf(keyspace, key)
     const isNewer = known === undefined || compareTokens(adopted.token, known) > 0
-    return isNewer ? { ok: true, route: adopted } : this.#mapped(keyspace, key)
+    return isNewer ? { ok: true, route: adopted } : this.#mapped(keyspace, key, into)
   }
 
   /**
@@ -57,7 +58,7 @@ export class RouteMap {
       for (const replica of page.shard(shard).replicas) {
         const node = regional.nodes.get(replica)
         if (node?.status !== 'up' || node.address === '') continue
-        routes.push(new PackedRoute(range, regional.region, page, shard, replica, node.address))
+        routes.push(new PackedRoute().set(regional.region, page, shard, nodeNumber(replica), node.address))
       }
     }
     return routes
@@ -70,10 +71,6 @@ export class RouteMap {
 
   /** Call this after each change of the maps. */
   changed(): void {
-    this.#prune()
-  }
-
-  #prune(): void {
     this.#adopted.prune((keyspace, key) => this.#tokenOf(keyspace, key))
   }
 
@@ -82,33 +79,36 @@ export class RouteMap {
    * this is a token just below all tokens of that generation. So records of earlier generations are no longer used.
    */
   #tokenOf(keyspace: KeyspaceName, key: Key): Token | undefined {
-    const found = this.#find(keyspace, key)
-    if (found === undefined) return undefined
-    const { range, page } = found
-    return page === undefined ? token(range.generation, 0) : page.token(page.find(key))
+    const page = this.#joinedRanges(keyspace).find(key)
+    if (page !== undefined) return page.packed.token(page.indexOf(page.find(key, page.packed)))
+    const range = this.global.ranges.find(keyspace, key)
+    return range && token(range.generation, 0)
   }
 
-  #mapped(keyspace: KeyspaceName, key: Key): RouteResult {
-    const found = this.#find(keyspace, key)
-    if (found === undefined) return { ok: false, reason: 'keyspace-unknown', region: undefined }
-    const { range, regional, page } = found
-    const { region } = regional
-    if (page === undefined) return { ok: false, reason: range.status === 'vacant' ? 'vacant' : 'in-transition', region }
-    const shard = page.find(key)
-    const leader = page.leaderNumber(shard)
-    const address = leader === undefined ? undefined : regional.nodes.address(leader)
-    if (leader === undefined || address === undefined) return { ok: false, reason: 'leaderless', region }
-    return { ok: true, route: new PackedRoute(range, region, page, shard, numberedNode(leader), address) }
+  #mapped(keyspace: KeyspaceName, key: Key, into: PackedRoute): RouteResult {
+    const page = this.#joinedRanges(keyspace).find(key)
+    if (page === undefined) return this.#missing(keyspace, key)
+    const { packed, region, nodes } = page
+    const found = page.find(key, packed)
+    const leader = page.labelOf(found) - 1
+    const address = leader < 0 ? undefined : nodes.address(leader)
+    if (address === undefined) return { ok: false, reason: 'leaderless', region }
+    return into.set(region, packed, page.indexOf(found), leader, address)
   }
 
-  #find(keyspace: KeyspaceName, key: Key): JoinedRange | undefined {
-    const ranges = this.global.ranges.of(keyspace)
-    let joined = this.#joined.get(keyspace)
-    if (joined?.ranges !== ranges) {
-      joined = ranges === undefined ? undefined : new JoinedRanges(ranges, (region) => this.region(region))
-      if (joined === undefined) this.#joined.delete(keyspace)
-      else this.#joined.set(keyspace, joined)
-    }
-    return joined?.find(key)
+  #missing(keyspace: KeyspaceName, key: Key): RouteResult {
+    const range = this.global.ranges.find(keyspace, key)
+    if (range === undefined) return { ok: false, reason: 'keyspace-unknown', region: undefined }
+    return { ok: false, reason: range.status === 'vacant' ? 'vacant' : 'in-transition', region: range.owner }
+  }
+
+  #joinedRanges(keyspace: KeyspaceName): JoinedRanges {
+    const ranges = this.global.ranges.list(keyspace)
+    const known = this.#joined.get(keyspace)
+    if (known?.ranges === ranges) return known
+    const joined = new JoinedRanges(ranges, this.#regionOf)
+    if (ranges.length === 0) this.#joined.delete(keyspace)
+    else this.#joined.set(keyspace, joined)
+    return joined
   }
 }

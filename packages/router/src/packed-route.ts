@@ -1,34 +1,42 @@
-import type { Key, KeyspaceName, NodeId, PackedPage, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
-import type { ShardId, Token } from '@meridian/topology'
+import { numberedNode } from '@meridian/topology'
+import type { Key, KeyspaceName, NodeId, PackedPage, RangeId, RegionId, ShardId, Token } from '@meridian/topology'
 import type { Route } from './route.ts'
 
-/** A route to a shard of the map. It reads each field out of the page when it is asked for: most callers need only some. */
+/**
+ * A route to a shard of the map, and the result that has it. It reads each field out of the page when it is asked for: most callers
+ * need only some. A caller that keeps no routes can give the same object to each look-up, which then allocates nothing.
+ */
 export class PackedRoute implements Route {
-  readonly leader: NodeId
-  readonly address: string
-  readonly #range: RangeDescriptor
-  readonly #region: RegionId
-  readonly #page: PackedPage
-  readonly #shard: number
+  address = ''
+  #region = '' as RegionId
+  #page: PackedPage | undefined
+  #shard = 0
+  #node = 0
 
-  constructor(
-    range: RangeDescriptor,
-    region: RegionId,
-    page: PackedPage,
-    shard: number,
-    leader: NodeId,
-    address: string,
-  ) {
-    this.leader = leader
-    this.address = address
-    this.#range = range
+  /** For the map. @param node as `nodeNumber` tells it */
+  set(region: RegionId, page: PackedPage, shard: number, node: number, address: string): this {
     this.#region = region
     this.#page = page
     this.#shard = shard
+    this.#node = node
+    this.address = address
+    return this
+  }
+
+  get ok(): true {
+    return true
+  }
+
+  get route(): Route {
+    return this
+  }
+
+  get leader(): NodeId {
+    return numberedNode(this.#node)
   }
 
   get keyspace(): KeyspaceName {
-    return this.#range.keyspace
+    return this.#packed.keyspace
   }
 
   get region(): RegionId {
@@ -36,22 +44,27 @@ export class PackedRoute implements Route {
   }
 
   get rangeId(): RangeId {
-    return this.#range.rangeId
+    return this.#packed.rangeId
   }
 
   get shardId(): ShardId {
-    return this.#page.shardId(this.#shard)
+    return this.#packed.shardId(this.#shard)
   }
 
   get start(): Key {
-    return this.#page.startOf(this.#shard)
+    return this.#packed.startOf(this.#shard)
   }
 
   get end(): Key {
-    return this.#page.endOf(this.#shard)
+    return this.#packed.endOf(this.#shard)
   }
 
   get token(): Token {
-    return this.#page.token(this.#shard)
+    return this.#packed.token(this.#shard)
+  }
+
+  get #packed(): PackedPage {
+    if (this.#page === undefined) throw new Error('no look-up has filled this route')
+    return this.#page
   }
 }

@@ -1,29 +1,35 @@
-import { NODE_PREFIX, nodeKey, PAGE_PREFIX, pageKey } from '@meridian/topology'
-import type { RegionId } from '@meridian/topology'
+import { NODE_PREFIX, PAGE_PREFIX } from '@meridian/topology'
+import type { NodeId, RangeId, RegionId } from '@meridian/topology'
 import { StoredNodes } from './stored-nodes.ts'
 import { StoredPages } from './stored-pages.ts'
 
 /** The stream of one region: its pages by range, its nodes by id. */
 export class RegionMap {
   readonly region: RegionId
-  readonly pages = new StoredPages()
+  readonly pages: StoredPages
   readonly nodes = new StoredNodes()
-  #changes = 0
+  readonly #changed = new Set<RangeId>()
+  #hasMoved = false
 
   constructor(region: RegionId) {
     this.region = region
+    this.pages = new StoredPages(region, this.nodes)
   }
 
-  /** Rises with every change. A reader that saw this number has seen all changes up to it. */
-  get changes(): number {
-    return this.#changes
+  /**
+   * The ranges whose pages have changed since the last call. Undefined if a node came or has another address: that can concern any
+   * range. Only one reader may call it.
+   */
+  takeChanges(): RangeId[] | undefined {
+    const changed = this.#hasMoved ? undefined : [...this.#changed]
+    this.#changed.clear()
+    this.#hasMoved = false
+    return changed
   }
 
   /** Replaces everything with the records of a snapshot. What is equal is kept, because a region is large. */
   reset(records: ReadonlyMap<string, Uint8Array>): void {
-    this.#changes += 1
-    this.pages.retain((id) => records.has(pageKey(id)))
-    this.nodes.retain((id) => records.has(nodeKey(id)))
+    for (const key of [...this.pages.keys(), ...this.nodes.keys()]) if (!records.has(key)) this.put(key, undefined)
     for (const [key, value] of records) this.put(key, value)
   }
 
@@ -34,8 +40,10 @@ export class RegionMap {
    * @param value undefined if the record was deleted
    */
   put(key: string, value: Uint8Array | undefined): void {
-    this.#changes += 1
-    if (key.startsWith(PAGE_PREFIX)) this.pages.put(key, value)
-    else if (key.startsWith(NODE_PREFIX)) this.nodes.put(key, value)
+    if (key.startsWith(PAGE_PREFIX)) {
+      const id = Number(key.slice(PAGE_PREFIX.length)) as RangeId
+      if (this.pages.put(id, value)) this.#changed.add(id)
+    } else if (key.startsWith(NODE_PREFIX) && this.nodes.put(key.slice(NODE_PREFIX.length) as NodeId, value))
+      this.#hasMoved = true
   }
 }

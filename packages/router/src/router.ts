@@ -6,6 +6,7 @@ import type { ShardRecord } from '@meridian/protocol'
 import { GLOBAL_STREAM, regionStream, START_POSITION, streamRegion } from '@meridian/topology'
 import type { Key, KeyspaceName, Position, RegionId, StreamId } from '@meridian/topology'
 import { RouteMap } from './map.ts'
+import type { PackedRoute } from './packed-route.ts'
 import type { Route, RouteResult } from './route.ts'
 
 export interface RouterOptions {
@@ -66,9 +67,9 @@ export class Router implements AsyncDisposable {
     await within(Promise.all([...this.#followers.values()].map((follower) => follower.synced)), signal)
   }
 
-  /** Reads memory only; takes about a microsecond. */
-  route(keyspace: KeyspaceName, key: Key): RouteResult {
-    return this.#map.route(keyspace, key)
+  /** Reads memory only. @param into see `PackedRoute` */
+  route(keyspace: KeyspaceName, key: Key, into?: PackedRoute): RouteResult {
+    return this.#map.route(keyspace, key, into)
   }
 
   /** Reads memory only. One route for each replica of the key's shard that is up, for stale reads. */

@@ -1,4 +1,4 @@
-import { decodeNode, NODE_PREFIX, numberedNode } from '@meridian/topology'
+import { decodeNode, nodeKey, numberedNode } from '@meridian/topology'
 import type { NodeId, NodeRecord } from '@meridian/topology'
 import { readable } from './stored-pages.ts'
 
@@ -6,13 +6,15 @@ import { readable } from './stored-pages.ts'
 interface StoredNode {
   readonly bytes: Uint8Array
   record: NodeRecord | null | undefined
+  /** Its place among the addresses, if it has one. */
+  number: number | undefined
 }
 
 /** The nodes of a region. A record is read when somebody asks for it: to read all at once would hold the event loop. */
 export class StoredNodes {
   readonly #nodes = new Map<NodeId, StoredNode>()
   /** Addresses that look-ups have asked for, by `nodeNumber`. */
-  #addresses: (string | undefined)[] = []
+  readonly #addresses: (string | undefined)[] = []
 
   /** Undefined if there is none, or if this version cannot read it. */
   get(id: NodeId): NodeRecord | undefined {
@@ -32,23 +34,31 @@ export class StoredNodes {
 
   /** The address of the node with this number; undefined if there is none. */
   address(number: number): string | undefined {
-    return (this.#addresses[number] ??= this.get(numberedNode(number))?.address)
+    return this.#addresses[number] ?? this.#findAddress(number)
   }
 
-  /** @param bytes undefined: the node was deleted */
-  put(key: string, bytes: Uint8Array | undefined): void {
-    const id = key.slice(NODE_PREFIX.length) as NodeId
+  #findAddress(number: number): string | undefined {
+    // A list with large holes would become a hash table.
+    while (this.#addresses.length <= number) this.#addresses.push(undefined)
+    const id = numberedNode(number)
+    const stored = this.#nodes.get(id)
+    if (stored !== undefined) stored.number = number
+    return (this.#addresses[number] = this.get(id)?.address)
+  }
+
+  /** The keys of the records. */
+  keys(): Iterable<string> {
+    return this.#nodes.keys().map(nodeKey)
+  }
+
+  /** @param bytes undefined: the node was deleted @returns whether it is new, or has another address */
+  put(id: NodeId, bytes: Uint8Array | undefined): boolean {
     const before = this.#nodes.get(id)
+    if (before !== undefined && bytes !== undefined && Buffer.compare(before.bytes, bytes) === 0) return false
+    const address = this.get(id)?.address
+    if (before?.number !== undefined) this.#addresses[before.number] = undefined
     if (bytes === undefined) this.#nodes.delete(id)
-    else if (before === undefined || Buffer.compare(before.bytes, bytes) !== 0) {
-      this.#nodes.set(id, { bytes, record: undefined })
-    }
-    this.#addresses = []
-  }
-
-  /** Keeps only these nodes. */
-  retain(isKept: (id: NodeId) => boolean): void {
-    for (const id of this.#nodes.keys()) if (!isKept(id)) this.#nodes.delete(id)
-    this.#addresses = []
+    else this.#nodes.set(id, { bytes, record: undefined, number: undefined })
+    return bytes !== undefined && (before === undefined || this.get(id)?.address !== address)
   }
 }

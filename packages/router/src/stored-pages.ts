@@ -1,11 +1,15 @@
-import { pageOfPacked, PackedPage, PAGE_PREFIX } from '@meridian/topology'
-import type { Page, RangeId } from '@meridian/topology'
+import { PackedPage, pageKey, pageOfPacked } from '@meridian/topology'
+import type { Page, RangeId, RegionId } from '@meridian/topology'
+import { IndexedPage } from './indexed-page.ts'
+import type { StoredNodes } from './stored-nodes.ts'
 
 /** Undefined: nobody has asked for it yet. Null: this version cannot read it. */
 interface StoredPage {
   readonly bytes: Uint8Array
   packed: PackedPage | null | undefined
   page: Page | undefined
+  /** Of these bytes, or of an earlier version. */
+  indexed: IndexedPage | undefined
 }
 
 /**
@@ -14,6 +18,13 @@ interface StoredPage {
  */
 export class StoredPages {
   readonly #pages = new Map<RangeId, StoredPage>()
+  readonly #region: RegionId
+  readonly #nodes: StoredNodes
+
+  constructor(region: RegionId, nodes: StoredNodes) {
+    this.#region = region
+    this.#nodes = nodes
+  }
 
   /** Undefined if there is none, or if this version cannot read it. */
   packed(id: RangeId): PackedPage | undefined {
@@ -21,6 +32,16 @@ export class StoredPages {
     if (stored === undefined) return undefined
     if (stored.packed === undefined) stored.packed = readable(() => new PackedPage(stored.bytes))
     return stored.packed ?? undefined
+  }
+
+  /** Undefined if there is none, or if this version cannot read it. */
+  indexed(id: RangeId): IndexedPage | undefined {
+    const stored = this.#pages.get(id)
+    const packed = this.packed(id)
+    if (stored === undefined || packed === undefined) return undefined
+    const before = stored.indexed
+    const index = () => (before?.follow(packed) === true ? before : new IndexedPage(packed, this.#region, this.#nodes))
+    return before?.isCurrent === true ? before : (stored.indexed = readable(index) ?? undefined)
   }
 
   /** The page as an object: the same one until the page changes. */
@@ -38,26 +59,22 @@ export class StoredPages {
     }
   }
 
-  /** The bytes of each page: the same object until the page changes. */
-  *bytes(): Generator<readonly [RangeId, Uint8Array]> {
-    for (const [id, { bytes }] of this.#pages) yield [id, bytes]
+  /** The keys of the records. */
+  keys(): Iterable<string> {
+    return this.#pages.keys().map(pageKey)
   }
 
-  /** @param bytes undefined: the page was deleted */
-  put(key: string, bytes: Uint8Array | undefined): void {
-    const id = Number(key.slice(PAGE_PREFIX.length)) as RangeId
-    if (bytes === undefined) {
-      this.#pages.delete(id)
-      return
-    }
+  /**
+   * @param bytes undefined: the page was deleted
+   * @returns whether it has changed
+   */
+  put(id: RangeId, bytes: Uint8Array | undefined): boolean {
     const before = this.#pages.get(id)
-    if (before === undefined || Buffer.compare(before.bytes, bytes) !== 0)
-      this.#pages.set(id, { bytes, packed: undefined, page: undefined })
-  }
-
-  /** Keeps only the pages of these ranges. */
-  retain(isKept: (id: RangeId) => boolean): void {
-    for (const id of this.#pages.keys()) if (!isKept(id)) this.#pages.delete(id)
+    if (before !== undefined && bytes !== undefined && Buffer.compare(before.bytes, bytes) === 0) return false
+    if (before?.indexed !== undefined) before.indexed.isCurrent = false
+    if (bytes === undefined) this.#pages.delete(id)
+    else this.#pages.set(id, { bytes, packed: undefined, page: undefined, indexed: before?.indexed })
+    return true
   }
 }
 

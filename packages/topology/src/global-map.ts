@@ -1,5 +1,5 @@
 import { EarlyDecoder } from './early-decoder.ts'
-import type { RegionId } from './ids.ts'
+import type { RangeId, RegionId } from './ids.ts'
 import type { RegionRecord } from './node-record.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
 import { RangeMap } from './range-map.ts'
@@ -14,12 +14,17 @@ import { UnreadableRecords } from './unreadable-records.ts'
 export class GlobalMap {
   #ranges = RangeMap.empty
   readonly #byKey = new Map<string, RangeDescriptor>()
+  readonly #byId = new Map<RangeId, RangeDescriptor>()
   readonly #regions = new Map<RegionId, RegionRecord>()
   readonly #unreadable = new UnreadableRecords()
   readonly #decoder = new EarlyDecoder(decodeRange)
 
   get ranges(): RangeMap {
     return this.#ranges
+  }
+
+  range(id: RangeId): RangeDescriptor | undefined {
+    return this.#byId.get(id)
   }
 
   get regions(): ReadonlyMap<RegionId, RegionRecord> {
@@ -38,20 +43,27 @@ export class GlobalMap {
   reset(records: Iterable<readonly [string, Uint8Array]>): void {
     this.#ranges = RangeMap.empty
     this.#byKey.clear()
+    this.#byId.clear()
     this.#regions.clear()
     this.#unreadable.clear()
     this.apply([...records].map(([key, value]) => ({ key, value })))
   }
 
-  apply(changes: Iterable<{ readonly key: string; readonly value: Uint8Array | undefined }>): void {
+  /** @returns the ranges that came, changed or went */
+  apply(changes: Iterable<{ readonly key: string; readonly value: Uint8Array | undefined }>): RangeId[] {
+    const changed = new Set<RangeId>()
     const puts: RangeDescriptor[] = []
     const removes: RangeDescriptor[] = []
     for (const { key, value } of changes) {
       if (key.startsWith(RANGE_PREFIX)) {
         const known = this.#byKey.get(key)
         const range = this.#unreadable.read(key, value, (bytes) => inItsPlace(key, this.#decoder.read(bytes)))
+        if (known !== undefined && this.#byId.get(known.rangeId) === known) this.#byId.delete(known.rangeId)
+        if (known !== undefined) changed.add(known.rangeId)
         if (range !== undefined) {
           this.#byKey.set(key, range)
+          this.#byId.set(range.rangeId, range)
+          changed.add(range.rangeId)
           puts.push(range)
         } else if (known !== undefined) {
           this.#byKey.delete(key)
@@ -64,7 +76,8 @@ export class GlobalMap {
         else this.#regions.set(region, record)
       }
     }
-    if (puts.length > 0 || removes.length > 0) this.#ranges = this.#ranges.apply(puts, removes)
+    this.#ranges = this.#ranges.apply(puts, removes)
+    return [...changed]
   }
 }
 

@@ -111,6 +111,7 @@ export type {
   PageRole,
   ReplicaChange,
   Shard,
+  ShardPlacement,
   ShardStatus,
 } from './page.ts'
 export {
@@ -177,7 +178,17 @@ export {
 } from './record-codec.ts'
 export { absentAs, counter, flag, integer, list, object, oneOf, optional, RecordCodec, text } from './json-record.ts'
 export type { Field, Fields } from './json-record.ts'
-export { decodePage, encodePage, pageOfPacked } from './page-codec.ts'
+export { decodePage, encodePage, packedOf, pageOfPacked, withLeaders } from './page-codec.ts'
+export {
+  changedPlaces,
+  factsOf,
+  haveReplicas,
+  leaderAt,
+  leaderlessShards,
+  placesOn,
+  shardsOn,
+  upCounts,
+} from './page-facts.ts'
 export { EarlyDecoder } from './early-decoder.ts'
 export { PackedPage } from './packed-page.ts'
 export {
@@ -194,7 +205,7 @@ export {
 } from './region-store.ts'
 export type { ObservedStore, RegionStoreRecord, RegionStoreState, StoreIdentity, StoreStep } from './region-store.ts'
 export { RangeMap } from './range-map.ts'
-export type { KeyspaceRanges, RangePlace } from './range-map.ts'
+export type { RangePlace } from './range-map.ts'
 export { decodeOpening, encodeOpening } from './opening.ts'
 export type { Opening, OpeningBounds } from './opening.ts'
 export { decideOwnership } from './ownership.ts'

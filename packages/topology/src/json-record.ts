@@ -30,7 +30,7 @@ const EXCERPT_CHARS_MAX = 160
 /** The stored form of one kind of record. Two writers of one version write the same bytes for the same record. */
 export class RecordCodec<R extends object> {
   readonly #kind: string
-  readonly #fields: ReadonlyMap<string, Field<unknown>>
+  readonly #fields: readonly { readonly name: string; readonly field: Field<unknown> }[]
   readonly #complaint: (record: R) => string | undefined
 
   /**
@@ -40,7 +40,10 @@ export class RecordCodec<R extends object> {
    */
   constructor(kind: string, fields: Fields<R>, complaint: (record: R) => string | undefined = () => undefined) {
     this.#kind = kind
-    this.#fields = new Map(Object.entries(fields as Readonly<Record<string, Field<unknown>>>))
+    this.#fields = Object.entries(fields as Readonly<Record<string, Field<unknown>>>).map(([name, field]) => ({
+      name,
+      field,
+    }))
     this.#complaint = complaint
   }
 
@@ -48,10 +51,10 @@ export class RecordCodec<R extends object> {
   encode(record: R): Uint8Array {
     const complaint = this.#complaint(record)
     if (complaint !== undefined) throw new Error(`This ${this.#kind} record is invalid: ${complaint}.`)
-    const values = new Map<string, unknown>(Object.entries(record))
+    const values = record as Readonly<Record<string, unknown>>
     const stored: Record<string, unknown> = {}
-    for (const [name, field] of this.#fields) {
-      const value = values.get(name)
+    for (const { name, field } of this.#fields) {
+      const value = values[name]
       if (value === undefined && field.optional === true) continue
       try {
         stored[name] = field.write(value)
@@ -80,12 +83,13 @@ export class RecordCodec<R extends object> {
 
   #read(parsed: unknown): R {
     if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) throw new Error('it is no JSON object')
-    const values = new Map<string, unknown>(Object.entries(parsed))
+    const values = parsed as Readonly<Record<string, unknown>>
     const record: Record<string, unknown> = {}
-    for (const [name, field] of this.#fields) {
-      const value = values.get(name)
-      values.delete(name)
-      if (value === undefined && field.optional === true) continue
+    let found = 0
+    for (const { name, field } of this.#fields) {
+      const value = values[name]
+      if (value !== undefined) found += 1
+      else if (field.optional === true) continue
       try {
         record[name] = field.read(value)
       } catch (cause) {
@@ -94,7 +98,9 @@ export class RecordCodec<R extends object> {
     }
     // `Fields<R>` has every property of R, and each `read` returns the type of its property.
     const known = record as R
-    return values.size === 0 ? known : Object.assign(known, { [UNKNOWN_FIELDS]: Object.fromEntries(values) })
+    if (Object.keys(values).length === found) return known
+    const unknown = Object.entries(values).filter(([key]) => this.#fields.every(({ name }) => name !== key))
+    return Object.assign(known, { [UNKNOWN_FIELDS]: Object.fromEntries(unknown) })
   }
 }
 

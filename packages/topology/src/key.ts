@@ -24,7 +24,8 @@ export function keyOfBytes(bytes: Uint8Array): Key {
   if (bytes.length > KEY_BYTES_MAX) {
     throw new MeridianError('KEY_TOO_LARGE', `a key has at most ${KEY_BYTES_MAX} bytes, this one has ${bytes.length}`)
   }
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1') as Key
+  const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  return buffer.toString('latin1') as Key
 }
 
 export function keyBytes(key: Key): Uint8Array {

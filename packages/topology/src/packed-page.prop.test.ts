@@ -4,10 +4,12 @@ import { anyKey, anyPage } from '../test/arbitraries.ts'
 import { shardId, shardIdParts } from './ids.ts'
 import { keyOfText, rangeContains } from './key.ts'
 import type { Key } from './key.ts'
-import { encodePage, pageOfPacked } from './page-codec.ts'
+import { encodePage, pageOfPacked, withLeaders } from './page-codec.ts'
 import { PackedPage } from './packed-page.ts'
-import { shardEnd, shardToken } from './page.ts'
-import type { Page } from './page.ts'
+import { nodesOfShard, shardEnd, shardToken } from './page.ts'
+import type { Page, Shard } from './page.ts'
+import { factsOf, leaderAt, leaderlessShards, shardsOn, upCounts } from './page-facts.ts'
+import { epoch, nodeEpoch } from './token.ts'
 
 /** More shards than between two whole starts, with starts that share their first bytes. */
 const crowdedPage: fc.Arbitrary<Page> = fc
@@ -33,6 +35,7 @@ test('a packed page gives the same answers as its objects', () => {
     fc.property(fc.oneof(anyPage, crowdedPage), fc.array(anyKey), (page, keys) => {
       const packed = new PackedPage(encodePage(page))
       expect({ ...pageOfPacked(packed) }).toEqual(page)
+      expect(packed.starts()).toEqual(page.shards.map(({ start }) => start))
       for (const range of packed.birthRanges)
         for (const id of [0, 1, page.shards.length].map((ordinal) => shardId(range, ordinal)))
           expect(packed.indexOf(id) ?? -1).toBe(page.shards.findIndex((shard) => shard.shardId === id))
@@ -40,7 +43,7 @@ test('a packed page gives the same answers as its objects', () => {
         expect(packed.find(key)).toBe(page.shards.findLastIndex(({ start }) => start <= key))
       }
       for (const [index, shard] of page.shards.entries()) {
-        expect(packed.leader(index)).toBe(shard.status === 'assigned' ? shard.leader : undefined)
+        expect(leaderAt(page, index)).toBe(shard.status === 'assigned' ? shard.leader : undefined)
         expect(packed.token(index)).toEqual(shardToken(page, shard))
         expect([packed.shardId(index), packed.startOf(index)]).toEqual([shard.shardId, shard.start])
         expect(packed.indexOf(shard.shardId)).toBe(index)
@@ -49,5 +52,62 @@ test('a packed page gives the same answers as its objects', () => {
       }
     }),
     { numRuns: 300 },
+  )
+})
+
+test('the facts that are read from the bytes are those of the objects', () => {
+  fc.assert(
+    fc.property(fc.oneof(anyPage, crowdedPage), (page) => {
+      const { held, leaders, leaderless, replicaCounts } = factsOf(page)
+      const without = page.shards.filter(({ status }) => status === 'leaderless')
+      expect([leaderless, leaderlessShards(page)]).toEqual([without.length, without])
+      expect(replicaCounts).toEqual(new Set(page.shards.map(({ replicas }) => replicas.length)))
+      expect(new Set(held.keys())).toEqual(new Set(page.shards.flatMap(nodesOfShard)))
+      const lives = page.shards.flatMap((shard) =>
+        shard.status === 'assigned' ? `${shard.leader} ${shard.leaderNodeEpoch}` : [],
+      )
+      const counted = leaders.flatMap((life) => Array<string>(life.shards).fill(`${life.nodeId} ${life.nodeEpoch}`))
+      expect(counted.toSorted()).toEqual(lives.toSorted())
+      for (const [node, count] of held) {
+        const own = page.shards.filter((shard) => nodesOfShard(shard).includes(node))
+        expect([count, shardsOn(page, [node])]).toEqual([own.length, own])
+        const ups = upCounts(page, new Set([node])).flatMap(({ there, all }) => Array<number>(all).fill(there))
+        expect(ups).toEqual(
+          page.shards.map(({ replicas }) => replicas.filter((each) => each !== node).length).toSorted(),
+        )
+      }
+    }),
+  )
+})
+
+test('a change of leaders in the bytes gives the bytes of the changed objects', () => {
+  fc.assert(
+    fc.property(
+      fc.oneof(anyPage, crowdedPage),
+      fc.array(fc.nat(9)),
+      fc.bigInt(1n, 2n ** 62n),
+      (page, choices, counter) => {
+        const changes = choices.slice(0, page.shards.length).flatMap((choice, index) => {
+          const nodeId = page.role === 'owner' ? page.shards[index]?.replicas[choice] : undefined
+          return choice > 5
+            ? []
+            : { index, epoch: epoch(counter), leader: nodeId && { nodeId, nodeEpoch: nodeEpoch(counter) } }
+        })
+        const shards = page.shards.map((shard, at): Shard => {
+          const change = changes.find(({ index }) => index === at)
+          if (change === undefined) return shard
+          const { leader } = change
+          if (leader === undefined) return { ...shard, epoch: change.epoch, status: 'leaderless' }
+          return {
+            ...shard,
+            epoch: change.epoch,
+            status: 'assigned',
+            leader: leader.nodeId,
+            leaderNodeEpoch: leader.nodeEpoch,
+          }
+        })
+        expect(encodePage(withLeaders(page, changes))).toEqual(encodePage({ ...page, shards }))
+      },
+    ),
   )
 })

@@ -2,9 +2,7 @@ import { crc32 } from 'node:zlib'
 import { messageOf } from './errors.ts'
 import { keyspaceName, operationId, RANGE_ID_MAX, rangeId, SHARD_ORDINAL_MAX, shardId, shardIdParts } from './ids.ts'
 import type { KeyspaceName, NodeId, RangeId, ShardId } from './ids.ts'
-import { KeyTableWriter } from './key-table.ts'
-import type { KeyTable } from './key-table.ts'
-import { KEY_BYTES_MAX, keyBytes } from './key.ts'
+import { KEY_BYTES_MAX } from './key.ts'
 import type { Key } from './key.ts'
 import {
   CHECKSUM_BYTES,
@@ -24,12 +22,17 @@ import { nodeNumber, numberedNode } from './node-numbers.ts'
 import { PageInput } from './page-input.ts'
 import { REPLICAS_MAX, SHARDS_PER_PAGE_MAX } from './page.ts'
 import type { Freeze, Page, PageExtension, PageRole, ReplicaChange, Shard, ShardPlacement } from './page.ts'
+import { StoredShard } from './stored-shard.ts'
 import { epoch, generation, revision } from './token.ts'
 import type { Epoch, Generation, NodeEpoch, Token } from './token.ts'
 
 /** Used within one call, by all pages. */
 const INPUT = new PageInput()
 const NAMES = new PageInput()
+const SHARD = new StoredShard()
+const SHARED = new Uint16Array(SHARDS_PER_PAGE_MAX)
+const KEY = Buffer.alloc(KEY_BYTES_MAX)
+const FNV_PRIME = 0x0100_0193
 const FLAGS = FLAG_ASSIGNED | FLAG_ID | FLAG_JOINING | FLAG_JOINT | FLAG_CUT
 
 /**
@@ -40,11 +43,6 @@ const FLAGS = FLAG_ASSIGNED | FLAG_ID | FLAG_JOINING | FLAG_JOINT | FLAG_CUT
  * invalid one.
  */
 export class PackedPage {
-  /**
-   * The start of each shard, with its leader: 0 if it has none, or twice its place in `#nodes` plus 1. Once somebody has asked for it,
-   * it is twice its number plus 2 instead, so that a look-up reads less.
-   */
-  readonly #starts: KeyTable
   readonly bytes: Uint8Array
   readonly rangeId: RangeId
   readonly keyspace: KeyspaceName
@@ -56,21 +54,27 @@ export class PackedPage {
   readonly nextOrdinal: number
   /** How many shards there are. */
   readonly count: number
+  /** How many nodes hold shards of it. */
+  readonly nodeCount: number
+  /** A checksum of the starts of all shards. */
+  readonly startsSum: number
   /** The number of each node; below 0, minus the place of its name: nobody has asked for it yet. */
-  readonly #nodes: Int32Array
-  /** 32 times the place of a shard's epoch, plus the flags; then where the last shard ends. */
+  readonly #nodes: number[] = []
+  /**
+   * Two words for each shard: where it begins; and 65,536 times the last shard before it whose start shares fewer bytes with its
+   * predecessor, plus 1, plus the index of its leader. Then where the last shard ends.
+   */
   readonly #shards: Uint32Array
   /** Index, range and ordinal of each shard whose id does not follow from the one before it. */
   readonly #ids: number[] = []
-  /** Where the first shard begins. */
-  readonly #headerBytes: number
   #births: ReadonlySet<RangeId> | undefined
 
   /** @throws Error that names the page, if the bytes are damaged or of another version */
   constructor(bytes: Uint8Array) {
     const body = bytes.subarray(0, -CHECKSUM_BYTES)
-    const sum = Buffer.from(bytes.subarray(body.length))
-    if (sum.length !== CHECKSUM_BYTES || sum.readUInt32BE() !== crc32(body)) {
+    const sum =
+      bytes.length < CHECKSUM_BYTES ? -1 : bytes.subarray(body.length).reduce((all, byte) => 256 * all + byte, 0)
+    if (sum !== crc32(body)) {
       throw new Error(`stored page of ${bytes.length} bytes does not decode: its checksum does not match`)
     }
     INPUT.open(body, 0)
@@ -92,46 +96,66 @@ export class PackedPage {
       this.start = INPUT.text()
       this.end = INPUT.text()
       this.nextOrdinal = INPUT.number(Number.MAX_SAFE_INTEGER)
-      this.#nodes = new Int32Array(INPUT.number(NODES_MAX))
-      for (const index of this.#nodes.keys()) {
-        this.#nodes[index] = -INPUT.at
+      this.nodeCount = INPUT.number(NODES_MAX)
+      while (this.#nodes.length < this.nodeCount) {
+        this.#nodes.push(-INPUT.at)
         INPUT.pass(KEY_BYTES_MAX)
       }
       const count = INPUT.number(SHARDS_PER_PAGE_MAX)
       if (count === 0) throw new Error('it has 0 shards')
       this.count = count
-      this.#headerBytes = INPUT.at
-      this.#shards = new Uint32Array(count + 1)
-      this.#starts = this.#readShards()
-      this.#extensions()
+      this.#shards = new Uint32Array(2 * count + 1)
+      this.startsSum = this.#findShards(body.length)
+      this.extensions()
     } catch (cause) {
       throw new Error(`stored page ${name} does not decode: ${messageOf(cause)}`, { cause })
     }
   }
 
-  /** Index of the shard that contains `key`, which must lie in the page's interval. Allocates nothing. */
+  /** Index of the shard that contains `key`, which must lie in the page's interval. */
   find(key: Key): number {
-    return this.#starts.find(key)
+    let low = 0
+    for (let high = this.count - 1; low < high;) {
+      const middle = (low + high + 1) >>> 1
+      if (this.startOf(middle) <= key) low = middle
+      else high = middle - 1
+    }
+    return low
   }
 
-  /** The leader of a shard; undefined if it has none. */
-  leader(index: number): NodeId | undefined {
-    const number = this.leaderNumber(index)
-    return number === undefined ? undefined : numberedNode(number)
+  /** The index of a shard's leader among the nodes of the page; -1 if it has none. */
+  leaderIndex(index: number): number {
+    return ((this.#shards[2 * index + 1] ?? 0) & 0xffff) - 1
+  }
+
+  /** Node `index` of the page. */
+  node(index: number): NodeId {
+    return numberedNode(this.nodeNumber(index))
   }
 
   /** The same, as `nodeNumber` tells it. */
-  leaderNumber(index: number): number | undefined {
-    const leader = this.#starts.number(index)
-    if (leader === 0) return undefined
-    if (leader % 2 === 0) return leader / 2 - 1
-    const number = this.#nodeNumber((leader - 1) / 2)
-    this.#starts.setNumber(index, 2 * number + 2)
+  nodeNumber(index: number): number {
+    const known = this.#nodes[index]
+    if (known === undefined) throw new Error(`place ${index} of ${this.nodeCount} is named`)
+    if (known >= 0) return known
+    NAMES.open(this.bytes, -known)
+    const number = nodeNumber(NAMES.text())
+    this.#nodes[index] = number
     return number
   }
 
+  /** Where the fields of a shard are. The object is valid until the next call of any method of any page. */
+  stored(index: number): StoredShard {
+    return SHARD.read(this.bytes, this.beginOf(index), index === 0)
+  }
+
+  /** Where a shard begins in `bytes`. For `count`, where the last one ends. */
+  beginOf(index: number): number {
+    return this.#shards[2 * index] ?? 0
+  }
+
   token(index: number): Token {
-    INPUT.open(this.bytes, this.#epochAt(index))
+    INPUT.open(this.bytes, this.stored(index).epochAt)
     return { generation: this.generation, epoch: epoch(INPUT.counter()) }
   }
 
@@ -144,7 +168,31 @@ export class PackedPage {
   }
 
   startOf(index: number): Key {
-    return this.#starts.at(index)
+    if (index === 0) return this.start
+    const { shared, suffixAt, epochAt } = this.stored(index)
+    const length = shared + epochAt - suffixAt
+    // From the last byte to the first: each shard on the way has some of those that are still missing.
+    let missing = length
+    for (let from = index; from > 0; from = this.#sharesLess(from)) {
+      const own = this.stored(from)
+      for (; missing > own.shared; missing -= 1)
+        KEY[missing - 1] = this.bytes[own.suffixAt + missing - 1 - own.shared] ?? 0
+    }
+    for (let at = 0; at < missing; at += 1) KEY[at] = this.start.charCodeAt(at)
+    return KEY.toString('latin1', 0, length) as Key
+  }
+
+  /** The starts of all shards. */
+  starts(): Key[] {
+    const { bytes } = this
+    const starts = [this.start]
+    KEY.write(this.start, 'latin1')
+    for (let index = 1; index < this.count; index += 1) {
+      const { shared, suffixAt, epochAt } = this.stored(index)
+      for (let at = suffixAt; at < epochAt; at += 1) KEY[shared + at - suffixAt] = bytes[at] ?? 0
+      starts.push(KEY.toString('latin1', 0, shared + epochAt - suffixAt) as Key)
+    }
+    return starts
   }
 
   endOf(index: number): Key {
@@ -159,11 +207,12 @@ export class PackedPage {
   /** Undefined if the page does not have this shard. */
   indexOf(id: ShardId): number | undefined {
     const { range, ordinal } = shardIdParts(id)
-    const runs = [0, this.rangeId, 0, ...this.#ids]
-    for (let run = 0; run < runs.length; run += 3) {
-      const first = at(runs, run)
-      const index = first + ordinal - at(runs, run + 2)
-      if (runs[run + 1] === range && index >= first && index < (runs[run + 3] ?? this.count))
+    const ids = this.#ids
+    for (let run = -3; run < ids.length; run += 3) {
+      const first = run < 0 ? 0 : at(ids, run)
+      const index = first + ordinal - (run < 0 ? 0 : at(ids, run + 2))
+      const end = run + 3 < ids.length ? at(ids, run + 3) : this.count
+      if ((run < 0 ? this.rangeId : ids[run + 1]) === range && index >= first && index < end)
         return this.shardId(index) === id ? index : undefined
     }
     return undefined
@@ -174,20 +223,30 @@ export class PackedPage {
    * more: their header, their nodes, or which shards they have. It compares bytes and unpacks nothing.
    */
   changedSince(old: PackedPage): number[] | undefined {
-    const isSame = (from: number, to: number, oldFrom: number, oldTo: number): boolean => {
-      let same = to - from === oldTo - oldFrom
-      for (let i = from; same && i < to; i += 1) same = this.bytes[i] === old.bytes[oldFrom + i - from]
-      return same
-    }
-    if (!isSame(0, this.#headerBytes, 0, old.#headerBytes) || String(this.#ids) !== String(old.#ids)) return undefined
+    const [bytes, oldBytes] = [this.bytes, old.bytes]
+    if (!areEqual(bytes, 0, this.beginOf(0), oldBytes, 0, old.beginOf(0)) || String(this.#ids) !== String(old.#ids))
+      return undefined
     const changed: number[] = []
     for (let index = 0; index < this.count; index += 1) {
-      const otherFlags = ((this.#shards[index] ?? 0) ^ (old.#shards[index] ?? 0)) & FLAGS
       const next = index + 1
-      if (otherFlags || !isSame(this.#epochAt(index), this.#epochAt(next), old.#epochAt(index), old.#epochAt(next)))
+      if (!areEqual(bytes, this.beginOf(index), this.beginOf(next), oldBytes, old.beginOf(index), old.beginOf(next)))
         changed.push(index)
     }
     return changed
+  }
+
+  /** Whether both pages have the same shards with the same bounds. Replicas and leaders may differ. */
+  hasShardsOf(other: PackedPage): boolean {
+    let isSame = this.start === other.start && this.end === other.end && this.count === other.count
+    isSame &&= this.shardId(0) === other.shardId(0) && String(this.#ids) === String(other.#ids)
+    for (let index = 1; isSame && index < this.count; index += 1) {
+      const { shared, suffixAt, epochAt } = this.stored(index)
+      const theirs = other.stored(index)
+      isSame =
+        shared === theirs.shared &&
+        areEqual(this.bytes, suffixAt, epochAt, other.bytes, theirs.suffixAt, theirs.epochAt)
+    }
+    return isSame
   }
 
   shard(index: number): Shard {
@@ -200,8 +259,8 @@ export class PackedPage {
   }
 
   #shard(index: number, id: ShardId, start: Key): Shard {
-    const flags = this.#shards[index] ?? 0
-    INPUT.open(this.bytes, this.#epochAt(index))
+    const { flags, epochAt } = this.stored(index)
+    INPUT.open(this.bytes, epochAt)
     const own = INPUT.counter() as Epoch
     const replicas = this.#readNodes()
     const led: Shard =
@@ -223,78 +282,70 @@ export class PackedPage {
     if ((flags & (FLAG_JOINING | FLAG_JOINT)) === 0) return shard
     const change: ReplicaChange =
       flags & FLAG_JOINING
-        ? { kind: 'joining', node: this.#node(INPUT.number(NODES_MAX)) }
+        ? { kind: 'joining', node: this.node(INPUT.number(NODES_MAX)) }
         : { kind: 'joint', prior: this.#readNodes() }
     return { ...shard, change }
   }
 
   shards(): Shard[] {
-    return Array.from({ length: this.count }, (_, index) => this.shard(index))
+    return this.starts().map((start, index) => this.#shard(index, this.shardId(index), start))
   }
 
   header(): Omit<Page, 'shards'> {
     const { rangeId: id, keyspace, role, freeze, start, end, nextOrdinal } = this
     const header = { rangeId: id, keyspace, role, generation: this.generation, freeze, start, end, nextOrdinal }
-    const extensions = this.#extensions()
+    const extensions = this.extensions()
     return extensions.length === 0 ? header : { ...header, extensions }
   }
 
   #readNodes(): NodeId[] {
     const nodes: NodeId[] = []
-    for (let left = INPUT.number(REPLICAS_MAX); left > 0; left -= 1) nodes.push(this.#node(INPUT.number(NODES_MAX)))
+    for (let left = INPUT.number(REPLICAS_MAX); left > 0; left -= 1) nodes.push(this.node(INPUT.number(NODES_MAX)))
     return nodes
   }
 
-  #node(index: number): NodeId {
-    return numberedNode(this.#nodeNumber(index))
+  #sharesLess(index: number): number {
+    return (this.#shards[2 * index + 1] ?? 0) >>> 16
   }
 
-  #nodeNumber(index: number): number {
-    const known = this.#nodes[index]
-    if (known === undefined) throw new Error(`place ${index} of ${this.#nodes.length} is named`)
-    if (known >= 0) return known
-    NAMES.open(this.bytes, -known)
-    const number = nodeNumber(NAMES.text())
-    this.#nodes[index] = number
-    return number
-  }
-
-  #epochAt(index: number): number {
-    return (this.#shards[index] ?? 0) >>> 5
-  }
-
-  /** Finds every shard. @throws Error if one cannot be read, or does not start above the one before it */
-  #readShards(): KeyTable {
-    const { bytes, count } = this
+  /** @returns `startsSum` @throws Error if a shard cannot be read */
+  #findShards(limit: number): number {
+    const { bytes, count, nodeCount } = this
+    const shards = this.#shards
+    let begin = INPUT.at
     let length = this.start.length
-    STARTS.clear()
+    let sum = 0
     for (let index = 0; index < count; index += 1) {
-      const flags = INPUT.number(FLAGS)
+      const { flags, shared, suffixAt, epochAt, end } = SHARD.read(bytes, begin, index === 0)
+      if (end > limit) throw new Error('it ends too early')
+      if (flags > FLAGS) throw new Error(`a number is above ${FLAGS}`)
       if (flags & FLAG_JOINING && flags & FLAG_JOINT) throw new Error('a shard changes in two ways at once')
-      if (flags & FLAG_ID) this.#ids.push(index, INPUT.number(RANGE_ID_MAX), INPUT.number(SHARD_ORDINAL_MAX))
-      const shared = index === 0 ? 0 : INPUT.number(length)
-      const suffix = index === 0 ? length : INPUT.pass(KEY_BYTES_MAX)
-      const { at: epochAt } = INPUT
-      const replicas = passNumbers(bytes, epochAt, 2)
-      const leader = passNumbers(bytes, replicas, bytes[replicas - 1] ?? 0)
-      const number =
-        flags & FLAG_ASSIGNED ? 2 * shortNumber(bytes, passNumbers(bytes, replicas, bytes[leader] ?? 0)) + 1 : 0
-      if (index === 0) STARTS.add(0, keyBytes(this.start), 0, length, number)
-      else STARTS.add(shared, bytes, epochAt - suffix, suffix, number)
-      length = shared + suffix
-      this.#shards[index] = 32 * epochAt + flags
-      const joining = passNumbers(bytes, leader, (flags & FLAG_ASSIGNED ? 2 : 0) + (flags & FLAG_CUT ? 2 : 0))
-      const end = passNumbers(bytes, joining, flags & FLAG_JOINING ? 1 : 0)
-      INPUT.at = flags & FLAG_JOINT ? passNumbers(bytes, end + 1, bytes[end] ?? 0) : end
+      if (flags & FLAG_ID) {
+        INPUT.at = begin + 1
+        this.#ids.push(index, INPUT.number(RANGE_ID_MAX), INPUT.number(SHARD_ORDINAL_MAX))
+      }
+      if (shared > length) throw new Error(`a number is above ${length}`)
+      if (index > 0) length = shared + epochAt - suffixAt
+      if (length > KEY_BYTES_MAX) throw new Error(`a key has ${length} bytes`)
+      sum = Math.imul(sum ^ (shared << 16) ^ length, FNV_PRIME)
+      for (let place = suffixAt; place < epochAt; place += 1) sum = Math.imul(sum ^ (bytes[place] ?? 0), FNV_PRIME)
+      const leader = SHARD.leader(bytes)
+      if (leader >= nodeCount) throw new Error(`place ${leader} of ${nodeCount} is named`)
+      let less = Math.max(0, index - 1)
+      while (less > 0 && (SHARED[less] ?? 0) >= shared) less = (shards[2 * less + 1] ?? 0) >>> 16
+      SHARED[index] = shared
+      shards[2 * index] = begin
+      shards[2 * index + 1] = (less << 16) | (leader + 1)
+      begin = end
     }
-    this.#shards[count] = 32 * INPUT.at
-    return STARTS.finish()
+    shards[2 * count] = begin
+    return sum
   }
 
   /** The extensions that must be written back. */
-  #extensions(): PageExtension[] {
+  extensions(): PageExtension[] {
     const kept: PageExtension[] = []
-    INPUT.open(this.bytes.subarray(0, -CHECKSUM_BYTES), this.#epochAt(this.count))
+    INPUT.open(this.bytes.subarray(0, -CHECKSUM_BYTES), this.beginOf(this.count))
     while (!INPUT.atEnd) {
       const kind = INPUT.number(Number.MAX_SAFE_INTEGER)
       const number = INPUT.number(Number.MAX_SAFE_INTEGER)
@@ -309,19 +360,10 @@ export class PackedPage {
   }
 }
 
-const STARTS = new KeyTableWriter()
-
-/** The place behind `count` numbers. */
-function passNumbers(bytes: Uint8Array, from: number, count: number): number {
-  let at = from
-  for (let left = count; left > 0; at += 1) if ((bytes[at] ?? 0) < 0x80) left -= 1
-  return at
-}
-
-/** A number below 2^14: the length of a key, or the index of a node. */
-function shortNumber(bytes: Uint8Array, at: number): number {
-  const first = bytes[at] ?? 0
-  return first < 0x80 ? first : (first & 0x7f) + 0x80 * (bytes[at + 1] ?? 0)
+function areEqual(a: Uint8Array, from: number, to: number, b: Uint8Array, bFrom: number, bTo: number): boolean {
+  if (to - from !== bTo - bFrom) return false
+  for (let place = from; place < to; place += 1) if (a[place] !== b[bFrom + place - from]) return false
+  return true
 }
 
 function at<T>(list: readonly T[], place: number): T {

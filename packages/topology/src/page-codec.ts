@@ -3,6 +3,7 @@ import { messageOf } from './errors.ts'
 import { shardIdParts } from './ids.ts'
 import type { NodeId } from './ids.ts'
 import type { Key } from './key.ts'
+import type { NodeRecord } from './node-record.ts'
 import { PackedPage } from './packed-page.ts'
 import {
   CHECKSUM_BYTES,
@@ -17,7 +18,9 @@ import {
   VERSION,
 } from './page-format.ts'
 import { nodesOfShard, pageComplaint } from './page.ts'
-import type { Page, ReplicaChange, Shard } from './page.ts'
+import type { Page, PageExtension, ReplicaChange, Shard } from './page.ts'
+import { after, shortAt } from './stored-shard.ts'
+import type { Epoch } from './token.ts'
 
 /** A plan asks for the size of a page, and its transaction for the bytes. */
 const encoded = new WeakMap<Page, Uint8Array>()
@@ -25,7 +28,14 @@ const encoded = new WeakMap<Page, Uint8Array>()
 /** @returns bytes that must not be changed @throws Error if the page is invalid */
 export const encodePage = (page: Page): Uint8Array => encoded.getOrInsertComputed(page, bytesOf)
 
+const packings = new WeakMap<Page, PackedPage>()
+
+/** The stored form of any page. @throws Error if the page is invalid */
+export const packedOf = (page: Page): PackedPage =>
+  page.packed ?? packings.getOrInsertComputed(page, () => new PackedPage(encodePage(page)))
+
 function bytesOf(page: Page): Uint8Array {
+  if (page.packed !== undefined) return rewritten(page.packed, [])
   const complaint = pageComplaint(page)
   if (complaint !== undefined) throw new Error(`page of range ${page.rangeId} is invalid: ${complaint}`)
   const places = new Map<NodeId, number>()
@@ -87,12 +97,55 @@ function bytesOf(page: Page): Uint8Array {
     previousStart = shard.start
     expected = { range: id.range, ordinal: id.ordinal + 1 }
   }
-  for (const { number, bytes } of page.extensions ?? []) {
-    out.number(EXTENSION_KEPT)
-    out.number(number)
-    out.bytes(bytes)
+  return out.finish(page.extensions ?? [])
+}
+
+/** A new token for the shard at `index` of a page. */
+export interface LeaderChange {
+  readonly index: number
+  readonly epoch: Epoch
+  /** A replica of the shard. Undefined: it has no leader. */
+  readonly leader: Pick<NodeRecord, 'nodeId' | 'nodeEpoch'> | undefined
+}
+
+/**
+ * The page with other leaders. The other shards are copied as bytes, so the cost depends mostly on the number of changes.
+ *
+ * @param changes in the order of their shards
+ */
+export function withLeaders(page: Page, changes: readonly LeaderChange[]): Page {
+  if (changes.length === 0) return page
+  const bytes = rewritten(packedOf(page), changes)
+  const changed = pageOfPacked(new PackedPage(bytes))
+  encoded.set(changed, bytes)
+  return changed
+}
+
+function rewritten(page: PackedPage, changes: readonly LeaderChange[]): Uint8Array {
+  const { bytes } = page
+  const out = new Writer(bytes.length + 2 * VARINT_BYTES_MAX * (changes.length + 1))
+  let copied = 0
+  for (const { index, epoch, leader } of changes) {
+    const { flags, begin, epochAt, replicasAt, leaderAt, originAt } = page.stored(index)
+    out.copy(bytes, copied, begin)
+    out.number(leader === undefined ? flags & ~FLAG_ASSIGNED : flags | FLAG_ASSIGNED)
+    out.copy(bytes, begin + 1, epochAt)
+    out.counter(epoch)
+    out.copy(bytes, replicasAt, leaderAt)
+    copied = originAt
+    if (leader === undefined) continue
+    let place = 0
+    let at = replicasAt + 1
+    for (; at < leaderAt && page.node(shortAt(bytes, at)) !== leader.nodeId; at = after(bytes, at)) place += 1
+    if (at === leaderAt || page.role === 'standby')
+      throw new Error(
+        `page of range ${page.rangeId} is invalid: ${leader.nodeId} cannot lead shard ${page.shardId(index)}`,
+      )
+    out.number(place)
+    out.counter(leader.nodeEpoch)
   }
-  return out.finish()
+  out.copy(bytes, copied, page.beginOf(page.count))
+  return out.finish(page.extensions())
 }
 
 /** @throws Error that names the page, if the bytes are damaged, of another version, or not a valid page */
@@ -139,10 +192,17 @@ function sharedLength(a: string, b: string): number {
 
 const WRITER_BYTES_INITIAL = 4096
 const VARINT_BYTES_MAX = 10
+const SAFE_MAX = BigInt(Number.MAX_SAFE_INTEGER)
+/** Fewer bytes are copied faster one by one. */
+const BULK_BYTES_MIN = 128
 
 class Writer {
-  #buffer = Buffer.allocUnsafe(WRITER_BYTES_INITIAL)
+  #buffer: Buffer
   #length = 0
+
+  constructor(bytes = WRITER_BYTES_INITIAL) {
+    this.#buffer = Buffer.allocUnsafe(bytes)
+  }
 
   number(value: number): void {
     this.#reserve(VARINT_BYTES_MAX)
@@ -155,7 +215,7 @@ class Writer {
   }
 
   counter(value: bigint): void {
-    if (value <= BigInt(Number.MAX_SAFE_INTEGER)) {
+    if (value <= SAFE_MAX) {
       this.number(Number(value))
       return
     }
@@ -175,14 +235,21 @@ class Writer {
     this.#length += this.#buffer.write(value, this.#length, 'latin1')
   }
 
-  bytes(value: Uint8Array): void {
-    this.number(value.length)
-    this.#reserve(value.length)
-    this.#buffer.set(value, this.#length)
-    this.#length += value.length
+  copy(source: Uint8Array, from: number, to: number): void {
+    this.#reserve(to - from)
+    const [buffer, offset] = [this.#buffer, this.#length - from]
+    if (to - from >= BULK_BYTES_MIN) buffer.set(source.subarray(from, to), this.#length)
+    else for (let at = from; at < to; at += 1) buffer[offset + at] = source[at] ?? 0
+    this.#length += to - from
   }
 
-  finish(): Uint8Array {
+  finish(extensions: readonly PageExtension[]): Uint8Array {
+    for (const { number, bytes } of extensions) {
+      this.number(EXTENSION_KEPT)
+      this.number(number)
+      this.number(bytes.length)
+      this.copy(bytes, 0, bytes.length)
+    }
     this.#reserve(CHECKSUM_BYTES)
     const sum = crc32(this.#buffer.subarray(0, this.#length))
     this.#length = this.#buffer.writeUInt32BE(sum, this.#length)

@@ -1,8 +1,10 @@
-import { KEY_BYTES_MAX, keyOfBytes } from './key.ts'
+import { KEY_BYTES_MAX } from './key.ts'
 import type { Key } from './key.ts'
 
 /** The counters of one byte. Most epochs are among them. */
 const SMALL = Array.from({ length: 0x80 }, (_, value) => BigInt(value))
+
+const TEXT = Buffer.alloc(KEY_BYTES_MAX)
 
 /** Reads the numbers and texts of a stored page, from any place in it. */
 export class PageInput {
@@ -50,7 +52,10 @@ export class PageInput {
 
   /** One byte per character: a key, or an ASCII name. */
   text(): Key {
-    return keyOfBytes(this.take(KEY_BYTES_MAX))
+    const length = this.pass(KEY_BYTES_MAX)
+    // Names are short. A copy costs less than a new view of the bytes.
+    for (let at = 0; at < length; at += 1) TEXT[at] = this.#bytes[this.at - length + at] ?? 0
+    return TEXT.toString('latin1', 0, length) as Key
   }
 
   /** A length of at most `most`, and so many bytes. They are not copied. */

@@ -11,6 +11,7 @@ import type { RangeDescriptor } from './range-descriptor.ts'
 import type { PageDecision } from './page-decision.ts'
 import { epoch } from './token.ts'
 import type { Revision } from './token.ts'
+import { packedOf } from './page-codec.ts'
 
 const FIRST_EPOCH = epoch(1)
 
@@ -104,15 +105,7 @@ export function heldShards(
 
 /** True if two pages of a range have the same shards and bounds. Replicas and leaders may differ. */
 export function sameShards(a: Page, b: Page): boolean {
-  return (
-    a.start === b.start &&
-    a.end === b.end &&
-    a.shards.length === b.shards.length &&
-    a.shards.every((shard, index) => {
-      const other = b.shards[index]
-      return other?.shardId === shard.shardId && other.start === shard.start
-    })
-  )
+  return packedOf(a).hasShardsOf(packedOf(b))
 }
 
 function refused(

@@ -21,11 +21,12 @@ const indexes = new WeakMap<readonly NodeRecord[], ReadonlyMap<NodeId, NodeRecor
 
 /** The nodes of a list by their ids. */
 export function nodesById(nodes: readonly NodeRecord[]): ReadonlyMap<NodeId, NodeRecord> {
-  let index = indexes.get(nodes)
-  if (index === undefined) {
-    index = new Map(nodes.map((node) => [node.nodeId, node]))
-    indexes.set(nodes, index)
-  }
+  return indexes.getOrInsertComputed(nodes, indexOf)
+}
+
+function indexOf(nodes: readonly NodeRecord[]): ReadonlyMap<NodeId, NodeRecord> {
+  const index = new Map<NodeId, NodeRecord>()
+  for (const node of nodes) index.set(node.nodeId, node)
   return index
 }
 
@@ -108,12 +109,16 @@ export function chooseLeader(
   exclude?: NodeId,
 ): NodeRecord | undefined {
   const byId = nodesById(nodes)
-  const able = replicas.flatMap((id) => {
+  let best: NodeRecord | undefined
+  for (const id of replicas) {
     const node = id === exclude ? undefined : byId.get(id)
-    return node?.status === 'up' ? [node] : []
-  })
-  const wanted = able.filter(canGetReplicas)
-  return least(wanted.length > 0 ? wanted : able, (a, b) => byShare(a, b, load, 'leaders'))
+    if (node?.status !== 'up') continue
+    const order =
+      best &&
+      (Number(best.duty === 'serving') - Number(node.duty === 'serving') || byShare(node, best, load, 'leaders'))
+    if (order === undefined || order < 0) best = node
+  }
+  return best
 }
 
 /**

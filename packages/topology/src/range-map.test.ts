@@ -15,8 +15,6 @@ test('finds the range of a key', () => {
   expect(RangeMap.empty.find(cities, k('a'))).toBeUndefined()
   expect(map.get(cities, k('g'))?.rangeId).toBe(2)
   expect(map.get(cities, k('h'))).toBeUndefined()
-  expect(map.byId(rangeId(3))?.start).toBe('p')
-  expect(map.byId(rangeId(4))).toBeUndefined()
   expect(map.size).toBe(3)
 })
 

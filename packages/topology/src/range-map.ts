@@ -1,8 +1,9 @@
 import type { KeyspaceName, RangeId } from './ids.ts'
-import { KeyTable } from './key-table.ts'
-import { EMPTY_KEY, formatKey, formatKeyRange, rangeIsEmpty } from './key.ts'
+import { EMPTY_KEY, formatKey, formatKeyRange, lastAtOrBelow, rangeContains, rangeIsEmpty } from './key.ts'
 import type { Key } from './key.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
+
+const NONE: readonly RangeDescriptor[] = []
 
 /**
  * All ranges of all keyspaces at one revision. The map is immutable: `apply` returns a new one, which shares unchanged
@@ -14,9 +15,10 @@ import type { RangeDescriptor } from './range-descriptor.ts'
 export class RangeMap {
   static readonly empty: RangeMap = new RangeMap(new Map())
 
-  readonly #keyspaces: ReadonlyMap<KeyspaceName, KeyspaceRanges>
+  readonly #keyspaces: ReadonlyMap<KeyspaceName, readonly RangeDescriptor[]>
+  #all: readonly RangeDescriptor[] | undefined
 
-  private constructor(keyspaces: ReadonlyMap<KeyspaceName, KeyspaceRanges>) {
+  private constructor(keyspaces: ReadonlyMap<KeyspaceName, readonly RangeDescriptor[]>) {
     this.#keyspaces = keyspaces
   }
 
@@ -39,22 +41,18 @@ export class RangeMap {
 
     const keyspaces = new Map(this.#keyspaces)
     for (const [keyspace, changed] of changes) {
-      const ranges = merge(keyspaces.get(keyspace)?.sorted ?? [], changed)
+      const ranges = merge(this.list(keyspace), changed)
       if (ranges.length === 0) keyspaces.delete(keyspace)
-      else keyspaces.set(keyspace, new KeyspaceRanges(ranges))
+      else keyspaces.set(keyspace, ranges)
     }
     return new RangeMap(keyspaces)
   }
 
   /** The range that contains `key`. */
   find(keyspace: KeyspaceName, key: Key): RangeDescriptor | undefined {
-    const ranges = this.#keyspaces.get(keyspace)
-    return ranges?.sorted[ranges.indexOf(key)]
-  }
-
-  /** The ranges of one keyspace: the same object until one of them changes. Undefined if there are none. */
-  of(keyspace: KeyspaceName): KeyspaceRanges | undefined {
-    return this.#keyspaces.get(keyspace)
+    const sorted = this.list(keyspace)
+    const range = sorted[lastAtOrBelow(sorted, key)]
+    return range !== undefined && rangeContains(range, key) ? range : undefined
   }
 
   /** The range that starts at `start`. */
@@ -63,18 +61,10 @@ export class RangeMap {
     return range?.start === start ? range : undefined
   }
 
-  byId(id: RangeId): RangeDescriptor | undefined {
-    for (const ranges of this.#keyspaces.values()) {
-      const range = ranges.byId.get(id)
-      if (range !== undefined) return range
-    }
-    return undefined
-  }
-
-  /** The ranges of a keyspace in key order. Without a keyspace, all ranges by keyspace and key. */
+  /** The ranges of a keyspace in key order: the same list until one of them changes. Without a keyspace, all ranges by keyspace and key. */
   list(keyspace?: KeyspaceName): readonly RangeDescriptor[] {
-    if (keyspace !== undefined) return this.#keyspaces.get(keyspace)?.sorted ?? []
-    return this.keyspaces().flatMap((each) => this.list(each))
+    if (keyspace !== undefined) return this.#keyspaces.get(keyspace) ?? NONE
+    return (this.#all ??= NONE.concat(...this.keyspaces().map((each) => this.list(each))))
   }
 
   keyspaces(): readonly KeyspaceName[] {
@@ -83,7 +73,7 @@ export class RangeMap {
 
   get size(): number {
     let size = 0
-    for (const ranges of this.#keyspaces.values()) size += ranges.sorted.length
+    for (const ranges of this.#keyspaces.values()) size += ranges.length
     return size
   }
 
@@ -108,55 +98,20 @@ export class RangeMap {
 /** Identifies a range record. */
 export type RangePlace = Pick<RangeDescriptor, 'keyspace' | 'start'>
 
-export class KeyspaceRanges {
-  readonly sorted: readonly RangeDescriptor[]
-  #byId: ReadonlyMap<RangeId, RangeDescriptor> | undefined
-  #starts: KeyTable | undefined
-
-  constructor(sorted: readonly RangeDescriptor[]) {
-    this.sorted = sorted
-  }
-
-  /** Built on first use. A follower of the feed makes many maps and reads only few of them. */
-  get byId(): ReadonlyMap<RangeId, RangeDescriptor> {
-    this.#byId ??= new Map(this.sorted.map((range) => [range.rangeId, range]))
-    return this.#byId
-  }
-
-  /** Index of the range that contains `key`; -1 if it belongs to none. */
-  indexOf(key: Key): number {
-    this.#starts ??= KeyTable.of(startsAndGaps(this.sorted))
-    return this.#starts.number(this.#starts.find(key)) - 1
-  }
-}
-
-/** Each start with 1 plus the index of its range, and where keys begin that belong to no range, with 0. */
-function* startsAndGaps(sorted: readonly RangeDescriptor[]): Generator<readonly [Key, number]> {
-  if (sorted[0]?.start !== EMPTY_KEY) yield [EMPTY_KEY, 0]
-  for (const [index, range] of sorted.entries()) {
-    const next = sorted[index + 1]?.start
-    const isEmpty = rangeIsEmpty(range)
-    yield [range.start, isEmpty ? 0 : index + 1]
-    if (!isEmpty && range.end !== EMPTY_KEY && (next === undefined || range.end < next)) yield [range.end, 0]
-  }
-}
-
-function byStart(a: { readonly start: Key }, b: { readonly start: Key }): number {
-  return a.start === b.start ? 0 : a.start < b.start ? -1 : 1
-}
-
+/** Looks only at the changed places. The rest is copied as a block of memory. */
 function merge(
   old: readonly RangeDescriptor[],
   changed: ReadonlyMap<Key, RangeDescriptor | undefined>,
 ): readonly RangeDescriptor[] {
-  const added = [...changed.values()].filter((range) => range !== undefined).toSorted(byStart)
-  const result: RangeDescriptor[] = []
-  let next = 0
-  for (const range of old) {
-    for (let put = added[next]; put !== undefined && put.start <= range.start; put = added[++next]) result.push(put)
-    if (!changed.has(range.start)) result.push(range)
+  const result = old.slice()
+  for (const start of [...changed.keys()].toSorted()) {
+    const range = changed.get(start)
+    const below = lastAtOrBelow(result, start)
+    const isThere = result[below]?.start === start
+    if (range === undefined) result.splice(below, Number(isThere))
+    else if (isThere) result[below] = range
+    else result.splice(below + 1, 0, range)
   }
-  result.push(...added.slice(next))
   return result
 }
 

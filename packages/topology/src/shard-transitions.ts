@@ -6,16 +6,18 @@ import { compareEnds, formatKeyRange, rangesOverlap } from './key.ts'
 import { shardStarts } from './opening.ts'
 import type { Key } from './key.ts'
 import type { NodeRecord } from './node-record.ts'
+import { packedOf, withLeaders } from './page-codec.ts'
+import type { LeaderChange } from './page-codec.ts'
+import { factsOf } from './page-facts.ts'
 import { deciding, refuse } from './page-decision.ts'
 import type { PageDecision } from './page-decision.ts'
-import { pagesOverlapping, REPLICAS_MAX, shardEnd, SHARDS_PER_PAGE_MAX } from './page.ts'
+import { pagesOverlapping, REPLICAS_MAX, shardAt, shardEnd, SHARDS_PER_PAGE_MAX } from './page.ts'
 import type { AssignedShard, Page, Shard } from './page.ts'
 import { chooseLeader, LoadTally, nodesById, nodesOfPage, placeReplicas } from './placement.ts'
 import type { NodeLoads } from './placement.ts'
 import { rangeIsOpen } from './range-descriptor.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
 import { epoch } from './token.ts'
-import type { Epoch } from './token.ts'
 
 const FIRST_EPOCH = epoch(1)
 
@@ -44,7 +46,7 @@ export function openPage(
     const shards = starts.map((start, ordinal) => {
       const replicas = placeReplicas(few, replicaCount, tally.loads, spreadOf(range))
       for (const node of replicas) tally.add(node, { replicas: 1 })
-      return withNewLeader({ shardId: shardId(range.rangeId, ordinal), start, replicas }, FIRST_EPOCH, nodes, tally)
+      return withNewLeader({ shardId: shardId(range.rangeId, ordinal), start, replicas }, nodes, tally)
     })
     return pageOf(range, shards, shards.length)
   })
@@ -98,8 +100,8 @@ export function adoptPages(
     const tally = new LoadTally(load)
     const byId = nodesById(nodes)
     const shards = joined(adopted, range).map(({ shard }): Shard => {
-      if (shard.status === 'assigned' && leads(shard, byId)) return { ...shard, epoch: FIRST_EPOCH }
-      return withNewLeader(shard, FIRST_EPOCH, nodes, tally)
+      if (shard.status === 'assigned' && leads(lifeOf(shard), byId)) return { ...shard, epoch: FIRST_EPOCH }
+      return withNewLeader(shard, nodes, tally)
     })
     // The start of a range id never changes. So if this region had a page of this id, it is among `pages`.
     const known = pages.find((page) => page.rangeId === range.rangeId)?.nextOrdinal ?? 0
@@ -118,19 +120,34 @@ export interface FailOver {
 /**
  * Names a new leader for every shard whose leader is down or has another node epoch, and for every leaderless shard that has a
  * replica that is up. Each change raises the epoch, also the change to leaderless. So the old leader's token ends even if no
- * replica can take over.
+ * replica can take over. It unpacks only the shards that change.
+ *
+ * @param waits whether a leaderless shard must stay so for now
  */
-export function failOver(page: Page, nodes: readonly NodeRecord[], load: NodeLoads = new Map()): FailOver {
+export function failOver(
+  page: Page,
+  nodes: readonly NodeRecord[],
+  load: NodeLoads = new Map(),
+  waits: (shard: ShardId) => boolean = () => false,
+): FailOver {
+  const packed = packedOf(page)
   const byId = nodesById(nodes)
   const tally = new LoadTally(load)
-  const changed: ShardId[] = []
-  const shards = page.shards.map((shard): Shard => {
-    if (shard.status === 'assigned' && leads(shard, byId)) return shard
-    if (shard.status === 'leaderless' && !shard.replicas.some((node) => byId.get(node)?.status === 'up')) return shard
-    changed.push(shard.shardId)
-    return withNewLeader(shard, epoch(shard.epoch + 1n), nodes, tally)
-  })
-  return changed.length === 0 ? { page, changed } : { page: { ...page, shards }, changed }
+  const doubted = factsOf(page)
+    .leaders.filter((life) => !leads(life, byId))
+    .map(({ nodeId }) => nodeId)
+  const isDoubted = Array.from({ length: packed.nodeCount }, (_, node) => doubted.includes(packed.node(node)))
+  const changes: LeaderChange[] = []
+  for (let index = 0; index < packed.count; index += 1) {
+    if (isDoubted[packed.leaderIndex(index)] === false) continue
+    const shard = packed.placement(index)
+    const isLed = shard.status === 'assigned'
+    if (isLed ? leads(lifeOf(shard), byId) : waits(packed.shardId(index))) continue
+    const leader = chooseLeader(shard.replicas, nodes, tally)
+    if (leader !== undefined) tally.add(leader.nodeId, { leaders: 1 })
+    if (leader !== undefined || isLed) changes.push({ index, epoch: epoch(shard.epoch + 1n), leader })
+  }
+  return { page: withLeaders(page, changes), changed: changes.map(({ index }) => packed.shardId(index)) }
 }
 
 /**
@@ -139,48 +156,47 @@ export function failOver(page: Page, nodes: readonly NodeRecord[], load: NodeLoa
  */
 export function handOver(page: Page, id: ShardId, target: NodeId, nodes: readonly NodeRecord[]): PageDecision {
   return deciding(() => {
-    const shard = page.shards.find((each) => each.shardId === id)
-    if (shard === undefined) return refuse('SHARD_UNKNOWN', `the page of range ${page.rangeId} has no shard ${id}`)
+    const index = packedOf(page).indexOf(id)
+    if (index === undefined) return refuse('SHARD_UNKNOWN', `the page of range ${page.rangeId} has no shard ${id}`)
+    const shard = shardAt(page, index)
     const node = nodesById(nodes).get(target)
     if (node === undefined) return refuse('NODE_UNKNOWN', `there is no node ${target}`)
     if (!shard.replicas.includes(target)) refuse('INVALID_ARGUMENT', `node ${target} is no replica of shard ${id}`)
     if (node.status !== 'up') refuse('UNAVAILABLE', `node ${target} is ${node.status}`)
     if (shard.status === 'assigned' && shard.leader === target && shard.leaderNodeEpoch === node.nodeEpoch) return page
-    const next = assigned(shard, epoch(shard.epoch + 1n), node)
-    return { ...page, shards: page.shards.map((each) => (each === shard ? next : each)) }
+    return withLeaders(page, [{ index, epoch: epoch(shard.epoch + 1n), leader: node }])
   })
 }
 
 type ShardWithoutLeader = Pick<Shard, 'shardId' | 'start' | 'replicas' | 'change' | 'origin'>
 
-/** The fields that a change of leader does not change. */
-function factsOf({ shardId: id, start, replicas, change, origin }: ShardWithoutLeader): ShardWithoutLeader {
-  return { shardId: id, start, replicas, ...(change && { change }), ...(origin && { origin }) }
-}
-
-function assigned(shard: ShardWithoutLeader, next: Epoch, node: NodeRecord): AssignedShard {
-  return {
-    ...factsOf(shard),
-    epoch: next,
-    status: 'assigned',
-    leader: node.nodeId,
-    leaderNodeEpoch: node.nodeEpoch,
+/** The shard under the first epoch of a generation, with a new leader. It is leaderless if no replica can lead. */
+function withNewLeader(shard: ShardWithoutLeader, nodes: readonly NodeRecord[], tally: LoadTally): Shard {
+  const { shardId: id, start, replicas, change, origin } = shard
+  const kept = {
+    shardId: id,
+    start,
+    replicas,
+    ...(change && { change }),
+    ...(origin && { origin }),
+    epoch: FIRST_EPOCH,
   }
-}
-
-/** The shard with a new leader, or leaderless if no replica can lead. */
-function withNewLeader(shard: ShardWithoutLeader, next: Epoch, nodes: readonly NodeRecord[], tally: LoadTally): Shard {
-  const leader = chooseLeader(shard.replicas, nodes, tally.loads)
-  if (leader === undefined) {
-    return { ...factsOf(shard), epoch: next, status: 'leaderless' }
-  }
+  const leader = chooseLeader(replicas, nodes, tally.loads)
+  if (leader === undefined) return { ...kept, status: 'leaderless' }
   tally.add(leader.nodeId, { leaders: 1 })
-  return assigned(shard, next, leader)
+  return { ...kept, status: 'assigned', leader: leader.nodeId, leaderNodeEpoch: leader.nodeEpoch }
 }
 
-function leads(shard: AssignedShard, nodes: ReadonlyMap<NodeId, NodeRecord>): boolean {
-  const leader = nodes.get(shard.leader)
-  return leader?.status === 'up' && leader.nodeEpoch === shard.leaderNodeEpoch
+type Life = Pick<NodeRecord, 'nodeId' | 'nodeEpoch'>
+
+const lifeOf = (shard: Pick<AssignedShard, 'leader' | 'leaderNodeEpoch'>): Life => ({
+  nodeId: shard.leader,
+  nodeEpoch: shard.leaderNodeEpoch,
+})
+
+function leads({ nodeId, nodeEpoch }: Life, nodes: ReadonlyMap<NodeId, NodeRecord>): boolean {
+  const leader = nodes.get(nodeId)
+  return leader?.status === 'up' && leader.nodeEpoch === nodeEpoch
 }
 
 interface Piece {

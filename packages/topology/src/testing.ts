@@ -1,7 +1,8 @@
-import { keyspaceName, operationId, rangeId, regionId } from './ids.ts'
+import { keyspaceName, operationId, rangeId, regionId, shardId } from './ids.ts'
 import { keyOfText } from './key.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
-import { generation } from './token.ts'
+import { epoch, generation } from './token.ts'
+import type { Page, Shard } from './page.ts'
 
 /** For tests: an active range of `cities`, [k1, k2) for id 1, that `us` owns and `eu` copies. */
 export function rangeSample(id: number, change: Partial<RangeDescriptor> = {}): RangeDescriptor {
@@ -18,6 +19,37 @@ export function rangeSample(id: number, change: Partial<RangeDescriptor> = {}): 
     budgetMs: 0,
     operation: operationId('opened'),
     stamp: { wallMs: 1, counter: 0, origin: 'us' },
+    ...change,
+  }
+}
+
+/** For tests: a page of `rangeSample(id)` with these shards, which get their ids and starts here. By default they have no leader. */
+export function pageSample(
+  id: number,
+  shards: readonly (Partial<Shard> & Pick<Shard, 'replicas'>)[],
+  change: Partial<Page> = {},
+): Page {
+  const { keyspace, start, end, ...range } = rangeSample(id)
+  return {
+    rangeId: range.rangeId,
+    keyspace,
+    role: 'owner',
+    generation: range.generation,
+    freeze: undefined,
+    start,
+    end,
+    nextOrdinal: shards.length,
+    shards: shards.map((shard, at) => {
+      const own = at === 0 ? start : keyOfText(`${start}/${String(at).padStart(3, '0')}`)
+      // A shard that says that it is assigned has a leader too.
+      return {
+        epoch: epoch(1),
+        status: 'leaderless',
+        ...shard,
+        shardId: shardId(range.rangeId, at),
+        start: own,
+      } as Shard
+    }),
     ...change,
   }
 }

@@ -47,7 +47,7 @@ async function wait(context: CommandContext, options: WaitOptions): Promise<void
   const { clock, signal, terminal } = context
   const beganMs = clock.nowMs()
   await using connection = await connect(context, { need: 'regions' })
-  const wanted = options.generation ?? connection.client.router.map.global.ranges.byId(options.range)?.generation
+  const wanted = options.generation ?? connection.client.router.map.global.range(options.range)?.generation
   if (wanted === undefined) throw new MeridianError('RANGE_UNKNOWN', `no range has the id ${options.range}`)
   const everywhere = options.all === true || context.options.region === undefined
   const request = { rangeId: options.range, generation: wanted, limit: NAMED_MAX }

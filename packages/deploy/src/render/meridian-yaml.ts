@@ -36,6 +36,7 @@ function sharedPart(topology: Topology): object {
       ...(timing.deleteAfterMs === undefined ? {} : { deleteAfter: formatDuration(timing.deleteAfterMs) }),
       ...(timing.balanceAfterMs === undefined ? {} : { balanceAfter: durationOrNever(timing.balanceAfterMs) }),
       ...(timing.measureEveryMs === undefined ? {} : { measureEvery: durationOrNever(timing.measureEveryMs) }),
+      ...(timing.admissionsPerS === undefined ? {} : { admissionsPerSecond: timing.admissionsPerS }),
     },
     moratorium,
     leader: leaderYaml(topology.leader),

@@ -46,9 +46,8 @@ function whatItWaitsFor(progress: EvacuationProgress): string {
 /** An evacuation with its ranges. @param movedKnown number of moved ranges that the caller already knows */
 export function toWireRanges(server: PlanParts, record: EvacuationRecord, movedKnown: number): GetEvacuationResponse {
   const progress = progressOf(server, record)
-  const { ranges } = server.globalView
   const placed = (id: RangeId, change: Partial<EvacuatedRange>): EvacuatedRange => ({
-    ...placeOf(id, ranges.byId(id)),
+    ...placeOf(id, server.globalView.range(id)),
     ...change,
   })
   const staying =

@@ -31,7 +31,7 @@ export interface CopySights {
 
 /** What plans are made from. */
 export interface PlanParts {
-  readonly globalView: Pick<GlobalView, 'ranges' | 'regions' | 'drained' | 'journal'>
+  readonly globalView: Pick<GlobalView, 'range' | 'ranges' | 'regions' | 'drained' | 'journal'>
   readonly authority: Pick<Authority, 'regions'>
   readonly copies: CopySights
   readonly wallMs: () => number

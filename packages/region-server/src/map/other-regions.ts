@@ -1,24 +1,16 @@
 import type { OtherRegions, OwnerPage, StandbyPage } from '@meridian/region'
 import type { RegionMap, Router } from '@meridian/router'
 import { regionStream } from '@meridian/topology'
-import type { NodeId, RangeId, RegionId } from '@meridian/topology'
+import type { RangeId, RegionId } from '@meridian/topology'
 
 /** What this server needs of its own router. */
 export type FollowedMap = Pick<Router, 'map' | 'subscribe' | 'follower'>
-
-/** The state of one region that listeners were last told of. */
-interface Seen {
-  changes: number
-  pages: ReadonlyMap<RangeId, Uint8Array>
-  addresses: ReadonlyMap<NodeId, string>
-}
 
 /** The pages and nodes of other regions, as this server's own router gets them from the feed. */
 export class FedRegions implements OtherRegions, Disposable {
   readonly #own: RegionId
   readonly #router: FollowedMap
   readonly #listeners = new Set<(changed: readonly RangeId[] | undefined) => void>()
-  readonly #seen = new Map<RegionId, Seen>()
   readonly #unsubscribe: () => void
 
   constructor(own: RegionId, router: FollowedMap) {
@@ -75,18 +67,7 @@ export class FedRegions implements OtherRegions, Disposable {
    * range.
    */
   #compare(): RangeId[] | undefined {
-    const changed = new Set<RangeId>()
-    let moved = false
-    for (const { region, changes, pages, nodes } of this.#others()) {
-      const seen = this.#seen.get(region)
-      if (seen?.changes === changes) continue
-      const now = new Map(pages.bytes())
-      for (const [id, bytes] of now) if (seen?.pages.get(id) !== bytes) changed.add(id)
-      for (const id of seen?.pages.keys() ?? []) if (!now.has(id)) changed.add(id)
-      const addresses = new Map([...nodes.values()].map(({ nodeId: id, address }) => [id, address]))
-      moved ||= [...addresses].some(([id, address]) => seen?.addresses.get(id) !== address)
-      this.#seen.set(region, { changes, pages: now, addresses })
-    }
-    return moved ? undefined : [...changed]
+    const changes = [...this.#others()].map((region) => region.takeChanges())
+    return changes.includes(undefined) ? undefined : [...new Set(changes.flatMap((ids) => ids ?? []))]
   }
 }

@@ -20,7 +20,7 @@ export interface StatusParts {
   readonly clock: Clock
   readonly globalStore: Pick<Store, 'status' | 'members'>
   readonly regionStore: Pick<Store, 'status' | 'members'>
-  readonly globalView: Pick<GlobalView, 'ranges' | 'regions' | 'unreadable'>
+  readonly globalView: Pick<GlobalView, 'range' | 'ranges' | 'regions' | 'unreadable'>
   readonly regionView: RegionView
   readonly agent: Pick<RegionAgent, 'record' | 'remainingMs'>
   readonly controller: Pick<RegionController, 'controllerAddress'>
@@ -87,7 +87,7 @@ function unreadableOf(tier: 'G' | 'E', reasons: ReadonlyMap<string, string>): Un
 }
 
 function shardStatus(server: StatusParts) {
-  const { shards, leaderless } = replicaCounts(server.regionView, { get: (id) => server.globalView.ranges.byId(id) })
+  const { shards, leaderless } = replicaCounts(server.regionView, { get: (id) => server.globalView.range(id) })
   return {
     shards,
     shardsLeaderless: leaderless,

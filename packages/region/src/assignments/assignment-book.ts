@@ -1,12 +1,22 @@
 import { createHash } from 'node:crypto'
 import { shardRecordOf } from '@meridian/protocol'
 import type { ShardRecord } from '@meridian/protocol'
-import { EMPTY_KEY, encodePage, nodesOfShard, RELEASE, shardAt, shardCount, shardIndexOf } from '@meridian/topology'
-import type { Key, KeyspaceName, NodeId, Page, RangeId, RegionId, Shard, ShardId } from '@meridian/topology'
+import {
+  EMPTY_KEY,
+  factsOf,
+  nodesOfShard,
+  packedOf,
+  placesOn,
+  RELEASE,
+  sameShards,
+  shardAt,
+  shardCount,
+  shardsOn,
+} from '@meridian/topology'
+import type { NodeId, Page, RangeId, RegionId, Shard, ShardId, ShardPlacement } from '@meridian/topology'
 import type { OtherRegions, StandbyPage } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { takenAway } from '../pages/page-authority.ts'
-import { changedPlaces, factsOf, shardsOn } from '../pages/page-facts.ts'
 import type { RegionView, RegionViewEvent } from '../region-view.ts'
 
 /** The data that assignments are made from, as this server has applied it. */
@@ -17,14 +27,8 @@ export interface AssignmentSources {
   readonly others: OtherRegions
 }
 
-/** Where the keys of a shard begin. This never changes during the life of the shard. */
-interface ShardPlace {
-  readonly keyspace: KeyspaceName
-  readonly start: Key
-}
-
 /** Shards whose records must be sent to a node again. */
-export type ChangedShards = Map<ShardId, ShardPlace>
+export type ChangedShards = Set<ShardId>
 
 interface TakenShards {
   readonly keys: string
@@ -53,21 +57,23 @@ export class AssignmentBook {
   readonly #digests = new WeakMap<Page, bigint>()
   /** Shards of the owner pages here that G has given to other regions. */
   #taken: ReadonlyMap<RangeId, TakenShards> = new Map()
+  /** Among these are all owner pages that do not have the generation of their range. */
+  readonly #outdated: Set<RangeId>
 
   constructor(sources: AssignmentSources, changesOf: (node: NodeId) => Iterable<ChangedShards> | undefined) {
     this.#sources = sources
     this.#changesOf = changesOf
     this.#addresses = new Map(sources.view.nodeRecords().map(({ nodeId, address }) => [nodeId, address]))
+    this.#outdated = new Set(sources.view.pages.keys())
     this.#taken = this.#takenFrom()
   }
 
   /** The region's store changed. */
-  viewChanged({ pages, replaced, nodes }: Pick<RegionViewEvent, 'pages' | 'replaced' | 'nodes'>): void {
-    const { view, ranges } = this.#sources
-    const before = new Map(replaced.map((page) => [page.rangeId, page]))
-    for (const id of pages) this.#compare(before.get(id), view.pages.get(id)?.page)
-    const isCurrent = (id: RangeId): boolean => view.pages.get(id)?.page.generation === ranges.get(id)?.generation
-    if (pages.some((id) => this.#taken.has(id) || !isCurrent(id))) this.rangesChanged()
+  viewChanged({ pages, replaced, places, nodes }: Omit<RegionViewEvent, 'revision' | 'removals'>): void {
+    const { view } = this.#sources
+    const before = new Map(replaced.map((page, at) => [page.rangeId, { page, changed: places[at] }]))
+    for (const id of pages) this.#compare(before.get(id)?.page, view.pages.get(id)?.page, before.get(id)?.changed)
+    if (pages.length > 0) this.rangesChanged(pages)
     for (const id of nodes) {
       const address = view.nodes.get(id)?.node.address
       if (this.#addresses.get(id) === address) continue
@@ -77,8 +83,9 @@ export class AssignmentBook {
     }
   }
 
-  /** G changed. */
-  rangesChanged(): void {
+  /** These ranges changed in G, or their pages here. */
+  rangesChanged(ids: Iterable<RangeId>): void {
+    for (const id of ids) this.#outdated.add(id)
     const taken = this.#takenFrom()
     for (const id of new Set([...taken.keys(), ...this.#taken.keys()])) {
       const [before, after] = [this.#taken.get(id), taken.get(id)]
@@ -113,9 +120,9 @@ export class AssignmentBook {
     const records: ShardRecord[] = []
     for (const page of this.#sources.view.pagesOf(node)) {
       const isSettled = this.#isSettled(page)
-      for (const place of factsOf(page).places.get(node) ?? []) {
+      for (const place of placesOn(page, [node])) {
         const shard = shardAt(page, place)
-        if (isSettled || this.#newest(shard.shardId, { keyspace: page.keyspace, start: shard.start })?.page === page)
+        if (isSettled || this.#sources.view.locate(shard.shardId)?.stored.page === page)
           records.push(this.#recordOf(page, place, shard))
       }
     }
@@ -142,28 +149,25 @@ export class AssignmentBook {
   ): { readonly changed: readonly ShardRecord[]; readonly removed: readonly ShardId[] } {
     const changed: ShardRecord[] = []
     const removed: ShardId[] = []
-    for (const [id, place] of shards) {
-      const newest = this.#newest(id, place)
+    for (const id of shards) {
+      // If two pages hold a shard, a split or merge is being adopted. Then the page of the higher generation counts.
+      const newest = this.#sources.view.shard(id)
       if (newest === undefined || !nodesOfShard(newest.shard).includes(node)) removed.push(id)
-      else changed.push(this.#recordOf(newest.page, newest.index, newest.shard))
+      else changed.push(this.#recordOf(newest.stored.page, newest.index, newest.shard))
     }
     return { changed, removed }
   }
 
-  #compare(before: Page | undefined, after: Page | undefined): void {
-    const places =
-      before && after && (changedPlaces(before, after) ?? (sameFrame(before, after) ? before.shards.keys() : undefined))
-    if (before === undefined || after === undefined || places === undefined) {
+  #compare(before: Page | undefined, after: Page | undefined, changed: readonly number[] | undefined): void {
+    if (before !== undefined && after !== undefined && (changed !== undefined || sameFrame(before, after))) {
+      const [old, packed] = [packedOf(before), packedOf(after)]
+      for (const place of changed ?? Array(old.count).keys()) {
+        const [shard, next] = [old.placement(place), packed.placement(place)]
+        if (!sameShard(shard, next)) this.#tell(packed.shardId(place), [...nodesOfShard(shard), ...nodesOfShard(next)])
+      }
+    } else
       for (const page of [before, after])
         if (page !== undefined) for (const shard of page.shards) this.#note(page, shard)
-      return
-    }
-    for (const place of places) {
-      const [shard, next] = [shardAt(before, place), shardAt(after, place)]
-      if (sameShard(shard, next)) continue
-      this.#note(before, shard)
-      this.#note(after, next)
-    }
   }
 
   /** A standby node obeys a new leader of the owner region only after it was told of the leader's token. */
@@ -186,10 +190,12 @@ export class AssignmentBook {
   }
 
   #note(page: Page, shard: Shard): void {
-    const { keyspace } = page
     this.#digests.delete(page)
-    for (const node of nodesOfShard(shard))
-      for (const changes of this.#changesOf(node) ?? []) changes.set(shard.shardId, { keyspace, start: shard.start })
+    this.#tell(shard.shardId, nodesOfShard(shard))
+  }
+
+  #tell(shard: ShardId, nodes: readonly NodeId[]): void {
+    for (const node of nodes) for (const changes of this.#changesOf(node) ?? []) changes.add(shard)
   }
 
   /** From now on, the nodes are told when it changes. */
@@ -207,11 +213,10 @@ export class AssignmentBook {
     const { nodes } = this.#sources.view
     const away =
       page.role === 'owner' ? this.#followLearners(page) : { pages: [this.#followOwner(page)], addresses: '' }
-    const addresses = Array.from(factsOf(page).places.keys(), (id) => nodes.get(id)?.node.address)
+    const addresses = Array.from(factsOf(page).held.keys(), (id) => nodes.get(id)?.node.address)
     // Another release may make other records of the same page.
     const hash = createHash('sha256').update(JSON.stringify([RELEASE.version, addresses, away.addresses]))
-    for (const each of [page, ...away.pages])
-      if (each !== undefined) hash.update(each.packed?.bytes ?? encodePage(each))
+    for (const each of [page, ...away.pages]) if (each !== undefined) hash.update(packedOf(each).bytes)
     return hash.digest().readBigUInt64BE()
   }
 
@@ -226,7 +231,7 @@ export class AssignmentBook {
     return {
       pages: standbys.map(({ page }) => page),
       addresses: standbys
-        .flatMap(({ page, addressOf }) => [...factsOf(page).places.keys()].map((node) => addressOf(node) ?? ''))
+        .flatMap(({ page, addressOf }) => [...factsOf(page).held.keys()].map((node) => addressOf(node) ?? ''))
         .join(' '),
     }
   }
@@ -235,8 +240,12 @@ export class AssignmentBook {
   #takenFrom(): ReadonlyMap<RangeId, TakenShards> {
     const { view, region, ranges } = this.#sources
     const taken = new Map<RangeId, TakenShards>()
-    for (const { page } of view.pages.values()) {
-      if (page.role !== 'owner' || ranges.get(page.rangeId)?.generation === page.generation) continue
+    for (const id of this.#outdated) {
+      const page = view.pages.get(id)?.page
+      if (page?.role !== 'owner' || ranges.get(id)?.generation === page.generation) {
+        this.#outdated.delete(id)
+        continue
+      }
       let keys = ''
       for (let range = ranges.find(page.keyspace, page.start); range !== undefined;) {
         if (range.owner !== region && range.generation > page.generation) keys += `${range.start}-${range.end} `
@@ -253,21 +262,6 @@ export class AssignmentBook {
       taken.set(page.rangeId, { keys, shards: new Set(shards.map(({ shardId }) => shardId)) })
     }
     return taken
-  }
-
-  /** If two pages hold a shard, a split or merge is being adopted. Then the page of the higher generation counts. */
-  #newest(
-    id: ShardId,
-    { keyspace, start }: ShardPlace,
-  ): { readonly page: Page; readonly index: number; readonly shard: Shard } | undefined {
-    let newest: { page: Page; index: number; shard: Shard } | undefined
-    for (const page of this.#sources.view.pagesAt(keyspace, start)) {
-      if (newest !== undefined && newest.page.generation >= page.generation) continue
-      const index = shardIndexOf(page, start)
-      const shard = shardAt(page, index)
-      if (shard.shardId === id) newest = { page, index, shard }
-    }
-    return newest
   }
 
   #recordOf(page: Page, index: number, shard: Shard): ShardRecord {
@@ -300,13 +294,11 @@ function sameFrame(a: Page, b: Page): boolean {
     a.generation === b.generation &&
     a.role === b.role &&
     a.freeze?.operation === b.freeze?.operation &&
-    a.end === b.end &&
-    a.shards.length === b.shards.length &&
-    a.shards.every((shard, place) => shard.shardId === b.shards[place]?.shardId)
+    sameShards(a, b)
   )
 }
 
-function sameShard(a: Shard, b: Shard): boolean {
+function sameShard(a: ShardPlacement, b: ShardPlacement): boolean {
   return (
     a.epoch === b.epoch &&
     a.status === b.status &&

@@ -1,11 +1,11 @@
 import { currentTrace } from '@meridian/loop'
 import type { Clock, TraceParent } from '@meridian/loop'
 import type { ShardRecord } from '@meridian/protocol'
+import { factsOf } from '@meridian/topology'
 import type { NodeId, Revision, ShardId } from '@meridian/topology'
 import { AssignmentBook } from './assignment-book.ts'
 import type { AssignmentSources, ChangedShards } from './assignment-book.ts'
-import { factsOf } from '../pages/page-facts.ts'
-import { RegionLimits } from '../region-timing.ts'
+import { REGION_TIMING, RegionLimits } from '../region-timing.ts'
 import type { RegionViewEvent } from '../region-view.ts'
 import { WorkGate } from './work-gate.ts'
 
@@ -32,6 +32,8 @@ const NOT_YET = 0n as Revision
 /** How often the revision is sent to a node whose shards do not change, ms. A large region takes longer. */
 const PROGRESS_MS = 2000
 const PROGRESS_MS_PER_NODE = 1
+/** Streams open at once while they are no more than the admissions of this time, ms. */
+const BURST_MS = 50
 /** Fixed cost of a message, counted in records. */
 const MESSAGE_COST = 8
 
@@ -62,8 +64,13 @@ export class Assignments {
   #book: AssignmentBook | undefined
   #unsubscribes: (() => void)[] = []
   #elect: Revision | undefined
+  readonly #admissionMs: number
+  /** When the last stream that asked may open. */
+  #admittedMs = -Infinity
 
-  constructor(sources: AssignmentSources, clock: Clock) {
+  /** @param admissionsPerS see `RegionTiming` */
+  constructor(sources: AssignmentSources, clock: Clock, admissionsPerS = REGION_TIMING.admissionsPerS) {
+    this.#admissionMs = 1000 / admissionsPerS
     this.#sources = sources
     this.#clock = clock
   }
@@ -78,9 +85,12 @@ export class Assignments {
    * @param digest of the last message that the node has applied. So a restart of a server does not send millions of records.
    */
   async *follow(node: NodeId, signal: AbortSignal, digest = 0n): AsyncGenerator<AssignmentUpdate, void> {
+    const nowMs = this.#clock.nowMs()
+    this.#admittedMs = Math.max(this.#admittedMs, nowMs - BURST_MS) + this.#admissionMs
+    if (this.#admittedMs > nowMs) await this.#clock.sleep(this.#admittedMs - nowMs, signal).catch(() => {})
     const follower: Follower = {
       node,
-      changes: new Map(),
+      changes: new Set(),
       isDue: true,
       toldMs: -Infinity,
       trace: undefined,
@@ -174,8 +184,8 @@ export class Assignments {
         }
         wake()
       }),
-      ranges.subscribe(() => {
-        book.rangesChanged()
+      ranges.subscribe((ids) => {
+        book.rangesChanged(ids)
         wake()
       }),
       others.subscribe((ids) => {
@@ -199,7 +209,7 @@ export class Assignments {
     const progressMs = Math.max(PROGRESS_MS, PROGRESS_MS_PER_NODE * this.#followers.size)
     // Their digests have changed. With old ones, they would need all their records from the next server.
     if (progressMs > PROGRESS_MS)
-      for (const page of replaced) for (const node of factsOf(page).places.keys()) yield* this.#byNode.get(node) ?? []
+      for (const page of replaced) for (const node of factsOf(page).held.keys()) yield* this.#byNode.get(node) ?? []
     const beforeMs = this.#clock.nowMs() - progressMs
     for (const follower of this.#followers) {
       if (follower.toldMs > beforeMs) return

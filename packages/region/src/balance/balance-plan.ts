@@ -1,6 +1,13 @@
-import { canGetReplicas, crowding, DEFAULT_SPREAD, domainOf, nodesById, nodesOfShard } from '@meridian/topology'
+import {
+  canGetReplicas,
+  crowding,
+  DEFAULT_SPREAD,
+  domainOf,
+  nodesById,
+  nodesOfShard,
+  shardsOn,
+} from '@meridian/topology'
 import type { NodeId, NodeLoad, NodeLoads, NodeRecord, Page, Shard, ShardId, Spread, ZoneId } from '@meridian/topology'
-import { shardsOn } from '../pages/page-facts.ts'
 
 export interface BalanceWorld {
   /** Owner pages that are not frozen and have the generation that G shows. */

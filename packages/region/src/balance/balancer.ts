@@ -99,7 +99,6 @@ export class Balancer {
   readonly #moved = { leaders: new Set<string>(), replicas: new Set<string>() }
   /** Standby copies that could not move, see `endText`. They are tried again when nothing else is left. */
   readonly #postponed = new Set<string>()
-  readonly #copies = new ShardCounts()
   #wellSpread = new WeakSet<Page>()
 
   constructor(options: BalancerOptions) {
@@ -113,9 +112,11 @@ export class Balancer {
     const unsubscribes = [
       view.subscribe((event) => this.#note(event)),
       // A range may want its leaders in other zones, or another spread.
-      ranges.subscribe(() => {
-        this.#changed = true
-        this.#wellSpread = new WeakSet()
+      ranges.subscribe((ids) => {
+        for (const page of ids.flatMap((id) => view.pages.get(id)?.page ?? [])) {
+          this.#changed = true
+          this.#wellSpread.delete(page)
+        }
       }),
     ]
     try {
@@ -151,7 +152,7 @@ export class Balancer {
   /** There are new figures of the load. */
   measured(): void {
     const { slow, shards } = this.#options.measured
-    const matters = slow.size > 0 || shards.values().some(({ requestsPerS }) => requestsPerS >= BUSY_PER_S)
+    const matters = slow.size > 0 || shards.notable.values().some(({ requestsPerS }) => requestsPerS >= BUSY_PER_S)
     if (matters || this.#didLoadMatter) this.#changed = true
     this.#didLoadMatter = matters
   }
@@ -246,7 +247,7 @@ export class Balancer {
     const unrest = unrestOf({
       pages: [...view.pages.values()].map(({ page }) => page),
       nodes,
-      load: loadOf({ pages: view.pages, nodes }),
+      load: view.load,
       moves: [...view.moves.values()].flatMap(({ move }) => (isOver(move) ? [] : [move])),
       balanced: this.#own,
       isBraked: isBraked(),
@@ -284,8 +285,7 @@ export class Balancer {
     const placed = busyShards(world, view, measured).map(({ shard }) => endText(shard.shardId, shard.leader))
     const nodes = what === 'leaders' ? fitNodes(world.nodes, measured) : world.nodes
     const followed = standbys.pages
-    this.#copies.update(new Map(followed.map((page) => [page.rangeId, { page }])))
-    const standby = { pages: followed, load: this.#copies.loads(new Map()) }
+    const standby = { pages: followed, load: new ShardCounts(followed).loads(() => undefined) }
     const moved = new Set([...world.moved, ...placed, ...postponed])
     return new BalancePlan(what, { ...world, nodes, standby, moved, wellSpread: this.#wellSpread })
   }
@@ -294,7 +294,7 @@ export class Balancer {
     const { view, ranges, wallMs } = this.#options
     const nodes = view.nodeRecords()
     const moves = [...view.moves.values()].map(({ move }) => move)
-    const tally = new LoadTally(loadOf({ pages, nodes }))
+    const tally = new LoadTally(pages === view.pages ? view.load : loadOf({ pages, nodes }))
     for (const move of moves) if (!isOver(move)) tally.add(move.from, { replicas: -1 })
     const suspects = suspectsOf(moves, wallMs())
     return {

@@ -1,8 +1,7 @@
-import { canGetReplicas, chooseLeader, crowding, DEFAULT_SPREAD, nodesById } from '@meridian/topology'
+import { canGetReplicas, chooseLeader, crowding, DEFAULT_SPREAD, nodesById, shardsOn } from '@meridian/topology'
 import type { AssignedShard, NodeId, NodeRecord } from '@meridian/topology'
 import type { LoadSurvey } from '../load/load-survey.ts'
 import { WINDOW } from '../load/shard-load.ts'
-import { shardsOn } from '../pages/page-facts.ts'
 import type { RegionView } from '../region-view.ts'
 import { endText, zoneRank } from './balance-plan.ts'
 import type { BalanceWorld } from './balance-plan.ts'
@@ -35,7 +34,7 @@ export function busyShards(world: BalanceWorld, view: Pick<RegionView, 'shard'>,
   const ranges = new Set(world.pages.map(({ rangeId }) => rangeId))
   const fit = nodesById(fitNodes(world.nodes, measured))
   const busy: LedShard[] = []
-  for (const [id, { requestsPerS, rates }] of measured.shards) {
+  for (const [id, { requestsPerS, rates }] of measured.shards.notable) {
     const found = requestsPerS >= BUSY_PER_S && rates.length === WINDOW ? view.shard(id) : undefined
     if (found?.shard.status !== 'assigned' || !ranges.has(found.stored.page.rangeId)) continue
     const { shard } = found

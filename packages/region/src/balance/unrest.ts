@@ -1,6 +1,5 @@
-import { counted } from '@meridian/topology'
+import { counted, leaderlessShards } from '@meridian/topology'
 import type { NodeId, NodeLoads, NodeRecord, Page, ShardId } from '@meridian/topology'
-import { factsOf } from '../pages/page-facts.ts'
 import type { ReplicaMove } from '../replica-move/move-record.ts'
 
 export interface RestSight {
@@ -38,6 +37,6 @@ export function unrestOf({ pages, nodes, load, moves, balanced, isBraked, silent
   const owned = pages.filter(({ role }) => role === 'owner')
   const frozen = owned.find(({ freeze }) => freeze !== undefined)
   if (frozen !== undefined) return `range ${frozen.rangeId} is frozen by ${frozen.freeze?.operation}`
-  const leaderless = owned.flatMap((page) => factsOf(page).leaderless.filter(({ shardId }) => !balanced.has(shardId)))
+  const leaderless = owned.flatMap((page) => leaderlessShards(page).filter(({ shardId }) => !balanced.has(shardId)))
   return leaderless.length === 0 ? undefined : `${counted(leaderless.length, 'shard')} without a leader`
 }

@@ -1,11 +1,13 @@
 import type { Clock } from '@meridian/loop'
 import {
+  canGetReplicas,
   chooseLeader,
   compareTokens,
   encodeNode,
-  canGetReplicas,
+  factsOf,
   MeridianError,
   nodeKey,
+  shardAt,
   shardToken,
 } from '@meridian/topology'
 import type { NodeDuty, NodeId, RegionId, ShardId } from '@meridian/topology'
@@ -14,9 +16,7 @@ import type { Journal } from '../explain/journal.ts'
 import { nodeLoadOf } from '../node-leases/node-leases.ts'
 import type { NodeHoldings } from '../node-leases/node-leases.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
-import { factsOf } from '../pages/page-facts.ts'
 import { vacate } from '../pages/page-leaders.ts'
-import { loadOf } from '../pages/page-world.ts'
 import type { PageTxn } from '../pages/page-world.ts'
 import type { RegionView } from '../region-view.ts'
 import type { TermWriter } from './term-writer.ts'
@@ -76,7 +76,7 @@ export class ControllerCommands {
       }
       const nodes = view.nodeRecords()
       const leader = shard.status === 'assigned' ? shard.leader : undefined
-      const chosen = target ?? chooseLeader(shard.replicas, nodes, loadOf({ pages: view.pages, nodes }), leader)?.nodeId
+      const chosen = target ?? chooseLeader(shard.replicas, nodes, view.load, leader)?.nodeId
       const node = chosen && view.nodes.get(chosen)?.node
       if (chosen === undefined)
         throw new MeridianError('NOT_ENOUGH_NODES', `Shard ${id} has no other replica that is up.`)
@@ -87,10 +87,8 @@ export class ControllerCommands {
       if (!canGetReplicas(node))
         throw new MeridianError('UNAVAILABLE', `Node ${chosen} is ${node.status === 'up' ? node.duty : node.status}.`)
       if (shard.status === 'assigned' && leader === chosen && shard.leaderNodeEpoch === node.nodeEpoch) return undefined
-      const vacant = shard.status === 'assigned' ? vacate(stored.page, id) : stored.page
-      const nobody = vacant.shards[found.index]
-      if (nobody === undefined) throw new Error(`shard ${id} has moved in its page`)
-      const token = shardToken(vacant, nobody)
+      const vacant = shard.status === 'assigned' ? vacate(stored.page, found.index) : stored.page
+      const token = shardToken(vacant, shardAt(vacant, found.index))
       tell({ kind: 'leader-requested', shardId: id, leaderRequest: { target: chosen, token } })
       if (shard.status === 'assigned') {
         const txn: PageTxn = {

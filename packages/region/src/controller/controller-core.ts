@@ -1,6 +1,8 @@
 import {
   compareTokens,
+  factsOf,
   nodesById,
+  packedOf,
   rangeIsOpen,
   shardIdParts,
   shardToken,
@@ -24,22 +26,14 @@ import { BRAKE_OFF, braked } from '../node-leases/brake.ts'
 import type { Brake } from '../node-leases/brake.ts'
 import { observe, overdue, signalled } from '../node-leases/node-liveness.ts'
 import type { NodeWatches } from '../node-leases/node-liveness.ts'
-import { factsOf } from '../pages/page-facts.ts'
 import { planPages } from '../pages/page-plan.ts'
 import type { HandOver, PagePlan, PageTxn, PageWorld } from '../pages/page-world.ts'
 import { RegionLimits } from '../region-timing.ts'
 import type { RegionTiming } from '../region-timing.ts'
 import type { Removal } from '../region-view.ts'
 import type { Renewals } from '../node-leases/renewals.ts'
-
-/** A node that may still answer lease reads of a shard that has no leader any more. */
-export interface Suspect {
-  readonly nodeId: NodeId
-  /** The life that led the shard. A later life of the node has no lease from it. */
-  readonly nodeEpoch: NodeEpoch
-  /** The node is no suspect any more once it reports that it has applied this revision. */
-  readonly revision: Revision
-}
+import { UnknownPast } from './unknown-past.ts'
+import type { Suspect } from './unknown-past.ts'
 
 /** Why a leaderless shard is not given a leader yet. */
 export interface Hold {
@@ -65,6 +59,8 @@ export interface ControllerState {
    */
   readonly applied: Map<NodeId, { readonly nodeEpoch: NodeEpoch; readonly revision: Revision }>
   readonly holds: ReadonlyMap<ShardId, Hold>
+  /** Undefined from W_N after the election on. */
+  readonly past: UnknownPast | undefined
   readonly leaderRequests: ReadonlyMap<ShardId, LeaderRequest>
   readonly brake: Brake
   /** Ranges that this region follows without having a page, and since when they were seen so. */
@@ -89,7 +85,7 @@ export interface LeaderRequest {
 
 export type RegionWorld = Pick<
   PageWorld,
-  'nodes' | 'pages' | 'ranges' | 'rangesRevision' | 'openings' | 'ownerPage' | 'isLost'
+  'nodes' | 'load' | 'pages' | 'ranges' | 'rangesRevision' | 'openings' | 'ownerPage' | 'isLost'
 >
 
 export type ControllerEvent =
@@ -147,6 +143,7 @@ export function initialState(options: Pick<ControllerState, 'region' | 'timing'>
     raftTerm: undefined,
     applied: new Map(),
     holds: new Map(),
+    past: undefined,
     leaderRequests: new Map(),
     brake: BRAKE_OFF,
     pagelessMs: new Map(),
@@ -165,8 +162,11 @@ export function step(
   event: ControllerEvent,
 ): readonly [ControllerState, readonly ControllerEffect[]] {
   switch (event.kind) {
-    case 'elected':
-      return [{ ...state, holds: holdsOfUnknownPast(event) }, []]
+    case 'elected': {
+      const { world, floor, nowMs } = event
+      const pages = world.pages.values().flatMap(({ page }) => (factsOf(page).leaderless > 0 ? [page] : []))
+      return [{ ...state, past: new UnknownPast(pages, world.nodes, floor, nowMs) }, []]
+    }
     case 'observed':
       return observed(state, event)
     case 'troubled':
@@ -217,6 +217,7 @@ function observed(
     raftTerm,
     nodes,
     counters: renewals?.nodes,
+    past: before.past !== undefined && nowMs - before.past.sinceMs < nodeWaitMs ? before.past : undefined,
     pagelessMs: since(before.pagelessMs, pagelessOf(before.region, world), nowMs),
     unfollowedMs: since(before.unfollowedMs, unfollowedOf(before.region, world), nowMs),
   }
@@ -248,7 +249,7 @@ function observed(
   const plan = planPages({
     ...world,
     region: state.region,
-    isHeld: (shard) => state.holds.has(shard),
+    isHeld: (shard) => suspectsOf(state, shard).length > 0,
     leaderRequests: new Map(vacant.map(([shard, { target }]) => [shard, target])),
     handOversMax: Math.max(0, RegionLimits.handOversMax - vacant.length),
     isOverdue: (range) => nowMs - (state.pagelessMs.get(range) ?? nowMs) >= timing.followGraceMs,
@@ -280,31 +281,6 @@ function withHandOvers(
   return all
 }
 
-/**
- * A shard that has no leader at the election may be in the middle of a hand-over. No record says who led it, so every
- * replica is a suspect.
- */
-function holdsOfUnknownPast({
-  world,
-  floor,
-  nowMs,
-}: Extract<ControllerEvent, { kind: 'elected' }>): ReadonlyMap<ShardId, Hold> {
-  const lives = new Map(
-    world.nodes.filter(({ status }) => status === 'up').map((node) => [node.nodeId, node.nodeEpoch]),
-  )
-  const holds = new Map<ShardId, Hold>()
-  for (const { page } of world.pages.values()) {
-    for (const shard of factsOf(page).leaderless) {
-      const suspects = shard.replicas.flatMap((nodeId) => {
-        const nodeEpoch = lives.get(nodeId)
-        return nodeEpoch === undefined ? [] : [{ nodeId, nodeEpoch, revision: floor }]
-      })
-      if (suspects.length > 0) holds.set(shard.shardId, { suspects, sinceMs: nowMs })
-    }
-  }
-  return holds
-}
-
 function heldBy(state: ControllerState, removals: readonly Removal[], nowMs: number): ReadonlyMap<ShardId, Hold> {
   if (removals.length === 0) return state.holds
   const holds = new Map(state.holds)
@@ -324,6 +300,12 @@ function heldBy(state: ControllerState, removals: readonly Removal[], nowMs: num
 function isProvenUnfollowed(state: ControllerState, range: RangeId): boolean {
   const sinceMs = state.unfollowedMs.get(range)
   return sinceMs !== undefined && state.caughtUpMs >= sinceMs + state.timing.unfollowGraceMs
+}
+
+/** The nodes for which a leaderless shard waits, as of the last round. */
+export function suspectsOf(state: ControllerState, shard: ShardId): readonly Suspect[] {
+  const earlier = state.past?.suspectsOf(shard).filter((suspect) => !isCleared(state, suspect)) ?? []
+  return [...earlier, ...(state.holds.get(shard)?.suspects ?? [])]
 }
 
 /** Whether a leaderless shard waits until this node reports a newer applied revision. */
@@ -376,11 +358,7 @@ function* shardsNamed(
   if (ids.size === 0) return
   const byBirth = Map.groupBy(ids.keys(), (id) => shardIdParts(id).range)
   for (const { page } of pages.values()) {
-    const { packed } = page
-    if (packed === undefined) {
-      for (const shard of page.shards) if (ids.has(shard.shardId)) yield { page, shard }
-      continue
-    }
+    const packed = packedOf(page)
     for (const birth of packed.birthRanges)
       for (const id of byBirth.get(birth) ?? []) {
         const index = packed.indexOf(id)

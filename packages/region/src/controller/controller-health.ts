@@ -2,7 +2,6 @@ import type { NodeDuty, NodeId, RangeId } from '@meridian/topology'
 import type { ControllerState } from './controller-core.ts'
 import { overdue } from '../node-leases/node-liveness.ts'
 import { nodeLoadOf } from '../node-leases/node-leases.ts'
-import { loadOf } from '../pages/page-world.ts'
 import { downNodes } from '../replica-move/lost-nodes.ts'
 import type { DownNode } from '../replica-move/lost-nodes.ts'
 import type { LoadKeeper } from '../load/load-keeper.ts'
@@ -41,7 +40,7 @@ export function healthOf(
   const { on } = state.brake
   const { replaceAfterMs } = state.timing
   const nodes = view.nodeRecords()
-  const load = loadOf({ pages: view.pages, nodes })
+  const { load } = view
   const down = downNodes({ nodes, load, wallMs, replaceAfterMs, isBraked: on !== undefined })
   return {
     brake:

@@ -14,7 +14,7 @@ import {
 import type { RangeId, RegionId, Revision, ShardId } from '@meridian/topology'
 import { Balancer } from '../balance/balancer.ts'
 import { ControllerCommands } from './controller-commands.ts'
-import { initialState, isSuspect, step } from './controller-core.ts'
+import { initialState, isSuspect, step, suspectsOf } from './controller-core.ts'
 import type { ControllerEffect, ControllerEvent, ControllerState, RegionWorld } from './controller-core.ts'
 import { explainNode, explainShard, moveDecisions } from '../explain/explain.ts'
 import type { Explanation, ExplainSight, Finding } from '../explain/explain.ts'
@@ -43,6 +43,7 @@ import type { ReplicaPositions } from '../replica-move/replica-positions.ts'
 import { StandbyRepairer } from '../standby-repair/standby-repairer.ts'
 import { TermWriter } from './term-writer.ts'
 import { Turns } from './turns.ts'
+import { Agenda } from '../pages/agenda.ts'
 
 export interface ControllerTermOptions {
   readonly region: RegionId
@@ -87,6 +88,7 @@ export class ControllerTerm implements AsyncDisposable {
   readonly balancer: Balancer
   readonly loads: LoadKeeper
   readonly #journal: Journal
+  readonly #agenda: Agenda
   readonly #ended: AbortSignal
   #state: ControllerState
   #wake: (() => void) | undefined
@@ -105,6 +107,7 @@ export class ControllerTerm implements AsyncDisposable {
     this.#turns = new Turns(this.#ended)
     this.#writer = new TermWriter(options)
     this.#journal = new Journal(options.wallMs)
+    this.#agenda = new Agenda(options)
     this.commands = new ControllerCommands({
       ...options,
       journal: this.#journal,
@@ -202,7 +205,7 @@ export class ControllerTerm implements AsyncDisposable {
       balance: await this.balancer.outlook(),
       wanted: (page) => replicasWanted(ranges, page),
       wallMs: wallMs(),
-      suspects: (shard) => this.#state.holds.get(shard)?.suspects.map(({ nodeId }) => nodeId) ?? [],
+      suspects: (shard) => suspectsOf(this.#state, shard).map(({ nodeId }) => nodeId),
       moveWaits: ({ operation }) => this.moves.waitsFor(operation),
     }
     const isShard = 'shard' in about
@@ -228,18 +231,22 @@ export class ControllerTerm implements AsyncDisposable {
   async #decide(signal: AbortSignal): Promise<void> {
     const { view, ranges, others, clock, log, random } = this.#options
     const ring = (): void => this.#ring()
-    const moved = (): void => {
-      this.#moved = true
-      ring()
-    }
     const unsubscribes = [
       view.subscribe((event) => {
         if (event.removals.length > 0) this.#tell({ kind: 'removed', nowMs: clock.nowMs(), removals: event.removals })
         for (const removal of event.removals) this.#noteRemoval(removal)
+        this.#agenda.viewChanged(event)
         if (event.pages.length > 0 || event.nodes.length > 0) ring()
       }),
-      ranges.subscribe(moved),
-      others.subscribe(ring),
+      ranges.subscribe((ids) => {
+        this.#agenda.note(ids)
+        this.#moved = true
+        ring()
+      }),
+      others.subscribe((ids) => {
+        this.#agenda.note(ids)
+        ring()
+      }),
     ]
     signal.addEventListener('abort', ring)
     try {
@@ -414,13 +421,17 @@ export class ControllerTerm implements AsyncDisposable {
 
   #world(): RegionWorld {
     const { view, ranges, others } = this.#options
+    const { holds, leaderRequests } = this.#state
+    const waiting = [...holds.keys(), ...leaderRequests.keys()].flatMap(
+      (id) => view.locate(id)?.stored.page.rangeId ?? [],
+    )
+    const part = this.#agenda.next(waiting)
     return {
       nodes: view.nodeRecords(),
-      pages: view.pages,
+      load: view.load,
+      pages: part.pages,
       // Leave out ranges whose page cannot be read. Otherwise they would look like ranges without a page.
-      ranges: [...ranges.ranges()].filter(
-        ({ rangeId }) => view.unreadable.size === 0 || !view.unreadable.has(pageKey(rangeId)),
-      ),
+      ranges: part.ranges.filter(({ rangeId }) => view.unreadable.size === 0 || !view.unreadable.has(pageKey(rangeId))),
       rangesRevision: ranges.revision,
       openings: ranges.openings,
       ownerPage: (id) => others.ownerPage(id),

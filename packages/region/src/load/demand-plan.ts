@@ -48,7 +48,7 @@ export function placementAfter(
   world: DemandWorld,
   everyMs: number,
 ): Placement {
-  const total = sum(writesPerS.values())
+  const total = sum([...writesPerS.values()])
   if (total < WRITES_PER_S_MIN) return stays('it has too few writes')
   const writers = [...writesPerS].flatMap(([name, perS]) => {
     const from = world.regions.find((region) => region === name) ?? range.owner

@@ -1,8 +1,8 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Clock, Logger } from '@meridian/loop'
 import { withTimeLimit } from '@meridian/loop'
-import { formatKey, messageOf, sameReplication } from '@meridian/topology'
-import type { Key, NodeId, Page, RangeDescriptor, RangeId, RegionId, Shard, ShardId } from '@meridian/topology'
+import { formatKey, messageOf, packedOf, sameReplication, shardAt, shardCount, shardEnd } from '@meridian/topology'
+import type { Key, NodeId, Page, RangeDescriptor, RangeId, RegionId, ShardId } from '@meridian/topology'
 import type { Journal } from '../explain/journal.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { settledPages } from '../pages/settled-pages.ts'
@@ -14,6 +14,8 @@ import { LoadSurvey } from './load-survey.ts'
 import type { AskLoad } from './load-survey.ts'
 import { excessOf, mergeReason } from './resize-plan.ts'
 import { sum, WINDOW } from './shard-load.ts'
+import type { ShardLoad } from './shard-load.ts'
+import { BUSY_PER_S } from '../balance/request-plan.ts'
 
 /** A change that the load asks for. The global tier decides it, by the same rules as for an operator. */
 export type LoadChange = { readonly range: RangeDescriptor; readonly why: string } & (
@@ -54,12 +56,15 @@ export interface RangeFigures {
   readonly placement: Placement
 }
 
+/** Of each shard of a page. Undefined: not measured. */
+type PageLoads = readonly (ShardLoad | undefined)[]
+
 /** Changes after one measurement. Each is a commit at G, and a short pause for the writes of one range. */
 const CHANGES_MAX = 4
 /** Time limit for one change, ms. */
 const CHANGE_MS_MAX = 10_000
 /** Shards that are looked at between two pauses. */
-const SHARDS_PER_TURN = 4096
+const SHARDS_PER_TURN = 1000
 
 /**
  * Measures the load of a region, and splits, merges and transfers what is beyond the policy of its range (R30). It stores nothing, so
@@ -76,7 +81,9 @@ export class LoadKeeper {
 
   constructor(options: LoadKeeperOptions) {
     this.#options = options
-    this.survey = new LoadSurvey({ ...options, ask: options.load.ask })
+    const isNotable = (load: ShardLoad, { rangeId }: Page): boolean =>
+      load.requestsPerS >= BUSY_PER_S || excessOf(load, options.ranges.get(rangeId) ?? {}).length > 0
+    this.survey = new LoadSurvey({ ...options, ask: options.load.ask, isNotable })
   }
 
   get ranges(): ReadonlyMap<RangeId, RangeFigures> {
@@ -111,15 +118,21 @@ export class LoadKeeper {
     for (const page of settledPages(view, ranges)) {
       const range = ranges.get(page.rangeId)
       if (range?.generation !== page.generation) continue
-      const figures = this.#figuresOf(range, page, world)
+      const packed = packedOf(page)
+      const loads = Array.from({ length: packed.count }, (_, index) => this.survey.shards.get(packed.shardId(index)))
+      const figures = this.#figuresOf(
+        range,
+        loads.filter((each) => each !== undefined),
+        world,
+      )
       measured.set(range.rangeId, figures)
       if (range.status === 'active') {
-        const change = [this.#splitOf(range, page), transferOf(figures), this.#mergeOf(range, page)].find(
+        const change = [this.#splitOf(range, page, loads), transferOf(figures), this.#mergeOf(range, page, loads)].find(
           (each) => each !== undefined && !this.#retryMs.has(`${range.rangeId} ${each.kind}`),
         )
         if (change !== undefined) changes.push(change)
       }
-      looks += page.shards.length
+      looks += loads.length
       if (looks > SHARDS_PER_TURN) looks = await turn(0)
     }
     this.#ranges = measured
@@ -131,8 +144,7 @@ export class LoadKeeper {
     return [...split, ...transfer.slice(0, transfers), ...merge.slice(0, 1)]
   }
 
-  #figuresOf(range: RangeDescriptor, { shards }: Page, world: DemandWorld): RangeFigures {
-    const loads = shards.flatMap(({ shardId }) => this.survey.shards.get(shardId) ?? [])
+  #figuresOf(range: RangeDescriptor, loads: readonly ShardLoad[], world: DemandWorld): RangeFigures {
     const writesPerS = new Map<string, number>()
     for (const load of loads)
       for (const [from, perS] of load.writesPerS) writesPerS.set(from, (writesPerS.get(from) ?? 0) + perS)
@@ -149,13 +161,14 @@ export class LoadKeeper {
     }
   }
 
-  #splitOf(range: RangeDescriptor, { shards }: Page): LoadChange | undefined {
-    for (const [at, shard] of shards.entries()) {
-      const load = this.survey.shards.get(shard.shardId)
-      if (load === undefined || shard.status !== 'assigned' || shard.change !== undefined) continue
+  #splitOf(range: RangeDescriptor, page: Page, loads: PageLoads): LoadChange | undefined {
+    for (const [at, load] of loads.entries()) {
+      const excess = load === undefined ? [] : excessOf(load, range)
+      const shard = excess.length === 0 ? undefined : shardAt(page, at)
+      if (shard?.status !== 'assigned' || shard.change !== undefined) continue
       const { shardId, start, leader } = shard
-      const end = shards[at + 1]?.start ?? range.end
-      for (const { by, key, why } of excessOf(load, range)) {
+      const end = shardEnd(page, at)
+      for (const { by, key, why } of excess) {
         if (key !== undefined && key > start && (end === '' || key < end))
           return { kind: 'split', range, shardId, key, why }
         if (by === 'size') this.#large.set(leader, [...(this.#large.get(leader) ?? []), shardId])
@@ -164,26 +177,28 @@ export class LoadKeeper {
     return undefined
   }
 
-  #mergeOf(range: RangeDescriptor, page: Page): LoadChange | undefined {
+  #mergeOf(range: RangeDescriptor, page: Page, own: PageLoads): LoadChange | undefined {
     if (!range.mergeBytes) return undefined
-    const shards = [...page.shards, ...this.#shardsAfter(range).slice(0, 1)]
-    const loads = shards.map(({ shardId }) => this.survey.shards.get(shardId))
-    for (const [at, { shardId, start }] of shards.entries()) {
-      const [left, right] = [loads[at - 1], loads[at]]
+    const next = this.#pageAfter(range)
+    const loads = next === undefined ? own : [...own, this.survey.shards.get(shardAt(next, 0).shardId)]
+    for (const [at, right] of loads.entries()) {
+      const left = loads[at - 1]
       const why = left && right && mergeReason(left, right, range)
-      if (why !== undefined) return { kind: 'merge', range, shardId, key: start, why }
+      if (why === undefined) continue
+      const { shardId, start } = next === undefined || at < shardCount(page) ? shardAt(page, at) : shardAt(next, 0)
+      return { kind: 'merge', range, shardId, key: start, why }
     }
     return undefined
   }
 
-  /** The shards of the next range, if the two differ in nothing that somebody has declared. A split leaves two such ranges. */
-  #shardsAfter(range: RangeDescriptor): readonly Shard[] {
+  /** The page of the next range, if the two differ in nothing that somebody has declared. A split leaves two such ranges. */
+  #pageAfter(range: RangeDescriptor): Page | undefined {
     const { ranges, view } = this.#options
     const next = range.end === '' ? undefined : ranges.find(range.keyspace, range.end)
-    if (next === undefined || !sameReplication(range, next)) return []
+    if (next === undefined || !sameReplication(range, next)) return undefined
     const declared = ({ owner, status, standbys, failover, budgetMs, returnTo = owner }: RangeDescriptor): string =>
       [owner, status, standbys, failover, budgetMs, returnTo].join(' ')
-    return declared(range) === declared(next) ? (view.pages.get(next.rangeId)?.page.shards ?? []) : []
+    return declared(range) === declared(next) ? view.pages.get(next.rangeId)?.page : undefined
   }
 
   async #make(change: LoadChange, signal: AbortSignal): Promise<void> {

@@ -1,10 +1,12 @@
 import { withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import type { GetLoadResponse } from '@meridian/protocol'
-import type { NodeId, NodeRecord, ShardId } from '@meridian/topology'
+import { leaderAt } from '@meridian/topology'
+import type { NodeId, NodeRecord, Page, ShardId } from '@meridian/topology'
 import type { RegionView } from '../region-view.ts'
+import { LoadTable } from './load-table.ts'
 import { loadAfter, sum } from './shard-load.ts'
-import type { ShardLoad, ShardLoads } from './shard-load.ts'
+import type { ShardLoad } from './shard-load.ts'
 import { isSlow, slownessAfter } from './slow-nodes.ts'
 import type { NodeSpeed, Slowness } from './slow-nodes.ts'
 
@@ -17,8 +19,10 @@ import type { NodeSpeed, Slowness } from './slow-nodes.ts'
 export type AskLoad = (node: NodeRecord, large: readonly ShardId[], signal: AbortSignal) => Promise<GetLoadResponse>
 
 export interface LoadSurveyOptions {
-  readonly view: Pick<RegionView, 'nodeRecords' | 'shard'>
+  readonly view: Pick<RegionView, 'nodeRecords' | 'locate'>
   readonly ask: AskLoad
+  /** Whether something may be done because of this load of a shard of the page. See `LoadTable.notable`. */
+  readonly isNotable: (load: ShardLoad, page: Page) => boolean
   readonly clock: Clock
   readonly log: Logger
 }
@@ -35,7 +39,7 @@ export interface NodeFigures extends NodeSpeed {
 
 /** Time limit for the answer of one node, ms. */
 const ASKED_MS_MAX = 2000
-const NODES_AT_ONCE = 8
+const NODES_AT_ONCE = 4
 /** Pause per node and per shard, ms. A large region is measured less often, and costs the controller no more CPU time. */
 const NODE_MS = 10
 const SHARD_MS = 0.2
@@ -43,7 +47,7 @@ const SHARD_MS = 0.2
 /** Measures the load of the shards and nodes of a region, outside of consensus. No safety depends on the figures. */
 export class LoadSurvey {
   readonly #options: LoadSurveyOptions
-  readonly #shards = new Map<ShardId, ShardLoad>()
+  readonly #shards = new LoadTable()
   #nodes: ReadonlyMap<NodeId, NodeFigures> = new Map()
   #slowness: ReadonlyMap<NodeId, Slowness> = new Map()
   #beganMs = -Infinity
@@ -52,7 +56,7 @@ export class LoadSurvey {
     this.#options = options
   }
 
-  get shards(): ShardLoads {
+  get shards(): Pick<LoadTable, 'get' | 'notable'> {
     return this.#shards
   }
 
@@ -94,22 +98,23 @@ export class LoadSurvey {
       await clock.sleep(NODE_MS * shards.length + SHARD_MS * sum(shards), signal)
     }
     // A shard may be missing once, while its leader changes.
-    for (const [id, { atMs }] of this.#shards) if (atMs < this.#beganMs) this.#shards.delete(id)
+    this.#shards.forgetBefore(this.#beganMs)
     this.#beganMs = beganMs
     this.#nodes = nodes
     this.#slowness = slownessAfter(this.#slowness, new Map([...nodes, ...late]))
   }
 
   #take({ nodeId, nodeEpoch }: NodeRecord, { shards, cpuMs, syncMs }: GetLoadResponse, answerMs: number): NodeFigures {
-    const { view, clock } = this.#options
+    const { view, clock, isNotable } = this.#options
     const atMs = clock.nowMs()
     const source = `${nodeId} ${nodeEpoch}`
     const loads = shards.flatMap((counts) => {
       // A node speaks only for the shards that it leads.
-      const shard = view.shard(counts.shardId as ShardId)?.shard
-      if (shard?.status !== 'assigned' || shard.leader !== nodeId) return []
-      const load = loadAfter(this.#shards.get(shard.shardId), { counts, source, atMs })
-      this.#shards.set(shard.shardId, load)
+      const id = counts.shardId as ShardId
+      const found = view.locate(id)
+      if (found === undefined || leaderAt(found.stored.page, found.index) !== nodeId) return []
+      const load = loadAfter(this.#shards.get(id), { counts, source, atMs })
+      this.#shards.set(id, load, isNotable(load, found.stored.page))
       return load
     })
     const before = this.#nodes.get(nodeId)

@@ -1,5 +1,4 @@
 import type { ShardCounts } from '@meridian/protocol'
-import type { ShardId } from '@meridian/topology'
 
 /** Measurements over which rates are averaged. Nothing is decided by a rate before there are that many. */
 export const WINDOW = 6
@@ -27,11 +26,9 @@ export interface ShardLoad extends ShardReport {
   readonly writesPerS: ReadonlyMap<string, number>
 }
 
-export type ShardLoads = ReadonlyMap<ShardId, ShardLoad>
-
 const UNMEASURED = { measurements: 0, rates: [], requestsPerS: 0, peakPerS: 0, writesPerS: new Map<string, number>() }
 
-export const sum = (numbers: Iterable<number>): number => [...numbers].reduce((total, each) => total + each, 0)
+export const sum = (numbers: readonly number[]): number => numbers.reduce((total, each) => total + each, 0)
 
 const requestsOf = ({ reads, writes }: ShardCounts): number => reads + sum(Object.values(writes))
 
@@ -44,10 +41,11 @@ export function loadAfter(before: ShardLoad | undefined, report: ShardReport): S
   if (rate < 0 || !Number.isFinite(rate)) return { ...before, ...report }
   const rates = [...before.rates, rate].slice(-WINDOW)
   const weight = 1 / rates.length
-  const counted = new Map(Object.entries(before.counts.writes))
-  const writesPerS = new Map([...before.writesPerS].map(([region, perS]) => [region, perS * (1 - weight)]))
+  const writesPerS = new Map<string, number>()
+  for (const [region, perS] of before.writesPerS) writesPerS.set(region, perS * (1 - weight))
   for (const [region, count] of Object.entries(report.counts.writes)) {
-    const perS = Math.max(0, count - (counted.get(region) ?? 0)) / seconds
+    const counted = Object.hasOwn(before.counts.writes, region) ? before.counts.writes[region] : 0
+    const perS = Math.max(0, count - (counted ?? 0)) / seconds
     writesPerS.set(region, (writesPerS.get(region) ?? 0) + perS * weight)
   }
   return {

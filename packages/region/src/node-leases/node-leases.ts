@@ -1,8 +1,8 @@
 import type { NodeStatus } from '@meridian/protocol'
+import { factsOf, haveReplicas, upCounts } from '@meridian/topology'
 import type { NodeId, NodeRecord, ShardId } from '@meridian/topology'
 import { replicasWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
-import { factsOf, haveReplicas } from '../pages/page-facts.ts'
 import type { RegionView } from '../region-view.ts'
 
 /** The status of a node in one word. `down` takes precedence over every duty except `decommissioned`. */
@@ -20,9 +20,9 @@ export interface NodeHoldings {
 export function nodeLoadOf(view: Pick<RegionView, 'pagesOf'>, id: NodeId): NodeHoldings {
   let [led, held] = [0, 0]
   for (const page of view.pagesOf(id)) {
-    const { places, leaders } = factsOf(page)
-    held += places.get(id)?.length ?? 0
-    for (const { nodeId, shards } of leaders) if (nodeId === id) led += shards
+    const facts = factsOf(page)
+    held += facts.held.get(id) ?? 0
+    for (const { nodeId, shards } of facts.leaders) if (nodeId === id) led += shards
   }
   return { led, held }
 }
@@ -47,22 +47,19 @@ export function missingReplicas(
   const down = new Set(view.nodeRecords().flatMap(({ status, nodeId }) => (status === 'down' ? [nodeId] : [])))
   const found = new Map<string, MissingReplicas>()
   for (const { page } of view.pages.values()) {
-    const { places } = factsOf(page)
     const wanted = replicasWanted(ranges, page)
-    const isComplete = haveReplicas(page, wanted) && down.isDisjointFrom(places)
+    const isComplete = haveReplicas(page, wanted) && down.isDisjointFrom(factsOf(page).held)
     if (page.role === 'standby' || isComplete) continue
-    for (const { shardId, replicas, change } of page.shards) {
-      const there = replicas.filter((node) => !down.has(node)).length
+    for (const { there, joining, all } of upCounts(page, down)) {
       if (there >= wanted) continue
       const { shards, copying, copied } = found.get(`${wanted} ${there}`) ?? { shards: 0, copying: 0 }
-      const share = progress?.get(shardId)
-      const more = Number(change?.kind === 'joining')
+      const shares = joining.flatMap((shard) => progress?.get(shard) ?? [])
       found.set(`${wanted} ${there}`, {
         wanted,
         there,
-        shards: shards + 1,
-        copying: copying + more,
-        copied: share === undefined ? copied : [...(copied ?? []), share],
+        shards: shards + all,
+        copying: copying + joining.length,
+        copied: shares.length === 0 ? copied : [...(copied ?? []), ...shares],
       })
     }
   }
@@ -74,9 +71,9 @@ export function nodeStatuses(view: RegionView): NodeStatus[] {
   const led = new Map<NodeId, number>()
   const held = new Map<NodeId, number>()
   for (const { page } of view.pages.values()) {
-    const { places, leaders } = factsOf(page)
-    for (const [node, { length }] of places) held.set(node, (held.get(node) ?? 0) + length)
-    for (const { nodeId, shards } of leaders) led.set(nodeId, (led.get(nodeId) ?? 0) + shards)
+    const facts = factsOf(page)
+    for (const [node, shards] of facts.held) held.set(node, (held.get(node) ?? 0) + shards)
+    for (const { nodeId, shards } of facts.leaders) led.set(nodeId, (led.get(nodeId) ?? 0) + shards)
   }
   return view
     .nodeRecords()

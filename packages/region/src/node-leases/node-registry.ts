@@ -6,7 +6,6 @@ import {
   INCARNATION_KEY,
   isMeridianError,
   MeridianError,
-  NODE_PREFIX,
   nodeComplaint,
   nodeEpoch,
   nodeEpochFloor,
@@ -24,6 +23,7 @@ import type {
 } from '@meridian/topology'
 import { RegionLimits } from '../region-timing.ts'
 import { CommitBatcher } from './commit-batcher.ts'
+import type { RegionView } from '../region-view.ts'
 
 export interface Registration {
   readonly nodeId: NodeId
@@ -45,8 +45,19 @@ export interface Registration {
 export interface NodeRegistryOptions {
   readonly region: RegionId
   readonly store: Store
+  readonly view: Pick<RegionView, 'nodes' | 'waitFor'>
   readonly writer: StampedWriter
 }
+
+/** A decision, and what its transaction must compare. */
+interface Basis {
+  readonly decided: RegistrationDecision
+  /** Of the node's record. Undefined: there is none. */
+  readonly modRevision: Revision | undefined
+  readonly incarnation: Uint8Array
+}
+
+const floorOf = ({ value }: StoreRecord): bigint => nodeEpochFloor(decodeIncarnation(value))
 
 export const ATTEMPT_CHARS_MAX = 64
 
@@ -61,6 +72,8 @@ export const ATTEMPT_CHARS_MAX = 64
 export class NodeRegistry {
   readonly #options: NodeRegistryOptions
   readonly #commits: CommitBatcher
+  /** The last read of the store's incarnation. */
+  #incarnation: Promise<StoreRecord | undefined> | undefined
 
   constructor(options: NodeRegistryOptions) {
     this.#options = options
@@ -72,7 +85,6 @@ export class NodeRegistry {
    *   CLOCK_OFFSET
    */
   async register(registration: Registration, signal: AbortSignal): Promise<NodeEpoch> {
-    const { store } = this.#options
     const { nodeId: id, attempt } = registration
     if (!/^[A-Za-z0-9._:-]{0,64}$/.test(attempt)) {
       throw new MeridianError(
@@ -80,21 +92,11 @@ export class NodeRegistry {
         `an attempt id has at most ${ATTEMPT_CHARS_MAX} characters: letters, digits, ._:-`,
       )
     }
-    const key = nodeKey(id)
-    const attemptsKey = attemptKey(id)
-    for (let tries = 0; tries < RegionLimits.registerAttemptsMax; tries += 1) {
-      const stored = await store.get(key, { signal })
-      const last = await store.get(attemptsKey, { signal })
-      const held = await store.get(INCARNATION_KEY, { signal })
-      if (held === undefined) throw new MeridianError('UNAVAILABLE', 'the regional store is empty')
-      if (stored !== undefined && registration.previousEpoch === 0n) await this.#noteEmptyDisk(stored, signal)
-      const decided = decideRegistration(
-        this.#options.region,
-        registration,
-        stored === undefined ? undefined : decodeNode(stored.value),
-        last === undefined ? undefined : decodeAttempt(last),
-        nodeEpochFloor(decodeIncarnation(held.value)),
-      )
+    // The first attempt reads nothing: thousands of nodes may start at once. If the view is old, its commit is refused.
+    for (let tries = 0; tries <= RegionLimits.registerAttemptsMax; tries += 1) {
+      const known = tries === 0 ? await this.#guess(registration) : await this.#read(registration, signal)
+      if (known === undefined) continue
+      const { decided, modRevision, incarnation } = known
       if (decided.kind === 'repeated') return decided.nodeEpoch
       const { node } = decided
       const complaint = nodeComplaint(node)
@@ -102,14 +104,14 @@ export class NodeRegistry {
       try {
         const committed = await this.#commits.commit(
           {
+            // The attempt is written only together with the node, so it needs no guard of its own.
             guards: [
-              { kind: 'mod-revision', key, equals: stored?.modRevision ?? (0n as Revision) },
-              { kind: 'mod-revision', key: attemptsKey, equals: last?.modRevision ?? (0n as Revision) },
-              { kind: 'value-equals', key: INCARNATION_KEY, value: held.value },
+              { kind: 'mod-revision', key: nodeKey(id), equals: modRevision ?? (0n as Revision) },
+              { kind: 'value-equals', key: INCARNATION_KEY, value: incarnation },
             ],
             operations: [
-              { kind: 'put', key, value: encodeNode(node) },
-              { kind: 'put', key: attemptsKey, value: Buffer.from(`${node.nodeEpoch} ${attempt}`) },
+              { kind: 'put', key: nodeKey(id), value: encodeNode(node) },
+              { kind: 'put', key: attemptKey(id), value: Buffer.from(`${node.nodeEpoch} ${attempt}`) },
             ],
           },
           signal,
@@ -124,6 +126,35 @@ export class NodeRegistry {
       'UNAVAILABLE',
       `The record of node ${id} changed under ${RegionLimits.registerAttemptsMax} registrations.`,
     )
+  }
+
+  /** Decides by the view. Undefined unless the node may register: a refusal needs a read. */
+  async #guess(registration: Registration): Promise<Basis | undefined> {
+    const { region, store, view } = this.#options
+    try {
+      const held = await (this.#incarnation ??= store.get(INCARNATION_KEY))
+      if (held === undefined) return undefined
+      const stored = view.nodes.get(registration.nodeId)
+      const decided = decideRegistration(region, registration, stored?.node, undefined, floorOf(held))
+      return { decided, modRevision: stored?.modRevision, incarnation: held.value }
+    } catch (error) {
+      if (isMeridianError(error)) return undefined
+      throw error
+    }
+  }
+
+  /** Decides by linearizable reads. @throws as `register` */
+  async #read(registration: Registration, signal: AbortSignal): Promise<Basis> {
+    const { region, store } = this.#options
+    const stored = await store.get(nodeKey(registration.nodeId), { signal })
+    const last = await store.get(attemptKey(registration.nodeId), { signal })
+    const held = await store.get(INCARNATION_KEY, { signal })
+    if (held === undefined) throw new MeridianError('UNAVAILABLE', 'the regional store is empty')
+    this.#incarnation = Promise.resolve(held)
+    if (stored !== undefined && registration.previousEpoch === 0n) await this.#noteEmptyDisk(stored, signal)
+    const known = stored && decodeNode(stored.value)
+    const decided = decideRegistration(region, registration, known, last && decodeAttempt(last), floorOf(held))
+    return { decided, modRevision: stored?.modRevision, incarnation: held.value }
   }
 
   /**
@@ -148,21 +179,20 @@ export class NodeRegistry {
    * @throws MeridianError UNAVAILABLE, OUTCOME_UNKNOWN, CLOCK_OFFSET
    */
   async endLife(id: NodeId, life: NodeEpoch, signal: AbortSignal): Promise<void> {
-    const { store, writer } = this.#options
+    const { store, view, writer } = this.#options
     for (;;) {
-      const { records } = await store.list(NODE_PREFIX, { signal })
-      const nodes = records
-        .map(({ key, value, modRevision }) => ({ key, modRevision, node: decodeNode(value) }))
-        .filter(({ node }) => node.duty !== 'decommissioned')
+      // A list from the store would be megabytes in a large region.
+      await view.waitFor((await store.list(INCARNATION_KEY, { signal })).revision, signal)
+      const nodes = [...view.nodes.values()].filter(({ node }) => node.duty !== 'decommissioned')
       const up = nodes.filter(({ node }) => node.status === 'up')
       const own = up.find(({ node }) => node.nodeId === id && node.nodeEpoch === life)
       const others = up.filter((each) => each !== own)
       if (own === undefined || 2 * others.length <= nodes.length) return
       // Nodes that stop at once must not count on each other.
       const guards = [own, ...others.slice(0, RegionLimits.nodesPerTxnMax)].map(
-        ({ key, modRevision: equals }) => ({ kind: 'mod-revision', key, equals }) as const,
+        ({ node, modRevision: equals }) => ({ kind: 'mod-revision', key: nodeKey(node.nodeId), equals }) as const,
       )
-      const operations = [{ kind: 'put' as const, key: own.key, value: encodeNode(afterLife(own.node)) }]
+      const operations = [{ kind: 'put' as const, key: nodeKey(id), value: encodeNode(afterLife(own.node)) }]
       if ((await writer.commit({ guards, operations }, undefined, signal)).committed) return
     }
   }

@@ -1,6 +1,6 @@
+import { factsOf } from '@meridian/topology'
 import type { NodeId, RangeId, Revision } from '@meridian/topology'
 import type { ControllerState } from '../controller/controller-core.ts'
-import { factsOf } from '../pages/page-facts.ts'
 import type { RegionView } from '../region-view.ts'
 
 /** How far a node that is up has applied its assignments. */
@@ -25,7 +25,7 @@ export function nodeReports(
   return view.nodeRecords().flatMap(({ nodeId, nodeEpoch, status }) => {
     // A life that is over leads nothing, whatever it knows.
     if (status !== 'up') return []
-    const holds = stored !== undefined && factsOf(stored.page).places.has(nodeId)
+    const holds = stored !== undefined && factsOf(stored.page).held.has(nodeId)
     const due = removed(nodeId)
     const report = reported.get(nodeId)
     return {

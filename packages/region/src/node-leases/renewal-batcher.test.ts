@@ -58,7 +58,7 @@ it('a renewal is answered only after this server has applied its commit and ever
   const applied = view.revision
 
   lagging.faults.isolate()
-  const removed = put(pageKey(opened.page.rangeId), encodePage(vacate(opened.page, shard.shardId)))
+  const removed = put(pageKey(opened.page.rangeId), encodePage(vacate(opened.page, 0)))
   let answer: unknown
   const request = { nodeId: node.nodeId, nodeEpoch: node.nodeEpoch, appliedRevision: applied }
   const renewing = batcher.renew(request, signal).then(

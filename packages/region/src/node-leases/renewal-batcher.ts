@@ -1,3 +1,4 @@
+import { setImmediate as turn } from 'node:timers/promises'
 import type { Clock, Logger } from '@meridian/loop'
 import { guardedTxn } from '@meridian/store'
 import type { Leadership, Store } from '@meridian/store'
@@ -15,6 +16,9 @@ import type { RegionTiming } from '../region-timing.ts'
 import type { RegionView } from '../region-view.ts'
 import { decodeRenewals, encodeRenewals, renew, storedRenewals, UNREADABLE_RENEWALS } from './renewals.ts'
 import type { Renewals } from './renewals.ts'
+
+/** Each answer is a message to send. One commit of a large region has thousands. */
+const ANSWERS_PER_TURN = 256
 
 export interface RenewalRequest {
   readonly nodeId: NodeId
@@ -213,7 +217,10 @@ export class RenewalBatcher {
     )
     try {
       await view.waitFor(answer.revision, AbortSignal.any([late.signal, signal]))
-      for (const slot of slots) this.#answerOne(slot, answer)
+      for (const [at, slot] of slots.entries()) {
+        if ((at + 1) % ANSWERS_PER_TURN === 0) await turn()
+        this.#answerOne(slot, answer)
+      }
     } catch (error) {
       for (const slot of slots) slot.reject(signal.aborted ? lost() : error)
     } finally {

@@ -15,6 +15,7 @@ import { frozenAsG, leaderless, noteLeaders } from './page-leaders.ts'
 import type { PageIndex, PagePlan, PageTxn } from './page-world.ts'
 import { beginningOf } from './range-beginning.ts'
 import { RegionLimits } from '../region-timing.ts'
+import type { OwnerPage } from '../other-regions.ts'
 
 /** Writes the pages of a family under their new generations, and deletes the old pages. */
 export function settle(index: PageIndex, family: Family): Pick<PagePlan, 'txns' | 'refusals'> {
@@ -73,8 +74,8 @@ function owned(index: PageIndex, range: RangeDescriptor): PageDecision {
   const held = page.shards.find(({ origin }) => origin !== undefined && world.isHeld(origin))
   if (held !== undefined)
     return { ok: false, error: new MeridianError('RANGE_BUSY', `shard ${held.origin} is changing its leader`) }
-  const shards = page.shards.map((shard) => (world.isHeld(shard.shardId) ? leaderless(shard, 0n) : shard))
-  noteLeaders([], shards, tally)
+  const shards = page.shards.map((shard) => (world.isHeld(shard.shardId) ? leaderless(shard) : shard))
+  noteLeaders(shards, tally)
   // Only a new range adds load: adopted replicas were held here before.
   if (sources.length === 0)
     for (const { replicas } of shards) for (const node of replicas) tally.add(node, { replicas: 1 })
@@ -127,16 +128,19 @@ function layoutOf(index: PageIndex, range: RangeDescriptor, own: readonly Page[]
 /** Of each standby page, the owner's page that has the same shards: most pages are compared once. */
 const alike = new WeakMap<Page, Page>()
 
+/** Whether the page of the range's owner is known, and has other shards than this standby page. */
+export function hasOtherShards(page: Page, range: RangeDescriptor, theirs: OwnerPage | undefined): theirs is OwnerPage {
+  if (theirs?.page.generation !== range.generation || theirs.region !== range.owner) return false
+  if (alike.get(page) !== theirs.page && sameShards(theirs.page, page)) alike.set(page, theirs.page)
+  return alike.get(page) !== theirs.page
+}
+
 /** A standby page whose shards are not those of the owner's page, with the right ones. Otherwise undefined. */
-export function relaidOut({ world, tally }: PageIndex, range: RangeDescriptor, page: Page): Page | undefined {
+export function relaidOut(index: PageIndex, range: RangeDescriptor, page: Page): Page | undefined {
+  const { world } = index
   const theirs = world.ownerPage(range.rangeId)
-  if (theirs?.page.generation !== range.generation || theirs.region !== range.owner) return undefined
-  if (alike.get(page) === theirs.page) return undefined
-  if (sameShards(theirs.page, page)) {
-    alike.set(page, theirs.page)
-    return undefined
-  }
-  const decision = standbyPage(range, theirs.page, [page], world.nodes, replicasOf(range), tally.loads)
+  if (!hasOtherShards(page, range, theirs)) return undefined
+  const decision = standbyPage(range, theirs.page, [page], world.nodes, replicasOf(range), index.tally.loads)
   return decision.ok ? decision.page : undefined
 }
 

@@ -1,6 +1,5 @@
-import { shardIdParts } from '@meridian/topology'
+import { factsOf, shardIdParts } from '@meridian/topology'
 import type { NodeId, Page, RangeId, ShardId } from '@meridian/topology'
-import { factsOf } from './page-facts.ts'
 
 /** Finds the pages of a node or a shard without a look at all pages. A change costs a few steps for each node of its page. */
 export class PageDirectory {
@@ -10,11 +9,11 @@ export class PageDirectory {
   /** Both are packed pages of one range. Undefined: there was none, or there is none now. */
   replace(before: Page | undefined, after: Page | undefined): void {
     if (before !== undefined) {
-      unlist(this.#byNode, factsOf(before).places.keys(), before)
+      unlist(this.#byNode, factsOf(before).held.keys(), before)
       unlist(this.#byBirth, before.packed?.birthRanges ?? [], before)
     }
     if (after !== undefined) {
-      list(this.#byNode, factsOf(after).places.keys(), after)
+      list(this.#byNode, factsOf(after).held.keys(), after)
       list(this.#byBirth, after.packed?.birthRanges ?? [], after)
     }
   }

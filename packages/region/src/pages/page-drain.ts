@@ -1,28 +1,15 @@
-import { chooseLeader, canGetReplicas, shardToken } from '@meridian/topology'
-import type { NodeId, NodeRecord, Page } from '@meridian/topology'
-import { factsOf } from './page-facts.ts'
+import { canGetReplicas, chooseLeader, factsOf, placesOn, shardAt, shardToken } from '@meridian/topology'
+import type { Page } from '@meridian/topology'
 import { vacate } from './page-leaders.ts'
 import type { HandOver, PageIndex } from './page-world.ts'
-
-const byDuty = (nodes: readonly NodeRecord[]) => ({
-  staying: nodes.filter(canGetReplicas),
-  drained: new Set(nodes.filter((node) => node.status === 'up' && !canGetReplicas(node)).map(({ nodeId }) => nodeId)),
-})
-/** Each round asks, and nodes rarely change. */
-const sorted = new WeakMap<readonly NodeRecord[], ReturnType<typeof byDuty>>()
 
 /** Takes leaderships away from nodes that are up and being drained, a few at a time (R16). */
 export class Drain {
   readonly #index: PageIndex
-  readonly #drained: ReadonlySet<NodeId>
-  readonly #staying: readonly NodeRecord[]
   readonly handOvers: HandOver[] = []
 
   constructor(index: PageIndex) {
     this.#index = index
-    const { staying, drained } = sorted.getOrInsertComputed(index.world.nodes, byDuty)
-    this.#staying = staying
-    this.#drained = drained
   }
 
   /**
@@ -30,21 +17,22 @@ export class Drain {
    * frozen page does not change, because the operation that froze it still needs its leaders.
    */
   relieved(page: Page): Page {
-    if (this.#drained.size === 0 || page.freeze !== undefined || !this.#index.isCurrent(page)) return page
-    const { world, lives } = this.#index
-    if (!factsOf(page).leaders.some(({ nodeId }) => this.#drained.has(nodeId))) return page
+    const index = this.#index
+    const { world, nodes } = index
+    if (this.handOvers.length >= world.handOversMax || page.freeze !== undefined || !index.isCurrent(page)) return page
+    const drained = factsOf(page).leaders.flatMap(({ nodeId }) => (nodes.get(nodeId)?.duty === 'serving' ? [] : nodeId))
     let relieved = page
-    for (const [place, shard] of page.shards.entries()) {
+    for (const place of placesOn(page, drained)) {
       if (this.handOvers.length >= world.handOversMax) break
-      if (shard.status !== 'assigned' || !this.#drained.has(shard.leader)) continue
-      if (lives.get(shard.leader) !== shard.leaderNodeEpoch) continue
-      const target = chooseLeader(shard.replicas, this.#staying, this.#index.tally.loads)
-      if (target === undefined) continue
-      this.#index.tally.add(target.nodeId, { leaders: 1 })
-      relieved = vacate(relieved, shard.shardId)
-      const nobody = relieved.shards[place]
-      if (nobody === undefined) throw new Error(`shard ${shard.shardId} is not where it was`)
-      this.handOvers.push({ shardId: shard.shardId, target: target.nodeId, token: shardToken(relieved, nobody) })
+      const shard = shardAt(page, place)
+      if (shard.status !== 'assigned' || !drained.includes(shard.leader)) continue
+      if (!index.isAlive({ nodeId: shard.leader, nodeEpoch: shard.leaderNodeEpoch })) continue
+      const target = chooseLeader(shard.replicas, world.nodes, index.tally.loads)
+      if (target === undefined || !canGetReplicas(target)) continue
+      index.tally.add(target.nodeId, { leaders: 1 })
+      relieved = vacate(relieved, place)
+      const token = shardToken(relieved, shardAt(relieved, place))
+      this.handOvers.push({ shardId: shard.shardId, target: target.nodeId, token })
     }
     return relieved
   }

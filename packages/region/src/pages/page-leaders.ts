@@ -1,7 +1,17 @@
-import { failOver, freezePage, handOver, shardToken, thawPage, tokensEqual } from '@meridian/topology'
+import {
+  changedPlaces,
+  factsOf,
+  failOver,
+  freezePage,
+  handOver,
+  leaderlessShards,
+  shardAt,
+  shardCount,
+  thawPage,
+  withLeaders,
+} from '@meridian/topology'
 import type { LoadTally, Page, RangeDescriptor, Revision, Shard, ShardId } from '@meridian/topology'
-import { factsOf } from './page-facts.ts'
-import type { Lives, PageIndex } from './page-world.ts'
+import type { PageIndex } from './page-world.ts'
 
 /** Whether G gave the page's generation to another region. This region must not change such a page. */
 export function isForeign(index: PageIndex, page: Page): boolean {
@@ -11,23 +21,24 @@ export function isForeign(index: PageIndex, page: Page): boolean {
 
 /** Whether `lead` would change this owner page. */
 export function needsLeaders(index: PageIndex, page: Page): boolean {
-  const { world, lives } = index
+  const { world, nodes } = index
   if (deadLeaderships(index, page) > 0) return true
-  const { leaderless } = factsOf(page)
-  if (leaderless.length === 0 || !index.isCurrent(page)) return false
-  return leaderless.some((shard) => !world.isHeld(shard.shardId) && shard.replicas.some((node) => lives.has(node)))
+  if (factsOf(page).leaderless === 0 || !index.isCurrent(page)) return false
+  return leaderlessShards(page).some(
+    ({ shardId, replicas }) => !world.isHeld(shardId) && replicas.some((node) => nodes.get(node)?.status === 'up'),
+  )
 }
 
-/** Each round asks this of each page, and nodes rarely change. */
-const counted = new WeakMap<Page, { readonly lives: Lives; readonly dead: number }>()
+/** After a large failure, many rounds ask this of each page while no node changes. */
+const counted = new WeakMap<Page, { readonly nodes: PageIndex['nodes']; readonly dead: number }>()
 
 /** Number of shards of the page whose leader is not up, or is in another life. */
-export function deadLeaderships({ lives }: PageIndex, page: Page): number {
+export function deadLeaderships(index: PageIndex, page: Page): number {
   const known = counted.get(page)
-  if (known?.lives === lives) return known.dead
+  if (known?.nodes === index.nodes) return known.dead
   let dead = 0
-  for (const { nodeId, nodeEpoch, shards } of factsOf(page).leaders) if (lives.get(nodeId) !== nodeEpoch) dead += shards
-  counted.set(page, { lives, dead })
+  for (const life of factsOf(page).leaders) if (!index.isAlive(life)) dead += life.shards
+  counted.set(page, { nodes: index.nodes, dead })
   return dead
 }
 
@@ -38,22 +49,19 @@ export function deadLeaderships({ lives }: PageIndex, page: Page): number {
 export function lead(index: PageIndex, page: Page): Page {
   const { world, tally } = index
   const current = index.isCurrent(page)
-  const waits = (shard: Shard): boolean => shard.status === 'leaderless' && (!current || world.isHeld(shard.shardId))
+  const waits = (shard: ShardId): boolean => !current || world.isHeld(shard)
   let requested = page
-  for (const shard of page.shards) {
-    const target = world.leaderRequests.get(shard.shardId)
-    if (target === undefined || shard.status !== 'leaderless' || waits(shard)) continue
-    const decision = handOver(requested, shard.shardId, target, world.nodes)
+  for (const { shardId } of world.leaderRequests.size === 0 ? [] : leaderlessShards(page)) {
+    const target = world.leaderRequests.get(shardId)
+    if (target === undefined || waits(shardId)) continue
+    const decision = handOver(requested, shardId, target, world.nodes)
     // If the target cannot lead any more, `failOver` chooses another leader.
     if (decision.ok) requested = decision.page
   }
-  const { page: led } = failOver(requested, world.nodes, tally.loads)
-  const shards = led.shards.map((shard, place) => {
-    const before = page.shards[place]
-    return before !== undefined && waits(before) ? before : shard
-  })
-  noteLeaders(page.shards, shards, tally)
-  return { ...led, shards }
+  const { page: led } = failOver(requested, world.nodes, tally.loads, waits)
+  for (const life of factsOf(page).leaders) if (index.isAlive(life)) tally.add(life.nodeId, { leaders: -life.shards })
+  for (const life of factsOf(led).leaders) tally.add(life.nodeId, { leaders: life.shards })
+  return led
 }
 
 /**
@@ -67,26 +75,19 @@ export function frozenAsG(page: Page, range: RangeDescriptor | undefined, revisi
   return range.status === 'frozen' ? freezePage(page, range.operation, revision) : thawPage(page)
 }
 
-export function noteLeaders(before: readonly Shard[], after: readonly Shard[], tally: LoadTally): void {
-  for (const [place, shard] of after.entries()) {
-    if (shard.status === 'assigned' && before[place] !== shard) tally.add(shard.leader, { leaders: 1 })
-  }
+export function noteLeaders(shards: readonly Shard[], tally: LoadTally): void {
+  for (const shard of shards) if (shard.status === 'assigned') tally.add(shard.leader, { leaders: 1 })
 }
 
-/** Removes the leader of a shard, under epoch + 1. This is the first half of a hand-over from a live leader (R6). */
-export function vacate(page: Page, id: ShardId): Page {
-  return { ...page, shards: page.shards.map((shard) => (shard.shardId === id ? leaderless(shard, 1n) : shard)) }
+/** Removes the leader of shard `index`, under epoch + 1. This is the first half of a hand-over from a live leader (R6). */
+export function vacate(page: Page, index: number): Page {
+  return withLeaders(page, [{ index, epoch: (shardAt(page, index).epoch + 1n) as Shard['epoch'], leader: undefined }])
 }
 
-export function leaderless({ shardId, start, epoch, replicas, change, origin }: Shard, raise: bigint): Shard {
-  const facts = { shardId, start, replicas, epoch: (epoch + raise) as Shard['epoch'] }
-  return { ...facts, ...(change && { change }), ...(origin && { origin }), status: 'leaderless' }
+export function leaderless({ shardId, start, epoch, replicas, change, origin }: Shard): Shard {
+  return { shardId, start, replicas, epoch, ...(change && { change }), ...(origin && { origin }), status: 'leaderless' }
 }
 
-/** How many shards of `before` have another token in `after`. */
-export function changedShards(before: Page, after: Page): number {
-  return after.shards.filter((shard, place) => {
-    const old = before.shards[place]
-    return old === undefined || !tokensEqual(shardToken(before, old), shardToken(after, shard))
-  }).length
-}
+/** How many shards have another token after a change of leaders, a freeze or a thaw. */
+export const changedShards = (before: Page, after: Page): number =>
+  changedPlaces(before, after)?.length ?? shardCount(after)

@@ -41,7 +41,7 @@ function page(text: string): Page {
         shardId: shardId(rangeId(Number(born)), Number(ordinal)),
         start: keyOfText(at),
         epoch: epoch(1),
-        replicas: [nodeId('a'), nodeId('b'), nodeId('c')],
+        replicas: ('xyz'.includes(leader) ? ['x', 'y', 'z'] : ['a', 'b', 'c']).map(nodeId),
       }
       return leader === '-'
         ? { ...facts, status: 'leaderless' }
@@ -130,7 +130,7 @@ describe('leaders', () => {
     expect(text(planPages(world(['1:-?'], pages)))).toEqual([])
     expect(text(planPages(world([], pages)))).toEqual([])
     const both = world(['1:-'], pages, { isHeld: held, nodes: nodes('a#2- b c') })
-    expect(text(planPages(both))).toEqual(['10: 1#1[1.0 - e1 1.1 c e2]'])
+    expect(text(planPages(both))).toEqual(['10: 1#1[1.0 - e1 1.1 b e2]'])
   })
 
   it('are not named for a page whose generation G gave to another region', () => {
@@ -225,7 +225,7 @@ describe('generations (I6)', () => {
     const held = { nodes: nodes('a#2- b c'), isHeld: (id: ShardId) => id === '1.0' }
     const plan = planPages(world(['1:-k#2', '2:k-#2'], ['1:- 1.0@ -, 1.1@m a'], held))
     expect(plan.refusals.map(({ error }) => error.code)).toEqual(['RANGE_BUSY'])
-    expect(text(plan)).toEqual(['10: 1#1[1.0 - e1 1.1 c e2]'])
+    expect(text(plan)).toEqual(['10: 1#1[1.0 - e1 1.1 b e2]'])
   })
 
   it('a split inside a shard cuts it in one transaction, and both parts keep its leader', () => {
@@ -278,7 +278,8 @@ describe('the loss of many leaders', () => {
     expect(plans[0]?.[0]?.puts[0]?.rangeId).toBe(2)
     const moved = plans.map((txns) => txns.reduce((sum, txn) => sum + txn.shards, 0))
     expect(moved.reduce((sum, each) => sum + each, 0)).toBe(8800)
-    expect(Math.max(...moved)).toBeLessThan(RegionLimits.shardsPerPlanMax + 500)
+    expect(Math.max(...plans.flat().map(({ shards }) => shards))).toBeLessThanOrEqual(RegionLimits.shardsPerPlanMax)
+    expect(Math.max(...moved)).toBeLessThan(4 * RegionLimits.shardsPerPlanMax + 500)
 
     // A hand-over that has begun does not wait for all of them.
     const handed = world(ranges, pages.with(0, `${ranges[0]} 1.0@ -`), {
@@ -437,12 +438,12 @@ describe('freezes (R13)', () => {
     const both = world(['1:-=!t1'], ['1:- 1.0@ a, 1.1@m b'], { nodes: nodes('a#2- b c') })
     expect(planPages(both).txns).toMatchObject([{ purpose: 'own', shards: 2 }])
     expect(text(planPages(both))).toEqual(['10: 1#1=t1@100[1.0 c e3 1.1 b e2]'])
-    expect(vacate(page('1:-=!t1 1.0@ a'), shardId(rangeId(1), 0)).freeze).toBeDefined()
+    expect(vacate(page('1:-=!t1 1.0@ a'), 0).freeze).toBeDefined()
   })
 })
 
 it('removing the leader of a shard raises its epoch and names no new leader', () => {
-  const after = vacate(page('1:- 1.0@ a, 1.1@m b'), shardId(rangeId(1), 0))
+  const after = vacate(page('1:- 1.0@ a, 1.1@m b'), 0)
   expect(after.shards[0]).toMatchObject({ status: 'leaderless', epoch: 2n })
   expect(after.shards[0]).not.toHaveProperty('leader')
   expect(after.shards[1]).toMatchObject({ status: 'assigned', epoch: 1n })

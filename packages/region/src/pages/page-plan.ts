@@ -1,8 +1,7 @@
-import { encodePage } from '@meridian/topology'
+import { encodePage, leaderlessShards, shardCount } from '@meridian/topology'
 import type { MeridianError, Page, RangeId } from '@meridian/topology'
 import { relaidOut, settle } from './page-adoption.ts'
 import { Drain } from './page-drain.ts'
-import { factsOf } from './page-facts.ts'
 import { familiesOf } from './page-families.ts'
 import type { Family } from './page-families.ts'
 import { changedShards, deadLeaderships, frozenAsG, isForeign, lead, needsLeaders } from './page-leaders.ts'
@@ -10,6 +9,9 @@ import { PAGE_PURPOSES, PageIndex } from './page-world.ts'
 import type { PagePlan, PageTxn, PageWorld } from './page-world.ts'
 import { RegionLimits } from '../region-timing.ts'
 import type { StoredPage } from '../region-view.ts'
+
+/** A shard that only gets another leader stays packed. So it takes less time than others. */
+const LEADER_COST = 1 / 4
 
 /**
  * Plans the changes that the pages of a region need now, in the order in which to commit them. No side effects. After a
@@ -40,7 +42,7 @@ export function planPages(world: PageWorld): PagePlan {
     const txn = stored.page.role === 'owner' ? mended(index, stored, drain) : standby(index, stored)
     if (txn === undefined) continue
     txns.push(txn)
-    planned += txn.shards
+    planned += txn.purpose === 'lead' ? txn.shards * LEADER_COST : txn.shards
   }
   const order = (a: PageTxn, b: PageTxn): number =>
     PAGE_PURPOSES.indexOf(a.purpose) - PAGE_PURPOSES.indexOf(b.purpose) || b.shards - a.shards
@@ -49,7 +51,7 @@ export function planPages(world: PageWorld): PagePlan {
 
 /** Families with ranges that this region owns come first, then those with the most shards. */
 function weightOf({ owned, old }: Family): number {
-  return old.reduce((sum, { page }) => sum + page.shards.length, owned.length > 0 ? Number.MAX_SAFE_INTEGER / 2 : 0)
+  return old.reduce((sum, { page }) => sum + shardCount(page), owned.length > 0 ? Number.MAX_SAFE_INTEGER / 2 : 0)
 }
 
 /** First the pages to freeze or thaw and those in a hand-over, because callers wait for them. Then those with the most dead leaders. */
@@ -63,7 +65,7 @@ function byUrgency(index: PageIndex): readonly StoredPage[] {
     const isHandedOver =
       leaderRequests.size > 0 &&
       page.role === 'owner' &&
-      factsOf(page).leaderless.some(({ shardId }) => leaderRequests.has(shardId))
+      leaderlessShards(page).some(({ shardId }) => leaderRequests.has(shardId))
     const urgency = frozen || isHandedOver ? Infinity : page.role === 'owner' ? deadLeaderships(index, page) : 0
     if (urgency > 0) urgent.push({ stored, urgency })
     else rest.push(stored)
@@ -107,6 +109,7 @@ function packed(txns: readonly PageTxn[]): PageTxn[] {
     const fits =
       last?.purpose === txn.purpose &&
       last.expects.size + txn.expects.size <= RegionLimits.pagesPerTxnMax &&
+      last.shards + txn.shards <= RegionLimits.shardsPerPlanMax &&
       bytes + size <= RegionLimits.pageBytesPerTxnMax
     if (!fits) {
       result.push(txn)

@@ -1,7 +1,9 @@
-import { LoadTally, rangeIsOpen } from '@meridian/topology'
+import { LoadTally, nodesById, rangeIsOpen, shardCount } from '@meridian/topology'
 import type {
+  Key,
   MeridianError,
   NodeId,
+  NodeLoads,
   NodeRecord,
   Page,
   RangeDescriptor,
@@ -12,6 +14,7 @@ import type {
   Token,
 } from '@meridian/topology'
 import { IntervalIndex } from './interval-index.ts'
+import type { Interval } from './interval-index.ts'
 import { ShardCounts } from './shard-counts.ts'
 import type { OwnerPage } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
@@ -43,11 +46,13 @@ export interface PageTxn {
 
 export interface PageWorld {
   readonly region: RegionId
-  /** All ranges of G, as this server has applied them, at `rangesRevision`. */
+  /** Ranges of G, as this server has applied them, at `rangesRevision`. They and `pages` may be a part: see `Agenda`. */
   readonly ranges: readonly RangeDescriptor[]
   readonly rangesRevision: Revision
   readonly pages: ReadonlyMap<RangeId, StoredPage>
   readonly nodes: readonly NodeRecord[]
+  /** Of all pages of the region. Absent: `pages` has them all. */
+  readonly load?: NodeLoads
   /** The page of a range in another region, if the feed has delivered it. */
   readonly ownerPage: (range: RangeId) => OwnerPage | undefined
   /** Whether a leaderless shard must wait, because its former leader may still answer lease reads (R6). */
@@ -82,33 +87,22 @@ export interface PagePlan {
   readonly refusals: readonly { readonly rangeId: RangeId; readonly error: MeridianError }[]
 }
 
-export type Lives = ReadonlyMap<NodeId, bigint>
-
-const knownLives = new WeakMap<readonly NodeRecord[], Lives>()
-
-/** Node epochs of the nodes that are up. The same object for the same list. */
-export function livesOf(nodes: readonly NodeRecord[]): Lives {
-  return knownLives.getOrInsertComputed(
-    nodes,
-    () => new Map(nodes.filter(({ status }) => status === 'up').map(({ nodeId, nodeEpoch }) => [nodeId, nodeEpoch])),
-  )
+/** Replicas held and shards led per node. `RegionView.load` has this for the pages that are stored. */
+export function loadOf({ pages, nodes }: Pick<PageWorld, 'pages' | 'nodes'>): NodeLoads {
+  return new ShardCounts(pages.values().map(({ page }) => page)).loads((id) => nodesById(nodes).get(id))
 }
 
-/** The view changes its map of pages in place. So the next call counts only the pages that have changed. */
-const counted = new WeakMap<PageWorld['pages'], ShardCounts>()
-
-/** Replicas held and shards led per node. Leaderships of earlier lives, or of nodes that are down, do not count. */
-export function loadOf(world: Pick<PageWorld, 'pages' | 'nodes'>): LoadTally['loads'] {
-  const counts = counted.get(world.pages) ?? new ShardCounts()
-  counted.set(world.pages, counts)
-  counts.update(world.pages)
-  return counts.loads(livesOf(world.nodes))
+/** The role of a region for `range`, as G shows it. */
+export function dutyOf(region: RegionId, range: RangeDescriptor): 'owner' | 'standby' | undefined {
+  if (!rangeIsOpen(range)) return undefined
+  if (range.owner === region) return 'owner'
+  return range.standbys.includes(region) ? 'standby' : undefined
 }
 
 /** A world with indexes for frequent lookups. */
 export class PageIndex {
   readonly world: PageWorld
-  readonly lives: Lives
+  readonly nodes: ReadonlyMap<NodeId, NodeRecord>
   readonly #byId: ReadonlyMap<RangeId, RangeDescriptor>
   #ranges: IntervalIndex<RangeDescriptor> | undefined
   #pages: IntervalIndex<Page> | undefined
@@ -116,7 +110,7 @@ export class PageIndex {
 
   constructor(world: PageWorld) {
     this.world = world
-    this.lives = livesOf(world.nodes)
+    this.nodes = nodesById(world.nodes)
     this.#byId = new Map(world.ranges.map((range) => [range.rangeId, range]))
   }
 
@@ -126,10 +120,10 @@ export class PageIndex {
 
   /** The range that starts where this one ends. */
   after({ keyspace, end }: RangeDescriptor): RangeId | undefined {
-    return this.world.ranges.find((range) => range.keyspace === keyspace && range.start === end)?.rangeId
+    return this.rangesOver({ keyspace, start: end, end: `${end}\0` as Key }).find(({ start }) => start === end)?.rangeId
   }
 
-  rangesOver(page: Page): RangeDescriptor[] {
+  rangesOver(page: Interval): RangeDescriptor[] {
     this.#ranges ??= new IntervalIndex(this.world.ranges)
     return this.#ranges.overlapping(page)
   }
@@ -141,15 +135,18 @@ export class PageIndex {
 
   /** The load of the nodes, including planned changes. Built at the first use, because most rounds plan nothing. */
   get tally(): LoadTally {
-    this.#tally ??= new LoadTally(loadOf(this.world))
+    this.#tally ??= new LoadTally(this.world.load ?? loadOf(this.world))
     return this.#tally
   }
 
-  /** The role of this region for `range`, as G shows it. */
+  /** Whether this life of a node goes on. */
+  isAlive({ nodeId, nodeEpoch }: Pick<NodeRecord, 'nodeId' | 'nodeEpoch'>): boolean {
+    const node = this.nodes.get(nodeId)
+    return node?.status === 'up' && node.nodeEpoch === nodeEpoch
+  }
+
   dutyOf(range: RangeDescriptor): 'owner' | 'standby' | undefined {
-    if (!rangeIsOpen(range)) return undefined
-    if (range.owner === this.world.region) return 'owner'
-    return range.standbys.includes(this.world.region) ? 'standby' : undefined
+    return dutyOf(this.world.region, range)
   }
 
   /** Whether this server's view of G shows the range at the page's generation, not vacant, and owned by this region. */
@@ -165,7 +162,7 @@ export class PageIndex {
       expects: new Map(ids.map((id) => [id, this.world.pages.get(id)?.modRevision ?? (0n as Revision)])),
       puts,
       deletes,
-      shards: shards ?? puts.reduce((sum, page) => sum + page.shards.length, 0),
+      shards: shards ?? puts.reduce((sum, page) => sum + shardCount(page), 0),
     }
   }
 }

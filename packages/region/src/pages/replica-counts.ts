@@ -1,8 +1,7 @@
-import { shardCount } from '@meridian/topology'
+import { factsOf, shardCount } from '@meridian/topology'
 import { replicasWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import type { RegionView } from '../region-view.ts'
-import { factsOf } from './page-facts.ts'
 
 /** Shards that the region owns, and their replicas. */
 export interface ReplicaCounts {
@@ -25,8 +24,8 @@ export function replicaCounts(
     const facts = factsOf(page)
     shards += shardCount(page)
     wanted += shardCount(page) * replicasWanted(ranges, page)
-    leaderless += facts.leaderless.length
-    for (const [node, places] of facts.places) if (up.has(node)) replicasUp += places.length
+    leaderless += facts.leaderless
+    for (const [node, held] of facts.held) if (up.has(node)) replicasUp += held
   }
   return { shards, leaderless, replicasWanted: wanted, replicasUp }
 }

@@ -1,45 +1,45 @@
-import type { NodeId, NodeLoads, Page, RangeId } from '@meridian/topology'
-import { factsOf } from './page-facts.ts'
+import { factsOf } from '@meridian/topology'
+import type { NodeId, NodeLoads, NodeRecord, Page } from '@meridian/topology'
 
 /** How many shards each node holds and leads in a set of pages that changes. */
 export class ShardCounts {
-  readonly #pages = new Map<RangeId, Page>()
   readonly #nodes = new Map<NodeId, { replicas: number; readonly ledByEpoch: Map<bigint, number> }>()
 
-  /** Costs one comparison for each page that is the same as in the last call. */
-  update(pages: ReadonlyMap<RangeId, { readonly page: Page }>): void {
-    for (const [id, page] of this.#pages) {
-      if (pages.get(id)?.page === page) continue
-      this.#pages.delete(id)
-      this.#count(page, -1)
-    }
-    for (const [id, { page }] of pages) {
-      if (this.#pages.has(id)) continue
-      this.#pages.set(id, page)
-      this.#count(page, 1)
-    }
+  constructor(pages: Iterable<Page> = []) {
+    for (const page of pages) this.replace(undefined, page)
   }
 
-  /** No copy: it shows later updates too. @param lives the node epochs whose leaderships count */
-  loads(lives: ReadonlyMap<NodeId, bigint>): NodeLoads {
+  /** Undefined: there was none, or there is none now. */
+  replace(before: Page | undefined, after: Page | undefined): void {
+    if (before !== undefined) this.#count(before, -1)
+    if (after !== undefined) this.#count(after, 1)
+  }
+
+  /** No copy: it shows later changes too. Leaderships of earlier lives, or of nodes that are down, do not count. */
+  loads(recordOf: (node: NodeId) => NodeRecord | undefined): NodeLoads {
     return {
       get: (node) => {
-        const { replicas = 0, ledByEpoch } = this.#nodes.get(node) ?? {}
-        return replicas === 0 ? undefined : { replicas, leaders: ledByEpoch?.get(lives.get(node) ?? -1n) ?? 0 }
+        const counts = this.#nodes.get(node)
+        if (counts === undefined || counts.replicas === 0) return undefined
+        const record = recordOf(node)
+        const leaders = record?.status === 'up' ? counts.ledByEpoch.get(record.nodeEpoch) : 0
+        return { replicas: counts.replicas, leaders: leaders ?? 0 }
       },
     }
   }
 
   #count(page: Page, sign: 1 | -1): void {
-    const { places, leaders } = factsOf(page)
-    for (const [node, { length }] of places) {
+    const { held, leaders } = factsOf(page)
+    for (const [node, shards] of held) {
       const known = this.#nodes.get(node)
-      if (known === undefined) this.#nodes.set(node, { replicas: length, ledByEpoch: new Map() })
-      else known.replicas += sign * length
+      if (known === undefined) this.#nodes.set(node, { replicas: shards, ledByEpoch: new Map() })
+      else known.replicas += sign * shards
     }
     for (const { nodeId, nodeEpoch, shards } of leaders) {
       const led = this.#nodes.get(nodeId)?.ledByEpoch
-      led?.set(nodeEpoch, (led.get(nodeEpoch) ?? 0) + sign * shards)
+      const count = (led?.get(nodeEpoch) ?? 0) + sign * shards
+      if (count === 0) led?.delete(nodeEpoch)
+      else led?.set(nodeEpoch, count)
     }
   }
 }

@@ -1,5 +1,5 @@
+import { factsOf } from '@meridian/topology'
 import type { NodeId, Page } from '@meridian/topology'
-import { factsOf } from './page-facts.ts'
 
 /**
  * Which shards of a page nobody could write to, because too few of their nodes are up for a write quorum. Undefined:
@@ -7,7 +7,7 @@ import { factsOf } from './page-facts.ts'
  */
 export function shardsStopped(page: Page, isUp: (node: NodeId) => boolean): 'some' | 'all' | undefined {
   // Usually all nodes are up. Then no shard is looked at.
-  if ([...factsOf(page).places.keys()].every(isUp)) return undefined
+  if ([...factsOf(page).held.keys()].every(isUp)) return undefined
   const hasQuorum = (set: readonly NodeId[]): boolean => set.filter(isUp).length * 2 > set.length
   const stopped = page.shards.filter(
     ({ replicas, change }) => !hasQuorum(replicas) || (change?.kind === 'joint' && !hasQuorum(change.prior)),

@@ -14,6 +14,7 @@ import {
 } from '@meridian/topology'
 import type { NodeId, NodeRecord, Page, ReplicaChange, Shard } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
+import { pageSample } from '@meridian/topology/testing'
 import { lostNodes } from './lost-nodes.ts'
 import { nextStep } from './move-core.ts'
 import type { MoveSight } from './move-core.ts'
@@ -211,7 +212,7 @@ describe('the choice of replicas to move', () => {
     const up = ['a', 'b', 'e', 'f', 'g'].map((id) => node(id))
     const down = ['c', 'd'].map((id) => node(id, { status: 'down', downSinceMs: 0 }))
     const sight = world([...up, ...down, node('x', { duty: 'leaving' })])
-    const pages = [{ ...page(one), shards: [one, other].map(shard) }]
+    const pages = [pageSample(1, [one, other].map(shard))]
     const moves = Array.from({ length: RegionLimits.movesMax - 1 }, () => MOVE)
     expect(movesToBegin({ ...sight, pages, moves, wanted: () => 4 }).map((move) => move.from)).toEqual(
       from === '' ? [] : [from],
@@ -238,7 +239,7 @@ describe('the choice of replicas to move', () => {
     const begun = (leaders: string, running: readonly string[] = []): number => {
       const shards = Array.from({ length: 30 }, (_, at) => shard(`abc ${leaders[at % leaders.length]}`))
       const copying = running.map(shard).filter((each) => each.status === 'assigned')
-      return movesToBegin({ ...sight, pages: [{ ...page('abc a'), shards }], copying }).length
+      return movesToBegin({ ...sight, pages: [pageSample(1, shards)], copying }).length
     }
     expect([begun('a'), begun('abc')]).toEqual([RegionLimits.copiesPerLinkMax, RegionLimits.copiesPerNodeMax])
     expect(begun('a', ['abc+d a'])).toBe(RegionLimits.copiesPerLinkMax - 1)

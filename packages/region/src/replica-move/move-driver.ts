@@ -4,11 +4,13 @@ import {
   beginMove,
   encodeNode,
   finishMove,
+  haveReplicas,
   isMeridianError,
   joinMove,
   MeridianError,
   nodeKey,
   operationId,
+  shardsOn,
 } from '@meridian/topology'
 import type { NodeId, OperationId, Page, PageDecision, Revision, ShardId } from '@meridian/topology'
 import { copyingShards } from './copies.ts'
@@ -24,8 +26,6 @@ import type { ReplicaMove } from './move-record.ts'
 import type { OtherRegions } from '../other-regions.ts'
 import { replicasWanted, spreadWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
-import { haveReplicas, shardsOn } from '../pages/page-facts.ts'
-import { loadOf } from '../pages/page-world.ts'
 import { settledPages } from '../pages/settled-pages.ts'
 import { PositionSurvey } from './position-survey.ts'
 import type { Survey } from './position-survey.ts'
@@ -118,7 +118,7 @@ export class MoveDriver {
       if (moves.filter((move) => !isOver(move)).length >= RegionLimits.movesMax)
         throw new MeridianError('OVERLOADED', `${RegionLimits.movesMax} replicas are moving already.`)
       const nodes = view.nodeRecords()
-      const load = loadOf({ pages: view.pages, nodes })
+      const { load } = view
       const spread = spreadWanted(this.#options.ranges, found.stored.page)
       const to = order.to ?? targetOf(found.shard, order.from, { nodes, moves, load, wallMs: wallMs() }, spread)
       if (to === undefined) throw new MeridianError('NOT_ENOUGH_NODES', 'No node is there to take the replica.')
@@ -293,7 +293,7 @@ export class MoveDriver {
     await this.#noteDown(signal)
     const nodes = view.nodeRecords()
     const wallMs = this.#options.wallMs()
-    const load = loadOf({ pages: view.pages, nodes })
+    const { load } = view
     const lost = lostNodes({ nodes, load, wallMs, replaceAfterMs: timing.replaceAfterMs, isBraked: isBraked() })
     const pages = settledPages(view, ranges)
     const copying = copyingShards(view)

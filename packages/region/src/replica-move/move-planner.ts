@@ -1,9 +1,17 @@
-import { canGetReplicas, chooseReplacement, chooseSurplus, LoadTally, REPLICAS_MAX } from '@meridian/topology'
+import {
+  canGetReplicas,
+  chooseReplacement,
+  chooseSurplus,
+  factsOf,
+  haveReplicas,
+  LoadTally,
+  REPLICAS_MAX,
+  shardsOn,
+} from '@meridian/topology'
 import type { AssignedShard, NodeId, NodeRecord, Page, ReplicaStep, Shard, ShardId, Spread } from '@meridian/topology'
 import { CopySlots } from './copies.ts'
 import { COUNT_MOVE, isOver, LEAVE_MOVE } from './move-record.ts'
 import type { ReplicaMove } from './move-record.ts'
-import { factsOf, haveReplicas, shardsOn } from '../pages/page-facts.ts'
 import { RegionLimits } from '../region-timing.ts'
 
 export interface PlannedMove extends ReplicaStep {
@@ -71,7 +79,7 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
   const { pages, nodes, lost, wanted, moves, wallMs, load } = world
   const running = moves.filter((move) => !isOver(move))
   const room = RegionLimits.movesMax - running.length
-  if (room <= 0) return []
+  if (room <= 0 || (lost.size === 0 && pages.every((page) => haveReplicas(page, wanted(page))))) return []
   const up = new Set(nodes.filter(({ status }) => status === 'up').map(({ nodeId }) => nodeId))
   const suspects = suspectsOf(moves, wallMs)
   const targets = nodes.filter((node) => canGetReplicas(node) && !suspects.has(node.nodeId))
@@ -81,9 +89,9 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
   const losing = new Set(running.map(({ shardId }) => shardId))
   for (const page of pages) {
     const count = wanted(page)
-    const { places } = factsOf(page)
-    if (haveReplicas(page, count) && lost.isDisjointFrom(places)) continue
-    const failed = [...places.keys()].filter((node) => lost.has(node) || !up.has(node))
+    const { held } = factsOf(page)
+    if (haveReplicas(page, count) && lost.isDisjointFrom(held)) continue
+    const failed = [...held.keys()].filter((node) => lost.has(node) || !up.has(node))
     // Shards whose nodes all work are equally urgent if they have equally many replicas. So the first ones are enough.
     const needsAll = [...factsOf(page).replicaCounts].some((there) => {
       const spare = there > count ? REPLICAS_MAX : Math.ceil(there / 2) - 1

@@ -5,6 +5,7 @@ import {
   nodesOfShard,
   shardIdParts,
   shardIndexOf,
+  shardsOn,
   shardToken,
   tokensEqual,
 } from '@meridian/topology'
@@ -13,7 +14,6 @@ import type { OtherRegions } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import type { RegionView } from '../region-view.ts'
 import type { PositionSurvey } from './position-survey.ts'
-import { shardsOn } from '../pages/page-facts.ts'
 import type { ShardPosition } from './replica-positions.ts'
 
 /** A shard of which a node may delete its data, if its log ends in this generation or the leader has its last entry. */

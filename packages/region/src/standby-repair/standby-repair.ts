@@ -1,6 +1,5 @@
-import { chooseReplacement, chooseSurplus, compareTokens, LoadTally } from '@meridian/topology'
+import { chooseReplacement, chooseSurplus, compareTokens, haveReplicas, LoadTally, shardsOn } from '@meridian/topology'
 import type { NodeId, NodeRecord, Page, ShardId, Spread } from '@meridian/topology'
-import { haveReplicas, shardsOn } from '../pages/page-facts.ts'
 import type { Survey } from '../replica-move/position-survey.ts'
 
 /** A shard that this region follows, and that needs a new replica in place of another one, one more, or one fewer. */

@@ -1,12 +1,10 @@
 import { withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
-import { isMeridianError } from '@meridian/topology'
+import { haveReplicas, isMeridianError, shardsOn } from '@meridian/topology'
 import type { NodeId, Page, RangeId, RegionId, Revision, Shard, ShardId } from '@meridian/topology'
 import type { OtherRegions } from '../other-regions.ts'
 import { replicasWanted, spreadWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
-import { haveReplicas, shardsOn } from '../pages/page-facts.ts'
-import { loadOf } from '../pages/page-world.ts'
 import { lostNodes } from '../replica-move/lost-nodes.ts'
 import { PositionSurvey } from '../replica-move/position-survey.ts'
 import { RegionLimits } from '../region-timing.ts'
@@ -191,7 +189,7 @@ export class StandbyRepairer {
     const nowMs = clock.nowMs()
     const nodes = view.nodeRecords()
     const { replaceAfterMs } = timing
-    const load = loadOf({ pages: view.pages, nodes })
+    const { load } = view
     const lost = lostNodes({ nodes, load, wallMs: wallMs(), replaceAfterMs, isBraked: isBraked() })
     for (const [shard, atMs] of this.#repairedMs) {
       if (nowMs - atMs >= timing.standbyRepairMs) this.#repairedMs.delete(shard)

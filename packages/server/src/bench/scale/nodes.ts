@@ -71,11 +71,17 @@ export class SimulatedNode {
     this.#stream.abort()
   }
 
-  /** Its answer to the server: idle shards, and no log positions. */
+  /** Its answer to the server: each shard has one read and one write a second. It has no log positions. */
   answer(method: string): Uint8Array {
     if (!this.isAlive) throw new MeridianError('UNAVAILABLE', 'the node is dead')
     if (method !== 'GetLoad') return NOTHING
-    const shards = Array.from(this.led.keys(), (shardId) => ({ shardId, reads: 0, writes: {}, bytes: 0 }))
+    const count = Math.round(performance.now() / 1000)
+    const shards = Array.from(this.led.keys(), (shardId) => ({
+      shardId,
+      reads: count,
+      writes: { here: count },
+      bytes: 100 * count,
+    }))
     return GetLoadResponse.encode({ shards, cpuMs: 0, syncMs: 1 }).finish()
   }
 
