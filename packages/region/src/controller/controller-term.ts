@@ -94,7 +94,7 @@ export class ControllerTerm implements AsyncDisposable {
   #wake: (() => void) | undefined
   /** Something changed since the last round began. */
   #changed = false
-  /** G changed since the last round began. */
+  /** G changed since the last plan was made. */
   #moved = false
   readonly #asking = new Set<string>()
 
@@ -302,7 +302,6 @@ export class ControllerTerm implements AsyncDisposable {
   /** One round: reads E, decides, performs the effects. @returns whether there may be more to do at once */
   async #look(signal: AbortSignal): Promise<boolean> {
     this.#changed = false
-    this.#moved = false
     const { store, clock } = this.#options
     const { raftTerm } = await store.status(signal)
     const stored = await store.get(RENEWALS_KEY, { signal })
@@ -311,18 +310,23 @@ export class ControllerTerm implements AsyncDisposable {
     const [why] = unreadable.reasons.values()
     // Until the next renewal has written the record anew, nobody knows which nodes are silent.
     if (why !== undefined) throw new MeridianError('UNAVAILABLE', why)
+    this.#moved = false
+    const beganMs = clock.nowMs()
     const effects = this.#tell({
       kind: 'observed',
-      nowMs: clock.nowMs(),
+      nowMs: beganMs,
       raftTerm,
       renewals: this.#batcher.completed(renewals),
       renewalsRevision: stored?.modRevision ?? (0n as Revision),
       world: this.#world(),
     })
+    // A plan is carried out for at least as long as it took to make. Otherwise frequent changes of G would leave time only to plan.
+    const keptUntilMs = 2 * clock.nowMs() - beganMs
     let changed = false
     for (const effect of effects) {
       // G changed, and client writes may wait for the change. So start a new round, which plans the other work again.
-      if (this.#moved && effect.kind === 'write-pages' && effect.txn.purpose !== PAGE_PURPOSES[0]) return true
+      const yields = effect.kind === 'write-pages' && effect.txn.purpose !== PAGE_PURPOSES[0]
+      if (yields && this.#moved && clock.nowMs() >= keptUntilMs) return true
       changed = (await this.#perform(effect, signal)) || changed
     }
     return changed
