@@ -31,7 +31,7 @@ const VALUE_BYTES_MAX = 50_000
 const VALUES_PER_WRITE = 10
 const LOADERS = 4
 const WARM_UP_MS = 10_000
-const CALM_MS = 15_000
+const CALM_MS = 60_000
 const WAIT_MS_MAX = 3_600_000
 
 /** Measures the repair after the loss of a node, and the balancing after one is added. */

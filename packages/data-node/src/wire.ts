@@ -1,4 +1,4 @@
-import { fromWireToken, LogEntry as WireLogEntry, toWireToken } from '@meridian/protocol'
+import { encoded, fromWireToken, LogEntry as WireLogEntry, toWireToken } from '@meridian/protocol'
 import type {
   AppendRequest as WireAppendRequest,
   Item as WireItem,
@@ -136,7 +136,7 @@ export function toWireEntry(entry: LogEntry): WireLogEntry {
 
 /** An entry as stored on disk. This is its wire form, so there is only one codec to test. */
 export function encodeEntry(entry: LogEntry): Uint8Array {
-  return WireLogEntry.encode(toWireEntry(entry)).finish()
+  return encoded(WireLogEntry, toWireEntry(entry))
 }
 
 export function decodeEntry(bytes: Uint8Array): LogEntry {

@@ -88,8 +88,12 @@ export const byteSizeField = parsed((text) => {
 
 const copyRate = byteSizeField.refine((bytes) => bytes >= 2 ** 20, 'must be at least 1MiB').optional()
 
-/** Bytes per second that a node sends for copies of shards: in all, and to one other node. */
-export const copyBudgetField = z.strictObject({ perNode: copyRate, perLink: copyRate })
+/** Bytes per second that a node sends for copies of shards: in all, to one other node, and even if its writes get slower. */
+export const copyBudgetField = z.strictObject({
+  perNode: copyRate,
+  perLink: copyRate,
+  atLeast: byteSizeField.optional(),
+})
 export type CopyBudget = Readonly<z.output<typeof copyBudgetField>>
 
 const HOST_NAME =

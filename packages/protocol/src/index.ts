@@ -1,6 +1,8 @@
 export { ACCESS, isRegional, PERMISSIONS, ruleOf, servedBy, VIEWS } from './access-table.ts'
 export type { Permission, Reach, Rule } from './access-table.ts'
 export * from './generated.ts'
+export { encoded } from './encode.ts'
+export type { Encoder } from './encode.ts'
 export { ERROR_TABLE, errorOfStatus } from './error-table.ts'
 export type { ErrorRow, RetryClass } from './error-table.ts'
 export { decodeErrorDetails, encodeErrorDetails } from './error-details.ts'

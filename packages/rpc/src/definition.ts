@@ -1,6 +1,7 @@
+import type { Encoder } from '@meridian/protocol'
+
 /** The shape of the code that the generator creates for a proto service. */
-export interface MessageType<T> {
-  encode(message: T): { finish(): Uint8Array }
+export interface MessageType<T> extends Encoder<T> {
   decode(bytes: Uint8Array): T
 }
 

@@ -1,4 +1,5 @@
 import type { MessageClock } from '@meridian/hlc'
+import { encoded } from '@meridian/protocol'
 import type { MessageType } from './definition.ts'
 
 /**
@@ -13,9 +14,7 @@ const TWO_POW_32 = 2 ** 32
 
 /** @param hlc clock of the sender; without one, the message has no stamp */
 export function encodeMessage<T>(type: MessageType<T>, message: T, hlc: MessageClock | undefined): Buffer {
-  const bytes = type.encode(message).finish()
-  if (hlc !== undefined) return Buffer.concat([bytes, stampField(hlc)])
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  return encoded(type, message, hlc && stampField(hlc))
 }
 
 /** Decodes a message, after `hlc` has merged its stamp. */

@@ -13,7 +13,7 @@ it.each([
   const budget = new CopyBudget(clock, { perNode: 1000, perLink: 500 })
   const beganMs = clock.nowMs()
   const sent = parts.split(' ').map(async ([to = '', shard]) => {
-    await budget.take(shardId(rangeId(1), Number(shard)), nodeId(to), 1000)
+    await budget.take({ shard: shardId(rangeId(1), Number(shard)), to: nodeId(to), bytes: 1000 })
     return (clock.nowMs() - beganMs) / 1000
   })
   for (const ms of [0, 1000, 1000, 1000, 1000]) await clock.advance(ms)

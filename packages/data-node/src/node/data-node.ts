@@ -103,7 +103,6 @@ export class DataNode implements AsyncDisposable {
         log.warn({ pair, byMs }, 'clocks disagree; all leases were dropped')
       },
     })
-    this.#copies = new CopyBudget(clock, config.copyBudget)
     this.#leftovers = new Leftovers({
       nodeId: config.nodeId,
       hosts: this.#hosts,
@@ -116,6 +115,7 @@ export class DataNode implements AsyncDisposable {
     })
     this.#loops = new LoopScope(config.log, (_loop, error) => this.#broken(error))
     this.#region = new LoopScope(config.log, (_loop, error) => this.#broken(error))
+    this.#copies = new CopyBudget(clock, config.copyBudget, this.#loops.signal)
     this.#retries = new RetryPacer(clock, this.#loops.signal)
     for (const shard of storage.shards) this.#hosts.set(shard, this.#open(shard))
   }
@@ -389,7 +389,7 @@ export class DataNode implements AsyncDisposable {
       bounds,
       rules,
       retries: this.#retries,
-      budget: { take: (shard, to, bytes) => this.#copies.take(shard, to, bytes, this.#loops.signal) },
+      budget: this.#copies,
       confirm: (host) => confirmedIndex({ clock, leases: this.#leases }, host),
       onBroken: (error) => this.#broken(error),
     })

@@ -46,13 +46,14 @@ export class ReplicaPeers {
         const appended = await client.append(toWireAppend(shard, this.#self(), request), {
           timeoutMs: NODE_LIMITS.appendMs,
         })
-        const { matched, installing } = appended
+        const { matched, installing, copyRate } = appended
         return {
           kind: 'append',
           promised: fromWireToken(appended.promised),
           matched,
           last: { index: fromWireIndex(appended.lastIndex), token: fromWireToken(appended.lastToken) },
           installing,
+          copyRate,
         }
       }
       case 'fetch': {

@@ -61,6 +61,7 @@ export function replicaService(options: ReplicaServiceOptions): Service {
         lastIndex: BigInt(appended.last.index),
         lastToken: toWireToken(appended.last.token),
         installing: appended.installing,
+        copyRate: appended.copyRate,
       }
     },
     fetchLog: async (request) => {

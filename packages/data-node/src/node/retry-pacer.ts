@@ -1,12 +1,14 @@
 import type { Clock } from '@meridian/loop'
 import type { NodeId, ShardId } from '@meridian/topology'
 
-const RETRY_EVERY_MS = 50
+/** The pause between two calls is a tenth of the silence so far, within these limits, ms. */
+const PAUSE_MS = { least: 50, most: 500 }
 
 interface Silence {
   /** Those whose last request got no answer. */
   readonly shards: Set<ShardId>
   readonly over: AbortController
+  readonly sinceMs: number
   nextMs: number
 }
 
@@ -30,7 +32,7 @@ export class RetryPacer {
     if (silence?.shards.has(shard) !== true) return undefined
     const nowMs = this.#clock.nowMs()
     const waitMs = Math.max(0, silence.nextMs - nowMs)
-    silence.nextMs = nowMs + waitMs + RETRY_EVERY_MS
+    silence.nextMs = nowMs + waitMs + Math.min(PAUSE_MS.most, Math.max(PAUSE_MS.least, (nowMs - silence.sinceMs) / 10))
     if (waitMs === 0) return undefined
     return this.#clock.sleep(waitMs, AbortSignal.any([silence.over.signal, this.#ended])).catch(() => {})
   }
@@ -40,7 +42,12 @@ export class RetryPacer {
       this.#silent.get(to)?.over.abort()
       this.#silent.delete(to)
     } else {
-      const begin = (): Silence => ({ shards: new Set(), over: new AbortController(), nextMs: -Infinity })
+      const begin = (): Silence => ({
+        shards: new Set(),
+        over: new AbortController(),
+        sinceMs: this.#clock.nowMs(),
+        nextMs: -Infinity,
+      })
       this.#silent.getOrInsertComputed(to, begin).shards.add(shard)
     }
   }

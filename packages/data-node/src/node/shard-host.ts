@@ -49,7 +49,7 @@ export interface ShardHostOptions {
   readonly bounds: ReplicaBounds | undefined
   readonly rules: Rules | undefined
   /** Absent: copies are not paced. */
-  readonly budget?: Pick<CopyBudget, 'take'>
+  readonly budget?: CopyBudget
   /** Absent: appends that got no answer are not paced. */
   readonly retries?: RetryPacer
   /** `confirmedIndex` of a shard that this node leads, with a check of the region lease, as for a quorum read. */
@@ -93,6 +93,8 @@ export class ShardHost {
   #feeder: { readonly nodeId: string; readonly token: Token } | undefined
   readonly #staleReads: StaleReads
   readonly #sync: SyncMeter
+  /** Of nodes to which a replica moves, see `CopyBudget.receives`. */
+  readonly #copyRates = new Map<NodeId, number>()
   #ids = 0
   readonly #waiting = new Map<number, Waiting>()
   readonly #replies = new Map<number, (response: ReplicaResponse) => void>()
@@ -363,9 +365,12 @@ export class ShardHost {
     items: readonly WriteItem[],
     acknowledged: () => MeridianError | undefined,
   ): Promise<readonly ItemOutcome[]> {
+    const { clock, budget } = this.#options
+    const arrivedMs = clock.nowMs()
     return new Promise((resolve, reject) => {
       const id = this.#await({
         acknowledge: (outcomes) => {
+          budget?.wrote(clock.nowMs() - arrivedMs)
           const refused = acknowledged()
           if (refused === undefined) resolve(outcomes)
           else reject(refused)
@@ -403,10 +408,15 @@ export class ShardHost {
    */
   leaderRequest(from: string, request: ReplicaRequest, address = ''): Promise<ReplicaResponse> {
     this.used()
-    return this.#answer(from === '' ? undefined : nodeId(from), request, () => {
+    const answer = this.#answer(from === '' ? undefined : nodeId(from), request, () => {
       checkLeader({ newest: this.#newest, leaders: this.#leaders, promised: this.#state.promised }, from, request.token)
       if (request.kind === 'append') this.fedBy(from, address, request.token)
     })
+    return answer.then((response) =>
+      response.kind === 'append' && this.#isJoining
+        ? { ...response, copyRate: this.#options.budget?.receives(from, backlogBytes(request)) }
+        : response,
+    )
   }
 
   replicaRequest(from: NodeId | undefined, request: ReplicaRequest): Promise<ReplicaResponse> {
@@ -424,7 +434,18 @@ export class ShardHost {
   #turnToCopy(to: NodeId, bytes: number): Promise<void> | undefined {
     const { replicas = [], prior = [], freeze } = this.#newest ?? {}
     const isUrgent = freeze !== undefined || [...replicas, ...prior].some((replica) => replica.nodeId === to)
-    return isUrgent ? undefined : this.#options.budget?.take(this.shardId, to, bytes)
+    if (isUrgent) return undefined
+    // A copy begins again if the leader has to trim what the copy still needs. So it hurries once the log grows long.
+    const { log, bounds } = this.#state
+    const hasTime = 4 * log.length < bounds.logEntriesHeld && 4 * log.bytes < bounds.logBytesHeld
+    const copyRate = hasTime ? this.#copyRates.get(to) : undefined
+    return this.#options.budget?.take({ shard: this.shardId, to, bytes, copyRate })
+  }
+
+  /** Whether the replica moves to this node. A standby copy does not count: its lag would be lost in a takeover. */
+  get #isJoining(): boolean {
+    const { self } = this.#options
+    return this.#newest?.role === 'owner' && this.#newest.learners.some((learner) => learner.nodeId === self)
   }
 
   /** @param admit called just before the request is handled, which may be after a wait; throws to refuse it */
@@ -591,7 +612,9 @@ export class ShardHost {
   #send(to: NodeId, request: ReplicaRequest): void {
     const bytes = backlogBytes(request)
     const retry = request.kind === 'append' ? this.#options.retries?.turn(this.shardId, to) : undefined
-    const turn = retry ?? (bytes === 0 ? undefined : this.#turnToCopy(to, bytes))
+    const isSlowInstall = request.kind === 'append' && request.install && Number.isFinite(this.#copyRates.get(to))
+    const pause = isSlowInstall ? this.#options.budget?.pause() : undefined
+    const turn = retry ?? pause ?? (bytes === 0 ? undefined : this.#turnToCopy(to, bytes))
     if (turn === undefined) this.#ask(to, request)
     else void turn.then(() => this.#ask(to, request))
   }
@@ -605,7 +628,10 @@ export class ShardHost {
     }
     const address = this.#addressOf(to)
     this.#options.peers.ask(address, this.shardId, request).then(
-      (response) => settle({ kind: 'response', from: to, request, response }),
+      (response) => {
+        this.#noteCopy(to, response)
+        settle({ kind: 'response', from: to, request, response })
+      },
       (error: unknown) => {
         this.#options.log.debug(
           { shard: this.shardId, to, request: request.kind, err: error },
@@ -614,6 +640,13 @@ export class ShardHost {
         settle({ kind: 'unanswered', from: to, request })
       },
     )
+  }
+
+  #noteCopy(from: NodeId, response: ReplicaResponse): void {
+    if (response.kind === 'state' && this.#isJoining) this.#options.budget?.receives(from, stateBytes(response))
+    if (response.kind !== 'append') return
+    if (response.copyRate === undefined) this.#copyRates.delete(from)
+    else this.#copyRates.set(from, response.copyRate)
   }
 
   #askLeader(): Promise<ConfirmedIndex> {

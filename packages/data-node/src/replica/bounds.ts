@@ -3,6 +3,8 @@ export interface ReplicaBounds {
   /** Limit for the entries of one append, in bytes of keys and values. A single larger entry is sent alone. */
   readonly appendBytesMax: number
   readonly appendEntriesMax: number
+  /** Limit for one append or one part of a state, if the replica moves to a node that has clients. They wait while it stores a part. */
+  readonly pacedBytesMax: number
   /** Limit for the entries in one answer to a fetch, bytes. */
   readonly fetchBytesMax: number
   /**
@@ -55,6 +57,7 @@ export interface ReplicaBounds {
 export const REPLICA_BOUNDS: ReplicaBounds = {
   appendBytesMax: 1024 * 1024,
   appendEntriesMax: 256,
+  pacedBytesMax: 256 * 1024,
   fetchBytesMax: 1024 * 1024,
   uncommittedEntriesMax: 1024,
   uncommittedBytesMax: 64 * 1024 * 1024,

@@ -22,6 +22,7 @@ export function feedAll(state: ReplicaState, role: Leading): void {
       commitSent: 0,
       silentSinceMs: undefined,
       installing: false,
+      isPaced: false,
     })
   }
 }
@@ -46,7 +47,7 @@ function sendAppend(state: ReplicaState, turn: Turn, role: Leading, replica: Nod
   const entries = asks
     ? []
     : log.slice(progress.next, {
-        bytesMax: state.bounds.appendBytesMax,
+        bytesMax: Math.min(state.bounds.appendBytesMax, progress.isPaced ? state.bounds.pacedBytesMax : Infinity),
         entriesMax: state.bounds.appendEntriesMax,
       })
   const request: AppendRequest = {
@@ -75,6 +76,7 @@ export function onAppended(
   const progress = role.progress.get(from)
   if (progress === undefined) return
   progress.silentSinceMs = undefined
+  progress.isPaced = Number.isFinite(response.copyRate)
   const latest = progress.inFlight === request
   if (latest) progress.inFlight = undefined
   if (response.matched) {

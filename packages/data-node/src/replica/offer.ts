@@ -49,9 +49,11 @@ function usable(state: ReplicaState, at: LogPosition | undefined): Offer | undef
 
 function newOffer(state: ReplicaState, turn: Turn): Offer {
   const { values, sessions, appliedIndex } = state.shard.full()
+  const { role, bounds } = state
+  const isPaced = role.kind === 'leading' && role.progress.values().some((progress) => progress.isPaced)
   const offer = {
     base: state.log.baseAt(appliedIndex),
-    pieces: inPieces({ values, sessions }, state.bounds.installBytesMax),
+    pieces: inPieces({ values, sessions }, Math.min(bounds.installBytesMax, isPaced ? bounds.pacedBytesMax : Infinity)),
     usedMs: turn.nowMs,
   }
   state.offer = offer

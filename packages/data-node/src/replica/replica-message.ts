@@ -70,6 +70,8 @@ export type ReplicaResponse =
       readonly last: LogPosition
       /** True while the state is being fetched. Entries are then not useful. */
       readonly installing: boolean
+      /** Only from a node to which the replica moves, see `CopyBudget.receives`. */
+      readonly copyRate?: number | undefined
     }
   /** `previous` is the entry directly before them. There may be no entries if the whole log is trimmed. */
   | { readonly kind: 'fetch'; readonly entries: readonly LogEntry[]; readonly previous: LogPosition }

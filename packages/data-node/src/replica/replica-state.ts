@@ -121,6 +121,8 @@ export interface Progress {
   silentSinceMs: number | undefined
   /** The replica fetches the state. Entries are not useful for it now. */
   installing: boolean
+  /** Its last answer named a limited `copyRate`. */
+  isPaced: boolean
 }
 
 export interface PendingWrite {

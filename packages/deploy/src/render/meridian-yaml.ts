@@ -83,6 +83,7 @@ function localPart(topology: Topology, region: TopologyRegion, machine: Machine)
       copyBudget: region.copyBudget && {
         perNode: kibibytes(region.copyBudget.perNode),
         perLink: kibibytes(region.copyBudget.perLink),
+        atLeast: kibibytes(region.copyBudget.atLeast),
       },
       metrics: hostPort(machine.metrics, ports.nodeMetrics(i + 1)),
     })),

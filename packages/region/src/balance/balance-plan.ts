@@ -3,6 +3,7 @@ import {
   crowding,
   DEFAULT_SPREAD,
   domainOf,
+  factsOf,
   nodesById,
   nodesOfShard,
   shardsOn,
@@ -116,6 +117,7 @@ export class BalancePlan {
   readonly #moved: Set<string>
   /** What a node can still give. */
   readonly #movable = new Map<NodeId, Movable>()
+  #pagesByNode: ReadonlyMap<NodeId, readonly Page[]> | undefined
   /** Replicas of shards that steps of this plan have changed. */
   readonly #replicas = new Map<ShardId, readonly NodeId[]>()
   /** Only of shards whose leaders are not equally good in all zones. */
@@ -187,7 +189,7 @@ export class BalancePlan {
         const burdenMax = relief(giver) - 2 * Math.max(0, BAND * this.#mean - 1)
         if (least >= burdenMax) return
         if (this.#stuck.has(giver)) continue
-        step = this.#stepFrom(giver, least, burdenMax)
+        step = this.#mayGive(giver, burdenMax) ? this.#stepFrom(giver, least, burdenMax) : undefined
         if (step !== undefined) break
         this.#stuck.add(giver)
       }
@@ -307,6 +309,31 @@ export class BalancePlan {
     return { ...page, shards }
   }
 
+  /**
+   * A leadership can only go to a node of the same page. Without this check, one empty node would make every plan read all shards of
+   * the region.
+   */
+  #mayGive(giver: Share, burdenMax: number): boolean {
+    if (this.#what === 'replicas') return true
+    for (const page of this.#pagesOf(giver.node.nodeId)) {
+      this.#looks += 4
+      for (const node of factsOf(page).held.keys()) {
+        const taker = this.#shares.get(node)
+        if (taker !== undefined && burden(taker) < burdenMax) return true
+      }
+    }
+    return false
+  }
+
+  #pagesOf(node: NodeId): readonly Page[] {
+    if (this.#pagesByNode === undefined) {
+      const byNode = new Map<NodeId, Page[]>()
+      for (const page of this.#pages) for (const id of factsOf(page).held.keys()) byNode.getOrInsert(id, []).push(page)
+      this.#pagesByNode = byNode
+    }
+    return this.#pagesByNode.get(node) ?? []
+  }
+
   #stepFrom(giver: Share, least: number, burdenMax: number): BalanceStep | undefined {
     let best: { readonly shard: Shard; readonly taker: Share } | undefined
     const { owned, copies } = this.#movableOf(giver.node)
@@ -358,11 +385,10 @@ export class BalancePlan {
   #movableOf({ nodeId: node }: NodeRecord): Movable {
     const known = this.#movable.get(node)
     if (known !== undefined) return known
-    const pages = this.#pages
-    this.#looks += pages.length
     const [held, led, copies]: [Shard[], Shard[], Shard[]] = [[], [], []]
-    for (const page of pages) {
+    for (const page of this.#pagesOf(node)) {
       for (const shard of shardsOn(page, [node])) {
+        this.#looks += 1
         if (!canMove(page, shard) || this.#hasMoved(shard, node)) continue
         const spread = this.#world.spread?.(page) ?? DEFAULT_SPREAD
         if (spread !== DEFAULT_SPREAD) this.#spreads.set(shard.shardId, spread)

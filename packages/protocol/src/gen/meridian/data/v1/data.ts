@@ -183,6 +183,11 @@ export interface AppendResponse {
     | undefined;
   /** The state is being fetched, and entries are of no use until it is here. */
   installing: boolean;
+  /**
+   * Only from a node to which the replica moves: the bytes per second that it can take from this leader without slowing its own
+   * writes down. It may be infinite.
+   */
+  copyRate?: number | undefined;
 }
 
 export interface FetchLogRequest {
@@ -2035,7 +2040,14 @@ export const AppendRequest: MessageFns<AppendRequest> = {
 };
 
 function createBaseAppendResponse(): AppendResponse {
-  return { promised: undefined, matched: false, lastIndex: 0n, lastToken: undefined, installing: false };
+  return {
+    promised: undefined,
+    matched: false,
+    lastIndex: 0n,
+    lastToken: undefined,
+    installing: false,
+    copyRate: undefined,
+  };
 }
 
 export const AppendResponse: MessageFns<AppendResponse> = {
@@ -2057,6 +2069,9 @@ export const AppendResponse: MessageFns<AppendResponse> = {
     }
     if (message.installing !== false) {
       writer.uint32(40).bool(message.installing);
+    }
+    if (message.copyRate !== undefined) {
+      writer.uint32(49).double(message.copyRate);
     }
     return writer;
   },
@@ -2112,6 +2127,14 @@ export const AppendResponse: MessageFns<AppendResponse> = {
             }
 
             message.installing = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 49) {
+              break;
+            }
+
+            message.copyRate = reader.double();
             continue;
           }
         }

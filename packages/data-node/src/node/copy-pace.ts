@@ -1,0 +1,67 @@
+/** Copies may make the median write this much slower. The median of few writes varies, so the result is lower. */
+const SLOWDOWN_MAX = 1.12
+/** Copies begin with this multiple of the least rate. */
+const FIRST = 4
+/** The pace is decided again after this many writes, and not more often than this, ms. */
+const WRITES_MIN = 16
+const WINDOW_MS_MIN = 1000
+const WRITES_KEPT_MAX = 1024
+/** A node that has fewer writes in this time, ms, counts as idle. */
+const IDLE_MS = 10_000
+/** Writes count as undisturbed from this time after the last part on, ms. Other nodes may still be copying. */
+const CALM_AFTER_MS = 10_000
+
+/**
+ * Finds the rate at which a node can copy shards without slowing its writes down. It compares the median write with that from before
+ * the copies. If it is slower, the rate is at least halved. Otherwise the rate grows by a quarter.
+ */
+export class CopyPace {
+  readonly #least: number
+  #rate: number
+  /** The median write without copies, ms. */
+  #calmMs: number | undefined
+  #window = { sinceMs: -Infinity, tookMs: [] as number[], bytes: 0 }
+  #decidedMs = -Infinity
+  #copiedMs = -Infinity
+
+  /** @param least bytes per second below which the rate never falls, so that every repair ends */
+  constructor(least: number) {
+    this.#least = least
+    this.#rate = FIRST * least
+  }
+
+  /** Bytes per second. Infinity: writes set no limit. */
+  rateAt(nowMs: number): number {
+    return nowMs - this.#decidedMs > IDLE_MS ? Infinity : this.#rate
+  }
+
+  /** A part of a copy is sent or received at `atMs`. */
+  copies(bytes: number, atMs: number): void {
+    this.#window.bytes += bytes
+    this.#copiedMs = Math.max(this.#copiedMs, atMs)
+  }
+
+  /** A write was committed, `tookMs` after it arrived. */
+  wrote(tookMs: number, nowMs: number): void {
+    if (nowMs - this.#window.sinceMs > IDLE_MS) this.#window = { sinceMs: nowMs, tookMs: [], bytes: 0 }
+    const { sinceMs, tookMs: all, bytes } = this.#window
+    if (all.length < WRITES_KEPT_MAX) all.push(tookMs)
+    if (all.length < WRITES_MIN || nowMs - sinceMs < WINDOW_MS_MIN) return
+    this.#window = { sinceMs: nowMs, tookMs: [], bytes: 0 }
+    this.#decidedMs = nowMs
+    const medianMs = all.toSorted((a, b) => a - b)[all.length >> 1] ?? 0
+    const calmMs = this.#calmMs ?? medianMs
+    if (sinceMs - this.#copiedMs > CALM_AFTER_MS) {
+      this.#calmMs = calmMs + (medianMs - calmMs) / 8
+      this.#rate = FIRST * this.#least
+      return
+    }
+    // Writes that stay slow at the least rate have another cause, such as more clients.
+    if (this.#rate === this.#least) this.#calmMs = calmMs + (medianMs - calmMs) / 64
+    if (medianMs <= SLOWDOWN_MAX * calmMs) this.#rate *= 1.25
+    else {
+      const reached = Math.min(this.#rate, (1000 * bytes) / (nowMs - sinceMs))
+      this.#rate = Math.max(this.#least, reached / Math.max(2, medianMs / calmMs))
+    }
+  }
+}
