@@ -102,6 +102,9 @@ catalogs:
     prom-client:
       specifier: 15.1.3
       version: 15.1.3
+    protobufjs:
+      specifier: 7.6.6
+      version: 7.6.6
     reflect-metadata:
       specifier: 0.2.2
       version: 0.2.2
@@ -203,6 +206,9 @@ importers:
       d3-geo:
         specifier: 'catalog:'
         version: 3.1.2
+      protobufjs:
+        specifier: 'catalog:'
+        version: 7.6.6
       sorted-btree:
         specifier: 'catalog:'
         version: 2.1.0

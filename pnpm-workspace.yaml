@@ -42,6 +42,7 @@ catalog:
   oxlint: 1.94.0
   pino: 10.4.0
   prom-client: 15.1.3
+  protobufjs: 7.6.6
   sorted-btree: 2.1.0
   topojson-client: 3.1.0
   reflect-metadata: 0.2.2

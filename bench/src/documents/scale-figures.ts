@@ -1,4 +1,7 @@
+import { linesOf, runText } from '../speed-line.ts'
+import type { SpeedLine } from '../speed-line.ts'
 import { markdownTable } from './markdown-table.ts'
+import { speedTable } from './speed-figures.ts'
 
 /** One step of `meridian bench scale`. */
 export interface ScaleLine {
@@ -24,26 +27,15 @@ export interface ScaleLine {
   readonly lostElection: boolean
 }
 
-interface ScaleRun {
-  readonly date: string
-  readonly cores: number
-  readonly cpu: string
-  readonly shards: number
-  readonly nodes: number
-}
-
 const whole = (value: number): string => Math.round(value).toLocaleString('en')
 
 /** The table of `meridian bench scale`. @param jsonl its results file; undefined when there is none */
 export function scaleFigures(jsonl: string | undefined): string {
   if (jsonl === undefined) return 'Not measured yet: `./meridian bench scale`.'
-  const [run, ...lines] = jsonl
-    .trimEnd()
-    .split('\n')
-    .map((line) => JSON.parse(line)) as [ScaleRun, ...ScaleLine[]]
+  const { run, lines } = linesOf<ScaleLine>(jsonl, 'scale')
   const most = (of: (line: ScaleLine) => number): string => whole(Math.max(...lines.map(of)))
   return [
-    `Run of ${run.date.slice(0, 10)} on ${run.cores} cores (${run.cpu}), ${whole(run.shards)} shards, ${whole(run.nodes)} nodes.`,
+    runText(run),
     markdownTable(
       1,
       ['step', 's', 'cores', 'loop p99.9, ms', 'commit p99, ms', 'failed changes', 'ended leases', 'resyncs'],
@@ -58,5 +50,6 @@ export function scaleFigures(jsonl: string | undefined): string {
     ),
     `Live nodes declared dead: ${most(({ expired }) => expired)}. Lost elections: ${lines.filter(({ lostElection }) => lostElection).length}. ` +
       `Memory of the server: at most ${most(({ memoryBytes }) => memoryBytes / 1e6)} MB.`,
+    speedTable(linesOf<SpeedLine>(jsonl, 'speed').lines),
   ].join('\n\n')
 }

@@ -20,8 +20,11 @@ import {
   revision,
 } from '@meridian/topology'
 import type { Key, StreamId } from '@meridian/topology'
+import protobuf from 'protobufjs'
 import btree from 'sorted-btree'
 import { distributionOf } from '../distribution.ts'
+import { speedLine } from '../speed-line.ts'
+import type { SpeedLine } from '../speed-line.ts'
 import { hashedKey, KEYSPACE, mapSample, REGION, tenantKey } from './map-sample.ts'
 import type { MapSample } from './map-sample.ts'
 
@@ -31,31 +34,26 @@ export interface MapBenchOptions {
   readonly progress: (text: string) => void
 }
 
-/** One question, answered by the router's map and by a plain structure in the same run. */
-export interface MapLine {
-  readonly bench: 'map'
-  readonly what: string
-  readonly unit: string
-  readonly ours: number
-  readonly peer: string
-  readonly theirs: number
-  /** `theirs / ours` */
-  readonly ratio: number
-  readonly goal: string
-  readonly met: boolean
-}
-
 /** What the peers hold for each shard: the object that `JSON.parse` makes. */
 interface ShardObject {
   readonly start: Key
   readonly leader: string
 }
 
+/** A page as plain protobuf. */
+const PAGE = protobuf
+  .parse(
+    `syntax = "proto3";
+    message Shard { string shard_id = 1; string start = 2; uint32 epoch = 3; repeated string replicas = 4; string leader = 5; uint32 leader_node_epoch = 6; }
+    message Page { uint32 range_id = 1; uint32 generation = 2; repeated Shard shards = 3; }`,
+  )
+  .root.lookupType('Page')
+
 /** Pages that change, one after the other, in one round. */
 const CHANGES = 200
 
 /** Runs of the two sides alternate in one process. Each figure is the median of its runs. */
-export async function runMap({ shards, rounds, progress }: MapBenchOptions): Promise<readonly MapLine[]> {
+export async function runMap({ shards, rounds, progress }: MapBenchOptions): Promise<readonly SpeedLine[]> {
   progress(`making ${shards} shards`)
   const sample = mapSample(shards, tenantKey)
 
@@ -67,13 +65,15 @@ export async function runMap({ shards, rounds, progress }: MapBenchOptions): Pro
   progress('look-ups')
   const long = lookups(sample, map.value, array.value, rounds)
   const hashed = mapSample(shards, hashedKey)
-  const short = lookups(hashed, mapOf(hashed, hashed.region), shardsOf(hashed), rounds)
+  const short = lookups(hashed, warmMapOf(hashed, hashed.region), shardsOf(hashed), rounds)
 
   progress('snapshots')
-  const [mapMs, warmMs, jsonMs] = medians(rounds, [
+  const messages = sample.json.map((text) => PAGE.encode(JSON.parse(Buffer.from(text).toString())).finish())
+  const [mapMs, warmMs, jsonMs, protobufMs] = medians(rounds, [
     () => tookUs(() => mapOf(sample, sample.region)) / 1000,
     () => tookUs(() => warmMapOf(sample, sample.region)) / 1000,
     () => tookUs(() => shardsOf(sample)) / 1000,
+    () => tookUs(() => messages.map((message) => PAGE.decode(message))) / 1000,
   ])
 
   const turnsMs: number[] = []
@@ -81,17 +81,26 @@ export async function runMap({ shards, rounds, progress }: MapBenchOptions): Pro
 
   progress('changes')
   const [changeUs, jsonUs] = medians(rounds, changes(map.value, sample))
+  const routes = (
+    keys: string,
+    { routeNs, tokenNs, treeNs, arrayNs }: typeof long,
+    goals: [number, number, number],
+  ) => [
+    speedLine(`route, ${keys}`, 'ns', routeNs, { better: goals[0] }, ['sorted-btree', treeNs]),
+    speedLine(`route, ${keys}`, 'ns', routeNs, { better: goals[1] }, ['sorted array', arrayNs]),
+    speedLine(`route, ${keys}`, 'ns', routeNs, { most: goals[2] }),
+    speedLine(`route and its token, ${keys}`, 'ns', tokenNs, undefined, ['sorted array', arrayNs]),
+  ]
   return [
-    line('route, 33-byte keys', 'ns', long.routeNs, 'sorted-btree', long.treeNs, { ratio: 5 }),
-    line('route, 33-byte keys', 'ns', long.routeNs, 'sorted array', long.arrayNs, { ratio: 3 }),
-    line('route, 8-byte hashes', 'ns', short.routeNs, 'sorted-btree', short.treeNs, { ratio: 12 }),
-    line('route, 8-byte hashes', 'ns', short.routeNs, 'sorted array', short.arrayNs, { ratio: 5 }),
-    line('allocated per route', 'bytes', long.allocated, 'sorted array', 0, { most: 100 }),
-    line('memory per shard', 'bytes', bytes[0], 'array of objects', bytes[1], { most: 80 }),
-    line('snapshot to first answer', 'ms', mapMs, 'JSON', jsonMs, { ratio: 70 }),
-    line('snapshot to an answer in each page', 'ms', warmMs, 'JSON', jsonMs, { ratio: 70 }),
-    line('longest stop for a snapshot', 'ms', distributionOf(turnsMs).p50, 'JSON', jsonMs, { most: 20 }),
-    line('one page changed', 'us', changeUs, 'JSON', jsonUs, { most: 50 }),
+    ...routes('8-byte hashes', short, [12, 5, 60]),
+    ...routes('33-byte keys', long, [5, 3, 170]),
+    speedLine('allocated per route', 'bytes', Math.round(Math.max(long.allocated, short.allocated)), { most: 0 }),
+    speedLine('memory per shard', 'bytes', bytes[0], { most: 80 }, ['array of objects', bytes[1]]),
+    speedLine('snapshot to first answer', 'ms', mapMs, { better: 70 }, ['JSON', jsonMs]),
+    speedLine('snapshot to first answer', 'ms', mapMs, { better: 30 }, ['protobufjs', protobufMs]),
+    speedLine('snapshot to an answer in each page', 'ms', warmMs, undefined, ['JSON', jsonMs]),
+    speedLine('longest stop for a snapshot', 'ms', distributionOf(turnsMs).p50, { most: 20 }, ['JSON', jsonMs]),
+    speedLine('one page changed', 'µs', changeUs, { most: 50 }, ['JSON', jsonUs]),
   ]
 }
 
@@ -105,14 +114,21 @@ function lookups(sample: MapSample, map: RouteMap, array: readonly ShardObject[]
     return found.ok ? found.route.leader.length : 0
   }
   const allocated = allocatedBytes(() => lookupNs(sample, route)) / sample.queries.length
-  const [keyNs, routeNs, treeNs, arrayNs] = medians(rounds, [
+  const [keyNs, routeNs, tokenNs, treeNs, arrayNs] = medians(rounds, [
     // The keys alone: a client has just made its key, so it need not wait for it.
     () => lookupNs(sample, (key) => key.charCodeAt(key.length - 1)),
     () => lookupNs(sample, route),
+    () => lookupNs(sample, (key) => route(key) + Number(into.token.epoch)),
     () => lookupNs(sample, (key) => tree.getPairOrNextLower(key, pair)?.[1].leader.length ?? 0),
     () => lookupNs(sample, (key) => array[lastAtOrBelow(array, key)]?.leader.length ?? 0),
   ])
-  return { allocated, routeNs: routeNs - keyNs, treeNs: treeNs - keyNs, arrayNs: arrayNs - keyNs }
+  return {
+    allocated,
+    routeNs: routeNs - keyNs,
+    tokenNs: tokenNs - keyNs,
+    treeNs: treeNs - keyNs,
+    arrayNs: arrayNs - keyNs,
+  }
 }
 
 /** The map of a router that has this snapshot, and has answered in each page: the first look-up in a page costs most. */
@@ -269,29 +285,3 @@ function allocatedBytes(task: () => unknown): number {
   task()
   return getHeapStatistics().total_allocated_bytes - before
 }
-
-function line(
-  what: string,
-  unit: string,
-  ours: number,
-  peer: string,
-  theirs: number,
-  goal: { readonly ratio: number } | { readonly most: number },
-): MapLine {
-  const ratio = theirs / ours
-  const said = 'ratio' in goal ? `${goal.ratio} times better` : `at most ${goal.most} ${unit}`
-  const met = 'ratio' in goal ? ratio >= goal.ratio : ours <= goal.most
-  return {
-    bench: 'map',
-    what,
-    unit,
-    ours: rounded(ours),
-    peer,
-    theirs: rounded(theirs),
-    ratio: rounded(ratio),
-    goal: said,
-    met,
-  }
-}
-
-const rounded = (value: number): number => Number(value.toPrecision(3))

@@ -1,3 +1,7 @@
+import { globalLeader } from '@meridian/lab'
+import { commitFloorMs } from '@meridian/tax'
+import { speedLine } from '../speed-line.ts'
+import type { SpeedLine } from '../speed-line.ts'
 import { distributionOf } from '../distribution.ts'
 import type { Distribution } from '../distribution.ts'
 import { MeridianError, regionId } from '@meridian/topology'
@@ -32,7 +36,10 @@ export interface TransferResult {
   readonly gapMs: Distribution
   /** The longest gap of each shard in the same time without a transfer, for comparison. */
   readonly quietGapMs: Distribution
-  /** The least possible time: one commit of the global tier from the target, and the transport of the last entries. */
+  /**
+   * The least possible time: the transport of the last entries, and one commit of the global tier from the target. It is that of the
+   * slower direction.
+   */
   readonly floorMs: number
   readonly failed: number
   readonly unknown: number
@@ -48,13 +55,20 @@ const AFTER_WRITES = 200
 /** Measures how long each shard of a range acknowledges no writes while the range moves back and forth under load. */
 export async function runTransfer(
   options: TransferOptions,
-): Promise<{ readonly lines: readonly TransferLine[]; readonly result: TransferResult }> {
+): Promise<{ readonly lines: readonly (TransferLine | SpeedLine)[]; readonly result: TransferResult }> {
   const { transfers, writesPerS, clock, signal, progress } = options
   await using world = await OutageWorld.open(options)
   const [home, next] = world.world.regions
   if (home === undefined || next === undefined) throw new Error('assertion: a world of one region')
   await world.createRanges(home.id, next.id, 1, SHARDS)
   const client = world.client(home.id)
+  await client.control.preferLeader(regionId(home.id), { signal })
+  await waitUntil(`the global tier to be led from ${home.id}`, clock, TRANSFER_MS_MAX, signal, async () => {
+    return (await globalLeader(world.world)) === home.id
+  })
+  const voters = world.world.regions.map(({ id }) => id)
+  const rtt = (a: string, b: string): number => (a === b ? 0 : world.world.matrix.rttMs(a, b))
+  const floorMs = (target: string): number => rtt(home.id, next.id) / 2 + commitFloorMs(target, home.id, voters, rtt)
   const routedTo = (region: string) =>
     Array.from({ length: SHARDS }, (_, shard) => client.router.route(KEYSPACE, keyIn(0, shard, 'route'))).every(
       (found) => found.ok && found.route.region === region,
@@ -73,7 +87,7 @@ export async function runTransfer(
   await waitUntil('a quiet time', clock, QUIET_MS * 4, signal, () => clock.nowMs() - quietFromMs > QUIET_MS)
   const quiet = writer.gapsMs(quietFromMs, clock.nowMs())
   const lines: TransferLine[] = []
-  const gaps: number[] = []
+  const [gaps, aboveFloor]: [number[], number[]] = [[], []]
   for (let transfer = 1; transfer <= transfers; transfer += 1) {
     const [source, target] = transfer % 2 === 1 ? [home.id, next.id] : [next.id, home.id]
     const begunMs = clock.nowMs()
@@ -100,6 +114,7 @@ export async function runTransfer(
     )
     const perShard = writer.gapsMs(begunMs, clock.nowMs())
     gaps.push(...perShard)
+    aboveFloor.push(...perShard.map((ms) => ms - floorMs(target)))
     const gapMs = rounded(distributionOf(perShard))
     lines.push({ bench: 'transfer', transfer, source, target, gapMs, tookMs: round(tookMs) })
     progress(
@@ -107,7 +122,6 @@ export async function runTransfer(
     )
   }
   await writer.stop()
-  const rtt = world.world.matrix.rttMs(home.id, next.id)
   const result: TransferResult = {
     bench: 'transfer-summary',
     transfers,
@@ -115,9 +129,14 @@ export async function runTransfer(
     shards: SHARDS,
     gapMs: rounded(distributionOf(gaps)),
     quietGapMs: rounded(distributionOf(quiet)),
-    floorMs: round(rtt + rtt / 2),
+    floorMs: round(floorMs(next.id)),
     failed: writer.failed,
     unknown: writer.unknown,
   }
-  return { lines, result }
+  const goals = [
+    speedLine('gap of writes above the floor, p99', 'ms', distributionOf(aboveFloor).p99, { most: 200 }),
+    speedLine('gap of writes, median', 'ms', result.gapMs.p50, undefined, ['floor', result.floorMs]),
+    speedLine('writes that were refused or not answered', 'writes', writer.failed + writer.unknown, { most: 0 }),
+  ]
+  return { lines: [...lines, ...goals], result }
 }

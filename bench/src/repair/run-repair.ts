@@ -46,6 +46,7 @@ export async function runRepair(options: RepairOptions): Promise<RepairResult> {
   const run = new RepairRun(options, world, regionId(home.id))
   await run.fill(added)
   const loss = await run.lose(lost, linkMBps)
+  options.progress(`repaired; median write ${loss.duringMs.p50} ms, before ${loss.calmMs.p50} ms`)
   const result = { bench: 'repair' as const, shards: run.slots.length, megabytes: options.megabytes, linkMBps, ...loss }
   return options.balance ? { ...result, balance: await run.add(added) } : result
 }

@@ -26,7 +26,7 @@ export async function makeFolder(path: string): Promise<void> {
  * @param mode of a new file, and PRIVATE_FILE also of new folders
  * @throws MeridianError CONFIG_INVALID with the path
  */
-export async function replaceFile(path: string, text: string, mode = 0o666): Promise<void> {
+export async function replaceFile(path: string, text: string | Iterable<string>, mode = 0o666): Promise<void> {
   try {
     const found = await stat(path).catch(() => undefined)
     if (found !== undefined && !found.isFile()) {

@@ -1,9 +1,9 @@
 import { StreamFollower } from '@meridian/feed'
-import type { FeedBus, SnapshotSource } from '@meridian/feed'
+import type { FeedBus, Snapshot, SnapshotSource } from '@meridian/feed'
 import type { MessageClock } from '@meridian/hlc'
 import type { Clock, Logger } from '@meridian/loop'
 import type { ShardRecord } from '@meridian/protocol'
-import { GLOBAL_STREAM, regionStream, START_POSITION, streamRegion } from '@meridian/topology'
+import { comparePositions, GLOBAL_STREAM, regionStream, START_POSITION, streamRegion } from '@meridian/topology'
 import type { Key, KeyspaceName, Position, RegionId, StreamId } from '@meridian/topology'
 import { RouteMap } from './map.ts'
 import type { PackedRoute } from './packed-route.ts'
@@ -24,6 +24,8 @@ export interface StreamReport {
   readonly position: Position
   /** Milliseconds since the stream last proved that it was complete. */
   readonly ageMs: number
+  /** See `Router.preload`. */
+  readonly isPreloaded?: boolean
 }
 
 /**
@@ -36,6 +38,7 @@ export class Router implements AsyncDisposable {
   readonly #map: RouteMap
   readonly #followers = new Map<StreamId, StreamFollower>()
   readonly #listeners = new Set<() => void>()
+  readonly #preloaded = new Set<StreamId>()
   #closed = false
 
   constructor(options: RouterOptions) {
@@ -65,6 +68,21 @@ export class Router implements AsyncDisposable {
   async synced(signal: AbortSignal): Promise<void> {
     await within(this.#follower(GLOBAL_STREAM).synced, signal)
     await within(Promise.all([...this.#followers.values()].map((follower) => follower.synced)), signal)
+  }
+
+  /**
+   * Answers from these old snapshots until their streams arrive. Positions stay at the start, so the router claims to have applied
+   * nothing, and takes any snapshot of a server.
+   */
+  preload(snapshots: readonly Pick<Snapshot, 'stream' | 'records'>[]): void {
+    for (const { stream, records } of snapshots) {
+      if (comparePositions(this.#followers.get(stream)?.position ?? START_POSITION, START_POSITION) > 0) continue
+      const region = streamRegion(stream)
+      if (region === undefined) this.#map.global.reset(records)
+      else this.#map.region(region).reset(records)
+      this.#preloaded.add(stream)
+    }
+    this.#changed()
   }
 
   /** Reads memory only. @param into see `PackedRoute` */
@@ -105,6 +123,7 @@ export class Router implements AsyncDisposable {
       stream,
       position: follower.position ?? START_POSITION,
       ageMs: follower.ageMs(),
+      ...(this.#preloaded.has(stream) && { isPreloaded: true }),
     }))
   }
 

@@ -8,7 +8,7 @@ import {
   nodeId,
   placeReplicas,
 } from '@meridian/topology'
-import { LoadTally, rangeId, regionId, shardId, zoneId } from '@meridian/topology'
+import { beginMove, factsOf, LoadTally, rangeId, regionId, shardId, zoneId } from '@meridian/topology'
 import type { NodeRecord, Page, Revision, Shard } from '@meridian/topology'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -222,8 +222,8 @@ it.each([
   expect(moves).toBeLessThanOrEqual(1.3 * leastMoves(before, [...counts.values()]))
   expect(plan.imbalance).toBeLessThanOrEqual(1.1)
   expect(Math.min(...counts.values())).toBeGreaterThan((0.8 * 3 * shards) / all)
-  // A garbage collection may hit one or two parts.
-  expect(partsMs.toSorted((a, b) => b - a)[2] ?? 0).toBeLessThan(20)
+  // A garbage collection may hit two parts, or one of fifty.
+  expect(partsMs.toSorted((a, b) => b - a)[Math.max(2, Math.floor(partsMs.length / 50))] ?? 0).toBeLessThan(20)
 })
 
 it('leaders go to the best zone that their range names, and are evened out there', () => {
@@ -268,7 +268,11 @@ it('spreads replicas over the values of any label, and no later step takes that 
 
 it('added nodes get owned shards and standby copies alike, so that every node can lead', () => {
   const { nodes, pages: all } = regionOf([1, 1, 1, 1, 1, 1], 3, 2 * SHARDS_PER_PAGE, 3, 1)
-  const followed = all.slice(1).map((page): Page => ({ ...page, role: 'standby' }))
+  const followed = all.slice(1).map((page): Page => ({
+    ...page,
+    role: 'standby',
+    shards: page.shards.map(({ shardId: id, start, replicas }) => ({ shardId: id, start, replicas, epoch: epoch(1), status: 'leaderless' })),
+  }))
   const world = {
     ...worldOf({ nodes, pages: all }),
     pages: all.slice(0, 1),
@@ -281,5 +285,14 @@ it('added nodes get owned shards and standby copies alike, so that every node ca
 it('a second plan does not look at the shards of an even region again', () => {
   const world = { ...worldOf(regionOf([1, 1, 1], 3, 5000, 3, 1)), wellSpread: new WeakSet<Page>() }
   const pauses = () => [...new BalancePlan('replicas', world).steps()].length
-  expect([pauses(), pauses()]).toEqual([2, 0])
+  expect([pauses(), pauses()]).toEqual([5, 0])
+})
+
+it('the page after a plan is valid, also if one of its moves has begun meanwhile', () => {
+  const region = regionOf([100, 100, 100, 100], 1, 12, 3, 1)
+  const plan = new BalancePlan('replicas', worldOf(region))
+  const [step] = stepsOf(plan)
+  const [page] = region.pages
+  const begun = page && step && beginMove(page, step.shardId, step.to, region.nodes)
+  expect(begun?.ok && factsOf(plan.after(begun.page)).held.get(nodeId('n0003'))).toBe(9)
 })

@@ -70,7 +70,7 @@ export interface NodeShare {
 const BAND = 0.1
 
 /** Shards and nodes that a plan looks at between two pauses: 2 to 5 ms. */
-const LOOKS_PER_SLICE = 2000
+const LOOKS_PER_SLICE = 1000
 
 interface Share {
   readonly node: NodeRecord
@@ -301,10 +301,12 @@ export class BalancePlan {
     const shards = page.shards.map((shard): Shard => {
       const replicas = this.#replicas.get(shard.shardId)
       if (replicas === undefined) return shard
-      if (shard.status === 'leaderless' || replicas.includes(shard.leader)) return { ...shard, replicas }
-      const leader = replicas.find((node) => shard.replicas.includes(node)) ?? shard.leader
-      const leaderNodeEpoch = this.#shares.get(leader)?.node.nodeEpoch ?? shard.leaderNodeEpoch
-      return { ...shard, replicas, leader, leaderNodeEpoch }
+      // The page may be newer than the plan, and have the move already.
+      const { change: _, ...rest } = shard
+      if (rest.status === 'leaderless' || replicas.includes(rest.leader)) return { ...rest, replicas }
+      const leader = replicas.find((node) => rest.replicas.includes(node)) ?? replicas[0] ?? rest.leader
+      const leaderNodeEpoch = this.#shares.get(leader)?.node.nodeEpoch ?? rest.leaderNodeEpoch
+      return { ...rest, replicas, leader, leaderNodeEpoch }
     })
     return { ...page, shards }
   }
@@ -388,7 +390,7 @@ export class BalancePlan {
     const [held, led, copies]: [Shard[], Shard[], Shard[]] = [[], [], []]
     for (const page of this.#pagesOf(node)) {
       for (const shard of shardsOn(page, [node])) {
-        this.#looks += 1
+        this.#looks += 2
         if (!canMove(page, shard) || this.#hasMoved(shard, node)) continue
         const spread = this.#world.spread?.(page) ?? DEFAULT_SPREAD
         if (spread !== DEFAULT_SPREAD) this.#spreads.set(shard.shardId, spread)

@@ -1,4 +1,4 @@
-import { mapFigures, runMap } from '@meridian/bench'
+import { runMap, speedFigures } from '@meridian/bench'
 import { makeFolder } from '@meridian/deploy'
 import { wholeNumber } from '../world.ts'
 import { resultsText, writeResults } from './results.ts'
@@ -19,6 +19,6 @@ export async function benchMap({ json, shards, rounds, out = RESULTS_DIR }: MapB
   const lines = await runMap({ ...options, progress: (text) => process.stderr.write(`${text}\n`) })
   const text = resultsText(options, lines)
   await writeResults(out, new Map([['map.jsonl', text]]))
-  process.stdout.write(json === true ? text : `${mapFigures(text)}\n`)
+  process.stdout.write(json === true ? text : `${speedFigures('map', text)}\n`)
   return 0
 }

@@ -1,6 +1,16 @@
 import { randomBytes } from 'node:crypto'
 import { join, relative } from 'node:path'
-import { repairGoals, runFailover, runRegionLoss, runRepair, runSplit, runTlsCost, runTransfer } from '@meridian/bench'
+import {
+  repairGoals,
+  runFailover,
+  runIdle,
+  runRegionLoss,
+  runRepair,
+  runSplit,
+  runTlsCost,
+  runTransfer,
+  speedFigures,
+} from '@meridian/bench'
 import type { OutageOptions } from '@meridian/bench'
 import { makeFolder } from '@meridian/deploy'
 import { waitMsOf } from '@meridian/topology'
@@ -30,6 +40,7 @@ export interface OutageBenchOptions {
   readonly megabytes?: string
   readonly copyBudget?: string
   readonly balance?: boolean
+  readonly seconds?: string
 }
 
 /** Separate from the ports of `up`, `demo` and the latency tax, and below the ephemeral ports of common systems. */
@@ -140,6 +151,15 @@ export async function benchRepair(options: OutageBenchOptions, signal: AbortSign
   const code = await publish(options, name, [{ ...result, copyBudget, goals }], result)
   if (options.json !== true) process.stdout.write(`${goals.join('\n')}\n`)
   return code
+}
+
+/** `meridian bench idle`. @returns the exit code */
+export async function benchIdle(options: OutageBenchOptions, signal: AbortSignal): Promise<number> {
+  const idleMs = 1000 * number('--seconds', options.seconds, 30, 3600)
+  const text = resultsText({}, await runIdle({ ...(await common(options, signal)), idleMs }))
+  await writeResults(options.out ?? RESULTS_DIR, new Map([['idle.jsonl', text]]))
+  process.stdout.write(options.json === true ? text : `${speedFigures('idle', text)}\n`)
+  return 0
 }
 
 async function publish(

@@ -1,13 +1,14 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import {
-  mapFigures,
   outageFigures,
   parseResults,
   renderMatrixSvg,
   renderReport,
+  renderSpeedPage,
   resultsBlock,
   scaleFigures,
+  speedFigures,
   upkeepFigures,
   withBlocks,
 } from '@meridian/bench'
@@ -26,7 +27,7 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
   const names = (await readdir(RESULTS_DIR)).filter((name) => name.endsWith('.jsonl'))
   const texts = new Map<string, string>()
   for (const name of names) texts.set(name.replace(/\.jsonl$/, ''), await readResults(join(RESULTS_DIR, name)))
-  const rendered = new Map<string, string>()
+  const rendered = new Map([[join(RESULTS_DIR, 'speed.html'), renderSpeedPage(texts)]])
   for (const [name, text] of texts) {
     if (!name.startsWith('latency-tax-')) continue
     const { run, lines } = parseResults(text)
@@ -42,7 +43,8 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
         if (name === 'repair' || name === 'split') return upkeepFigures(name, texts)
         if (name === 'scale') return scaleFigures(texts.get(name))
         if (name === 'outages') return outageFigures(texts)
-        return name === 'map' ? mapFigures(texts.get(name)) : resultsBlock(name, texts.get(name))
+        if (['map', 'region', 'idle', 'transfer'].includes(name)) return speedFigures(name, texts.get(name))
+        return resultsBlock(name, texts.get(name))
       }),
     )
   }

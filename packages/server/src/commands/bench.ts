@@ -5,6 +5,7 @@ import type { LeaderShiftCommandOptions } from '../bench/leader-shift.ts'
 import type { MapBenchCommandOptions } from '../bench/map.ts'
 import type { ReconnectOptions } from '../bench/reconnect.ts'
 import type { ScaleOptions } from '../bench/scale/run.ts'
+import type { RegionBenchOptions } from '../bench/scale/run-region.ts'
 import type { OutageBenchOptions } from '../bench/outage.ts'
 
 export function addBenchCommands(program: Command): void {
@@ -45,7 +46,7 @@ export function addBenchCommands(program: Command): void {
     .command('map')
     .summary("Compare the router's map of a large region with plain structures.")
     .description(
-      'Makes a region in memory and measures the map that routers hold: look-ups, memory, how long a snapshot and a changed page take. Compares it with a sorted array, a B-tree and JSON, in turn. Needs no servers, 3 GB of memory and some minutes.',
+      'Makes a region in memory and measures the map that routers hold: look-ups, memory, how long a snapshot and a changed page take. Compares it with a sorted array, a B-tree, JSON and protobufjs, in turn. Needs no servers, 3 GB of memory and some minutes.',
     )
     .option('--shards <n>', 'shards of the region', '1000000')
     .option('--rounds <n>', 'runs of each kind; the median counts', '5')
@@ -118,6 +119,31 @@ export function addBenchCommands(program: Command): void {
       context.exitWith(await benchScale(command.optsWithGlobals<ScaleOptions>(), context.signal))
     })
   bench
+    .command('region')
+    .summary('Measure a large region: cold starts, plans, many routers, many ranges.')
+    .description(
+      'Runs etcd, NATS and a region server. Measures how fast a commit reaches 100 routers, operations among many ranges, the start of ' +
+        'a router and of the server, and the plans for dead nodes. Needs 6 GB of memory and some minutes.',
+    )
+    .option('--shards <n>', 'number of shards', '1000000')
+    .option('--nodes <n>', 'number of nodes; they are only records', '10000')
+    .option('--ranges <n>', 'number of ranges that is compared with 400', '40000')
+    .option('--base-port <port>', 'first port of the region', '28000')
+    .option('--out <dir>', 'folder for region.jsonl (default: bench/results)')
+    .addHelpText('after', '\nExample:\n  meridian bench region --shards 100000 --nodes 1000 --ranges 4000')
+    .action(async (_: unknown, command: Command) => {
+      const { benchRegion } = await import('../bench/scale/run-region.ts')
+      const context = contextOf(command)
+      context.exitWith(await benchRegion(command.optsWithGlobals<RegionBenchOptions>(), context.signal))
+    })
+  inWorld(
+    bench
+      .command('idle')
+      .summary('Measure the CPU time of a world that nobody uses.')
+      .option('--seconds <n>', 'length of the measurement (default 30)'),
+    async (options, signal) => (await import('../bench/outage.ts')).benchIdle(options, signal),
+  )
+  bench
     .command('reconnect')
     .summary('Measure what it costs a server when many clients come back.')
     .description(
@@ -151,10 +177,15 @@ export function addBenchCommands(program: Command): void {
   )
 }
 
-/** Options of all outage benchmarks. */
-function outage(command: Command, run: (options: OutageBenchOptions, signal: AbortSignal) => Promise<number>): void {
+type WorldBench = (options: OutageBenchOptions, signal: AbortSignal) => Promise<number>
+
+function outage(command: Command, run: WorldBench): void {
+  inWorld(command.option('--writes <n>', 'writes per second, sent on schedule (open loop)'), run)
+}
+
+/** Options of all benchmarks that start a world of three regions. */
+function inWorld(command: Command, run: WorldBench): void {
   command
-    .option('--writes <n>', 'writes per second, sent on schedule (open loop)')
     .option('--out <dir>', 'folder for results (default bench/results, with --quick .meridian/bench/results)')
     .option('--base-port <port>', 'first port; the other ports follow from it')
     .option('--insecure', 'plain text instead of TLS')

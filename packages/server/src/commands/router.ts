@@ -10,6 +10,7 @@ interface Given {
   readonly name?: string
   readonly insecure?: boolean
   readonly id?: string
+  readonly mapFile?: string
   readonly logLevel: string
 }
 
@@ -30,6 +31,7 @@ export function addRouterCommand(program: Command): void {
     .option('--name <host>', 'host name by which clients call it; default: the host of --listen')
     .option('--insecure', 'answer in plain text, also in a world with TLS')
     .option('--id <id>', 'its name in status and metrics; default: router-HOSTNAME-PORT')
+    .option('--map-file <file>', 'keep the last map there, and answer from it until the present one has arrived')
     .option('--log-level <level>', 'debug, info, warn or error', 'info')
     .action(async (_: unknown, self: Command) => {
       const given = self.opts<Given>()
@@ -46,10 +48,10 @@ export function addRouterCommand(program: Command): void {
       const { host, port } = splitHostPort(listen)
       const id = given.id ?? `router-${hostname().slice(0, 48)}-${port}`
       const log = openLog(logLevel(given.logLevel), { service: 'meridian-router', region: place.label, id })
-      const { name: ownName = host, insecure = false } = given
+      const { name: ownName = host, insecure = false, mapFile } = given
       // For all connections of this process. grpc-js has no setting for it.
       nodeTls.DEFAULT_MIN_VERSION = 'TLSv1.3'
-      const running = await startRouterProcess({ place, listen, grpc, ownName, insecure, id, log })
+      const running = await startRouterProcess({ place, listen, grpc, ownName, insecure, id, mapFile, log })
       await aborted(signal)
       log.info({}, 'draining')
       await running[Symbol.asyncDispose]()

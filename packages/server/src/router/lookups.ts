@@ -40,7 +40,7 @@ export class Lookups {
    */
   requireMap(): void {
     const global = this.#router.reports().find(({ stream }) => stream === GLOBAL_STREAM)
-    if (global === undefined || !hasArrived(global))
+    if (global === undefined || !(hasArrived(global) || global.isPreloaded))
       throw new MeridianError('UNAVAILABLE', 'the map has not arrived yet: /readyz says what is missing')
   }
 

@@ -2,7 +2,7 @@ import type { Place } from '@meridian/cli'
 import { silentBus } from '@meridian/cli'
 import { MeridianClient } from '@meridian/client'
 import { openNatsBus } from '@meridian/feed/nats'
-import { systemClock } from '@meridian/loop'
+import { LoopScope, systemClock } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
 import type { Readiness } from '@meridian/region-server'
 import type { StreamReport } from '@meridian/router'
@@ -17,6 +17,7 @@ import { listening, monitoringListener, serverFor } from '../monitoring/serve.ts
 import { PROTO_DIR } from '../paths.ts'
 import { mapReaders } from './http-access.ts'
 import { hasArrived, Lookups } from './lookups.ts'
+import { MapFile } from './map-file.ts'
 import { RouteApi } from './route-api.ts'
 import { routeService } from './route-service.ts'
 
@@ -63,12 +64,14 @@ export interface RouterProcessOptions {
   readonly insecure: boolean
   /** Under this name the region sees how far this router is. */
   readonly id: string
+  /** Where the last map is kept; undefined: nowhere. */
+  readonly mapFile?: string | undefined
   readonly log: Logger
 }
 
-/** Follows the map and answers look-ups over HTTP. @throws MeridianError PORT_IN_USE */
+/** Follows the map and answers look-ups over HTTP. @throws MeridianError PORT_IN_USE, CONFIG_INVALID */
 export async function startRouterProcess(options: RouterProcessOptions): Promise<AsyncDisposable> {
-  const { place, listen, grpc, ownName, insecure, id, log } = options
+  const { place, listen, grpc, ownName, insecure, id, mapFile, log } = options
   await using started = new AsyncDisposableStack()
   const metrics = started.use(
     new ProcessMetrics<RouterFacts>({
@@ -88,6 +91,11 @@ export async function startRouterProcess(options: RouterProcessOptions): Promise
   const { servers, dialling, region } = place
   const named = region === undefined ? {} : { region }
   const { router } = started.use(new MeridianClient({ servers, dialling, ...named, bus, name: id, log }))
+  if (mapFile !== undefined) {
+    const file = new MapFile(mapFile, router, log)
+    await file.load()
+    started.use(new LoopScope(log)).start('map file', (signal) => file.run(systemClock, signal))
+  }
 
   const counter = new Counter({
     name: 'meridian_router_lookups_total',
@@ -151,7 +159,10 @@ export function routerReadiness(reports: readonly StreamReport[]): Readiness {
   return {
     isReady: missing.length === lost.length && regions.length > 0 && lost.length * 2 <= regions.length,
     notes: [
-      ...missing.map(({ stream }) => `the map of ${sourceOf(stream)} has not arrived`),
+      ...missing.map(
+        ({ stream, isPreloaded }) =>
+          `the map of ${sourceOf(stream)} has not arrived${isPreloaded ? '; answers come from --map-file' : ''}`,
+      ),
       ...old.map(({ stream, ageMs }) => `the map of ${sourceOf(stream)} was last confirmed ${formatMs(ageMs)} ago`),
     ],
   }

@@ -9,11 +9,13 @@ import {
   rangeId,
   shardId,
   SHARDS_PER_PAGE_MAX,
+  zoneId,
 } from '@meridian/topology'
-import type { Key, Page, Shard } from '@meridian/topology'
-import { ZONES } from './nodes.ts'
-import type { SimulatedNode } from './nodes.ts'
+import type { Key, NodeRecord, Page, RangeDescriptor, RegionId, Shard } from '@meridian/topology'
+import { rangeSample } from '@meridian/topology/testing'
 
+export const ZONES = ['a', 'b', 'c']
+export const NODE_ADDRESS_END = '.simulated:7000'
 export const KEYSPACE = keyspaceName('orders')
 /** Shards in a row that have the same replicas. So a page names 24 nodes, as those do that the controller lays out. */
 const RUN = 64
@@ -25,8 +27,31 @@ export function startOf(index: number): Key {
   return index === 0 ? EMPTY_KEY : keyOfText(`tenant/${tenant}/orders/${order}${tail}`)
 }
 
+/** Nodes that have registered once. */
+export const nodeRecordsOf = (count: number, region: RegionId): NodeRecord[] =>
+  Array.from({ length: count }, (_, place) => ({
+    nodeId: nodeId(`n${place}`),
+    region,
+    zone: zoneId(ZONES[place % ZONES.length] ?? ''),
+    address: `n${place}${NODE_ADDRESS_END}`,
+    capacity: 100,
+    nodeEpoch: nodeEpoch(1),
+    status: 'up',
+    duty: 'serving',
+  }))
+
+export const rangeOf = (page: Page, owner: RegionId): RangeDescriptor =>
+  rangeSample(page.rangeId, {
+    keyspace: page.keyspace,
+    start: page.start,
+    end: page.end,
+    generation: page.generation,
+    owner,
+    standbys: [],
+  })
+
 /** Pages in which every shard has a replica in each zone, and all nodes have about as many replicas and leaders. */
-export function* pagesOf(shards: number, nodes: readonly SimulatedNode[]): Generator<Page> {
+export function* pagesOf(shards: number, nodes: readonly Pick<NodeRecord, 'nodeId' | 'nodeEpoch'>[]): Generator<Page> {
   const groups = Math.floor(nodes.length / ZONES.length)
   // The shards behind the last whole round of runs are shared evenly.
   const whole = shards - (shards % (RUN * groups))
@@ -39,15 +64,15 @@ export function* pagesOf(shards: number, nodes: readonly SimulatedNode[]): Gener
       const at = ZONES.length * groupOf(first + ordinal)
       const leader = nodes[at + ((first + ordinal) % ZONES.length)]
       if (leader === undefined) throw new Error('assertion: a group without nodes')
-      const replicas = nodes.slice(at, at + ZONES.length).map((node) => nodeId(node.id))
+      const replicas = nodes.slice(at, at + ZONES.length).map((node) => node.nodeId)
       return {
         shardId: shardId(id, ordinal),
         start: startOf(first + ordinal),
         epoch: epoch(1),
         replicas,
         status: 'assigned',
-        leader: nodeId(leader.id),
-        leaderNodeEpoch: nodeEpoch(leader.epoch),
+        leader: leader.nodeId,
+        leaderNodeEpoch: leader.nodeEpoch,
       }
     }
     const [start, end] = [startOf(first), first + length === shards ? EMPTY_KEY : startOf(first + length)]

@@ -8,11 +8,10 @@ import {
 import { decodeMessage, encodeMessage } from '@meridian/rpc'
 import type { MethodDefinition, RequestOf, ResponseOf } from '@meridian/rpc'
 import { isMeridianError, MeridianError, RELEASE } from '@meridian/topology'
+import { NODE_ADDRESS_END, ZONES } from './layout.ts'
 import { NOTHING } from './pipe.ts'
 import type { Pipe } from './pipe.ts'
 
-export const NODE_ADDRESS_END = '.simulated:7000'
-export const ZONES = ['a', 'b', 'c']
 /** As in the data node. */
 const RENEW_MS = 2000
 const RETRY = { delayMsMin: 100, delayMsMax: 2000 }

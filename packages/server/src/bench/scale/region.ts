@@ -1,8 +1,11 @@
 import { once } from 'node:events'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { createServer } from 'node:net'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { MeridianClient } from '@meridian/client'
+import type { ClientOptions } from '@meridian/client'
 import {
   checkPorts,
   folderPortUses,
@@ -17,30 +20,33 @@ import {
 } from '@meridian/deploy'
 import { openNatsBus } from '@meridian/feed/nats'
 import { silentLogger, systemClock } from '@meridian/loop'
-import type { Logger } from '@meridian/loop'
+import { MapServiceDefinition } from '@meridian/protocol'
+import { clientOf, openChannel } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
 import { openEtcdStore } from '@meridian/store/etcd'
-import { encodePage, encodeRange, MeridianError, NEXT_RANGE_ID_KEY, pageKey, rangeKey } from '@meridian/topology'
-import { rangeSample } from '@meridian/topology/testing'
+import { encodeNode, encodePage, encodeRange, isMeridianError, MeridianError, NEXT_RANGE_ID_KEY, nodeKey, pageKey, rangeKey, regionStream } from '@meridian/topology'
+import type { NodeRecord, Page } from '@meridian/topology'
 import { regionBinaries } from '../../binaries.ts'
 import { REGIONS } from '../../paths.ts'
-import { pagesOf } from './layout.ts'
-import { NODE_ADDRESS_END, SimulatedNode } from './nodes.ts'
+import { NODE_ADDRESS_END, rangeOf } from './layout.ts'
+import { SimulatedNode } from './nodes.ts'
 import { NOTHING, Pipe } from './pipe.ts'
 import type { ServerFigures } from './server.ts'
 
 const SERVER = fileURLToPath(new URL('server.ts', import.meta.url))
 const REGION = 'us-east'
+const PUTS_AT_ONCE = 100
+const READY_MS_MAX = 60_000
 
 export type LargeRegion = Awaited<ReturnType<typeof startLargeRegion>>
 
 /** Starts a world of one region in plain text: etcd of both tiers, NATS, one server. Its nodes do not run yet. `open` stops it all. */
 export async function startLargeRegion(
   size: { readonly nodes: number; readonly basePort: number },
-  dataDir: string,
   open: AsyncDisposableStack,
   signal: AbortSignal,
 ) {
+  const dataDir = open.adopt(await mkdtemp(join(tmpdir(), 'meridian-scale-')), (made) => rm(made, { recursive: true }))
   const folder = await renderRegion(dataDir, size.basePort)
   await checkPorts(folderPortUses(folder))
   const [place] = folder.data?.config.servers ?? []
@@ -77,7 +83,8 @@ export async function startLargeRegion(
   const storeOf = async (tier: 'global' | 'regional') =>
     open.use(await openEtcdStore({ endpoints: config[tier].endpoints, clock: systemClock, log: silentLogger }))
   const [global, regional] = [await storeOf('global'), await storeOf('regional')]
-  const bus = open.use(await openNatsBus({ servers: config.nats.servers, name: 'bench', log: silentLogger }))
+  const openBus = () => openNatsBus({ servers: config.nats.servers, name: 'bench', log: silentLogger })
+  const bus = open.use(await openBus())
   const put = (store: Store, key: string, value: Uint8Array) =>
     store.txn({ guards: [], operations: [{ kind: 'put', key, value }] }, signal)
 
@@ -86,22 +93,40 @@ export async function startLargeRegion(
     address: place.advertise,
     nodes,
     regional,
-    client: (log: Logger = silentLogger) => new MeridianClient({ servers: [place.advertise], bus, log }),
+    regionalEndpoints: config.regional.endpoints,
+    bus,
+    openBus,
+    client: (options: Partial<ClientOptions> = {}) =>
+      new MeridianClient({ servers: [place.advertise], bus, ...options }),
     figures: async () => JSON.parse(String(await pipe().unary('figures', NOTHING))) as ServerFigures,
     stopServer: () => supervisor.stop(place.id),
     startServer: () => supervisor.restart(place.id, signal),
+    /** Resolves once the server answers. Its port opens earlier. */
+    ready: async (): Promise<void> => {
+      await using channel = openChannel(place.advertise)
+      const lookUp = () => clientOf(MapServiceDefinition, channel).getSnapshot({ stream: regionStream(config.region), readsZstd: true }, { signal })
+      for (const endMs = performance.now() + READY_MS_MAX; ; await systemClock.sleep(20, signal)) {
+        try {
+          for await (const _ of lookUp()) return
+        } catch (error) {
+          if (!isMeridianError(error) || performance.now() > endMs) throw error
+        }
+      }
+    },
     restartNats: () => supervisor.restart(nats.name, signal),
-    /** Writes ranges and pages straight to the stores, while the server is stopped. */
-    fill: async (shards: number): Promise<void> => {
+    /** Writes ranges, pages and nodes straight to the stores, while the server is stopped. */
+    fill: async (pages: Iterable<Page>, records: readonly NodeRecord[] = []): Promise<void> => {
+      for (let at = 0; at < records.length; at += PUTS_AT_ONCE)
+        await Promise.all(
+          records.slice(at, at + PUTS_AT_ONCE).map((node) => put(regional, nodeKey(node.nodeId), encodeNode(node))),
+        )
       let last = 0
-      for (const page of pagesOf(shards, nodes)) {
-        const { rangeId, keyspace, start, end, generation } = page
-        const range = rangeSample(rangeId, { keyspace, start, end, generation, owner: config.region, standbys: [] })
+      for (const page of pages) {
         await Promise.all([
-          put(global, rangeKey(keyspace, start), encodeRange(range)),
-          put(regional, pageKey(rangeId), encodePage(page)),
+          put(global, rangeKey(page.keyspace, page.start), encodeRange(rangeOf(page, config.region))),
+          put(regional, pageKey(page.rangeId), encodePage(page)),
         ])
-        last = rangeId
+        last = page.rangeId
       }
       await put(global, NEXT_RANGE_ID_KEY, Buffer.from(String(last + 1)))
     },

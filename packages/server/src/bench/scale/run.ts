@@ -1,17 +1,14 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { distributionOf, scaleFigures } from '@meridian/bench'
-import type { ScaleLine } from '@meridian/bench'
+import { distributionOf, scaleFigures, speedLine } from '@meridian/bench'
+import type { ScaleLine, SpeedLine } from '@meridian/bench'
 import { BASE_PORT_MAX, BASE_PORT_MIN, makeFolder } from '@meridian/deploy'
 import { systemClock } from '@meridian/loop'
-import { MeridianError, RENEWALS_KEY } from '@meridian/topology'
+import { MeridianError, nodeEpoch, nodeId, RENEWALS_KEY } from '@meridian/topology'
 import { wholeNumber } from '../../world.ts'
 import { resultsText, writeResults } from '../results.ts'
 import { GOAL_NOT_MET, RESULTS_DIR } from '../world-options.ts'
-import { KEYSPACE, startOf } from './layout.ts'
-import { ZONES } from './nodes.ts'
+import { KEYSPACE, pagesOf, startOf, ZONES } from './layout.ts'
 import type { SimulatedNode } from './nodes.ts'
+import { commitP99During } from './probe.ts'
 import { startLargeRegion } from './region.ts'
 import type { LargeRegion } from './region.ts'
 import { Traffic } from './traffic.ts'
@@ -38,14 +35,16 @@ export async function benchScale(
   const basePort = wholeNumber('--base-port', given.basePort, BASE_PORT_MIN, BASE_PORT_MAX)
   await makeFolder(out)
   await using open = new AsyncDisposableStack()
-  const dataDir = open.adopt(await mkdtemp(join(tmpdir(), 'meridian-scale-')), (made) => rm(made, { recursive: true }))
-  const region = await startLargeRegion({ nodes, basePort }, dataDir, open, signal)
-  const lines: ScaleLine[] = []
+  const region = await startLargeRegion({ nodes, basePort }, open, signal)
+  const [lines, goals]: [ScaleLine[], SpeedLine[]] = [[], []]
   for await (const line of steps(region, shards, calmMs, signal)) {
-    process.stderr.write(`${line.step}: ${(line.tookMs / 1000).toFixed(1)} s\n`)
-    lines.push(line)
+    if (line.bench === 'speed') goals.push(line)
+    else {
+      process.stderr.write(`${line.step}: ${(line.tookMs / 1000).toFixed(1)} s\n`)
+      lines.push(line)
+    }
   }
-  const text = resultsText({ shards, nodes }, lines)
+  const text = resultsText({ shards, nodes }, [...lines, ...goals])
   await writeResults(out, new Map([['scale.jsonl', text]]))
   process.stdout.write(json === true ? text : `${scaleFigures(text)}\n`)
   return lines.every(({ expired, lostElection }) => expired === 0 && !lostElection) ? 0 : GOAL_NOT_MET
@@ -56,7 +55,7 @@ async function* steps(
   shards: number,
   calmMs: number,
   signal: AbortSignal,
-): AsyncGenerator<ScaleLine> {
+): AsyncGenerator<ScaleLine | SpeedLine> {
   const { nodes } = region
   await using open = new AsyncDisposableStack()
   let traffic: Traffic | undefined
@@ -118,20 +117,33 @@ async function* steps(
   for (const node of nodes) void node.run()
   yield await step('all nodes register at once', served)
   await region.stopServer()
-  await region.fill(shards)
+  await region.fill(
+    pagesOf(
+      shards,
+      nodes.map(({ id, epoch }) => ({ nodeId: nodeId(id), nodeEpoch: nodeEpoch(epoch) })),
+    ),
+  )
   yield await step('all nodes fetch all their shards', restart)
   yield await calm()
   yield await step('a router starts', () => (traffic = open.use(new Traffic(region))).start(shards, signal))
   yield await calm()
   const zone = nodes.filter((node) => node.zone === ZONES[0])
   yield await step('a node dies', () => kill(zone.slice(0, 1)))
-  yield await step('half of the nodes reconnect', () => {
-    for (const node of nodes.slice(nodes.length / 2)) node.reconnect()
-    return served()
+  const half = nodes.slice(nodes.length / 2)
+  const [storm, stormMs] = await commitP99During(region.regionalEndpoints, async () => {
+    // The start of the probe is not a part of the step.
+    await region.figures()
+    return step('half of the nodes reconnect', () => {
+      for (const node of half) node.reconnect()
+      return served()
+    })
   })
+  yield storm
   yield await step('NATS restarts, then calm', () => region.restartNats().then(() => systemClock.sleep(calmMs, signal)))
   yield await step('the server restarts', restart)
-  yield await calm()
+  const afterRestart = await calm()
+  yield afterRestart
+  yield speedLine('delay of the event loop after a restart, p99.9', 'ms', afterRestart.loopP999Ms, { most: 20 })
   yield await step('a zone is lost', () => kill(zone))
   yield await calm()
   yield await step('router and nodes agree on all leaders', async () => {
@@ -147,4 +159,16 @@ async function* steps(
       if (index % 5000 === 0) await systemClock.sleep(1, signal)
     }
   })
+
+  const expired = sum(({ isExpired }) => Number(isExpired))
+  for (const node of nodes) node.die()
+  await region.stopServer()
+  // The plain design: each node has a key, and its heartbeat is a put.
+  const heartbeat = ({ id }: SimulatedNode) =>
+    region.regional.txn({ guards: [], operations: [{ kind: 'put', key: `/bench/nodes/${id}`, value: Buffer.of(1) }] })
+  const [, putsMs] = await commitP99During(region.regionalEndpoints, () => Promise.allSettled(half.map(heartbeat)))
+  const what = `other commits while ${half.length.toLocaleString('en')} nodes reconnect, p99`
+  yield speedLine(what, 'ms', stormMs, { better: 25 }, ['heartbeat as a put', putsMs])
+  yield speedLine(what, 'ms', stormMs, { most: 8 })
+  yield speedLine('live nodes that were declared dead', 'nodes', expired, { most: 0 })
 }

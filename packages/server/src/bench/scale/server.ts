@@ -11,7 +11,7 @@ import { MeridianError } from '@meridian/topology'
 import { openLog } from '../../log.ts'
 import { PROTO_DIR } from '../../paths.ts'
 import { systemPorts } from '../../region-server.ts'
-import { NODE_ADDRESS_END } from './nodes.ts'
+import { NODE_ADDRESS_END } from './layout.ts'
 import { Pipe } from './pipe.ts'
 
 /** What the server measured of itself since it was last asked. */

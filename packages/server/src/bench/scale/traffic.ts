@@ -25,7 +25,7 @@ export class Traffic implements AsyncDisposable {
       debug: (_, event) => void (this.#counts.resyncs += Number(event === 'feed resynced')),
       child: () => log,
     }
-    this.client = region.client(log)
+    this.client = region.client({ log })
   }
 
   async start(shards: number, signal: AbortSignal): Promise<void> {

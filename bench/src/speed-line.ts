@@ -1,0 +1,58 @@
+/** One figure of Meridian beside one goal, and beside a peer of the same run if there is one. Less is better. */
+export interface SpeedLine {
+  readonly bench: 'speed'
+  readonly what: string
+  readonly unit: string
+  readonly ours: number
+  readonly peer?: string
+  readonly theirs?: number
+  /** Absent: there is no goal. */
+  readonly goal?: { readonly text: string; readonly most: number; readonly met: boolean }
+}
+
+export interface SpeedRun {
+  readonly date: string
+  readonly cores: number
+  readonly cpu: string
+  readonly shards?: number
+  readonly nodes?: number
+}
+
+/** `better`: the peer's figure divided by ours. `within`: ours divided by the peer's. `most`: ours, in its unit. */
+export type SpeedGoal = { readonly better: number } | { readonly within: number } | { readonly most: number }
+export type Peer = readonly [name: string, figure: number]
+
+const rounded = (value: number): number => Number(value.toPrecision(3))
+
+/** @throws Error if the goal needs a peer and there is none */
+export function speedLine(what: string, unit: string, ours: number, goal?: SpeedGoal, peer?: Peer): SpeedLine {
+  const line = { bench: 'speed' as const, what, unit, ours: rounded(ours) }
+  const compared = peer === undefined ? line : { ...line, peer: peer[0], theirs: rounded(peer[1]) }
+  if (goal === undefined) return compared
+  const judged = (text: string, most: number) => ({
+    ...compared,
+    goal: { text, most: rounded(most), met: ours <= most },
+  })
+  if ('most' in goal) return judged(`at most ${goal.most} ${unit}`, goal.most)
+  if (peer === undefined) throw new Error(`assertion: the goal of ${what} needs a peer`)
+  return 'better' in goal
+    ? judged(`${goal.better} times better`, peer[1] / goal.better)
+    : judged(`at most ${goal.within} times as much`, peer[1] * goal.within)
+}
+
+/** A results file: the line about the run, and the lines of one kind. */
+export function linesOf<Line extends { readonly bench: string }>(jsonl: string, bench: Line['bench']) {
+  const [run, ...lines] = jsonl
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line)) as [SpeedRun, ...Line[]]
+  return { run, lines: lines.filter((line) => line.bench === bench) }
+}
+
+/** For people: `1,230`, `0.5`. */
+export const figure = (value: number): string => value.toLocaleString('en')
+
+export function runText({ date, cores, cpu, shards, nodes }: SpeedRun): string {
+  const sizes = Object.entries({ shards, nodes }).map(([what, count]) => (count ? `, ${figure(count)} ${what}` : ''))
+  return `Run of ${date.slice(0, 10)} on ${cores} cores (${cpu})${sizes.join('')}.`
+}

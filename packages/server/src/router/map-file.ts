@@ -1,0 +1,107 @@
+import { open } from 'node:fs/promises'
+import { PRIVATE_FILE, replaceFile } from '@meridian/deploy'
+import { isIntact } from '@meridian/feed'
+import type { Snapshot } from '@meridian/feed'
+import type { Clock, Logger } from '@meridian/loop'
+import type { Router } from '@meridian/router'
+import { MeridianError, START_POSITION } from '@meridian/topology'
+import type { StreamId } from '@meridian/topology'
+import { hasArrived } from './lookups.ts'
+
+const FIRST_LINE = '{"meridianMap":1}'
+const SAVE_EVERY_MS = 60_000
+/** Until the whole map has arrived and was saved once, ms. */
+const FIRST_SAVE_EVERY_MS = 1000
+
+/**
+ * The last map of a router, on disk. After the first line, each stream has a line `{"stream", "digest"}`, and then a line
+ * `[key, value in base64]` for each record.
+ */
+export class MapFile {
+  readonly #path: string
+  readonly #router: Router
+  readonly #log: Logger
+  /** What the file has of each stream. */
+  #saved: ReadonlyMap<StreamId, Snapshot> = new Map()
+
+  constructor(path: string, router: Router, log: Logger) {
+    this.#path = path
+    this.#router = router
+    this.#log = log
+  }
+
+  /**
+   * Gives the map in the file to the router. A missing or damaged map is no error: the router then waits for a server.
+   *
+   * @throws MeridianError CONFIG_INVALID if the file cannot be opened, or holds something else: it would be overwritten
+   */
+  async load(): Promise<void> {
+    const refusal = (why: string, cause?: unknown): MeridianError =>
+      new MeridianError('CONFIG_INVALID', `--map-file ${this.#path} ${why}`, { details: { file: this.#path }, cause })
+    await using file = await open(this.#path).catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT') return undefined
+      throw refusal(`cannot be read: ${error.code}`, error)
+    })
+    if (file === undefined) return
+    if (!(await file.stat()).isFile()) throw refusal('is not a file')
+    const lines = file.readLines()[Symbol.asyncIterator]()
+    if (((await lines.next()).value ?? FIRST_LINE) !== FIRST_LINE) throw refusal('holds no map; name another file')
+    try {
+      const snapshots = await snapshotsOf(lines)
+      this.#saved = new Map(snapshots.map((snapshot) => [snapshot.stream, snapshot]))
+      this.#router.preload(snapshots)
+    } catch (error) {
+      this.#log.warn({ err: error, file: this.#path }, 'the map file is damaged and is not used')
+    }
+  }
+
+  /** Saves from time to time, and once more when `signal` aborts. */
+  async run(clock: Clock, signal: AbortSignal): Promise<void> {
+    for (let isSaved = false; !signal.aborted;) {
+      await clock.sleep(isSaved ? SAVE_EVERY_MS : FIRST_SAVE_EVERY_MS, signal).catch(() => {})
+      isSaved ||= this.#router.reports().every(hasArrived)
+      await this.save().catch((error: unknown) => {
+        isSaved = true
+        this.#log.warn({ err: error }, 'the map was not saved')
+      })
+    }
+  }
+
+  /** Writes nothing if nothing has changed. A stream that has not arrived keeps its old records. @throws MeridianError CONFIG_INVALID */
+  async save(): Promise<void> {
+    const now = this.#router
+      .reports()
+      .flatMap(
+        (report) =>
+          (hasArrived(report)
+            ? this.#router.follower(report.stream)?.view.snapshot()
+            : this.#saved.get(report.stream)) ?? [],
+      )
+    if (now.every(({ stream, digest }) => this.#saved.get(stream)?.digest === digest)) return
+    await replaceFile(this.#path, linesOf(now), PRIVATE_FILE)
+    this.#saved = new Map(now.map((snapshot) => [snapshot.stream, snapshot]))
+  }
+}
+
+function* linesOf(snapshots: readonly Snapshot[]): Generator<string> {
+  yield `${FIRST_LINE}\n`
+  for (const { stream, digest, records } of snapshots) {
+    yield `${JSON.stringify({ stream, digest })}\n`
+    for (const [key, value] of records) yield `${JSON.stringify([key, Buffer.from(value).toString('base64')])}\n`
+  }
+}
+
+/** @throws Error if the lines are damaged */
+async function snapshotsOf(lines: AsyncIterable<string>): Promise<Snapshot[]> {
+  const snapshots: Snapshot[] = []
+  let records = new Map<string, Uint8Array>()
+  for await (const line of lines) {
+    const parsed = JSON.parse(line) as [string, string] | Pick<Snapshot, 'stream' | 'digest'>
+    if (Array.isArray(parsed)) records.set(parsed[0], Buffer.from(parsed[1], 'base64'))
+    else snapshots.push({ ...parsed, position: START_POSITION, records: (records = new Map()) })
+  }
+  for (const snapshot of snapshots)
+    if (!(await isIntact(snapshot, () => {})))
+      throw new Error(`the records of ${snapshot.stream} do not fit their digest`)
+  return snapshots
+}
