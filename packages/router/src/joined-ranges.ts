@@ -16,7 +16,7 @@ export class JoinedRanges {
   /** @param ranges in key order */
   constructor(ranges: readonly RangeDescriptor[], regionOf: (region: RegionId) => RegionMap) {
     this.ranges = ranges
-    this.#pages = new Array<undefined>(ranges.length).fill(undefined)
+    this.#pages = ranges.map(() => undefined)
     this.#regionOf = regionOf
     this.#searches = ranges.length
   }

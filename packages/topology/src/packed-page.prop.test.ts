@@ -73,7 +73,7 @@ test('the facts that are read from the bytes are those of the objects', () => {
         expect([count, shardsOn(page, [node])]).toEqual([own.length, own])
         const ups = upCounts(page, new Set([node])).flatMap(({ there, all }) => Array<number>(all).fill(there))
         expect(ups).toEqual(
-          page.shards.map(({ replicas }) => replicas.filter((each) => each !== node).length).toSorted(),
+          page.shards.map(({ replicas }) => replicas.filter((each) => each !== node).length).toSorted((a, b) => a - b),
         )
       }
     }),

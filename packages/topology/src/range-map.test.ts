@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { keyspaceName, rangeId } from './ids.ts'
+import { keyspaceName } from './ids.ts'
 import { keyOfText } from './key.ts'
 import { RangeMap } from './range-map.ts'
 import { rangesOf } from '../test/one-line-states.ts'

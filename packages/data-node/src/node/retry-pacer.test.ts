@@ -19,3 +19,15 @@ it('shards call a silent node in turns, and all at once when it is back', async 
   await clock.advance(0)
   expect(sent).toBe(100)
 })
+
+it('a node that has been silent for long is called twice a second', async () => {
+  const clock = new ManualClock()
+  const pacer = new RetryPacer(clock, new AbortController().signal)
+  const [node, shard] = [nodeId('n1'), shardId(rangeId(1), 0)]
+  pacer.note(shard, node, false)
+  await clock.advance(60_000)
+  let sent = 0
+  for (let at = 0; at < 100; at += 1) void Promise.resolve(pacer.turn(shard, node)).then(() => (sent += 1))
+  await clock.advance(1100)
+  expect(sent).toBe(3)
+})

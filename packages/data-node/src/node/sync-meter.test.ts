@@ -11,9 +11,10 @@ import { ShardHost } from './shard-host.ts'
 const ID = shardId(rangeId(1), 0)
 
 /** Node a leads a shard of 100 kB. It may send 10 kB per second to the learner b. */
-async function copying(logEntriesMax: number) {
+async function copying(logEntriesMax: number, role = 'standby') {
   const clock = new ManualClock()
   const hosts = new Map<string, ShardHost>()
+  const budgets = new Map(['a', 'b'].map((id) => [id, new CopyBudget(clock, { perLink: 10_000, atLeast: 500 })]))
   const open = (id: string): ShardHost =>
     new ShardHost({
       shardId: ID,
@@ -21,14 +22,15 @@ async function copying(logEntriesMax: number) {
       storage: new MemoryStorage(new MemoryDisk(), (flush) => queueMicrotask(flush)),
       peers: {
         ask: (to, _, request) =>
-          hosts.get(to)?.replicaRequest(nodeId(id), request) ?? Promise.reject(new Error('down')),
+          hosts.get(to)?.[request.kind === 'append' ? 'leaderRequest' : 'replicaRequest'](nodeId(id), request) ??
+          Promise.reject(new Error('down')),
         confirmedIndex: () => new Promise(() => {}),
       },
       clock,
       log: silentLogger,
       bounds: { ...REPLICA_BOUNDS, logEntriesMax, logEntriesKept: 1, appendBytesMax: 2200, installBytesMax: 2200 },
       rules: TOLD_OF_ALL,
-      budget: new CopyBudget(clock, { perLink: 10_000 }),
+      budget: budgets.get(id) as CopyBudget,
       confirm: () => new Promise(() => {}),
       onBroken: (error) => {
         throw error
@@ -45,14 +47,22 @@ async function copying(logEntriesMax: number) {
     }
     return leader.replicas[0]
   }
+  /** Clients write to other shards of b, and each write takes so long. */
+  const serve = async (ms: number, tookMs: number) => {
+    for (let left = ms; left > 0; left -= 50) {
+      await pass(50)
+      budgets.get('b')?.wrote(tookMs)
+    }
+    return leader.replicas[0]
+  }
   const write = (at: number) =>
     leader.write('s', [{ sequence: BigInt(at), key: keyOfText(`k${at}`), value: Buffer.alloc(1000) }], () => undefined)
   leader.learn(record as never, nodeEpoch(1))
   await pass(100)
   for (let at = 1; at <= 100; at += 1) await write(at)
-  await pass(200)
-  for (const host of hosts.values()) host.learn({ ...record, learners: [b] } as never, nodeEpoch(1))
-  return { hosts, pass, write }
+  await serve(2000, 5)
+  for (const host of hosts.values()) host.learn({ ...record, role, learners: [b] } as never, nodeEpoch(1))
+  return { hosts, pass, serve, write }
 }
 
 it.each([
@@ -72,3 +82,13 @@ it.each([
     expect(await pass(100)).toMatchObject({ state: 'offline', remainingMs: undefined })
   },
 )
+
+it.each([
+  ['its log to a node of its region gives way', 1000, 'owner', 'catching-up'],
+  ['its state to a node of its region gives way', 10, 'owner', 'catching-up'],
+  ['its log to a standby region does not give way', 1000, 'standby', 'in-sync'],
+])('a leader that copies %s to the writes there', async (_, logEntriesMax, role, state) => {
+  const { pass, serve } = await copying(logEntriesMax, role)
+  expect(await serve(20_000, 10)).toMatchObject({ state })
+  expect(await pass(30_000)).toMatchObject({ state: 'in-sync' })
+})

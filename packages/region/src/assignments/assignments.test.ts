@@ -39,6 +39,24 @@ describe('assignments', () => {
     expect(updates.flatMap(({ shards }) => shards).at(-1)).toMatchObject({ shardId: '1.0', leader: 'b' })
   })
 
+  it('open at 3,000 a second after a first burst', async () => {
+    const { rig, server } = await followed('b')
+    await using _ = rig
+    await rig.pass(1000)
+    let opened = 0
+    for (let count = 0; count < 600; count += 1)
+      void server
+        .assignments(nodeId(`n${count}`), rig.signal)
+        .next()
+        .then(() => (opened += 1))
+    const settled = async (ms: number): Promise<number> => {
+      await rig.clock.advance(ms)
+      for (let turns = 0; turns < 20; turns += 1) await rig.clock.advance(0)
+      return Math.round(opened / 10) * 10
+    }
+    expect([await settled(0), await settled(100), await settled(100)]).toEqual([150, 450, 600])
+  })
+
   it('are not sent again by another server, unless the node has missed a change', async () => {
     const { rig, server, updates } = await followed('b')
     await using _ = rig

@@ -271,7 +271,13 @@ it('added nodes get owned shards and standby copies alike, so that every node ca
   const followed = all.slice(1).map((page): Page => ({
     ...page,
     role: 'standby',
-    shards: page.shards.map(({ shardId: id, start, replicas }) => ({ shardId: id, start, replicas, epoch: epoch(1), status: 'leaderless' })),
+    shards: page.shards.map(({ shardId: id, start, replicas }) => ({
+      shardId: id,
+      start,
+      replicas,
+      epoch: epoch(1),
+      status: 'leaderless',
+    })),
   }))
   const world = {
     ...worldOf({ nodes, pages: all }),

@@ -24,7 +24,18 @@ import { MapServiceDefinition } from '@meridian/protocol'
 import { clientOf, openChannel } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
 import { openEtcdStore } from '@meridian/store/etcd'
-import { encodeNode, encodePage, encodeRange, isMeridianError, MeridianError, NEXT_RANGE_ID_KEY, nodeKey, pageKey, rangeKey, regionStream } from '@meridian/topology'
+import {
+  encodeNode,
+  encodePage,
+  encodeRange,
+  isMeridianError,
+  MeridianError,
+  NEXT_RANGE_ID_KEY,
+  nodeKey,
+  pageKey,
+  rangeKey,
+  regionStream,
+} from '@meridian/topology'
 import type { NodeRecord, Page } from '@meridian/topology'
 import { regionBinaries } from '../../binaries.ts'
 import { REGIONS } from '../../paths.ts'
@@ -104,7 +115,11 @@ export async function startLargeRegion(
     /** Resolves once the server answers. Its port opens earlier. */
     ready: async (): Promise<void> => {
       await using channel = openChannel(place.advertise)
-      const lookUp = () => clientOf(MapServiceDefinition, channel).getSnapshot({ stream: regionStream(config.region), readsZstd: true }, { signal })
+      const lookUp = () =>
+        clientOf(MapServiceDefinition, channel).getSnapshot(
+          { stream: regionStream(config.region), readsZstd: true },
+          { signal },
+        )
       for (const endMs = performance.now() + READY_MS_MAX; ; await systemClock.sleep(20, signal)) {
         try {
           for await (const _ of lookUp()) return
