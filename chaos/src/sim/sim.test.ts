@@ -71,7 +71,7 @@ describe('a cluster whose shards are cut in two while nodes and a region fail', 
 })
 
 it('a cluster splits its busy shards by itself, and takes the leaders off a node with a slow disk', async () => {
-  const slow = { kind: 'disk-slow', target: 'us-east-n1', atMs: 15_000, forMs: 15_000, amount: 300 } as const
+  const slow = { kind: 'disk-slow', target: 'us-east-n1', atMs: 15_000, forMs: 15_000, amount: 800 } as const
   const profile = { ...PROFILES.load, operatorPauseMs: 3_600_000, faultyMs: 30_000, healedMs: 1000 }
   const run = await runSeed(1, profile, { faults: [slow] })
   expect(brokenOf(run)).toEqual([])
