@@ -109,7 +109,9 @@ class World {
 
   forgetAll(): void {
     // The regions stay: the owner of a range is always a member.
-    const members = REGIONS.map((region) => [memberKey(region), encodeRegion({ region, displayName: region, servers: [] })] as const)
+    const members = REGIONS.map(
+      (region) => [memberKey(region), encodeRegion({ region, displayName: region, servers: [] })] as const,
+    )
     this.map.global.reset(members)
     this.#ranges = []
   }

@@ -93,8 +93,8 @@ export class ShardHost {
   #feeder: { readonly nodeId: string; readonly token: Token } | undefined
   readonly #staleReads: StaleReads
   readonly #sync: SyncMeter
-  /** Of nodes to which a replica moves, see `CopyBudget.receives`. */
-  readonly #copyRates = new Map<NodeId, number>()
+  /** The node to which a replica moves, with what it can take: see `CopyBudget.receives`. */
+  #joining: { readonly node: NodeId; readonly copyRate: number; isLate: boolean } | undefined
   #ids = 0
   readonly #waiting = new Map<number, Waiting>()
   readonly #replies = new Map<number, (response: ReplicaResponse) => void>()
@@ -435,10 +435,11 @@ export class ShardHost {
     const { replicas = [], prior = [], freeze } = this.#newest ?? {}
     const isUrgent = freeze !== undefined || [...replicas, ...prior].some((replica) => replica.nodeId === to)
     if (isUrgent) return undefined
-    // A copy begins again if the leader has to trim what the copy still needs. So it hurries once the log grows long.
+    // A copy begins again if the leader has to trim what the copy still needs. So it hurries to its end once the log has grown long.
     const { log, bounds } = this.#state
-    const hasTime = 4 * log.length < bounds.logEntriesHeld && 4 * log.bytes < bounds.logBytesHeld
-    const copyRate = hasTime ? this.#copyRates.get(to) : undefined
+    const joining = this.#joining?.node === to ? this.#joining : undefined
+    if (joining) joining.isLate ||= 4 * log.length >= bounds.logEntriesHeld || 4 * log.bytes >= bounds.logBytesHeld
+    const copyRate = joining?.isLate === false ? joining.copyRate : undefined
     return this.#options.budget?.take({ shard: this.shardId, to, bytes, copyRate })
   }
 
@@ -612,7 +613,8 @@ export class ShardHost {
   #send(to: NodeId, request: ReplicaRequest): void {
     const bytes = backlogBytes(request)
     const retry = request.kind === 'append' ? this.#options.retries?.turn(this.shardId, to) : undefined
-    const isSlowInstall = request.kind === 'append' && request.install && Number.isFinite(this.#copyRates.get(to))
+    const isSlowInstall =
+      request.kind === 'append' && request.install && this.#joining?.node === to && this.#joining.copyRate < Infinity
     const pause = isSlowInstall ? this.#options.budget?.pause() : undefined
     const turn = retry ?? pause ?? (bytes === 0 ? undefined : this.#turnToCopy(to, bytes))
     if (turn === undefined) this.#ask(to, request)
@@ -645,8 +647,10 @@ export class ShardHost {
   #noteCopy(from: NodeId, response: ReplicaResponse): void {
     if (response.kind === 'state' && this.#isJoining) this.#options.budget?.receives(from, stateBytes(response))
     if (response.kind !== 'append') return
-    if (response.copyRate === undefined) this.#copyRates.delete(from)
-    else this.#copyRates.set(from, response.copyRate)
+    const { copyRate } = response
+    const before = this.#joining?.node === from ? this.#joining : undefined
+    if (copyRate !== undefined) this.#joining = { node: from, copyRate, isLate: before?.isLate ?? false }
+    else if (before !== undefined) this.#joining = undefined
   }
 
   #askLeader(): Promise<ConfirmedIndex> {

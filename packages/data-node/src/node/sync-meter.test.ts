@@ -11,7 +11,7 @@ import { ShardHost } from './shard-host.ts'
 const ID = shardId(rangeId(1), 0)
 
 /** Node a leads a shard of 100 kB. It may send 10 kB per second to the learner b. */
-async function copying(logEntriesMax: number, role = 'standby') {
+async function copying(logEntriesMax: number, role = 'standby', logEntriesHeld = 32_768) {
   const clock = new ManualClock()
   const hosts = new Map<string, ShardHost>()
   const budgets = new Map(['a', 'b'].map((id) => [id, new CopyBudget(clock, { perLink: 10_000, atLeast: 500 })]))
@@ -28,7 +28,14 @@ async function copying(logEntriesMax: number, role = 'standby') {
       },
       clock,
       log: silentLogger,
-      bounds: { ...REPLICA_BOUNDS, logEntriesMax, logEntriesKept: 1, appendBytesMax: 2200, installBytesMax: 2200 },
+      bounds: {
+        ...REPLICA_BOUNDS,
+        logEntriesMax,
+        logEntriesHeld,
+        logEntriesKept: 1,
+        appendBytesMax: 2200,
+        installBytesMax: 2200,
+      },
       rules: TOLD_OF_ALL,
       budget: budgets.get(id) as CopyBudget,
       confirm: () => new Promise(() => {}),
@@ -91,4 +98,14 @@ it.each([
   const { pass, serve } = await copying(logEntriesMax, role)
   expect(await serve(20_000, 10)).toMatchObject({ state })
   expect(await pass(30_000)).toMatchObject({ state: 'in-sync' })
+})
+
+it('a copy ends although its shard is written faster than the other node wants to get it', async () => {
+  const { serve, write } = await copying(10, 'owner', 400)
+  const states = new Set<string | undefined>()
+  for (let at = 101; at <= 600; at += 1) {
+    await write(at)
+    states.add((await serve(200, 10))?.state)
+  }
+  expect([...states]).toEqual(['catching-up', 'in-sync'])
 })
