@@ -82,7 +82,7 @@ export async function runRegionLoss(options: RegionLossOptions): Promise<RegionL
     writer.servedSince(0).every((served) => served !== undefined),
   )
   await waitUntil(`the global tier to be led from ${leads}`, clock, TAKEN_MS_MAX, signal, async () => {
-    return (await globalLeader(world.world)) === leads
+    return (await globalLeader(world.world).catch(() => undefined)) === leads
   })
   const lostMs = clock.nowMs()
   await Promise.all(

@@ -64,7 +64,8 @@ export async function runTransfer(
   const client = world.client(home.id)
   await client.control.preferLeader(regionId(home.id), { signal })
   await waitUntil(`the global tier to be led from ${home.id}`, clock, TRANSFER_MS_MAX, signal, async () => {
-    return (await globalLeader(world.world)) === home.id
+    // There is no leader while it moves.
+    return (await globalLeader(world.world).catch(() => undefined)) === home.id
   })
   const voters = world.world.regions.map(({ id }) => id)
   const rtt = (a: string, b: string): number => (a === b ? 0 : world.world.matrix.rttMs(a, b))

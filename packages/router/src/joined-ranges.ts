@@ -21,8 +21,8 @@ export class JoinedRanges {
     this.#searches = ranges.length
   }
 
-  startOf(index: number): Key {
-    return this.ranges[index]?.start ?? EMPTY_KEY
+  startsAbove(index: number, key: Key): boolean {
+    return (this.ranges[index]?.start ?? EMPTY_KEY) > key
   }
 
   /** The page of the range that has `key`, if it has the generation of the range. It can then be searched for `key`. */
@@ -47,7 +47,7 @@ export class JoinedRanges {
       return undefined
     const page = pages.indexed(range.rangeId)
     // If the record of the next range cannot be read, its keys come here too.
-    if (range.end === this.startOf(index + 1)) this.#pages[index] = page
+    if (range.end === (this.ranges[index + 1]?.start ?? EMPTY_KEY)) this.#pages[index] = page
     want(key)
     return page
   }

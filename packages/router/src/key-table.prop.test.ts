@@ -28,11 +28,13 @@ test.each([
       (all, asked, isBounded) => {
         const sorted = all.toSorted()
         const end = (isBounded ? sorted.pop() : undefined) ?? EMPTY_KEY
-        const keys = { startOf: (index: number) => sorted[index] ?? EMPTY_KEY }
+        const keys = { startsAbove: (index: number, key: Key) => (sorted[index] ?? EMPTY_KEY) > key }
         const table = new KeyTable(sorted, end)
         table.relabel((index) => 7 * index)
         const beside = sorted.flatMap((key) => [key, `${key}\0`, `${key}\u00ff`, key.slice(0, -1)] as Key[])
-        const wanted = [...beside, ...asked].filter((key) => key >= keys.startOf(0) && (end === EMPTY_KEY || key < end))
+        const wanted = [...beside, ...asked].filter(
+          (key) => key >= (sorted[0] ?? EMPTY_KEY) && (end === EMPTY_KEY || key < end),
+        )
         const places = wanted.map((key) => sorted.findLastIndex((other) => other <= key))
         const found = wanted.map((key) => (want(key), table.find(key, keys)))
         expect(found.map((each) => table.indexOf(each))).toEqual(places)

@@ -34,9 +34,9 @@ const wordAt = (at: number): number => WANTED_VIEW.getInt32(at) ^ LOWEST
 const lastWordAt = (depth: number, length: number): number =>
   (wordAt(depth + 8) & ~0xff) | Math.min(LONGER, length - depth)
 
-/** Tells the keys of a table by their index. */
+/** Compares the keys of a table, by their index. */
 export interface Starts {
-  startOf(index: number): Key
+  startsAbove(index: number, key: Key): boolean
 }
 
 /**
@@ -122,7 +122,7 @@ export class KeyTable {
       if (value >= 0) {
         const isOpen =
           words[low + 2] === third && (third & 0xff) === LONGER && words[low + 1] === second && words[low] === first
-        return isOpen && key < keys.startOf(this.indexOf(value)) ? (words[low - 1] ?? 0) : value
+        return isOpen && keys.startsAbove(this.indexOf(value), key) ? (words[low - 1] ?? 0) : value
       }
       const head = this.#begin - value
       low = head + ENTRY

@@ -46,6 +46,13 @@ test('a packed page gives the same answers as its objects', () => {
         expect(leaderAt(page, index)).toBe(shard.status === 'assigned' ? shard.leader : undefined)
         expect(packed.token(index)).toEqual(shardToken(page, shard))
         expect([packed.shardId(index), packed.startOf(index)]).toEqual([shard.shardId, shard.start])
+        const beside = [
+          ...keys.slice(0, 2),
+          shard.start,
+          shard.start.slice(0, -1),
+          `${shard.start}\0`,
+        ] as (typeof keys)[number][]
+        expect(beside.map((key) => packed.startsAbove(index, key))).toEqual(beside.map((key) => shard.start > key))
         expect(packed.indexOf(shard.shardId)).toBe(index)
         expect(packed.birthRanges).toContain(shardIdParts(shard.shardId).range)
         expect(packed.endOf(index)).toBe(shardEnd(page, index))

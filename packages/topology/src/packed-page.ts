@@ -168,7 +168,20 @@ export class PackedPage {
   }
 
   startOf(index: number): Key {
-    if (index === 0) return this.start
+    return index === 0 ? this.start : (KEY.toString('latin1', 0, this.#readStart(index)) as Key)
+  }
+
+  /** Whether the start of the shard is above `key`. It allocates nothing. */
+  startsAbove(index: number, key: Key): boolean {
+    if (index === 0) return this.start > key
+    const length = this.#readStart(index)
+    for (let at = 0; at < length && at < key.length; at += 1)
+      if (KEY[at] !== key.charCodeAt(at)) return (KEY[at] ?? 0) > key.charCodeAt(at)
+    return length > key.length
+  }
+
+  /** Puts the start of any shard but the first into KEY. @returns its length */
+  #readStart(index: number): number {
     const { shared, suffixAt, epochAt } = this.stored(index)
     const length = shared + epochAt - suffixAt
     // From the last byte to the first: each shard on the way has some of those that are still missing.
@@ -179,7 +192,7 @@ export class PackedPage {
         KEY[missing - 1] = this.bytes[own.suffixAt + missing - 1 - own.shared] ?? 0
     }
     for (let at = 0; at < missing; at += 1) KEY[at] = this.start.charCodeAt(at)
-    return KEY.toString('latin1', 0, length) as Key
+    return length
   }
 
   /** The starts of all shards. */

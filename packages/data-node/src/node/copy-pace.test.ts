@@ -35,7 +35,7 @@ it('copies get fast again if writes are slow for another reason, or if they end'
   const { run, rateAfter } = node()
   expect(run(20, true, () => 2)).toBeLessThan(2 * LEAST)
   expect(rateAfter(11_000)).toBe(Infinity)
-  expect(run(400, true, () => 2)).toBe(MOST)
+  expect(run(2400, true, () => 2)).toBe(MOST)
 })
 
 it('a node with one write a second sets no limit', () => {
@@ -44,4 +44,13 @@ it('a node with one write a second sets no limit', () => {
     pace.wrote(10, nowMs)
     expect(pace.rateAt(nowMs)).toBe(Infinity)
   }
+})
+
+it('a node that copies from its first write on slows down too', () => {
+  const pace = new CopyPace(LEAST)
+  for (let nowMs = 0; nowMs < 10_000; nowMs += 50) {
+    pace.copies(10, nowMs)
+    pace.wrote(nowMs < 2000 ? 10 : 20, nowMs)
+  }
+  expect(pace.rateAt(10_000)).toBe(LEAST)
 })

@@ -50,14 +50,14 @@ export class CopyPace {
     this.#window = { sinceMs: nowMs, tookMs: [], bytes: 0 }
     this.#decidedMs = nowMs
     const medianMs = all.toSorted((a, b) => a - b)[all.length >> 1] ?? 0
-    const calmMs = this.#calmMs ?? medianMs
+    const calmMs = (this.#calmMs ??= medianMs)
     if (sinceMs - this.#copiedMs > CALM_AFTER_MS) {
       this.#calmMs = calmMs + (medianMs - calmMs) / 8
       this.#rate = FIRST * this.#least
       return
     }
-    // Writes that stay slow at the least rate have another cause, such as more clients.
-    if (this.#rate === this.#least) this.#calmMs = calmMs + (medianMs - calmMs) / 64
+    // Writes that stay slow at the least rate have another cause, such as more clients. After some minutes they count as normal.
+    if (this.#rate === this.#least) this.#calmMs = calmMs + (medianMs - calmMs) / 512
     if (medianMs <= SLOWDOWN_MAX * calmMs) this.#rate *= 1.25
     else {
       const reached = Math.min(this.#rate, (1000 * bytes) / (nowMs - sinceMs))

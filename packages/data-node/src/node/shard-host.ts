@@ -95,6 +95,8 @@ export class ShardHost {
   readonly #sync: SyncMeter
   /** The node to which a replica moves, with what it can take: see `CopyBudget.receives`. */
   #joining: { readonly node: NodeId; readonly copyRate: number; isLate: boolean } | undefined
+  /** The last part of a state that had its turn, for each node. */
+  readonly #granted = new Map<NodeId, string>()
   #ids = 0
   readonly #waiting = new Map<number, Waiting>()
   readonly #replies = new Map<number, (response: ReplicaResponse) => void>()
@@ -245,6 +247,7 @@ export class ShardHost {
     // learners may be missing for a while, but nothing else: a freeze is fixed with the token.
     this.#newest = record
     this.#leaders = withLeaderOf(this.#leaders, record)
+    if (!record.learners.some((learner) => learner.nodeId === this.#joining?.node)) this.#joining = undefined
     this.#unusedSinceMs = undefined
     const ids = (replicas: readonly ReplicaAddress[]): NodeId[] => replicas.map((replica) => replica.nodeId)
     this.#step({
@@ -425,7 +428,11 @@ export class ShardHost {
     if (request.kind !== 'state' || from === undefined) return answer
     this.#sync.fetches(from, request.part)
     return answer.then(async (response) => {
+      // A call ends after 5 s and is repeated. If the turn came in between, the part must not wait for another one.
+      const part = response.kind === 'state' ? `${response.base.index} ${response.part}` : undefined
+      if (part === undefined || this.#granted.get(from) === part) return response
       await this.#turnToCopy(from, stateBytes(response))
+      this.#granted.set(from, part)
       return response
     })
   }

@@ -109,3 +109,16 @@ it('a copy ends although its shard is written faster than the other node wants t
   }
   expect([...states]).toEqual(['catching-up', 'in-sync'])
 })
+
+it('new writes do not lower the share of a state that was copied, and a part that had its turn does not wait again', async () => {
+  const { hosts, serve, write } = await copying(10, 'owner')
+  const before = await serve(5000, 10)
+  for (let at = 101; at <= 150; at += 1) await write(at)
+  expect((await serve(50, 10))?.copied).toBeGreaterThanOrEqual(before?.copied ?? Infinity)
+  const request = { kind: 'state', token: token(1, 1), at: undefined, part: 0, through: 0, have: 0 } as const
+  const ask = () => hosts.get('a')?.replicaRequest(nodeId('c'), request)
+  hosts.delete('b')
+  await Promise.all([ask(), serve(2000, 10)])
+  // Without time passing, these would wait for ever.
+  for (let again = 0; again < 3; again += 1) expect(await ask()).toMatchObject({ part: 0 })
+})

@@ -60,12 +60,14 @@ export class SyncMeter {
     return [...(this.#progress() ?? [])].map(([nodeId, progress]) => {
       const { isOffline = false, began } = this.#seenOf(progress)
       const lag = this.#lagOf(progress)
+      // New writes must not lower it while a state is fetched: the controller would take a slow copy for one that has stalled.
+      const all = (progress.installing ? this.#state.offer?.base.index : undefined) ?? this.#state.commitIndex
       const isGaining = began !== undefined && lag < began.lag
       return {
         nodeId,
         state: isOffline ? 'offline' : this.#isInSync(progress) ? 'in-sync' : 'catching-up',
         lagEntries: Math.ceil(lag),
-        copied: 1 - lag / Math.max(1, this.#state.commitIndex),
+        copied: all === 0 ? 1 : Math.min(1, (this.#state.commitIndex - lag) / all),
         remainingMs: isGaining ? (lag * (nowMs - began.atMs)) / (began.lag - lag) : undefined,
       }
     })

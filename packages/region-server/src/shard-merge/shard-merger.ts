@@ -107,18 +107,20 @@ export class ShardMerger {
   }
 
   #open(): RangeDescriptor[] {
-    const { region, globalView } = this.#options
-    return globalView.ranges.list().filter((range) => range.owner === region && hasOpenMerge(range))
+    return this.#options.globalView.ranges.list().filter((range) => this.#isOpen(range))
   }
 
-  /** Resolves when a merge of this region is under way. Until then it looks only when a range has changed. */
+  #isOpen(range: RangeDescriptor | undefined): boolean {
+    return range?.owner === this.#options.region && hasOpenMerge(range)
+  }
+
+  /** Resolves when a merge of this region is under way. Until then it looks only at ranges that change. */
   async #someOpen(signal: AbortSignal): Promise<void> {
     const { globalView } = this.#options
     while (this.#open().length === 0) {
-      const seen = globalView.ranges
       const changed = Promise.withResolvers<void>()
-      const unsubscribe = globalView.subscribe(() => {
-        if (globalView.ranges !== seen) changed.resolve()
+      const unsubscribe = globalView.subscribe((ids) => {
+        if (ids.some((id) => this.#isOpen(globalView.range(id)))) changed.resolve()
       })
       await unlessAborted(changed.promise, signal).finally(unsubscribe)
     }

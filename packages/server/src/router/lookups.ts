@@ -16,6 +16,8 @@ const WAIT_MS_MAX = 30_000
 /** Whether the router has any map of this stream. */
 export const hasArrived = ({ position }: StreamReport): boolean => comparePositions(position, START_POSITION) > 0
 
+const noMap = () => new MeridianError('UNAVAILABLE', 'the map has not arrived yet: /readyz says what is missing')
+
 /** Look-ups for those who ask from outside, over HTTP or gRPC. */
 export class Lookups {
   readonly #router: Pick<Router, 'route' | 'subscribe' | 'reports'>
@@ -39,15 +41,25 @@ export class Lookups {
    * @throws MeridianError UNAVAILABLE
    */
   requireMap(): void {
-    const global = this.#router.reports().find(({ stream }) => stream === GLOBAL_STREAM)
-    if (global === undefined || !(hasArrived(global) || global.isPreloaded))
-      throw new MeridianError('UNAVAILABLE', 'the map has not arrived yet: /readyz says what is missing')
+    if (!this.#hasMap() && this.#global()?.isPreloaded !== true) throw noMap()
   }
 
   /** @throws MeridianError UNAVAILABLE */
   route(keyspace: KeyspaceName, key: Key): RouteResult {
     this.requireMap()
-    return this.#router.route(keyspace, key)
+    const result = this.#router.route(keyspace, key)
+    // The keyspace may be newer than the map on disk, and its clients must not give up.
+    if (!result.ok && result.reason === 'keyspace-unknown' && !this.#hasMap()) throw noMap()
+    return result
+  }
+
+  #global(): StreamReport | undefined {
+    return this.#router.reports().find(({ stream }) => stream === GLOBAL_STREAM)
+  }
+
+  #hasMap(): boolean {
+    const global = this.#global()
+    return global !== undefined && hasArrived(global)
   }
 
   /**

@@ -6,7 +6,15 @@ import type { Snapshot } from '@meridian/feed'
 import { MemoryBus } from '@meridian/feed/memory'
 import { silentLogger, systemClock } from '@meridian/loop'
 import { Router } from '@meridian/router'
-import { EMPTY_KEY, encodeRange, GLOBAL_STREAM, incarnation, rangeKey, revision } from '@meridian/topology'
+import {
+  EMPTY_KEY,
+  encodeRange,
+  GLOBAL_STREAM,
+  incarnation,
+  keyspaceName,
+  rangeKey,
+  revision,
+} from '@meridian/topology'
 import { rangeSample } from '@meridian/topology/testing'
 import { expect, it, onTestFinished } from 'vitest'
 import { Lookups } from './lookups.ts'
@@ -51,6 +59,8 @@ it('a router answers from its last map until a server answers, and is not ready 
   const { router, file, serve, rangeId } = await started(path)
   expect(rangeId()).toBe(1)
   expect(routerReadiness(router.reports())).toEqual({ isReady: false, notes: [expect.stringContaining('--map-file')] })
+  const lookups = new Lookups(router, systemClock, () => {})
+  expect(() => lookups.route(keyspaceName('newer'), EMPTY_KEY)).toThrow('has not arrived')
   await file.save()
   expect((await started(path)).rangeId()).toBe(1)
   await serve(2)

@@ -10,8 +10,8 @@ import { hasArrived } from './lookups.ts'
 
 const FIRST_LINE = '{"meridianMap":1}'
 const SAVE_EVERY_MS = 60_000
-/** Until the whole map has arrived and was saved once, ms. */
-const FIRST_SAVE_EVERY_MS = 1000
+/** By then the map has usually arrived, and a wrong path shows in the log. */
+const FIRST_SAVE_MS = 5000
 
 /**
  * The last map of a router, on disk. After the first line, each stream has a line `{"stream", "digest"}`, and then a line
@@ -57,13 +57,9 @@ export class MapFile {
 
   /** Saves from time to time, and once more when `signal` aborts. */
   async run(clock: Clock, signal: AbortSignal): Promise<void> {
-    for (let isSaved = false; !signal.aborted;) {
-      await clock.sleep(isSaved ? SAVE_EVERY_MS : FIRST_SAVE_EVERY_MS, signal).catch(() => {})
-      isSaved ||= this.#router.reports().every(hasArrived)
-      await this.save().catch((error: unknown) => {
-        isSaved = true
-        this.#log.warn({ err: error }, 'the map was not saved')
-      })
+    for (let pauseMs = FIRST_SAVE_MS; !signal.aborted; pauseMs = SAVE_EVERY_MS) {
+      await clock.sleep(pauseMs, signal).catch(() => {})
+      await this.save().catch((error: unknown) => this.#log.warn({ err: error }, 'the map was not saved'))
     }
   }
 
