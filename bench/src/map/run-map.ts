@@ -94,7 +94,9 @@ export async function runMap({ shards, rounds, progress }: MapBenchOptions): Pro
   return [
     ...routes('8-byte hashes', short, [12, 5, 60]),
     ...routes('33-byte keys', long, [5, 3, 170]),
-    speedLine('allocated per route', 'bytes', Math.round(Math.max(long.allocated, short.allocated)), { most: 0 }),
+    speedLine('allocated per route', 'bytes', Math.round(10 * Math.max(long.allocated, short.allocated)) / 10, {
+      most: 0,
+    }),
     speedLine('memory per shard', 'bytes', bytes[0], { most: 80 }, ['array of objects', bytes[1]]),
     speedLine('snapshot to first answer', 'ms', mapMs, { better: 70 }, ['JSON', jsonMs]),
     speedLine('snapshot to first answer', 'ms', mapMs, { better: 30 }, ['protobufjs', protobufMs]),
@@ -113,7 +115,6 @@ function lookups(sample: MapSample, map: RouteMap, array: readonly ShardObject[]
     const found = map.route(KEYSPACE, key, into)
     return found.ok ? found.route.leader.length : 0
   }
-  const allocated = allocatedBytes(() => lookupNs(sample, route)) / sample.queries.length
   const [keyNs, routeNs, tokenNs, treeNs, arrayNs] = medians(rounds, [
     // The keys alone: a client has just made its key, so it need not wait for it.
     () => lookupNs(sample, (key) => key.charCodeAt(key.length - 1)),
@@ -122,6 +123,11 @@ function lookups(sample: MapSample, map: RouteMap, array: readonly ShardObject[]
     () => lookupNs(sample, (key) => tree.getPairOrNextLower(key, pair)?.[1].leader.length ?? 0),
     () => lookupNs(sample, (key) => array[lastAtOrBelow(array, key)]?.leader.length ?? 0),
   ])
+  // After the timings, so the compiler is done: until then, the code allocates numbers.
+  const passes = Math.ceil((10 * sample.shards) / sample.queries.length)
+  const before = getHeapStatistics().total_allocated_bytes
+  for (let pass = 0; pass < passes; pass += 1) lookupNs(sample, route)
+  const allocated = (getHeapStatistics().total_allocated_bytes - before) / (passes * sample.queries.length)
   return {
     allocated,
     routeNs: routeNs - keyNs,
@@ -203,7 +209,8 @@ function lookupNs({ queries, shards }: MapSample, lookup: (key: Key) => number):
   const share = shards < 0 ? 1 : 0
   const us = tookUs(() => {
     let at = 0
-    for (const _ of queries) at = (at + 40_503 + share * lookup(queries[at] ?? EMPTY_KEY)) % queries.length
+    for (let left = queries.length; left > 0; left -= 1)
+      at = (at + 40_503 + share * lookup(queries[at] ?? EMPTY_KEY)) % queries.length
     return at
   })
   return (us * 1000) / queries.length
@@ -277,11 +284,4 @@ function usedBytes(): number {
   collect()
   const { heapUsed, external } = process.memoryUsage()
   return heapUsed + external
-}
-
-function allocatedBytes(task: () => unknown): number {
-  task()
-  const before = getHeapStatistics().total_allocated_bytes
-  task()
-  return getHeapStatistics().total_allocated_bytes - before
 }
