@@ -31,14 +31,15 @@ export function outageFigures(texts: ReadonlyMap<string, string>): string {
     `\`${command}\``,
     ...(result === undefined ? ['not measured yet', '', ''] : rowOf(result)),
   ])
-  const runs = files.flatMap(({ run }) => run ?? [])
-  const [first] = runs
+  const byMachine = Map.groupBy(
+    files.flatMap(({ command, run }) => (run === undefined ? [] : [{ command, run }])),
+    ({ run }) => `on ${run.date.slice(0, 10)} on ${run.cores} cores (${run.cpu})`,
+  )
   return [
-    ...(first === undefined
-      ? []
-      : [
-          `Runs of ${[...new Set(runs.map(({ date }) => date.slice(0, 10)))].join(', ')} on ${first.cores} cores (${first.cpu}), three regions.`,
-        ]),
+    ...Array.from(
+      byMachine,
+      ([where, ran]) => `${ran.map(({ command }) => `\`${command}\``).join(', ')} ran ${where}.`,
+    ),
     markdownTable(4, ['`./meridian bench`', 'what happens', 'measured', 'goal'], rows),
   ].join('\n\n')
 }

@@ -15,7 +15,7 @@ const SECTIONS = [
   ['idle', 'Doing nothing'],
 ] as const
 
-const [WIDTH, LABELS, VALUES, ROW] = [540, 200, 92, 24]
+const [WIDTH, LABELS, VALUES, ROW] = [524, 200, 92, 24]
 
 interface Bar {
   readonly label: string
@@ -56,8 +56,10 @@ function question(id: string, lines: readonly SpeedLine[]): Markup {
   const marks = lines.flatMap(({ goal }) => goal?.most ?? [])
   const verdicts = lines.map(({ goal, peer, theirs = 0 }) => {
     if (goal === undefined) return null
-    const beside = peer === undefined || ours <= 0 ? '' : ` (${peer} needs ${(theirs / ours).toFixed(1)} times as much)`
-    return markup`<li><b class="${goal.met ? 'met' : 'missed'}">${goal.met ? 'met' : 'not met'}</b><span>${goal.text}${beside}</span></li>`
+    const ratio =
+      ours > theirs ? `${(ours / theirs).toFixed(1)} times as much` : `${(theirs / ours).toFixed(1)} times better`
+    const beside = peer === undefined || ours <= 0 ? '' : `; beside ${peer}: ${ratio}`
+    return markup`<li><b class="${goal.met ? 'met' : 'missed'}">${goal.met ? 'met' : 'not met'}</b><span>goal: ${goal.text}${beside}</span></li>`
   })
   return markup`<figure><figcaption>${what}</figcaption>${chart(id, what, unit, bars, marks)}<ul class="goals">${verdicts}</ul></figure>`
 }

@@ -75,8 +75,7 @@ export const RegionLimits = {
   /** No repair begins while one of its nodes sends and gets this many copies, or this many go from the one to the other. */
   copiesPerNodeMax: 8,
   copiesPerLinkMax: 4,
-  /** After this many failed moves to one node within `suspectMs`, it is no target for the rest of that time. */
-  suspectFailures: 2,
+  /** After two failed attempts to fill a node within this time, ms, it is no target for the rest of it. */
   suspectMs: 600_000,
   /** How long the records of ended moves are kept, ms. */
   moveKeptMs: 30 * 24 * 3_600_000,

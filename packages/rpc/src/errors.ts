@@ -39,8 +39,8 @@ export function fromServiceError(error: ServiceError, address: string, hlc?: Mes
     const told = decodeErrorDetails(trailer, error.details)
     if (told !== undefined) return told
   }
-  // grpc-js appends the start of a note to some details and leaves the note empty.
-  const text = `${address}: ${error.details.replace(/ Resolution note: $/, '')}`
+  // grpc-js appends an empty note to some details, and its own timings to a deadline. The cause still has them.
+  const text = `${address}: ${error.details.replace(/ Resolution note: $|(?<=^Deadline exceeded after [\d.]+s),.*/, '')}`
   if (error.code === status.UNAVAILABLE && neverServed(error))
     return new MeridianError('UNAVAILABLE', text, { cause: error })
   if (error.code === status.UNIMPLEMENTED) {

@@ -111,6 +111,8 @@ export const shardsOn = (page: Page, nodes: readonly NodeId[]): Shard[] =>
 export interface UpCount {
   readonly there: number
   all: number
+  /** Those for which that is no majority. */
+  stopped: number
   /** Those to which a node joins. */
   readonly joining: ShardId[]
 }
@@ -123,10 +125,11 @@ export function upCounts(page: Page, down: ReadonlySet<NodeId>): UpCount[] {
   const counts: UpCount[] = []
   for (let index = 0; index < packed.count; index += 1) {
     const { flags, replicasAt, leaderAt: end } = packed.stored(index)
-    let there = 0
-    for (let at = replicasAt + 1; at < end; at = after(bytes, at)) there += isUp[shortAt(bytes, at)] ?? 0
-    const count = (counts[there] ??= { there, all: 0, joining: [] })
+    let [there, replicas] = [0, 0]
+    for (let at = replicasAt + 1; at < end; at = after(bytes, at), replicas += 1) there += isUp[shortAt(bytes, at)] ?? 0
+    const count = (counts[there] ??= { there, all: 0, stopped: 0, joining: [] })
     count.all += 1
+    if (2 * there <= replicas) count.stopped += 1
     if (flags & FLAG_JOINING) count.joining.push(packed.shardId(index))
   }
   return counts.flat()

@@ -66,7 +66,7 @@ function addShow(group: Command): void {
     .summary('Show how many replicas are wanted, and how many are there.')
     .description(
       'Shows for each range and each of its regions how many replicas are wanted, and how many there are on nodes that are ' +
-        'up. Where some are missing: meridian explain shard',
+        'up. Why some are missing: meridian status --region REGION',
     )
     .argument('[keyspace[/key]]', 'a keyspace, or the range of a key; default: all ranges', parsePlace)
     .option('--watch', WATCH_HELP)

@@ -18,6 +18,8 @@ it('shows what would move, and afterwards what has changed', () => {
     '             to move  imbalance  after',
     'replicas          12       2.00   1.00',
     'leaderships        1       1.50   1.00',
+    expect.stringMatching(/^imbalance: what the fullest node has/),
+    expect.stringContaining('explain node'),
     'nothing moves now: node n4 is down and has 3 replicas',
   ])
   expect(balanceLines(first, told(0, 1.05), LAYOUT)[1]).toBe('replicas           0       2.00   1.05')

@@ -1,8 +1,11 @@
 import type { BalanceRegionResponse, Unevenness } from '@meridian/protocol'
 import { counted } from '@meridian/topology'
 import { printable } from '../printable.ts'
-import { tableLines } from './table.ts'
+import { tableLines, wrapText } from './table.ts'
 import type { Layout } from './table.ts'
+
+const LEGEND =
+  'imbalance: what the fullest node has, divided by its share. Why a node stays full: meridian explain node NODE'
 
 const EVEN: Unevenness = { toMove: 0, imbalance: 1, imbalanceAfter: 1 }
 
@@ -32,7 +35,8 @@ export function balanceLines(first: BalanceRegionResponse, last: BalanceRegionRe
     [row('replicas', 'replicas'), row('leaderships', 'leaders')],
     layout,
   )
-  return last.waits === '' ? table : [...table, `nothing moves now: ${printable(last.waits)}`]
+  const waits = last.waits === '' ? [] : [`nothing moves now: ${printable(last.waits)}`]
+  return [...table, ...wrapText(LEGEND, layout.width), ...waits]
 }
 
 /** What is left, in one line. */

@@ -177,7 +177,7 @@ test('the status shows what works without the global tier, for how long, and run
   const told = statusLines(world, 1_002_000, layout)
   expect(told.slice(7, 11)).toEqual([
     '  without G    writes go on for 7.9 s, by lease',
-    '  standby      4 ranges; 4 copies are 1200 entries behind',
+    '  standby      4 ranges; entries that the copies of 4 still lack: 1200',
     '  works     writes of 81 of 81 ranges, reads of all',
     '  impaired  2 shards have no leader',
   ])

@@ -155,7 +155,7 @@ const factOf = (name: string, lines: readonly string[]): string[] =>
 function healthLines(health: RegionHealth, layout: Layout): string[] {
   const alone = health.continuesMs === 0n ? 'no writes' : `writes go on for ${continuesText(health)}`
   const { rangesFollowed, lagRanges, lagEntries } = health
-  const lag = lagRanges === 0 ? '' : `; ${lagRanges} copies are ${lagEntries} entries behind`
+  const lag = lagRanges === 0 ? '' : `; entries that the copies of ${lagRanges} still lack: ${lagEntries}`
   return [
     ...factOf('without G', wrapText(alone, layout.width - 15)),
     `  ${'standby'.padEnd(12)} ${counted(rangesFollowed, 'range')}${lag}`,

@@ -119,7 +119,7 @@ describe("the health of the server's own region", () => {
     expect(regionHealth(facts({ own: { ...own, regionalAgeMs: 7000 } })).impaired).toEqual([
       'the regional tier has not answered for 7.0 s: leaders do not change',
     ])
-    const missing = [{ shards: 7, wanted: 3, there: 2, copying: 1 }]
+    const missing = [{ role: 'owner' as const, shards: 7, wanted: 3, there: 2, stopped: 0, copying: 1 }]
     const worn = { ...own, hasController: false, nodesUp: 2, nodesDown: 1, shardsLeaderless: 4, missing }
     expect(regionHealth(facts({ own: worn })).impaired).toEqual([
       'no controller is elected: leaders do not change',
@@ -127,6 +127,15 @@ describe("the health of the server's own region", () => {
       '1 of 3 nodes down',
       '7 shards: 3 replicas wanted, 2 there, 1 replica being copied',
     ])
+  })
+
+  it('tells of shards without a majority, and of standby copies that lack replicas', () => {
+    const lacking = { shards: 5, wanted: 3, there: 1, stopped: 5, copying: 0 }
+    const told = (role: 'owner' | 'standby', nodesUp: number) =>
+      regionHealth(facts({ own: { ...own, nodesUp, missing: [{ ...lacking, role }] } }))
+    expect(told('owner', 3).works[0]).toMatch(/, except 5 stopped shards$/)
+    expect(told('owner', 3).impaired[0]).toMatch(/^5 shards stopped: no majority .* start their nodes/)
+    expect(told('standby', 1).impaired).toEqual(['5 standby shards: 3 replicas wanted, 1 there; no other node is up'])
   })
 
   it('says that it gives its ranges up because it cannot write', () => {

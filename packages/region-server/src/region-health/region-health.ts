@@ -1,5 +1,6 @@
 import type { RegionSight } from '@meridian/global'
 import type { RegionHealth } from '@meridian/protocol'
+import { STOPPED_ADVICE } from '@meridian/region'
 import type { ControllerHealth, MissingReplicas } from '@meridian/region'
 import { counted, formatKey, formatMs, isLostRange, rangeIsOpen, waitMsOf } from '@meridian/topology'
 import type { StoreSight } from '../space-keeper.ts'
@@ -134,7 +135,10 @@ function ownWords(own: OwnRegion, open: readonly RangeDescriptor[]): Words {
   const works: string[] = []
   const impaired: string[] = []
   const writable = own.rangesMs.filter((ms) => ms > 0).length
-  if (writable > 0) works.push(`writes of ${writable} of ${counted(open.length, 'range')}, reads of all`)
+  const stopped = own.missing.reduce((sum, each) => sum + (each.role === 'owner' ? each.stopped : 0), 0)
+  const except = stopped === 0 ? '' : `, except ${counted(stopped, 'stopped shard')}`
+  if (stopped > 0) impaired.push(`${counted(stopped, 'shard')} stopped: ${STOPPED_ADVICE}`)
+  if (writable > 0) works.push(`writes of ${writable} of ${counted(open.length, 'range')}, reads of all${except}`)
   else if (open.length > 0) works.push('reads that ask a quorum, and stale ones')
   if (writable < open.length) {
     impaired.push(
@@ -168,14 +172,18 @@ function ownWords(own: OwnRegion, open: readonly RangeDescriptor[]): Words {
   if (open.length === 0 && own.leaseMs <= 0) impaired.push('the region has no lease')
   if (own.nodesUp === 0 && own.nodesDown === 0) impaired.push('no data node has registered')
   if (own.nodesDown > 0) impaired.push(`${own.nodesDown} of ${counted(own.nodesUp + own.nodesDown, 'node')} down`)
-  for (const { shards, wanted, there, copying, copied = [] } of own.missing) {
+  for (const { role, shards, wanted, there, copying, copied = [] } of own.missing) {
     const mean = copied.reduce((sum, share) => sum + share, 0) / copied.length
     const far = copied.length === 0 ? '' : `: ${Math.floor(100 * mean)} %`
-    const next = copying === 0 ? '' : `, ${counted(copying, 'replica')} being copied${far}`
-    impaired.push(`${counted(shards, 'shard')}: ${counted(wanted, 'replica')} wanted, ${there} there${next}`)
+    const idle = own.nodesUp <= there ? '; no other node is up' : ''
+    const next = copying === 0 ? idle : `, ${counted(copying, 'replica')} being copied${far}`
+    const what = counted(shards, role === 'owner' ? 'shard' : 'standby shard')
+    impaired.push(`${what}: ${counted(wanted, 'replica')} wanted, ${there} there${next}`)
   }
   for (const { nodeId, held, replacedInMs } of own.controller?.down.slice(0, NODES_MAX) ?? [])
-    impaired.push(`${nodeId} is down: its ${counted(held, 'replica')} ${replacementWords(replacedInMs)}`)
+    impaired.push(
+      `${nodeId} is down: its ${counted(held, 'replica')} ${replacementWords(replacedInMs)}${stopped === 0 ? '' : '; those of stopped shards stay'}`,
+    )
   for (const { nodeId, evidence } of own.controller?.slow.slice(0, NODES_MAX) ?? [])
     impaired.push(`${nodeId} is slow: ${evidence}`)
   const hot = own.controller?.hot.length ?? 0

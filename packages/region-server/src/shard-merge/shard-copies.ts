@@ -8,6 +8,8 @@ import type { RegionSight } from '../region-sights.ts'
 
 /** Time limit for one answer of a node, ms. */
 const ASKED_MS_MAX = 2000
+/** The same for the copy of up to 8 MiB. Writes wait meanwhile. */
+const ABSORB_MS_MAX = 4000
 
 export interface LogEnd {
   readonly index: bigint
@@ -99,7 +101,7 @@ export class ShardCopies {
       sourceAddress: this.#addressOf(source.#leader.node),
     }
     const { index, token } = await this.#client(this.#leader.node).absorbShard(request, {
-      timeoutMs: ASKED_MS_MAX,
+      timeoutMs: ABSORB_MS_MAX,
       signal,
     })
     return { index, token: fromWireToken(token) }

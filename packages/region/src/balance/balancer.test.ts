@@ -155,14 +155,19 @@ describe('replicas (R24)', () => {
     expect(rig.violations()).toEqual([])
   })
 
-  it('stay with the others if moves to the new node fail', async () => {
+  it('stay with the others while moves to the new node fail, and fill it afterwards', async () => {
     const { rig, server } = await opened()
     await using _ = rig
     await rig.join('d@z1')
     rig.positions.stuck.add('d')
     await rig.pass(2 * AFTER_MS + 3 * REGION_TIMING.moveDeadlineMs)
     expect(held(server)).toBe('a9 b9 c9 d0')
-    expect(movesOf(server.view).length).toBeLessThanOrEqual(RegionLimits.balanceMovesMax)
+    expect(movesOf(server.view).length).toBeLessThanOrEqual(3 * RegionLimits.balanceMovesMax)
+    const { waits } = await server.controller.acting(({ balancer }) => balancer.outlook())
+    expect(waits).toMatch(/^node d gets no replicas for up to .*: moves to it failed twice$/)
+    rig.positions.stuck.clear()
+    await rig.pass(RegionLimits.suspectMs)
+    expect(held(server)).toMatch(/^a[45] b9 c9 d[45]$/)
     expect(rig.violations()).toEqual([])
   })
 })

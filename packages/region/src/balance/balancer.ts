@@ -22,8 +22,9 @@ import type { TermWriter } from '../controller/term-writer.ts'
 import type { Turns } from '../controller/turns.ts'
 import type { RegionView, RegionViewEvent, StoredPage } from '../region-view.ts'
 import { inSync, servedToken } from '../replica-move/move-core.ts'
+import { movesOf } from '../replica-move/move-driver.ts'
 import type { MoveOrder } from '../replica-move/move-driver.ts'
-import { suspectsOf } from '../replica-move/move-planner.ts'
+import { suspectsOf, suspectText } from '../replica-move/move-planner.ts'
 import { BALANCE_MOVE, isOver } from '../replica-move/move-record.ts'
 import type { ReplicaMove } from '../replica-move/move-record.ts'
 import { PositionSurvey } from '../replica-move/position-survey.ts'
@@ -100,6 +101,7 @@ export class Balancer {
   /** Standby copies that could not move, see `endText`. They are tried again when nothing else is left. */
   readonly #postponed = new Set<string>()
   #wellSpread = new WeakSet<Page>()
+  #suspects: ReadonlySet<NodeId> = new Set()
 
   constructor(options: BalancerOptions) {
     this.#options = options
@@ -122,6 +124,7 @@ export class Balancer {
     try {
       while (!signal.aborted) {
         try {
+          this.#lookAtSuspects()
           if (this.#changed) await this.#round(signal)
         } catch (error) {
           if (signal.aborted) return
@@ -189,9 +192,10 @@ export class Balancer {
       pages.set(id, { page: plan.after(page), modRevision })
       if (pages.size % PAGES_PER_TURN === 0) await turn()
     }
+    const avoided = replicas.steps.length === 0 ? [...this.#suspects].map(suspectText) : []
     return {
       paused: view.balance?.record.paused ?? false,
-      waits: this.#waits() ?? this.#lag ?? (this.#postponed.size > 0 ? COPIES_LAG : undefined),
+      waits: this.#waits() ?? this.#lag ?? (this.#postponed.size > 0 ? COPIES_LAG : avoided[0]),
       moving: this.#ownMoves().length + this.#options.standbys.moving,
       replicas,
       leaders: await unevennessOf(this.#plan('leaders', pages)),
@@ -204,6 +208,14 @@ export class Balancer {
     if (nodes.length > 0) this.#wellSpread = new WeakSet()
     if (nodes.length > 0 || removals.some(({ shardId }) => !this.#own.has(shardId)))
       this.#restSinceMs = this.#options.clock.nowMs()
+  }
+
+  /** A suspicion ends by time alone, without a change in the store. */
+  #lookAtSuspects(): void {
+    const { view, wallMs } = this.#options
+    const suspects = suspectsOf(movesOf(view), wallMs())
+    if (!this.#suspects.isSubsetOf(suspects)) this.#changed = true
+    this.#suspects = suspects
   }
 
   async #round(signal: AbortSignal): Promise<void> {
@@ -273,8 +285,11 @@ export class Balancer {
       )
         return steps
     }
-    if (steps.length === 0) this.#moved[what].clear()
-    if (steps.length === 0 && what === 'replicas') this.#postponed.clear()
+    if (steps.length > 0) return steps
+    // Some of those moves may have failed. The next plan can make them again.
+    if (this.#moved[what].size > 0) this.#changed = true
+    this.#moved[what].clear()
+    if (what === 'replicas') this.#postponed.clear()
     return steps
   }
 
@@ -293,7 +308,7 @@ export class Balancer {
   #world(what: keyof NodeLoad, pages: RegionView['pages']): BalanceWorld {
     const { view, ranges, wallMs } = this.#options
     const nodes = view.nodeRecords()
-    const moves = [...view.moves.values()].map(({ move }) => move)
+    const moves = movesOf(view)
     const tally = new LoadTally(pages === view.pages ? view.load : loadOf({ pages, nodes }))
     for (const move of moves) if (!isOver(move)) tally.add(move.from, { replicas: -1 })
     const suspects = suspectsOf(moves, wallMs())

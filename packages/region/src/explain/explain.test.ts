@@ -3,6 +3,8 @@ import { expect, it } from 'vitest'
 import { NODE_WAIT_MS, Rig } from '../../test/rig.ts'
 import type { RigServer } from '../../test/rig.ts'
 import { REGION_TIMING } from '../region-timing.ts'
+import { missingReplicas } from '../node-leases/node-leases.ts'
+import { STOPPED_ADVICE } from './explain.ts'
 
 const SHARD = shardId(rangeId(1), 0)
 
@@ -63,11 +65,27 @@ it('says where a shard and a node are, why, what was decided, and why nothing is
   await rig.pass(60_000)
   const later = await told(server, 'shard')
   expect(later).toContain('replicas: 3 wanted, 3 up: d, b, e')
-  expect(later).toContain(
-    'replica of shard 1.0: a -> d (done) (the node was down for too long, has lost its disk, or is leaving)',
+  expect(later).toContainEqual(
+    expect.stringMatching(/^replica of shard 1.0: a -> d \(done\) \(node a was down for 60.\d s\)$/),
   )
   expect(later).toContain('replica of shard 1.0: c -> e (done) (its shard gets spread better by zone, host)')
   expect(rig.violations()).toEqual([])
+})
+
+it('says why a shard is not repaired: no node is free, or it has stopped', async () => {
+  const { rig, server } = await opened('a@z1 b@z2 c@z3')
+  await using _ = rig
+  rig.node('c').kill()
+  await rig.pass(NODE_WAIT_MS + 3000)
+  expect(await told(server, 'shard')).toContain('replicas: no other node can take one: add a node')
+  expect(await told(server, 'c')).toContain('state: down, in zone z3')
+  await rig.join('d@z1 e@z2')
+  rig.node('b').kill()
+  await rig.pass(NODE_WAIT_MS + REGION_TIMING.slowStartEveryMs + 3000)
+  const shard = await told(server, 'shard')
+  expect(shard).toContain(`writes: none, and no repair: ${STOPPED_ADVICE}`)
+  expect(shard.join()).not.toContain('move to other nodes')
+  expect(missingReplicas(server.view, rig.ranges)).toMatchObject([{ there: 1, shards: 6, stopped: 6 }])
 })
 
 it('does not know a shard that no page has', async () => {

@@ -3,7 +3,7 @@ import type { NodeId, NodeRecord, Page, ShardId } from '@meridian/topology'
 import { reasonOf } from '../balance/balance-plan.ts'
 import type { BalanceOutlook } from '../balance/balancer.ts'
 import type { ControllerHealth } from '../controller/controller-health.ts'
-import { suspectsOf } from '../replica-move/move-planner.ts'
+import { suspectsOf, suspectText } from '../replica-move/move-planner.ts'
 import { COUNT_MOVE, isOver, moveReason } from '../replica-move/move-record.ts'
 import type { ReplicaMove } from '../replica-move/move-record.ts'
 import type { RegionView } from '../region-view.ts'
@@ -39,16 +39,29 @@ export interface Explanation {
 
 /** The replica moves of a shard, or from and to a node. Their records outlive the controller. */
 export function moveDecisions(id: ShardId | NodeId, moves: readonly ReplicaMove[]): Decision[] {
-  return moves
-    .filter(({ shardId, from, to }) => [shardId, from, to].includes(id))
-    .map((move) => {
-      const { operation, shardId, from, to, phase, note, startedWallMs } = move
-      const way =
-        from === to ? `added on ${to}` : operation.startsWith(COUNT_MOVE) ? `removed from ${from}` : `${from} -> ${to}`
-      const end = note === '' ? phase : `${phase}, ${note}`
-      return { wallMs: startedWallMs, what: `replica of shard ${shardId}: ${way} (${end})`, why: moveReason(move) }
-    })
+  return (
+    moves
+      // The `to` of a removal is any replica that stays.
+      .filter(({ operation, shardId, from, to }) =>
+        [shardId, from, operation.startsWith(COUNT_MOVE) ? from : to].includes(id),
+      )
+      .map((move) => {
+        const { operation, shardId, from, to, phase, note, startedWallMs } = move
+        const way =
+          from === to
+            ? `added on ${to}`
+            : operation.startsWith(COUNT_MOVE)
+              ? `removed from ${from}`
+              : `${from} -> ${to}`
+        const end = note === '' ? phase : note.startsWith(phase) ? note : `${phase}, ${note}`
+        return { wallMs: startedWallMs, what: `replica of shard ${shardId}: ${way} (${end})`, why: moveReason(move) }
+      })
+  )
 }
+
+/** Why a shard has stopped, and what helps. */
+export const STOPPED_ADVICE =
+  'no majority of the replicas is up; start their nodes, or if the disks are lost: meridian region failover --even-alive'
 
 /** Undefined if no page here has the shard. */
 export function explainShard(id: ShardId, sight: ExplainSight): Finding[] | undefined {
@@ -74,9 +87,14 @@ export function explainShard(id: ShardId, sight: ExplainSight): Finding[] | unde
 
   const up = shard.replicas.filter(isUp).length
   tell('replicas', `${wanted(page)} wanted, ${up} up: ${shard.replicas.join(', ')}`)
-  for (const node of shard.replicas) {
-    const says = downText(node, health)
-    if (says !== undefined) tell('replicas', says)
+  const own = moves.filter((each) => each.shardId === id && !isOver(each))
+  if (page.role === 'owner' && 2 * up <= shard.replicas.length) tell('writes', `none, and no repair: ${STOPPED_ADVICE}`)
+  else {
+    for (const says of shard.replicas.flatMap((node) => downText(node, health) ?? [])) tell('replicas', says)
+    const free = nodes.filter((node) => canGetReplicas(node) && !shard.replicas.includes(node.nodeId))
+    const suspects = suspectsOf(moves, sight.wallMs)
+    if (up < wanted(page) && own.length === 0 && free.every(({ nodeId }) => suspects.has(nodeId)))
+      tell('replicas', free[0] === undefined ? 'no other node can take one: add a node' : suspectText(free[0].nodeId))
   }
   const zonesOf = (of: readonly NodeRecord[]): Set<string> => new Set(of.map(({ zone }) => zone))
   const zones = zonesOf(shard.replicas.flatMap((node) => known.get(node) ?? []))
@@ -86,7 +104,7 @@ export function explainShard(id: ShardId, sight: ExplainSight): Finding[] | unde
       free.length === 0 ? 'no other zone has a node that is up and serving' : `${free.join(', ')} would be free`
     tell('zones', `${shard.replicas.length} replicas in ${counted(zones.size, 'zone')}: ${why}`)
   }
-  for (const move of moves.filter((each) => each.shardId === id && !isOver(each))) {
+  for (const move of own) {
     tell('move', `from ${move.from} to ${move.to}, ${move.phase}: ${sight.moveWaits(move) || 'it goes on'}`)
   }
 
@@ -113,7 +131,9 @@ export function explainNode(id: NodeId, sight: ExplainSight): Finding[] | undefi
   if (node === undefined) return undefined
   const findings: Finding[] = []
   const tell = (about: string, says: string): void => void findings.push({ about, says })
-  tell('state', `${node.status}, ${node.duty}, in zone ${node.zone}`)
+  const isSuspect = suspectsOf(moves, wallMs).has(id)
+  const duty = node.status === 'down' && node.duty === 'serving' ? '' : `, ${node.duty}`
+  tell('state', `${node.status}${duty}, in zone ${node.zone}`)
   if (node.diskLost === true) tell('state', 'it came back with an empty disk, and is refused: decommission it')
   const down = downText(id, health)
   if (down !== undefined) tell('state', down)
@@ -130,14 +150,14 @@ export function explainNode(id: NodeId, sight: ExplainSight): Finding[] | undefi
     if (load === undefined) continue
     const come = steps.filter(({ to }) => to === id).length
     const go = steps.filter(({ from }) => from === id).length
-    const stays =
-      Math.abs(load.count - load.fair) <= Math.max(1, load.fair / 10) ? 'it stays so' : `it stays so, ${UNEVEN[what]}`
+    const isEven = Math.abs(load.count - load.fair) <= Math.max(1, load.fair / 10)
+    const stays = isEven ? 'it stays so' : isSuspect ? 'it stays so for now' : `it stays so, ${UNEVEN[what]}`
     const change = come + go === 0 ? stays : `${come} would come, and ${go} go`
     tell(what, `${load.count}, its fair share is ${load.fair.toFixed(1)}: ${change}`)
     if (come + go > 0 && balance.waits !== undefined) tell(what, `not balanced now: ${balance.waits}`)
   }
   if (!canGetReplicas(node)) tell('balance', 'it gets nothing: it is not up and serving')
-  if (suspectsOf(moves, wallMs).has(id)) tell('balance', 'it gets no replicas for some minutes: moves to it failed')
+  if (isSuspect) tell('balance', suspectText(id))
   return findings
 }
 

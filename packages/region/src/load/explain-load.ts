@@ -3,7 +3,7 @@ import type { NodeId, RangeDescriptor } from '@meridian/topology'
 import type { Finding } from '../explain/explain.ts'
 import type { RangeFigures } from './load-keeper.ts'
 import type { LoadSurvey } from './load-survey.ts'
-import { excessOf } from './resize-plan.ts'
+import { excessOf, mergeRule } from './resize-plan.ts'
 import { rateText } from './shard-load.ts'
 import type { ShardLoad } from './shard-load.ts'
 import { NORMAL_AFTER } from './slow-nodes.ts'
@@ -59,7 +59,7 @@ export function explainRange(
   held: string | undefined,
 ): Finding[] {
   const { owner, status, generation, operation, standbys } = range
-  const { splitBytes, splitRequests, mergeBytes, demandRegions } = loadPolicyOf(range)
+  const { splitBytes, splitRequests, demandRegions } = loadPolicyOf(range)
   const limits = [splitBytes > 0 && formatByteSize(splitBytes), splitRequests > 0 && rateText(splitRequests)].filter(
     Boolean,
   )
@@ -69,10 +69,7 @@ export function explainRange(
     { about: 'standbys', says: standbys.join(', ') || 'none' },
     figures === undefined ? (status === 'vacant' ? VACANT : UNMEASURED) : loadOf(figures.requestsPerS, figures.bytes),
     { about: 'split', says: limits.length === 0 ? 'never by itself' : `shards above ${limits.join(' or ')}` },
-    {
-      about: 'merge',
-      says: mergeBytes === 0 ? 'never by itself' : `quiet neighbours below ${formatByteSize(mergeBytes)} together`,
-    },
+    { about: 'merge', says: mergeRule(range) },
     {
       about: 'transfer',
       says: demandRegions.length === 0 ? 'never by itself' : `by demand, to ${demandRegions.join(' or ')}`,

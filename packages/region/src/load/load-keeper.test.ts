@@ -79,7 +79,8 @@ describe('splits, merges and transfers by load (R30)', () => {
     for (const [at, each] of traffic.entries()) rig.load.traffic.set(`1.${at}`, each)
     await rig.pass(70_000)
     expect(rig.load.changes).toEqual([])
-    rig.ranges.want(RANGE, { mergeBytes: MIB })
+    rig.ranges.want(RANGE, { mergeBytes: 4 * MIB, splitBytes: 2 * MIB })
+    expect(await rig.explained({ range: RANGE })).toContain('less than 1 MiB (half of the size for a split)')
     await rig.pass(1500)
     expect(rig.load.changes[0]).toMatchObject({ kind: 'merge', key: 'i' })
     // One that fails is not tried again soon.

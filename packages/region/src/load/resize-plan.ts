@@ -29,16 +29,29 @@ export function excessOf({ counts, rates, requestsPerS }: ShardLoad, policy: Loa
   return found
 }
 
-/**
- * Why two neighbours become one shard. Undefined if they stay apart. The result must be far below the limits for a split: at
- * most half of the size, and a quarter of the requests.
- */
-export function mergeReason(left: ShardLoad, right: ShardLoad, policy: LoadPolicy): string | undefined {
+/** A merged shard must be far below the limits for a split: less than half of the size, and at most a quarter of the requests. */
+function mergeLimits(policy: LoadPolicy): { readonly bytes: number; readonly perS: number } {
   const { splitBytes, splitRequests, mergeBytes } = loadPolicyOf(policy)
+  return {
+    bytes: Math.min(mergeBytes, splitBytes / 2 || Infinity),
+    perS: (splitRequests || loadPolicyOf({}).splitRequests) / 4,
+  }
+}
+
+/** Why two neighbours become one shard. Undefined if they stay apart. */
+export function mergeReason(left: ShardLoad, right: ShardLoad, policy: LoadPolicy): string | undefined {
+  const limits = mergeLimits(policy)
   const bytes = left.counts.bytes + right.counts.bytes
   const peakPerS = left.peakPerS + right.peakPerS
   if (Math.min(left.measurements, right.measurements) < MERGE_AFTER) return undefined
-  if (bytes >= Math.min(mergeBytes, splitBytes / 2 || Infinity)) return undefined
-  if (peakPerS > (splitRequests || loadPolicyOf({}).splitRequests) / 4) return undefined
+  if (bytes >= limits.bytes || peakPerS > limits.perS) return undefined
   return `together they have ${formatByteSize(bytes)} and at most ${rateText(peakPerS)}`
+}
+
+/** What `mergeReason` asks for, in words. */
+export function mergeRule(policy: LoadPolicy): string {
+  const { bytes, perS } = mergeLimits(policy)
+  if (bytes === 0) return 'never by itself'
+  const why = bytes < loadPolicyOf(policy).mergeBytes ? ' (half of the size for a split)' : ''
+  return `neighbours that together have less than ${formatByteSize(bytes)}${why} and at most ${rateText(perS)}, after ${MERGE_AFTER} measurements`
 }

@@ -1,6 +1,6 @@
 import type { NodeStatus } from '@meridian/protocol'
 import { factsOf, haveReplicas, upCounts } from '@meridian/topology'
-import type { NodeId, NodeRecord, ShardId } from '@meridian/topology'
+import type { NodeId, NodeRecord, Page, ShardId } from '@meridian/topology'
 import { replicasWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import type { RegionView } from '../region-view.ts'
@@ -28,17 +28,20 @@ export function nodeLoadOf(view: Pick<RegionView, 'pagesOf'>, id: NodeId): NodeH
 }
 
 export interface MissingReplicas {
+  readonly role: Page['role']
   readonly wanted: number
   /** Replicas on nodes that are up. */
   readonly there: number
   readonly shards: number
+  /** Of these shards, those without a majority of their replicas. */
+  readonly stopped: number
   /** Of these shards, those for which a replica is being copied. */
   readonly copying: number
   /** How far these copies are, 0 to 1 each, as far as that is known. */
   readonly copied?: readonly number[] | undefined
 }
 
-/** Counts the shards that the region owns and that have fewer replicas on nodes that are up than their ranges want. */
+/** Counts the shards and standby copies that have fewer replicas on nodes that are up than their ranges want. */
 export function missingReplicas(
   view: Pick<RegionView, 'pages' | 'nodeRecords'>,
   ranges: Pick<OwnedRanges, 'get'>,
@@ -49,15 +52,19 @@ export function missingReplicas(
   for (const { page } of view.pages.values()) {
     const wanted = replicasWanted(ranges, page)
     const isComplete = haveReplicas(page, wanted) && down.isDisjointFrom(factsOf(page).held)
-    if (page.role === 'standby' || isComplete) continue
-    for (const { there, joining, all } of upCounts(page, down)) {
+    if (isComplete) continue
+    const { role } = page
+    for (const { there, joining, all, stopped } of upCounts(page, down)) {
       if (there >= wanted) continue
-      const { shards, copying, copied } = found.get(`${wanted} ${there}`) ?? { shards: 0, copying: 0 }
+      const name = `${role} ${wanted} ${there}`
+      const { shards = 0, stopped: before = 0, copying = 0, copied } = found.get(name) ?? {}
       const shares = joining.flatMap((shard) => progress?.get(shard) ?? [])
-      found.set(`${wanted} ${there}`, {
+      found.set(name, {
+        role,
         wanted,
         there,
         shards: shards + all,
+        stopped: before + stopped,
         copying: copying + joining.length,
         copied: shares.length === 0 ? copied : [...(copied ?? []), ...shares],
       })

@@ -1,4 +1,4 @@
-import { isPartition } from '@meridian/topology'
+import { formatMs, isPartition } from '@meridian/topology'
 import type { NodeId, NodeLoads, NodeRecord } from '@meridian/topology'
 
 export interface LossSight {
@@ -41,4 +41,11 @@ export function lostNodes(sight: LossSight): ReadonlySet<NodeId> {
   const going = sight.nodes.filter(({ duty }) => duty === 'leaving' || duty === 'decommissioned')
   const dead = downNodes(sight).filter(({ replacedInMs }) => replacedInMs === 0)
   return new Set([...going, ...dead].map(({ nodeId }) => nodeId))
+}
+
+/** Why the replicas of one of the `lostNodes` move. */
+export function lossText({ nodeId, duty, diskLost, downSinceMs }: NodeRecord, wallMs: number): string {
+  if (duty === 'leaving' || duty === 'decommissioned') return `node ${nodeId} is being decommissioned`
+  if (diskLost === true) return `node ${nodeId} has lost its disk`
+  return `node ${nodeId} was down for ${formatMs(wallMs - (downSinceMs ?? wallMs))}`
 }

@@ -258,7 +258,19 @@ describe('the choice of replicas to move', () => {
     expect(movesToBegin(world(leaving, under))).toEqual([])
     expect(movesToBegin({ ...world(leaving), pages: [page('abc -')] })).toEqual([])
     expect(movesToBegin({ ...world(leaving), pages: [page('abc+d a')] })).toEqual([])
-    const failed = [1, 2].map((at): ReplicaMove => ({ ...MOVE, phase: 'aborted', updatedWallMs: 999_000 + at }))
+    const failed = [1, 2].map((at): ReplicaMove => ({
+      ...MOVE,
+      phase: 'aborted',
+      startedWallMs: 998_999 + at,
+      updatedWallMs: 999_000 + at,
+    }))
+    // One outage of the target has failed both.
+    expect([
+      ...suspectsOf(
+        failed.map((move) => ({ ...move, startedWallMs: 999_000 })),
+        1_000_000,
+      ),
+    ]).toEqual([])
     expect([...suspectsOf(failed, 1_000_000)]).toEqual(['d'])
     expect(movesToBegin(world(leaving, failed))).toEqual([])
     expect([...suspectsOf(failed, 999_002 + RegionLimits.suspectMs)]).toEqual([])

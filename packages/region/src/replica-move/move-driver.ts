@@ -14,7 +14,7 @@ import {
 } from '@meridian/topology'
 import type { NodeId, OperationId, Page, PageDecision, Revision, ShardId } from '@meridian/topology'
 import { copyingShards } from './copies.ts'
-import { lostNodes } from './lost-nodes.ts'
+import { lossText, lostNodes } from './lost-nodes.ts'
 import { MoveBatch } from './move-batch.ts'
 import { copiedOf, nextStep, progressOf } from './move-core.ts'
 import type { MoveSight, MoveStep } from './move-core.ts'
@@ -310,7 +310,8 @@ export class MoveDriver {
       wallMs,
     })) {
       const operation = operationId(`${planned.why}${planned.shardId}.${view.revision}`)
-      this.#begin(planned, operation, batch)
+      const left = lost.has(planned.from) ? view.nodes.get(planned.from)?.node : undefined
+      this.#begin({ ...planned, ...(left && { reason: lossText(left, wallMs) }) }, operation, batch)
     }
     await batch.commit(signal)
     for (const node of gone(nodes, load)) {

@@ -3,6 +3,7 @@ import {
   chooseReplacement,
   chooseSurplus,
   factsOf,
+  formatMs,
   haveReplicas,
   LoadTally,
   REPLICAS_MAX,
@@ -37,15 +38,26 @@ export interface MovePlanWorld {
   readonly wallMs: number
 }
 
-/** Nodes to which `suspectFailures` moves failed within `suspectMs`. They are no targets for a while. */
+/**
+ * Nodes to which a move failed, and then another one that began later, both within `suspectMs`. They are no targets for a while. Moves
+ * that ran at the same time count once: one restart of a node can fail them all.
+ */
 export function suspectsOf(moves: readonly ReplicaMove[], wallMs: number): ReadonlySet<NodeId> {
-  const failed = new Map<NodeId, number>()
-  for (const { phase, to, updatedWallMs, withdrawn } of moves) {
-    if (phase !== 'aborted' || withdrawn === true || wallMs - updatedWallMs >= RegionLimits.suspectMs) continue
-    failed.set(to, (failed.get(to) ?? 0) + 1)
+  const failed = moves.filter(
+    ({ phase, updatedWallMs, withdrawn }) =>
+      phase === 'aborted' && withdrawn !== true && wallMs - updatedWallMs < RegionLimits.suspectMs,
+  )
+  const suspects = new Set<NodeId>()
+  for (const [node, own] of Map.groupBy(failed, ({ to }) => to)) {
+    const firstEndMs = Math.min(...own.map(({ updatedWallMs }) => updatedWallMs))
+    if (own.some(({ startedWallMs, updatedWallMs }) => startedWallMs >= firstEndMs && updatedWallMs > firstEndMs))
+      suspects.add(node)
   }
-  return new Set([...failed].filter(([, times]) => times >= RegionLimits.suspectFailures).map(([node]) => node))
+  return suspects
 }
+
+export const suspectText = (node: NodeId): string =>
+  `node ${node} gets no replicas for up to ${formatMs(RegionLimits.suspectMs)}: moves to it failed twice`
 
 /** The best target for the replica of `shard` that leaves `from`, or for one more. Undefined if no node can take it. */
 export function targetOf(

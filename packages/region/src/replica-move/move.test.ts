@@ -347,7 +347,9 @@ describe('a node that is down (R22)', () => {
     await using _ = rig
     rig.node('c').kill()
     await rig.pass(AFTER_MS / 2)
-    expect(missingReplicas(server.view, rig.ranges)).toEqual([{ wanted: 3, there: 2, shards: 2, copying: 0 }])
+    expect(missingReplicas(server.view, rig.ranges)).toEqual([
+      { role: 'owner', wanted: 3, there: 2, shards: 2, stopped: 0, copying: 0 },
+    ])
     const [down] = server.controller.health()?.down ?? []
     expect(down).toMatchObject({ nodeId: 'c', held: 2 })
     // It was declared dead after about 6 s.
@@ -423,7 +425,9 @@ describe('a range that wants another number of replicas (R22)', () => {
     const { rig, server } = await opened('a@z1 b@z2 c@z3 d@z1 e@z2')
     await using _ = rig
     rig.ranges.want(rangeId(1), { replicas: 5 })
-    expect(missingReplicas(server.view, rig.ranges)).toEqual([{ wanted: 5, there: 3, shards: 2, copying: 0 }])
+    expect(missingReplicas(server.view, rig.ranges)).toMatchObject([
+      { wanted: 5, there: 3, shards: 2, stopped: 0, copying: 0 },
+    ])
     await rig.pass(10_000)
     expect(copies(server).map((nodes) => nodes.split('').toSorted().join(''))).toEqual(['abcde', 'abcde'])
     expect(movesOf(server.view).map(({ phase }) => phase)).toEqual(['done', 'done', 'done', 'done'])
