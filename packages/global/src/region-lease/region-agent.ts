@@ -169,7 +169,7 @@ export class RegionAgent {
       // No region takes such a range before its budget has run out since a renewal (SPEC G5).
       const budgetMs = range.failover === 'manual' ? range.budgetMs : 0
       const leftMs = Math.max(promisedMs, this.#lease.remainingAtMs(nowMs, view.revision, budgetMs))
-      return leftMs > 0 ? [{ ...pair, remainingMs: leftMs }] : []
+      return leftMs > 0 ? [{ rangeId: pair.rangeId, generation: pair.generation, remainingMs: leftMs }] : []
     })
     return { remainingMs, confirmed }
   }
