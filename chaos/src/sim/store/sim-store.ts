@@ -74,12 +74,11 @@ export class SimStore implements Store {
   }
 
   async list(prefix: string, options: ListOptions = {}): Promise<Listing> {
-    const { etcd, life, tap, bends } = this.#options
-    const listing = await this.#read(options, (applied, member) => {
+    const { etcd, life, tap } = this.#options
+    const listing = await this.#read(options, (applied) => {
       const revision = options.revision ?? applied ?? etcd.cluster.settled().revision
       if (applied !== undefined && revision > applied) throw new MeridianError('UNAVAILABLE', 'not applied here yet')
-      const raftTerm = bends.termOf?.(etcd) ?? etcd.statusOf(member).raftTerm
-      return { records: etcd.cluster.settled().list(prefix, revision), revision, raftTerm }
+      return { records: etcd.cluster.settled().list(prefix, revision), revision }
     })
     if (options.consistency === 'local') return listing
     for (const record of listing.records) tap?.read(life, etcd.name, record.key, record)
@@ -131,8 +130,11 @@ export class SimStore implements Store {
   }
 
   status(signal?: AbortSignal): Promise<StoreStatus> {
-    const { etcd } = this.#options
-    return this.#read({ consistency: 'local', ...(signal && { signal }) }, (_, member) => etcd.statusOf(member))
+    const { etcd, bends } = this.#options
+    return this.#read({ consistency: 'local', ...(signal && { signal }) }, (_, member) => {
+      const status = etcd.statusOf(member)
+      return bends.termOf === undefined ? status : { ...status, raftTerm: bends.termOf(etcd) }
+    })
   }
 
   members(signal?: AbortSignal): Promise<readonly StoreMember[]> {

@@ -29,12 +29,12 @@ it('shards get new leaders although the global tier changes during every round',
   const { rig, server } = await opened()
   await using _ = rig
   const { store, view } = server
-  const list = store.list.bind(store)
+  const status = store.status.bind(store)
   let changes = 0
-  vi.spyOn(store, 'list').mockImplementation(async (prefix, options) => {
+  vi.spyOn(store, 'status').mockImplementation(async (signal) => {
     await rig.clock.sleep(50)
     rig.ranges.want(rangeId(1), { leaderZones: [`z${(changes += 1)}` as never] })
-    return list(prefix, options)
+    return status(signal)
   })
   const leaders = () =>
     [...view.pages.values()].flatMap(({ page }) =>

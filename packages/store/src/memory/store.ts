@@ -49,8 +49,7 @@ export class MemoryStore implements Store {
       () => {
         const history = this.#cluster.settled()
         const revision = options.revision ?? history.revision
-        const { raftTerm } = this.#cluster.statusOf(this.#cluster.nearest)
-        return { records: history.list(prefix, revision), revision, raftTerm }
+        return { records: history.list(prefix, revision), revision }
       },
       options.signal,
     )
