@@ -54,3 +54,9 @@ it('a node that copies from its first write on slows down too', () => {
   }
   expect(pace.rateAt(10_000)).toBe(LEAST)
 })
+
+it('a rate that the copies do not use does not grow', () => {
+  const { run, rateAfter } = node()
+  run(120, true, () => 1)
+  expect(rateAfter(0)).toBeLessThan(3 * MOST)
+})

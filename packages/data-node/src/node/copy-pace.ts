@@ -13,7 +13,7 @@ const CALM_AFTER_MS = 10_000
 
 /**
  * Finds the rate at which a node can copy shards without slowing its writes down. It compares the median write with that from before
- * the copies. If it is slower, the rate is at least halved. Otherwise the rate grows by a quarter.
+ * the copies. If it is slower, the rate is at least halved. Otherwise it grows by a quarter, if at least half of it was used.
  */
 export class CopyPace {
   readonly #least: number
@@ -58,10 +58,9 @@ export class CopyPace {
     }
     // Writes that stay slow at the least rate have another cause, such as more clients. After some minutes they count as normal.
     if (this.#rate === this.#least) this.#calmMs = calmMs + (medianMs - calmMs) / 512
-    if (medianMs <= SLOWDOWN_MAX * calmMs) this.#rate *= 1.25
-    else {
-      const reached = Math.min(this.#rate, (1000 * bytes) / (nowMs - sinceMs))
-      this.#rate = Math.max(this.#least, reached / Math.max(2, medianMs / calmMs))
-    }
+    const reached = Math.min(this.#rate, (1000 * bytes) / (nowMs - sinceMs))
+    if (medianMs > SLOWDOWN_MAX * calmMs) this.#rate = Math.max(this.#least, reached / Math.max(2, medianMs / calmMs))
+    // Fast writes say nothing about a rate that was not used. It would grow without limit, and the next copies would use it all.
+    else if (2 * reached >= this.#rate) this.#rate *= 1.25
   }
 }
