@@ -40,7 +40,7 @@ it('the figures compare each measurement with its goal, and name the command for
       ['region-loss-4000', text(loss)],
     ]),
   )
-  expect(shown).toContain('ran on 2026-11-21 on 2 cores (a machine)')
+  expect(shown).toContain('ran with three regions on 2026-11-21 on 2 cores (a machine)')
   expect(shown).toMatch(/`failover` +\| not measured yet/)
   expect(shown).toContain('p50 0.60 s, p99 1.9 s (without a transfer p50 0.10 s;')
   expect(shown).toContain('p99 <= 2.0 s: met; none failed: not met')

@@ -38,7 +38,7 @@ export function outageFigures(texts: ReadonlyMap<string, string>): string {
   return [
     ...Array.from(
       byMachine,
-      ([where, ran]) => `${ran.map(({ command }) => `\`${command}\``).join(', ')} ran ${where}.`,
+      ([where, ran]) => `${ran.map(({ command }) => `\`${command}\``).join(', ')} ran with three regions ${where}.`,
     ),
     markdownTable(4, ['`./meridian bench`', 'what happens', 'measured', 'goal'], rows),
   ].join('\n\n')

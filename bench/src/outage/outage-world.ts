@@ -2,7 +2,7 @@ import { copyFile, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { MeridianClient } from '@meridian/client'
 import { openNatsBus } from '@meridian/feed/nats'
-import { startWorld } from '@meridian/lab'
+import { globalLeader, startWorld } from '@meridian/lab'
 import type { World, WorldBinaries, WorldProgress, WorldRegion } from '@meridian/lab'
 import { silentLogger } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
@@ -17,6 +17,7 @@ import {
 } from '@meridian/topology'
 import type { Key, OperationId, RegionId } from '@meridian/topology'
 import { parse, stringify } from 'yaml'
+import { waitUntil } from './wait-until.ts'
 
 /** Options of every outage benchmark. */
 export interface OutageOptions {
@@ -44,6 +45,7 @@ const PER_OPERATION_MAX = 40
 const OPENINGS_CONCURRENT = 6
 const RETRY_MS = 200
 const TRIES_MAX = 50
+const LED_MS_MAX = 180_000
 
 /** A world of three regions with one client in each, and its preparation. */
 export class OutageWorld implements AsyncDisposable {
@@ -125,6 +127,13 @@ export class OutageWorld implements AsyncDisposable {
     const client = this.clients.get(region)
     if (client === undefined) throw new MeridianError('REGION_UNKNOWN', `the world has no region ${region}`)
     return client
+  }
+
+  /** Waits until the leader of the global tier is in this region. There is none while it moves. */
+  ledFrom(region: string): Promise<void> {
+    const { clock, signal } = this.#options
+    const isThere = async (): Promise<boolean> => (await globalLeader(this.world).catch(() => undefined)) === region
+    return waitUntil(`the global tier to be led from ${region}`, clock, LED_MS_MAX, signal, isThere)
   }
 
   operation(what: string): OperationId {

@@ -81,9 +81,7 @@ export async function runRegionLoss(options: RegionLossOptions): Promise<RegionL
   await waitUntil('writes before the loss', clock, TAKEN_MS_MAX, signal, () =>
     writer.servedSince(0).every((served) => served !== undefined),
   )
-  await waitUntil(`the global tier to be led from ${leads}`, clock, TAKEN_MS_MAX, signal, async () => {
-    return (await globalLeader(world.world).catch(() => undefined)) === leads
-  })
+  await world.ledFrom(leads)
   const lostMs = clock.nowMs()
   await Promise.all(
     world.world

@@ -1,4 +1,3 @@
-import { globalLeader } from '@meridian/lab'
 import { commitFloorMs } from '@meridian/tax'
 import { speedLine } from '../speed-line.ts'
 import type { SpeedLine } from '../speed-line.ts'
@@ -63,10 +62,7 @@ export async function runTransfer(
   await world.createRanges(home.id, next.id, 1, SHARDS)
   const client = world.client(home.id)
   await client.control.preferLeader(regionId(home.id), { signal })
-  await waitUntil(`the global tier to be led from ${home.id}`, clock, TRANSFER_MS_MAX, signal, async () => {
-    // There is no leader while it moves.
-    return (await globalLeader(world.world).catch(() => undefined)) === home.id
-  })
+  await world.ledFrom(home.id)
   const voters = world.world.regions.map(({ id }) => id)
   const rtt = (a: string, b: string): number => (a === b ? 0 : world.world.matrix.rttMs(a, b))
   const floorMs = (target: string): number => rtt(home.id, next.id) / 2 + commitFloorMs(target, home.id, voters, rtt)

@@ -91,6 +91,7 @@ export type { MergeStep } from './shard-merge.ts'
 export type { FailoverPolicy, RangeDescriptor, RangeStatus, ReplicationPolicy } from './range-descriptor.ts'
 export {
   PAGE_ROLES,
+  hasQuorum,
   nodesOfShard,
   pageComplaint,
   pagesOverlapping,

@@ -6,7 +6,7 @@ import { keyOfText, rangeContains } from './key.ts'
 import type { Key } from './key.ts'
 import { encodePage, pageOfPacked, withLeaders } from './page-codec.ts'
 import { PackedPage } from './packed-page.ts'
-import { nodesOfShard, shardEnd, shardToken } from './page.ts'
+import { hasQuorum, nodesOfShard, shardEnd, shardToken } from './page.ts'
 import type { Page, Shard } from './page.ts'
 import { factsOf, leaderAt, leaderlessShards, shardsOn, upCounts } from './page-facts.ts'
 import { epoch, nodeEpoch } from './token.ts'
@@ -82,6 +82,8 @@ test('the facts that are read from the bytes are those of the objects', () => {
         expect(ups).toEqual(
           page.shards.map(({ replicas }) => replicas.filter((each) => each !== node).length).toSorted((a, b) => a - b),
         )
+        const stopped = upCounts(page, new Set([node])).reduce((sum, each) => sum + each.stopped, 0)
+        expect(stopped).toBe(page.shards.filter((shard) => !hasQuorum(shard, (each) => each !== node)).length)
       }
     }),
   )

@@ -3,7 +3,7 @@ import type { PackedPage } from './packed-page.ts'
 import { packedOf } from './page-codec.ts'
 import { FLAG_JOINING, FLAG_JOINT } from './page-format.ts'
 import { PageInput } from './page-input.ts'
-import { shardAt } from './page.ts'
+import { hasQuorum, shardAt } from './page.ts'
 import type { Page, Shard } from './page.ts'
 import { after, shortAt } from './stored-shard.ts'
 import type { NodeEpoch } from './token.ts'
@@ -111,13 +111,13 @@ export const shardsOn = (page: Page, nodes: readonly NodeId[]): Shard[] =>
 export interface UpCount {
   readonly there: number
   all: number
-  /** Those for which that is no majority. */
+  /** Those that have no write quorum, see `hasQuorum`. */
   stopped: number
   /** Those to which a node joins. */
   readonly joining: ShardId[]
 }
 
-/** It unpacks no shard: while a zone is lost, a health check asks this of every page. */
+/** It unpacks only shards in a joint change: while a zone is lost, a health check asks this of every page. */
 export function upCounts(page: Page, down: ReadonlySet<NodeId>): UpCount[] {
   const packed = packedOf(page)
   const { bytes } = packed
@@ -129,7 +129,9 @@ export function upCounts(page: Page, down: ReadonlySet<NodeId>): UpCount[] {
     for (let at = replicasAt + 1; at < end; at = after(bytes, at), replicas += 1) there += isUp[shortAt(bytes, at)] ?? 0
     const count = (counts[there] ??= { there, all: 0, stopped: 0, joining: [] })
     count.all += 1
-    if (2 * there <= replicas) count.stopped += 1
+    const isJoint = (flags & FLAG_JOINT) !== 0
+    if (isJoint ? !hasQuorum(shardAt(page, index), (node) => !down.has(node)) : 2 * there <= replicas)
+      count.stopped += 1
     if (flags & FLAG_JOINING) count.joining.push(packed.shardId(index))
   }
   return counts.flat()

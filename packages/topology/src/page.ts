@@ -205,3 +205,9 @@ function changeComplaint({ replicas, change }: Shard): string | undefined {
   if (prior.filter((node) => !replicas.includes(node)).length > 1) return 'more than one replica of it leaves at once'
   return undefined
 }
+
+/** Whether enough nodes are up for a write: a majority of the replicas, and in a joint change also of those before. */
+export function hasQuorum({ replicas, change }: Shard, isUp: (node: NodeId) => boolean): boolean {
+  const hasMajority = (set: readonly NodeId[]): boolean => set.filter(isUp).length * 2 > set.length
+  return hasMajority(replicas) && (change?.kind !== 'joint' || hasMajority(change.prior))
+}

@@ -192,10 +192,11 @@ export class Balancer {
       pages.set(id, { page: plan.after(page), modRevision })
       if (pages.size % PAGES_PER_TURN === 0) await turn()
     }
-    const avoided = replicas.steps.length === 0 ? [...this.#suspects].map(suspectText) : []
+    const [suspect] = this.#suspects
+    const avoided = suspect !== undefined && replicas.steps.length === 0 ? suspectText(suspect) : undefined
     return {
       paused: view.balance?.record.paused ?? false,
-      waits: this.#waits() ?? this.#lag ?? (this.#postponed.size > 0 ? COPIES_LAG : avoided[0]),
+      waits: this.#waits() ?? this.#lag ?? (this.#postponed.size > 0 ? COPIES_LAG : avoided),
       moving: this.#ownMoves().length + this.#options.standbys.moving,
       replicas,
       leaders: await unevennessOf(this.#plan('leaders', pages)),

@@ -1,4 +1,4 @@
-import { canGetReplicas, counted, formatMs, nodesById } from '@meridian/topology'
+import { canGetReplicas, counted, formatMs, hasQuorum, nodesById } from '@meridian/topology'
 import type { NodeId, NodeRecord, Page, ShardId } from '@meridian/topology'
 import { reasonOf } from '../balance/balance-plan.ts'
 import type { BalanceOutlook } from '../balance/balancer.ts'
@@ -39,24 +39,15 @@ export interface Explanation {
 
 /** The replica moves of a shard, or from and to a node. Their records outlive the controller. */
 export function moveDecisions(id: ShardId | NodeId, moves: readonly ReplicaMove[]): Decision[] {
-  return (
-    moves
-      // The `to` of a removal is any replica that stays.
-      .filter(({ operation, shardId, from, to }) =>
-        [shardId, from, operation.startsWith(COUNT_MOVE) ? from : to].includes(id),
-      )
-      .map((move) => {
-        const { operation, shardId, from, to, phase, note, startedWallMs } = move
-        const way =
-          from === to
-            ? `added on ${to}`
-            : operation.startsWith(COUNT_MOVE)
-              ? `removed from ${from}`
-              : `${from} -> ${to}`
-        const end = note === '' ? phase : note.startsWith(phase) ? note : `${phase}, ${note}`
-        return { wallMs: startedWallMs, what: `replica of shard ${shardId}: ${way} (${end})`, why: moveReason(move) }
-      })
-  )
+  return moves.flatMap((move) => {
+    const { operation, shardId, from, to, phase, note, startedWallMs } = move
+    // The `to` of a removal is any replica that stays.
+    const isRemoval = operation.startsWith(COUNT_MOVE) && from !== to
+    if (id !== shardId && id !== from && (isRemoval || id !== to)) return []
+    const way = isRemoval ? `removed from ${from}` : from === to ? `added on ${to}` : `${from} -> ${to}`
+    const end = note === '' ? phase : note.startsWith(phase) ? note : `${phase}, ${note}`
+    return { wallMs: startedWallMs, what: `replica of shard ${shardId}: ${way} (${end})`, why: moveReason(move) }
+  })
 }
 
 /** Why a shard has stopped, and what helps. */
@@ -88,7 +79,7 @@ export function explainShard(id: ShardId, sight: ExplainSight): Finding[] | unde
   const up = shard.replicas.filter(isUp).length
   tell('replicas', `${wanted(page)} wanted, ${up} up: ${shard.replicas.join(', ')}`)
   const own = moves.filter((each) => each.shardId === id && !isOver(each))
-  if (page.role === 'owner' && 2 * up <= shard.replicas.length) tell('writes', `none, and no repair: ${STOPPED_ADVICE}`)
+  if (page.role === 'owner' && !hasQuorum(shard, isUp)) tell('writes', `none, and no repair: ${STOPPED_ADVICE}`)
   else {
     for (const says of shard.replicas.flatMap((node) => downText(node, health) ?? [])) tell('replicas', says)
     const free = nodes.filter((node) => canGetReplicas(node) && !shard.replicas.includes(node.nodeId))

@@ -1,4 +1,4 @@
-import { factsOf } from '@meridian/topology'
+import { factsOf, hasQuorum } from '@meridian/topology'
 import type { NodeId, Page } from '@meridian/topology'
 
 /**
@@ -8,9 +8,6 @@ import type { NodeId, Page } from '@meridian/topology'
 export function shardsStopped(page: Page, isUp: (node: NodeId) => boolean): 'some' | 'all' | undefined {
   // Usually all nodes are up. Then no shard is looked at.
   if ([...factsOf(page).held.keys()].every(isUp)) return undefined
-  const hasQuorum = (set: readonly NodeId[]): boolean => set.filter(isUp).length * 2 > set.length
-  const stopped = page.shards.filter(
-    ({ replicas, change }) => !hasQuorum(replicas) || (change?.kind === 'joint' && !hasQuorum(change.prior)),
-  ).length
+  const stopped = page.shards.filter((shard) => !hasQuorum(shard, isUp)).length
   return stopped === 0 ? undefined : stopped === page.shards.length ? 'all' : 'some'
 }

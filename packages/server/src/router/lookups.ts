@@ -18,6 +18,8 @@ export const hasArrived = ({ position }: StreamReport): boolean => comparePositi
 
 const noMap = () => new MeridianError('UNAVAILABLE', 'the map has not arrived yet: /readyz says what is missing')
 
+const isFromServer = (report: StreamReport | undefined): boolean => report !== undefined && hasArrived(report)
+
 /** Look-ups for those who ask from outside, over HTTP or gRPC. */
 export class Lookups {
   readonly #router: Pick<Router, 'route' | 'subscribe' | 'reports'>
@@ -41,7 +43,8 @@ export class Lookups {
    * @throws MeridianError UNAVAILABLE
    */
   requireMap(): void {
-    if (!this.#hasMap() && this.#global()?.isPreloaded !== true) throw noMap()
+    const global = this.#global()
+    if (!isFromServer(global) && global?.isPreloaded !== true) throw noMap()
   }
 
   /** @throws MeridianError UNAVAILABLE */
@@ -49,17 +52,12 @@ export class Lookups {
     this.requireMap()
     const result = this.#router.route(keyspace, key)
     // The keyspace may be newer than the map on disk, and its clients must not give up.
-    if (!result.ok && result.reason === 'keyspace-unknown' && !this.#hasMap()) throw noMap()
+    if (!result.ok && result.reason === 'keyspace-unknown' && !isFromServer(this.#global())) throw noMap()
     return result
   }
 
   #global(): StreamReport | undefined {
     return this.#router.reports().find(({ stream }) => stream === GLOBAL_STREAM)
-  }
-
-  #hasMap(): boolean {
-    const global = this.#global()
-    return global !== undefined && hasArrived(global)
   }
 
   /**
