@@ -18,6 +18,8 @@ import type { OtherRegions, StandbyPage } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { takenAway } from '../pages/page-authority.ts'
 import type { RegionView, RegionViewEvent } from '../region-view.ts'
+import { PageHistory } from './page-history.ts'
+import type { ShardChange } from './page-history.ts'
 
 /** The data that assignments are made from, as this server has applied it. */
 export interface AssignmentSources {
@@ -55,6 +57,7 @@ export class AssignmentBook {
   readonly #owners = new Map<RangeId, Page | undefined>()
   /** See `digest`. An entry ends when a record of its page changes. */
   readonly #digests = new WeakMap<Page, bigint>()
+  readonly #history = new PageHistory()
   /** Shards of the owner pages here that G has given to other regions. */
   #taken: ReadonlyMap<RangeId, TakenShards> = new Map()
   /** Among these are all owner pages that do not have the generation of their range. */
@@ -137,9 +140,17 @@ export class AssignmentBook {
     let digest = 0n
     for (const page of this.#sources.view.pagesOf(node)) {
       if (!this.#isSettled(page)) return 0n
-      digest ^= this.#digests.getOrInsertComputed(page, () => this.#digestOf(page))
+      digest ^= this.#knownDigestOf(page)
     }
     return digest
+  }
+
+  /** The shards that changed for a node since it had this digest. Undefined: that is not known, and it needs `all`. */
+  missed(node: NodeId, held: bigint): ChangedShards | undefined {
+    const digest = held === 0n ? 0n : this.digest(node)
+    if (digest === 0n) return undefined
+    const pages = Array.from(this.#sources.view.pagesOf(node), ({ rangeId }) => rangeId)
+    return this.#history.missed(node, pages, digest, held)
   }
 
   /** The message to a node about these shards. */
@@ -161,10 +172,14 @@ export class AssignmentBook {
   #compare(before: Page | undefined, after: Page | undefined, changed: readonly number[] | undefined): void {
     if (before !== undefined && after !== undefined && (changed !== undefined || sameFrame(before, after))) {
       const [old, packed] = [packedOf(before), packedOf(after)]
+      const changes: ShardChange[] = []
       for (const place of changed ?? Array(old.count).keys()) {
         const [shard, next] = [old.placement(place), packed.placement(place)]
-        if (!sameShard(shard, next)) this.#tell(packed.shardId(place), [...nodesOfShard(shard), ...nodesOfShard(next)])
+        if (!sameShard(shard, next))
+          changes.push({ shard: packed.shardId(place), nodes: [...nodesOfShard(shard), ...nodesOfShard(next)] })
       }
+      for (const { shard, nodes } of changes) this.#tell(shard, nodes)
+      this.#history.add(after.rangeId, this.#knownDigestOf(before) ^ this.#knownDigestOf(after), changes)
     } else
       for (const page of [before, after])
         if (page !== undefined) for (const shard of page.shards) this.#note(page, shard)
@@ -191,6 +206,7 @@ export class AssignmentBook {
 
   #note(page: Page, shard: Shard): void {
     this.#digests.delete(page)
+    this.#history.forget(page.rangeId)
     this.#tell(shard.shardId, nodesOfShard(shard))
   }
 
@@ -206,6 +222,10 @@ export class AssignmentBook {
   /** From now on, the nodes are told when they change. */
   #followLearners({ rangeId }: Page): Learners {
     return this.#learners.getOrInsertComputed(rangeId, (id) => this.#learnersOf(id))
+  }
+
+  #knownDigestOf(page: Page): bigint {
+    return this.#digests.getOrInsertComputed(page, () => this.#digestOf(page))
   }
 
   /** Covers everything that `#recordOf` reads of a settled page. */

@@ -57,7 +57,7 @@ describe('assignments', () => {
     expect([await settled(0), await settled(100), await settled(100)]).toEqual([150, 450, 600])
   })
 
-  it('are not sent again by another server, unless the node has missed a change', async () => {
+  it('are not sent again by another server: it sends the changes that the node has missed, if it has seen them', async () => {
     const { rig, server, updates } = await followed('b')
     await using _ = rig
     const digest = updates.at(-1)?.digest
@@ -68,7 +68,9 @@ describe('assignments', () => {
     await rig.pass(3000)
     expect((await resumed.next()).value).toMatchObject({ complete: false, shards: [{ shardId: '1.0', leader: 'b' }] })
     const late = await other.assignments(nodeId('b'), rig.signal, digest).next()
-    expect(late.value).toMatchObject({ complete: true, shards: [{ leader: 'b' }, { leader: 'b' }] })
+    expect(late.value).toMatchObject({ complete: false, shards: [{ shardId: '1.0', leader: 'b' }] })
+    const unaware = await (await rig.server('s3')).assignments(nodeId('b'), rig.signal, digest).next()
+    expect(unaware.value).toMatchObject({ complete: true, shards: [{ leader: 'b' }, { leader: 'b' }] })
   })
 
   it('report the revision from time to time when nothing changes, because nodes have to prove it (R6)', async () => {

@@ -12,7 +12,7 @@ import { WorkGate } from './work-gate.ts'
 /** A message to a node about its shards. */
 export interface AssignmentUpdate {
   /**
-   * True for the first message, unless the node has all records already. The node must forget all shards that are neither in it nor in the rest of its batch.
+   * True for the first message, unless the server knows which records the node has already. The node must forget all shards that are neither in it nor in the rest of its batch.
    */
   readonly complete: boolean
   readonly shards: readonly ShardRecord[]
@@ -111,7 +111,7 @@ export class Assignments {
           () => this.#turn(book, follower, isFirst ? digest : undefined),
           ({ changed }) => changed.length + MESSAGE_COST,
           // A node that already serves needs little work, and could lose its lease while it waits behind new streams.
-          !isFirst || digest === book.digest(node),
+          !isFirst || book.missed(node, digest) !== undefined,
         )
         if (signal.aborted) return
         yield* batchOf(turn)
@@ -127,8 +127,9 @@ export class Assignments {
   #turn(book: AssignmentBook, follower: Follower, held: bigint | undefined): Turn {
     const { node, changes, trace } = follower
     const digest = book.digest(node)
-    const complete = held !== undefined && (held === 0n || held !== digest)
-    const told = complete ? { changed: book.all(node), removed: [] } : book.changed(node, changes)
+    const shards = held === undefined ? changes : book.missed(node, held)
+    const complete = shards === undefined
+    const told = complete ? { changed: book.all(node), removed: [] } : book.changed(node, shards)
     changes.clear()
     follower.isDue = false
     follower.trace = undefined

@@ -4,6 +4,7 @@ import { nodeId, operationId, rangeId, shardId } from '@meridian/topology'
 import type { Revision } from '@meridian/topology'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
+import type { AssignmentUpdate } from '../assignments/assignments.ts'
 import { movesOf } from '../replica-move/move-driver.ts'
 import { isOver } from '../replica-move/move-record.ts'
 import { REGION_TIMING } from '../region-timing.ts'
@@ -238,4 +239,37 @@ it('under random events, each token has one leader, epochs rise, takeovers are j
     }),
     { numRuns: 60 },
   )
+}, 120_000)
+
+it('under random events, a node that comes back with an older digest ends with the records that a new node gets', async () => {
+  let resumed = 0
+  await fc.assert(
+    fc.asyncProperty(fc.array(happening, { minLength: 8, maxLength: 24 }), async (story) => {
+      await using told = new Story()
+      await told.begin()
+      const first = async (id: string, digest = 0n): Promise<AssignmentUpdate> => {
+        for await (const update of told.server(0).assignments(nodeId(id), told.rig.signal, digest)) return update
+        throw new Error('no message')
+      }
+      const past = new Map<string, AssignmentUpdate[]>()
+      for (const what of story) {
+        await told.happen(what)
+        await told.rig.pass(100)
+        for (const id of NODES) {
+          const [now, earlier] = [await first(id), past.getOrInsert(id, [])]
+          for (const then of earlier.filter(({ digest }) => digest !== 0n)) {
+            const { complete, shards, removed } = await first(id, then.digest)
+            if (complete) continue
+            if (then.digest !== now.digest) resumed += 1
+            const held = new Map([...then.shards, ...shards].map((record) => [record.shardId, record]))
+            for (const gone of removed) held.delete(gone)
+            expect([...held.values()].toSorted(byShard)).toEqual(now.shards.toSorted(byShard))
+          }
+          earlier.push(now)
+        }
+      }
+    }),
+    { numRuns: 30 },
+  )
+  expect(resumed).toBeGreaterThan(0)
 }, 120_000)
