@@ -253,15 +253,16 @@ export const TIER_MUTANTS: readonly Mutant[] = [
     name: 'beacon-of-the-past',
     breaks: 'a beacon has the first position of the publisher, so that lost messages are not noticed',
     killedBy: ['commit-seen'],
-    seeds: 5,
-    firstSeed: 10,
+    seeds: 20,
     // A later message, or a refusal, would also reveal the lost message.
     profile: { operatorPauseMs: 60_000, pauseMs: 10_000, timing: { balanceAfterMs: Infinity } },
-    bends: () => {
+    bends: ({ random }) => {
       const first = new Map<string, { readonly revision: bigint; readonly digest: string }>()
       return {
         feed: (payload) => {
           const { body } = Envelope.decode(payload)
+          // NATS may lose any update. With true beacons, every map still has each commit in time.
+          if (body?.$case === 'update' && random.chance(0.5)) return undefined
           if (body?.$case !== 'beacon') return payload
           const { stream, revision: at, digest } = body.value
           const begun = first.get(stream) ?? { revision: at, digest }
@@ -270,23 +271,9 @@ export const TIER_MUTANTS: readonly Mutant[] = [
         },
       }
     },
+    // One change of a region, and none after it.
     faults: (sim, random) => [
-      ...pairsOf(sim).map((target) => ({
-        kind: 'lossy-link' as const,
-        target,
-        atMs: 10_000,
-        forMs: 14_000,
-        amount: 0.5,
-      })),
-      // All nodes are back long before the links work again. So no later change of the region reveals the lost
-      // messages.
-      ...[11_000, 13_000, 15_000, 17_000].map((atMs) => ({
-        kind: 'kill' as const,
-        target: random.pick(nodesOf(sim)),
-        atMs,
-        forMs: 1500,
-        amount: 0,
-      })),
+      { kind: 'kill', target: random.pick(nodesOf(sim)), atMs: 11_000, forMs: 1500, amount: 0 },
     ],
   },
   {
