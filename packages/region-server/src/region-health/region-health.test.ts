@@ -158,7 +158,7 @@ describe("the health of the server's own region", () => {
     const told = regionHealth(facts({ own: { ...own, controller: { brake, drains: [drain], down, slow, hot: [] } } }))
     expect(told.works).toContain('n3 is leaving: it leads 1 shard and holds 7')
     expect(told.impaired).toEqual([
-      'd0 is down: its 4 replicas move to other nodes in 3.0 s',
+      'd0 is down: its 4 replicas move to other nodes in 3.0 s, as far as there are enough',
       'd1 is down: its 4 replicas move to other nodes, as far as there are enough',
       'd2 is down: its 4 replicas stay there, because half of the nodes are silent or down',
       'n4 is slow: its answer took 2.0 s',

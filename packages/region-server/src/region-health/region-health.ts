@@ -204,7 +204,7 @@ function ownWords(own: OwnRegion, open: readonly RangeDescriptor[]): Words {
 
 function replacementWords(inMs: number): string {
   if (inMs === Infinity) return 'stay there, because half of the nodes are silent or down'
-  return inMs > 0 ? `move to other nodes in ${formatMs(inMs)}` : 'move to other nodes, as far as there are enough'
+  return `move to other nodes${inMs > 0 ? ` in ${formatMs(inMs)}` : ''}, as far as there are enough`
 }
 
 /** What is full, what that stops, and what to do if making room did not help. */
