@@ -41,6 +41,8 @@ export interface Listing {
   readonly records: readonly StoreRecord[]
   /** The store's revision at the time of the listing. Watch from the next one on. */
   readonly revision: Revision
+  /** Of the member that answered. It rises with each election. */
+  readonly raftTerm: bigint
 }
 
 /** A condition for a transaction to commit. For an absent key, revision guards compare with revision 0. */

@@ -74,11 +74,12 @@ export class SimStore implements Store {
   }
 
   async list(prefix: string, options: ListOptions = {}): Promise<Listing> {
-    const { etcd, life, tap } = this.#options
-    const listing = await this.#read(options, (applied) => {
+    const { etcd, life, tap, bends } = this.#options
+    const listing = await this.#read(options, (applied, member) => {
       const revision = options.revision ?? applied ?? etcd.cluster.settled().revision
       if (applied !== undefined && revision > applied) throw new MeridianError('UNAVAILABLE', 'not applied here yet')
-      return { records: etcd.cluster.settled().list(prefix, revision), revision }
+      const raftTerm = bends.termOf?.(etcd) ?? etcd.statusOf(member).raftTerm
+      return { records: etcd.cluster.settled().list(prefix, revision), revision, raftTerm }
     })
     if (options.consistency === 'local') return listing
     for (const record of listing.records) tap?.read(life, etcd.name, record.key, record)
@@ -130,11 +131,8 @@ export class SimStore implements Store {
   }
 
   status(signal?: AbortSignal): Promise<StoreStatus> {
-    const { etcd, bends } = this.#options
-    return this.#read({ consistency: 'local', ...(signal && { signal }) }, (_, member) => {
-      const status = etcd.statusOf(member)
-      return bends.termOf === undefined ? status : { ...status, raftTerm: bends.termOf(etcd) }
-    })
+    const { etcd } = this.#options
+    return this.#read({ consistency: 'local', ...(signal && { signal }) }, (_, member) => etcd.statusOf(member))
   }
 
   members(signal?: AbortSignal): Promise<readonly StoreMember[]> {

@@ -34,12 +34,9 @@ export interface LeaseWatches {
 
 export const NOTHING_WATCHED: LeaseWatches = { provenMs: undefined, raftTerm: undefined, watches: new Map() }
 
-/** @throws MeridianError those of `list` and `status`. Then set `provenMs` to undefined. */
+/** @throws MeridianError those of `list`. Then set `provenMs` to undefined. */
 export async function lookAtLeases(store: Store, signal: AbortSignal): Promise<LeaseLook> {
-  const [{ records }, { raftTerm }] = await Promise.all([
-    store.list(REGION_LEASE_PREFIX, { consistency: 'linearizable', signal }),
-    store.status(signal),
-  ])
+  const { records, raftTerm } = await store.list(REGION_LEASE_PREFIX, { consistency: 'linearizable', signal })
   const unreadable = new UnreadableRecords()
   const leases = records.flatMap(({ key, value, modRevision }) => {
     const record = unreadable.read(key, value, decodeRegionLease)

@@ -4,8 +4,9 @@ import type { Rtt, TaxRow } from '@meridian/protocol'
 import { ChannelPool, implement, serve } from '@meridian/rpc'
 import { Demand, RttMatrix, Surplus } from '@meridian/tax'
 import type { TaxRecord } from '@meridian/tax'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { MemoryCluster, MemoryStore } from '@meridian/store/memory'
+import { ManualClock } from '@meridian/loop/testing'
 import { ControlMeter, HAND_OVER } from './control-meter.ts'
 import { collectDemand, demandOf, surplusOf } from './demand-collector.ts'
 import { RttProber } from './rtt-prober.ts'
@@ -156,6 +157,24 @@ describe('VoterPlaces', () => {
     cluster.moveLeader('us-east')
     await seen('us-east')
     expect(changes).toBe(1)
+    stop.abort()
+    await ended
+  })
+
+  it('asks seldom while no commit waits for a new leader', async () => {
+    await using cluster = new MemoryCluster()
+    await using store = new MemoryStore(cluster)
+    const [clock, stop, asked] = [new ManualClock(), new AbortController(), vi.spyOn(store, 'status')]
+    const voters = new VoterPlaces(store, clock, silentLogger)
+    const ended = voters.run(stop.signal)
+    const askedIn10s = async (): Promise<number> => {
+      asked.mockClear()
+      for (let ms = 0; ms < 10_000; ms += 250) await clock.advance(250)
+      return asked.mock.calls.length
+    }
+    expect(await askedIn10s()).toBeLessThanOrEqual(6)
+    voters.onLeaderChange(() => {})
+    expect(await askedIn10s()).toBeGreaterThan(30)
     stop.abort()
     await ended
   })

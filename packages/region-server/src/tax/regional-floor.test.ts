@@ -21,7 +21,7 @@ async function measured(readsMs: readonly (number | undefined)[], fsyncsMs: read
         const tookMs = readsMs[reads++ % readsMs.length]
         if (tookMs === undefined) throw new MeridianError('UNAVAILABLE', 'away')
         await clock.sleep(tookMs)
-        return { records: [], revision: cluster.revision }
+        return { records: [], revision: cluster.revision, raftTerm: 1n }
       },
     },
   }) as MemoryStore

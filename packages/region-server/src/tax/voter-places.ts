@@ -2,8 +2,10 @@ import type { Clock, Logger } from '@meridian/loop'
 import type { Store } from '@meridian/store'
 import { isMeridianError } from '@meridian/topology'
 
-/** A new leader is noticed at most this late, ms. Commits that the old leader dropped wait until then. */
+/** While somebody listens, a new leader is noticed at most this late, ms. Commits that the old leader dropped wait until then. */
 const LEADER_EVERY_MS = 250
+/** The same while nobody listens. */
+const IDLE_EVERY_MS = 2000
 /** The members of G rarely change. */
 const MEMBERS_EVERY_MS = 30_000
 
@@ -54,6 +56,10 @@ export class VoterPlaces {
     if (isAnother) for (const listener of this.#listeners) listener()
   }
 
+  #mayRest(restedMs: number): boolean {
+    return this.#leader !== undefined && this.#listeners.size === 0 && restedMs < IDLE_EVERY_MS
+  }
+
   /** Asks the cluster again. @throws MeridianError UNAVAILABLE */
   async refresh(signal: AbortSignal): Promise<void> {
     const members = await this.#store.members(signal)
@@ -69,6 +75,7 @@ export class VoterPlaces {
   async run(signal: AbortSignal): Promise<void> {
     let refreshedMs = Number.NEGATIVE_INFINITY
     while (!signal.aborted) {
+      const askedMs = this.#clock.nowMs()
       try {
         if (this.#clock.nowMs() - refreshedMs > MEMBERS_EVERY_MS) {
           await this.refresh(signal)
@@ -82,7 +89,8 @@ export class VoterPlaces {
         if (!isMeridianError(error)) throw error
         this.#log.debug({ err: error }, 'leader of the global tier not seen')
       }
-      await this.#clock.sleep(LEADER_EVERY_MS, signal).catch(() => {})
+      do await this.#clock.sleep(LEADER_EVERY_MS, signal).catch(() => {})
+      while (!signal.aborted && this.#mayRest(this.#clock.nowMs() - askedMs))
     }
   }
 }

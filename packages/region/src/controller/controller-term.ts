@@ -303,8 +303,8 @@ export class ControllerTerm implements AsyncDisposable {
   async #look(signal: AbortSignal): Promise<boolean> {
     this.#changed = false
     const { store, clock } = this.#options
-    const { raftTerm } = await store.status(signal)
-    const stored = await store.get(RENEWALS_KEY, { signal })
+    const { records, raftTerm } = await store.list(RENEWALS_KEY, { signal })
+    const stored = records.find(({ key }) => key === RENEWALS_KEY)
     const unreadable = new UnreadableRecords()
     const renewals = unreadable.read(RENEWALS_KEY, stored?.value, decodeRenewals)
     const [why] = unreadable.reasons.values()

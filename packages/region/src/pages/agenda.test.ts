@@ -29,12 +29,12 @@ it('shards get new leaders although the global tier changes during every round',
   const { rig, server } = await opened()
   await using _ = rig
   const { store, view } = server
-  const status = store.status.bind(store)
+  const list = store.list.bind(store)
   let changes = 0
-  vi.spyOn(store, 'status').mockImplementation(async (signal) => {
+  vi.spyOn(store, 'list').mockImplementation(async (prefix, options) => {
     await rig.clock.sleep(50)
     rig.ranges.want(rangeId(1), { leaderZones: [`z${(changes += 1)}` as never] })
-    return status(signal)
+    return list(prefix, options)
   })
   const leaders = () =>
     [...view.pages.values()].flatMap(({ page }) =>

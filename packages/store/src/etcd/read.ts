@@ -39,7 +39,7 @@ export async function listRecords(
     revision ??= revisionOf(page.header.revision)
     for (const kv of page.kvs) records.push(recordOf(kv))
     const last = page.kvs.at(-1)
-    if (!page.more || last === undefined) return { records, revision }
+    if (!page.more || last === undefined) return { records, revision, raftTerm: BigInt(page.header.raft_term) }
     key = Buffer.concat([last.key, Buffer.of(0)])
   }
 }

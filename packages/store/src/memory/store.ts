@@ -49,7 +49,8 @@ export class MemoryStore implements Store {
       () => {
         const history = this.#cluster.settled()
         const revision = options.revision ?? history.revision
-        return { records: history.list(prefix, revision), revision }
+        const { raftTerm } = this.#cluster.statusOf(this.#cluster.nearest)
+        return { records: history.list(prefix, revision), revision, raftTerm }
       },
       options.signal,
     )

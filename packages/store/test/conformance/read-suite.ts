@@ -33,7 +33,8 @@ export function readSuite(context: SuiteContext): void {
       const listing = await store.list(`${prefix}in/`)
       expect(listing.revision).toBe(revision)
       expect(listing.records.map(({ key }) => key)).toEqual(names.toSorted())
-      expect(await store.list(`${prefix}in/none`)).toEqual({ records: [], revision })
+      const { raftTerm } = await store.status()
+      expect(await store.list(`${prefix}in/none`)).toEqual({ records: [], revision, raftTerm })
     })
 
     it('lists records at a past revision', async () => {
