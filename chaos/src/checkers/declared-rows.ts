@@ -16,12 +16,15 @@ import { shardPartsOf } from './shard-parts.ts'
 export function checkDeclaredRows(history: readonly HistoryEvent[]): Verdict {
   const findings = new Findings()
   const reports = eventsOf(history, 'quarantine.report')
+  const { rangeAt, withParts } = shardPartsOf(history)
+  // A write belongs to the part that has its key in the end, also if the shard was cut after the report.
   const reported = new Map(
-    reports.flatMap(({ shard, entries }) => entries.map((entry) => [`${shard} ${nameOfRequest(entry)}`, entry.idx])),
+    reports.flatMap(({ shard, entries }) =>
+      withParts(shard).flatMap((part) => entries.map((entry) => [`${part} ${nameOfRequest(entry)}`, entry.idx])),
+    ),
   )
   const taken = wasTaken(history)
   const state = new FinalState(history)
-  const { rangeAt } = shardPartsOf(history)
   const acknowledged = operationsOf(history)
     .filter(isAnswered)
     .filter(({ tier, f }) => tier === 'data' && f === 'write')

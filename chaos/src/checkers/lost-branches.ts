@@ -79,7 +79,7 @@ function reportedBeginnings(
   taken: ReadonlySet<string>,
 ): ReadonlyMap<string, readonly Beginning[]> {
   const beginnings = new Map<string, readonly Beginning[]>()
-  const { rangeAt } = shardPartsOf(history)
+  const { rangeAt, withParts } = shardPartsOf(history)
   for (const { shard, gen, entries } of eventsOf(history, 'quarantine.report')) {
     const range = String(rangeAt(shard, BigInt(gen)))
     const generation = [...taken]
@@ -87,8 +87,9 @@ function reportedBeginnings(
       .filter((each) => each > BigInt(gen))
       .toSorted((a, b) => Number(a - b))[0]
     if (generation === undefined) continue
-    const known = beginnings.get(shard) ?? []
-    beginnings.set(shard, [...known, ...entries.map(({ idx }) => ({ idx: BigInt(idx), generation }))].toSorted(byIndex))
+    const found = entries.map(({ idx }) => ({ idx: BigInt(idx), generation }))
+    for (const part of withParts(shard))
+      beginnings.set(part, [...(beginnings.get(part) ?? []), ...found].toSorted(byIndex))
   }
   return beginnings
 }

@@ -103,7 +103,7 @@ export class RecordedClient implements AsyncDisposable {
       kind: 'req.inv',
       ...request,
       tier: 'data',
-      // Shards of the demo are never split, so a key keeps its shard.
+      // If the shard is cut meanwhile, the checkers find the part that has the key.
       shard: route.ok ? route.route.shardId : '',
       key: `${keyspace}/${formatKey(key)}`,
       f: 'read',
@@ -190,7 +190,7 @@ export class RecordedClient implements AsyncDisposable {
         status,
         session: settled?.identity.session ?? '',
         sequence: settled?.identity.sequence.toString() ?? '',
-        // Shards of the demo are never split, so the first shard of the write is the one that answered.
+        // The shard that the write was first sent to. If it is cut, the checkers find the part that has the key.
         shard: ok ? shardOf(settled?.identity.session ?? '') : '',
         index: ok ? outcome.index.toString() : '',
         token: ok && settled?.token !== undefined ? formatToken(settled.token) : '',
