@@ -91,7 +91,7 @@ function chart(id: string, title: string, unit: string, bars: readonly Bar[], ma
   const description = bars.map(({ label, value }) => `${label}: ${figure(value)} ${unit}`).join('; ')
   const drawn = picture({ id, title, description, width: WIDTH, height }, [
     ...bars.flatMap(({ label, value, isOurs }, row) => [
-      textAt(LABELS - 8, ROW * row + 18, label, { look: 'end soft', charsMax: 27 }),
+      textAt(LABELS - 8, ROW * row + 18, label, { look: 'end soft', charsMax: 25 }),
       rectAt(isOurs ? 'meridian' : 'path', {
         x: LABELS,
         y: ROW * row + 5,
