@@ -1,4 +1,5 @@
 import type { Clock } from '@meridian/loop'
+import { MeridianError } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import { measureLatencyTax } from './latency-tax.ts'
 import type { TaxClient } from './latency-tax.ts'
@@ -84,6 +85,21 @@ describe('the latency tax', () => {
     expect(places.map((place) => place.leader)).toEqual(['b', 'a', 'c'])
     expect(places[0]).toEqual({ leader: 'b', meanFloorMs: 20, meanOperationMs: 22, worstOperationMs: 32 })
     expect(cells.map(taxRatio).every((ratio) => ratio > 1)).toBe(true)
+  })
+
+  it('tries a dropped commit again, but not for ever', async () => {
+    const { clock, moveLeader, clients } = world()
+    const signal = new AbortController().signal
+    const measure = (dropped: number) => {
+      const dropping = clients.map((client): TaxClient => ({
+        ...client,
+        commitRaw: (each) =>
+          dropped-- > 0 ? Promise.reject(new MeridianError('UNAVAILABLE', 'no leader')) : client.commitRaw(each),
+      }))
+      return measureLatencyTax({ clients: dropping, leaders: ['b'], moveLeader, floorMs, samples: 1, clock, signal })
+    }
+    expect((await measure(3)).cells.map(({ rawMs }) => rawMs.p50)).toEqual([20, 10, 30])
+    await expect(measure(Infinity)).rejects.toThrow('no leader')
   })
 
   it('stops at an abort before the leader is moved again', async () => {

@@ -1,6 +1,10 @@
 import type { Clock } from '@meridian/loop'
+import { isMeridianError } from '@meridian/topology'
 import { distributionOf } from './distribution.ts'
 import type { Distribution } from './distribution.ts'
+
+const TRIES_MAX = 20
+const RETRY_MS = 250
 
 /** A client in one region that can make the global tier commit something. */
 export interface TaxClient {
@@ -50,18 +54,27 @@ export async function measureLatencyTax(options: TaxOptions): Promise<LatencyTax
   const { clients, leaders, clock, signal } = options
   const cells: TaxCell[] = []
   const moves: { leader: string; tookMs: number }[] = []
+  // While the leader moves, etcd drops proposals. Such an attempt is no sample.
   const timed = async (work: (signal: AbortSignal) => Promise<void>): Promise<number> => {
-    const begunMs = clock.nowMs()
-    await work(signal)
-    return clock.nowMs() - begunMs
+    for (let tries = 1; ; tries += 1) {
+      const begunMs = clock.nowMs()
+      try {
+        await work(signal)
+        return clock.nowMs() - begunMs
+      } catch (error) {
+        const isDropped = isMeridianError(error, 'UNAVAILABLE') || isMeridianError(error, 'OUTCOME_UNKNOWN')
+        if (!isDropped || tries === TRIES_MAX) throw error
+      }
+      await clock.sleep(RETRY_MS, signal)
+    }
   }
   for (const leader of leaders) {
     signal.throwIfAborted()
     moves.push({ leader, tookMs: await options.moveLeader(leader, signal) })
     for (const client of clients) {
       // First opens the connections, including the new leader's streams to its followers.
-      await client.operate(signal)
-      await client.commitRaw(signal)
+      await timed((each) => client.operate(each))
+      await timed((each) => client.commitRaw(each))
       const operationMs: number[] = []
       const rawMs: number[] = []
       for (let sample = 0; sample < options.samples; sample += 1) {
