@@ -145,10 +145,13 @@ export class AssignmentBook {
     return digest
   }
 
-  /** The shards that changed for a node since it had this digest. Undefined: that is not known, and it needs `all`. */
-  missed(node: NodeId, held: bigint): ChangedShards | undefined {
-    const digest = held === 0n ? 0n : this.digest(node)
-    if (digest === 0n) return undefined
+  /**
+   * The shards that changed for a node since its digest was `held`. Undefined: that is not known, and it needs `all`.
+   *
+   * @param digest its `digest` now
+   */
+  missed(node: NodeId, digest: bigint, held: bigint): ChangedShards | undefined {
+    if (digest === 0n || held === 0n) return undefined
     const pages = Array.from(this.#sources.view.pagesOf(node), ({ rangeId }) => rangeId)
     return this.#history.missed(node, pages, digest, held)
   }

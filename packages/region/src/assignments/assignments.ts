@@ -111,7 +111,7 @@ export class Assignments {
           () => this.#turn(book, follower, isFirst ? digest : undefined),
           ({ changed }) => changed.length + MESSAGE_COST,
           // A node that already serves needs little work, and could lose its lease while it waits behind new streams.
-          !isFirst || book.missed(node, digest) !== undefined,
+          !isFirst || book.missed(node, book.digest(node), digest) !== undefined,
         )
         if (signal.aborted) return
         yield* batchOf(turn)
@@ -127,7 +127,7 @@ export class Assignments {
   #turn(book: AssignmentBook, follower: Follower, held: bigint | undefined): Turn {
     const { node, changes, trace } = follower
     const digest = book.digest(node)
-    const shards = held === undefined ? changes : book.missed(node, held)
+    const shards = held === undefined ? changes : book.missed(node, digest, held)
     const complete = shards === undefined
     const told = complete ? { changed: book.all(node), removed: [] } : book.changed(node, shards)
     changes.clear()
