@@ -45,7 +45,6 @@ const PER_OPERATION_MAX = 40
 const OPENINGS_CONCURRENT = 6
 const RETRY_MS = 200
 const TRIES_MAX = 50
-const LED_MS_MAX = 180_000
 
 /** A world of three regions with one client in each, and its preparation. */
 export class OutageWorld implements AsyncDisposable {
@@ -130,10 +129,10 @@ export class OutageWorld implements AsyncDisposable {
   }
 
   /** Waits until the leader of the global tier is in this region. There is none while it moves. */
-  ledFrom(region: string): Promise<void> {
+  ledFrom(region: string, waitMsMax: number): Promise<void> {
     const { clock, signal } = this.#options
     const isThere = async (): Promise<boolean> => (await globalLeader(this.world).catch(() => undefined)) === region
-    return waitUntil(`the global tier to be led from ${region}`, clock, LED_MS_MAX, signal, isThere)
+    return waitUntil(`the global tier to be led from ${region}`, clock, waitMsMax, signal, isThere)
   }
 
   operation(what: string): OperationId {

@@ -81,7 +81,7 @@ export async function runRegionLoss(options: RegionLossOptions): Promise<RegionL
   await waitUntil('writes before the loss', clock, TAKEN_MS_MAX, signal, () =>
     writer.servedSince(0).every((served) => served !== undefined),
   )
-  await world.ledFrom(leads)
+  await world.ledFrom(leads, TAKEN_MS_MAX)
   const lostMs = clock.nowMs()
   await Promise.all(
     world.world

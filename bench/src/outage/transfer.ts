@@ -62,7 +62,7 @@ export async function runTransfer(
   await world.createRanges(home.id, next.id, 1, SHARDS)
   const client = world.client(home.id)
   await client.control.preferLeader(regionId(home.id), { signal })
-  await world.ledFrom(home.id)
+  await world.ledFrom(home.id, TRANSFER_MS_MAX)
   const voters = world.world.regions.map(({ id }) => id)
   const rtt = (a: string, b: string): number => (a === b ? 0 : world.world.matrix.rttMs(a, b))
   const floorMs = (target: string): number => rtt(home.id, next.id) / 2 + commitFloorMs(target, home.id, voters, rtt)
