@@ -32,3 +32,26 @@ it('an answer of the old owner after an answer of the new one is found, from any
 it('a run without a change of owner has no verdict', () => {
   expect(checkAnswersInTurn(history('a g2.e1 1-2', 'b g2.e2 4-6'))).toMatchObject({ verdict: 'unknown' })
 })
+
+it('a read that began without a route belongs to the shard that answered it', () => {
+  const read = (shard: string, token: string, t: number): HistoryEvent[] => {
+    const request = { proc: 'c', pinc: 1, act: '', client: 'c', cseq: `read-${t}`, value: '' }
+    const call = {
+      tier: 'data',
+      shard: '',
+      key: `k/${shard}`,
+      f: 'read',
+      mode: 'quorum',
+      expected: '',
+      op: '',
+    } as const
+    return [
+      { ...request, ...call, kind: 'req.inv', t, seq: t },
+      { ...request, kind: 'req.ok', t: t + 1, seq: t + 1, shard, idx: '1', token, duplicate: false },
+    ]
+  }
+  const writes = history('a g2.e1 1-2', 'b g3.e1 4-6')
+  const ofOthers = [...read('2.0', 'g3.e2', 10), ...read('3.0', 'g3.e1', 20)]
+  expect(checkAnswersInTurn([...writes, ...ofOthers])).toMatchObject({ verdict: 'valid' })
+  expect(checkAnswersInTurn([...writes, ...read('1.0', 'g2.e1', 10)])).toMatchObject({ verdict: 'invalid' })
+})

@@ -78,6 +78,7 @@ function requestsOf(history: readonly HistoryEvent[]): Operation[] {
       const value = f === 'read' ? end.value : call.value
       return {
         ...same,
+        shard: shard === '' ? (end.shard ?? '') : shard,
         value,
         returnedAt,
         status: 'ok',

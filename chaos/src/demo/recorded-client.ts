@@ -122,6 +122,7 @@ export class RecordedClient implements AsyncDisposable {
         value: row === undefined ? '' : valueMark(row.value),
         idx: seen.index.toString(),
         token: formatToken(seen.token),
+        shard: seen.shard,
         duplicate: false,
       })
       return row

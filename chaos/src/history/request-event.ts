@@ -18,7 +18,7 @@ export interface RequestInvokedEvent {
   readonly client: string
   readonly cseq: string
   readonly tier: RequestTier
-  /** For `data`, the shard. For `meta`, the store of the record: `g` or a region. */
+  /** For `data`, the shard; empty if the key had no route. For `meta`, the store of the record: `g` or a region. */
   readonly shard: string
   /** The register: `<keyspace>/<key>`, or a record's name. */
   readonly key: string
@@ -56,6 +56,8 @@ export interface RequestOkEvent {
   readonly idx: string
   /** The token of the answer. Empty for metadata. */
   readonly token: string
+  /** The shard that answered. It counts if the request began without a route. */
+  readonly shard?: string
   /** An earlier attempt was already applied. So the token may be later than that of the entry. */
   readonly duplicate: boolean
   /** Of a `stale` read: it claims to have every write that was acknowledged before this `t`. Absent: not known. */

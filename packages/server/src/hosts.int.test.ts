@@ -150,7 +150,8 @@ describe.skipIf(forbidden !== '')(`regions on hosts of their own${forbidden}`, {
     const tookNs = now() - healed
     say(`healed: writes of the region everywhere after ${(tookNs / 1e9).toFixed(1)} s, wanted within 3 s`)
     expect(tookNs).toBeLessThan(HEALED_NS_MAX)
-    expect(checkAnswersInTurn(history())).toMatchObject({ verdict: 'valid' })
+    const { verdict, why } = checkAnswersInTurn(history())
+    expect(verdict, why).toBe('valid')
   })
 
   it('every acknowledged write can be read, or is reported by the region that lost it', async () => {
