@@ -1,10 +1,9 @@
 import type { Clock } from '@meridian/loop'
-import { isMeridianError } from '@meridian/topology'
 import { distributionOf } from './distribution.ts'
 import type { Distribution } from './distribution.ts'
+import { repeated } from './repeated.ts'
 
-const TRIES_MAX = 20
-const RETRY_MS = 250
+const REPEATS = { triesMax: 20, pauseMs: 250 }
 
 /** A client in one region that can make the global tier commit something. */
 export interface TaxClient {
@@ -54,20 +53,13 @@ export async function measureLatencyTax(options: TaxOptions): Promise<LatencyTax
   const { clients, leaders, clock, signal } = options
   const cells: TaxCell[] = []
   const moves: { leader: string; tookMs: number }[] = []
-  // While the leader moves, etcd drops proposals. Such an attempt is no sample.
-  const timed = async (work: (signal: AbortSignal) => Promise<void>): Promise<number> => {
-    for (let tries = 1; ; tries += 1) {
+  // An attempt that was dropped is no sample.
+  const timed = (work: (signal: AbortSignal) => Promise<void>): Promise<number> =>
+    repeated(REPEATS, clock, signal, async () => {
       const begunMs = clock.nowMs()
-      try {
-        await work(signal)
-        return clock.nowMs() - begunMs
-      } catch (error) {
-        const isDropped = isMeridianError(error, 'UNAVAILABLE') || isMeridianError(error, 'OUTCOME_UNKNOWN')
-        if (!isDropped || tries === TRIES_MAX) throw error
-      }
-      await clock.sleep(RETRY_MS, signal)
-    }
-  }
+      await work(signal)
+      return clock.nowMs() - begunMs
+    })
   for (const leader of leaders) {
     signal.throwIfAborted()
     moves.push({ leader, tookMs: await options.moveLeader(leader, signal) })

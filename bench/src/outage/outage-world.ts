@@ -6,17 +6,10 @@ import { globalLeader, startWorld } from '@meridian/lab'
 import type { World, WorldBinaries, WorldProgress, WorldRegion } from '@meridian/lab'
 import { silentLogger } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
-import {
-  EMPTY_KEY,
-  isMeridianError,
-  keyOfText,
-  keyspaceName,
-  MeridianError,
-  operationId,
-  regionId,
-} from '@meridian/topology'
+import { EMPTY_KEY, keyOfText, keyspaceName, MeridianError, operationId, regionId } from '@meridian/topology'
 import type { Key, OperationId, RegionId } from '@meridian/topology'
 import { parse, stringify } from 'yaml'
+import { repeated } from '../repeated.ts'
 import { waitUntil } from './wait-until.ts'
 
 /** Options of every outage benchmark. */
@@ -43,8 +36,7 @@ export const KEYSPACE = keyspaceName('bench')
 const REGIONS = 3
 const PER_OPERATION_MAX = 40
 const OPENINGS_CONCURRENT = 6
-const RETRY_MS = 200
-const TRIES_MAX = 50
+const REPEATS = { triesMax: 50, pauseMs: 200 }
 
 /** A world of three regions with one client in each, and its preparation. */
 export class OutageWorld implements AsyncDisposable {
@@ -169,18 +161,10 @@ export class OutageWorld implements AsyncDisposable {
     await Promise.all(Array.from({ length: OPENINGS_CONCURRENT }, open))
   }
 
-  async #once<T>(what: string, call: (id: OperationId) => Promise<T>): Promise<T> {
+  #once<T>(what: string, call: (id: OperationId) => Promise<T>): Promise<T> {
     const id = this.operation(what)
     const { clock, signal } = this.#options
-    for (let tries = 1; ; tries += 1) {
-      try {
-        return await call(id)
-      } catch (error) {
-        const again = isMeridianError(error, 'OUTCOME_UNKNOWN') || isMeridianError(error, 'UNAVAILABLE')
-        if (!again || tries >= TRIES_MAX) throw error
-      }
-      await clock.sleep(RETRY_MS, signal)
-    }
+    return repeated(REPEATS, clock, signal, () => call(id))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
