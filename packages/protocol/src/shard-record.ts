@@ -1,6 +1,5 @@
-import { shardAt, shardEnd, shardToken } from '@meridian/topology'
+import { packedOf } from '@meridian/topology'
 import type { NodeId, NodeRecord, Page, RegionId } from '@meridian/topology'
-import { toWireToken } from './mapping.ts'
 import type { ShardRecord } from './gen/meridian/topology/v1/topology.ts'
 
 /**
@@ -13,7 +12,8 @@ export function shardRecordOf(
   region: RegionId,
   nodes: Pick<ReadonlyMap<NodeId, NodeRecord>, 'get'>,
 ): ShardRecord {
-  const shard = shardAt(page, index)
+  const packed = packedOf(page)
+  const shard = packed.placement(index)
   const replica = (nodeId: NodeId): { nodeId: NodeId; address: string } => ({
     nodeId,
     address: nodes.get(nodeId)?.address ?? '',
@@ -21,12 +21,12 @@ export function shardRecordOf(
   const { change } = shard
   const leader = shard.status === 'assigned' ? shard.leader : undefined
   return {
-    shardId: shard.shardId,
+    shardId: packed.shardId(index),
     rangeId: page.rangeId,
     keyspace: page.keyspace,
-    start: Buffer.from(shard.start, 'latin1'),
-    end: Buffer.from(shardEnd(page, index), 'latin1'),
-    token: toWireToken(shardToken(page, shard)),
+    start: packed.startBytes(index),
+    end: packed.startBytes(index + 1),
+    token: { generation: page.generation, epoch: shard.epoch },
     region,
     leader: leader ?? '',
     leaderAddress: leader === undefined ? '' : (nodes.get(leader)?.address ?? ''),

@@ -62,12 +62,31 @@ test('a packed page gives the same answers as its objects', () => {
   )
 })
 
+test('starts may be read in any order, and from several pages in turn', () => {
+  const reads = fc.array(fc.tuple(fc.boolean(), fc.integer({ min: -3, max: 3 })), { minLength: 30 })
+  fc.assert(
+    fc.property(crowdedPage, crowdedPage, reads, (one, other, steps) => {
+      const [first, second] = [one, other].map((page) => ({
+        packed: new PackedPage(encodePage(page)),
+        bounds: [...page.shards.map(({ start }) => start), page.end],
+      }))
+      let place = 0
+      for (const [isFirst, step] of steps) {
+        const { packed, bounds } = (isFirst ? first : second) ?? expect.unreachable()
+        place = Math.abs(place + step) % bounds.length
+        expect(packed.startBytes(place).toString('latin1')).toBe(bounds[place])
+      }
+    }),
+  )
+})
+
 test('the facts that are read from the bytes are those of the objects', () => {
   fc.assert(
     fc.property(fc.oneof(anyPage, crowdedPage), (page) => {
       const { held, leaders, leaderless, replicaCounts } = factsOf(page)
       const without = page.shards.filter(({ status }) => status === 'leaderless')
-      expect([leaderless, leaderlessShards(page)]).toEqual([without.length, without])
+      expect(leaderless).toBe(without.length)
+      expect(leaderlessShards(page)).toEqual(without.map(({ shardId: id, replicas }) => ({ shardId: id, replicas })))
       expect(replicaCounts).toEqual(new Set(page.shards.map(({ replicas }) => replicas.length)))
       expect(new Set(held.keys())).toEqual(new Set(page.shards.flatMap(nodesOfShard)))
       const lives = page.shards.flatMap((shard) =>

@@ -32,6 +32,8 @@ const NAMES = new PageInput()
 const SHARD = new StoredShard()
 const SHARED = new Uint16Array(SHARDS_PER_PAGE_MAX)
 const KEY = Buffer.alloc(KEY_BYTES_MAX)
+/** The start that KEY holds. Shards are often read in order, and then only the end of a start is new. */
+const IN_KEY = { page: undefined as PackedPage | undefined, index: 0, length: 0 }
 const FNV_PRIME = 0x0100_0193
 const FLAGS = FLAG_ASSIGNED | FLAG_ID | FLAG_JOINING | FLAG_JOINT | FLAG_CUT
 
@@ -182,30 +184,36 @@ export class PackedPage {
 
   /** Puts the start of any shard but the first into KEY. @returns its length */
   #readStart(index: number): number {
+    const known = IN_KEY.page === this ? IN_KEY.index : -1
+    if (known === index) return IN_KEY.length
     const { shared, suffixAt, epochAt } = this.stored(index)
     const length = shared + epochAt - suffixAt
     // From the last byte to the first: each shard on the way has some of those that are still missing.
     let missing = length
-    for (let from = index; from > 0; from = this.#sharesLess(from)) {
+    for (let from = index; from > 0 && missing > 0; from = this.#sharesLess(from)) {
       const own = this.stored(from)
       for (; missing > own.shared; missing -= 1)
         KEY[missing - 1] = this.bytes[own.suffixAt + missing - 1 - own.shared] ?? 0
+      if (known === index - 1) missing = 0
     }
     for (let at = 0; at < missing; at += 1) KEY[at] = this.start.charCodeAt(at)
+    IN_KEY.page = this
+    IN_KEY.index = index
+    IN_KEY.length = length
     return length
   }
 
   /** The starts of all shards. */
   starts(): Key[] {
-    const { bytes } = this
-    const starts = [this.start]
-    KEY.write(this.start, 'latin1')
-    for (let index = 1; index < this.count; index += 1) {
-      const { shared, suffixAt, epochAt } = this.stored(index)
-      for (let at = suffixAt; at < epochAt; at += 1) KEY[shared + at - suffixAt] = bytes[at] ?? 0
-      starts.push(KEY.toString('latin1', 0, shared + epochAt - suffixAt) as Key)
-    }
-    return starts
+    return Array.from({ length: this.count }, (_, index) => this.startOf(index))
+  }
+
+  /** The bytes of `startOf`, in a new buffer. For `count`, those of the page's end. */
+  startBytes(index: number): Buffer {
+    if (index === 0 || index === this.count) return Buffer.from(index === 0 ? this.start : this.end, 'latin1')
+    const bytes = Buffer.allocUnsafe(this.#readStart(index))
+    for (let at = 0; at < bytes.length; at += 1) bytes[at] = KEY[at] ?? 0
+    return bytes
   }
 
   endOf(index: number): Key {

@@ -143,12 +143,13 @@ export function leaderAt(page: Page, index: number): NodeId | undefined {
   return packed.leaderIndex(index) < 0 ? undefined : packed.node(packed.leaderIndex(index))
 }
 
-/** The shards of the page that have no leader, in key order. */
-export function leaderlessShards(page: Page): Shard[] {
+/** The shards of the page that have no leader, in key order. It does not read their starts. */
+export function leaderlessShards(page: Page): Pick<Shard, 'shardId' | 'replicas'>[] {
   const packed = packedOf(page)
-  const shards: Shard[] = []
+  const shards: Pick<Shard, 'shardId' | 'replicas'>[] = []
   for (let index = 0, left = factsOf(page).leaderless; left > shards.length; index += 1)
-    if (packed.leaderIndex(index) < 0) shards.push(shardAt(page, index))
+    if (packed.leaderIndex(index) < 0)
+      shards.push({ shardId: packed.shardId(index), replicas: packed.placement(index).replicas })
   return shards
 }
 

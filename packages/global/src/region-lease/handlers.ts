@@ -24,7 +24,11 @@ export function confirmationHandlers(
       const { remainingMs, confirmed } = parts().agent.confirm(asked)
       return Promise.resolve({
         remainingMs: Math.floor(remainingMs),
-        confirmed: confirmed.map((pair) => ({ ...pair, remainingMs: Math.floor(pair.remainingMs) })),
+        confirmed: confirmed.map((pair) => ({
+          rangeId: pair.rangeId,
+          generation: pair.generation,
+          remainingMs: Math.floor(pair.remainingMs),
+        })),
       })
     },
   }

@@ -160,17 +160,20 @@ export class RegionAgent {
     const remainingMs = this.#lease.remainingAtMs(nowMs, view.revision)
     // The promises cover only what the region owned at its last renewal.
     const promisedMs = this.#lease.isIncluded(view.revision) ? (moratorium?.remainingMs() ?? 0) : 0
-    const confirmed = pairs.flatMap((pair) => {
+    const store = view.regionStores.get(region)
+    const confirmed: ConfirmedRange[] = []
+    for (const pair of pairs) {
       const range = view.range(pair.rangeId)
-      if (range?.owner !== region || range.generation !== pair.generation) return []
+      if (range?.owner !== region || range.generation !== pair.generation) continue
       // The store that named the leaders of this range is lost. An operator may give up the range's data, so its
       // leaders must stop.
-      if (isLostRange(view.regionStores.get(region), range)) return []
+      if (isLostRange(store, range)) continue
       // No region takes such a range before its budget has run out since a renewal (SPEC G5).
-      const budgetMs = range.failover === 'manual' ? range.budgetMs : 0
-      const leftMs = Math.max(promisedMs, this.#lease.remainingAtMs(nowMs, view.revision, budgetMs))
-      return leftMs > 0 ? [{ rangeId: pair.rangeId, generation: pair.generation, remainingMs: leftMs }] : []
-    })
+      const ownMs =
+        range.failover === 'manual' ? this.#lease.remainingAtMs(nowMs, view.revision, range.budgetMs) : remainingMs
+      const leftMs = Math.max(promisedMs, ownMs)
+      if (leftMs > 0) confirmed.push({ rangeId: pair.rangeId, generation: pair.generation, remainingMs: leftMs })
+    }
     return { remainingMs, confirmed }
   }
 

@@ -10,7 +10,6 @@ import {
   RELEASE,
   sameShards,
   shardAt,
-  shardCount,
   shardsOn,
 } from '@meridian/topology'
 import type { NodeId, Page, RangeId, RegionId, Shard, ShardId, ShardPlacement } from '@meridian/topology'
@@ -123,11 +122,9 @@ export class AssignmentBook {
     const records: ShardRecord[] = []
     for (const page of this.#sources.view.pagesOf(node)) {
       const isSettled = this.#isSettled(page)
-      for (const place of placesOn(page, [node])) {
-        const shard = shardAt(page, place)
-        if (isSettled || this.#sources.view.locate(shard.shardId)?.stored.page === page)
-          records.push(this.#recordOf(page, place, shard))
-      }
+      for (const place of placesOn(page, [node]))
+        if (isSettled || this.#sources.view.locate(packedOf(page).shardId(place))?.stored.page === page)
+          records.push(this.#recordOf(page, place))
     }
     return records
   }
@@ -165,9 +162,10 @@ export class AssignmentBook {
     const removed: ShardId[] = []
     for (const id of shards) {
       // If two pages hold a shard, a split or merge is being adopted. Then the page of the higher generation counts.
-      const newest = this.#sources.view.shard(id)
-      if (newest === undefined || !nodesOfShard(newest.shard).includes(node)) removed.push(id)
-      else changed.push(this.#recordOf(newest.stored.page, newest.index, newest.shard))
+      const newest = this.#sources.view.locate(id)
+      if (newest !== undefined && nodesOfShard(packedOf(newest.stored.page).placement(newest.index)).includes(node))
+        changed.push(this.#recordOf(newest.stored.page, newest.index))
+      else removed.push(id)
     }
     return { changed, removed }
   }
@@ -182,7 +180,7 @@ export class AssignmentBook {
           changes.push({ shard: packed.shardId(place), nodes: [...nodesOfShard(shard), ...nodesOfShard(next)] })
       }
       for (const { shard, nodes } of changes) this.#tell(shard, nodes)
-      this.#history.add(after.rangeId, this.#knownDigestOf(before) ^ this.#knownDigestOf(after), changes)
+      this.#history.add(after.rangeId, () => this.#knownDigestOf(before) ^ this.#knownDigestOf(after), changes)
     } else
       for (const page of [before, after])
         if (page !== undefined) for (const shard of page.shards) this.#note(page, shard)
@@ -287,7 +285,7 @@ export class AssignmentBook {
     return taken
   }
 
-  #recordOf(page: Page, index: number, shard: Shard): ShardRecord {
+  #recordOf(page: Page, index: number): ShardRecord {
     const { view, region, ranges, others } = this.#sources
     const record = shardRecordOf(page, index, region, { get: (id) => view.nodes.get(id)?.node })
     if (page.role === 'standby') {
@@ -297,7 +295,9 @@ export class AssignmentBook {
     }
     this.#followLearners(page)
     const away = others.standbyPages(page.rangeId).flatMap((standby) => learnersOf(page, index, standby))
-    if (!takenAway(ranges, region, page, shard)) return { ...record, learners: [...record.learners, ...away] }
+    const isTaken =
+      ranges.get(page.rangeId)?.generation !== page.generation && takenAway(ranges, region, page, shardAt(page, index))
+    if (!isTaken) return away.length === 0 ? record : { ...record, learners: [...record.learners, ...away] }
     // G has given the shard to another region, so no node here leads it, although the page still names a leader (R12).
     return { ...record, leader: '', leaderAddress: '', leaderNodeEpoch: 0n, learners: [] }
   }
@@ -334,12 +334,10 @@ function sameShard(a: ShardPlacement, b: ShardPlacement): boolean {
 }
 
 /** Shard `index` of `page` in the page of another region, if that page has the same generation. */
-function sameShardOf(page: Page, index: number, other: Page | undefined): Shard | undefined {
+function sameShardOf(page: Page, index: number, other: Page | undefined): ShardPlacement | undefined {
   if (other?.generation !== page.generation) return undefined
-  const id = shardAt(page, index).shardId
-  // Pages of one generation have the same shards in the same order.
-  const shard = index < shardCount(other) ? shardAt(other, index) : undefined
-  return shard?.shardId === id ? shard : other.shards.find(({ shardId }) => shardId === id)
+  const place = packedOf(other).indexOf(packedOf(page).shardId(index))
+  return place === undefined ? undefined : packedOf(other).placement(place)
 }
 
 /** The replicas with which a standby region follows the shard. Without its address, a replica cannot be fed yet. */

@@ -23,9 +23,11 @@ export class PageHistory {
   readonly #changes = new Map<RangeId, PageChange[]>()
   #order = 0
 
-  add(page: RangeId, digests: bigint, shards: readonly ShardChange[]): void {
+  /** @param digests see `PageChange`. It is not called for a change that is too large to keep. */
+  add(page: RangeId, digests: () => bigint, shards: readonly ShardChange[]): void {
+    if (shards.length > SHARDS_MAX) return this.forget(page)
     const changes = this.#changes.getOrInsert(page, [])
-    changes.push({ order: (this.#order += 1), digests, shards })
+    changes.push({ order: (this.#order += 1), digests: digests(), shards })
     let kept = changes.reduce((sum, change) => sum + weightOf(change), 0)
     for (let [oldest] = changes; oldest !== undefined && kept > SHARDS_MAX; [oldest] = changes) {
       kept -= weightOf(oldest)

@@ -59,7 +59,8 @@ export function nodeHandlers(
       const node = regionView.nodes.get(renewal.nodeId)?.node
       // The cluster version may have risen while the node registered: no commit can compare records of both tiers.
       if (node?.nodeEpoch === renewal.nodeEpoch) {
-        checkRelease({ ...reportedRelease(node), oldestFormat: 0 }, clusterVersion())
+        const { version, format } = reportedRelease(node)
+        checkRelease({ version, format, oldestFormat: 0 }, clusterVersion())
       }
       return controller.renew(renewal, call.signal)
     },

@@ -87,8 +87,21 @@ function signalOf(before: NodeWatch, node: NodeRecord, counter: bigint): NodeSig
   return counter === before.counter ? undefined : 'renewed'
 }
 
+/** Many rounds ask about the same watches, and nearly always no node is overdue. */
+const oldest = new WeakMap<NodeWatches, number>()
+
+/** Start of the longest silence of a node that is counted. Infinity if there is none. */
+function oldestMs(watches: NodeWatches): number {
+  return oldest.getOrInsertComputed(watches, () => {
+    let ms = Infinity
+    for (const { phase, sinceMs } of watches.values()) if (phase === 'counting' && sinceMs < ms) ms = sinceMs
+    return ms
+  })
+}
+
 /** Up nodes whose counter has not moved for `waitMs`, longest silence first. */
 export function overdue(watches: NodeWatches, nowMs: number, waitMs: number): NodeId[] {
+  if (nowMs - oldestMs(watches) < waitMs) return []
   const silent: { readonly id: NodeId; readonly sinceMs: number }[] = []
   for (const [id, { phase, sinceMs }] of watches)
     if (phase === 'counting' && nowMs - sinceMs >= waitMs) silent.push({ id, sinceMs })
@@ -100,6 +113,8 @@ export function overdue(watches: NodeWatches, nowMs: number, waitMs: number): No
  * count.
  */
 export function overdueInMs(watches: NodeWatches, nowMs: number, waitMs: number): number {
+  const firstMs = oldestMs(watches) + waitMs - nowMs
+  if (firstMs > 0) return firstMs
   let nextMs = Infinity
   for (const { phase, sinceMs } of watches.values()) {
     const inMs = sinceMs + waitMs - nowMs

@@ -21,25 +21,33 @@ export function isForeign(index: PageIndex, page: Page): boolean {
 
 /** Whether `lead` would change this owner page. */
 export function needsLeaders(index: PageIndex, page: Page): boolean {
-  const { world, nodes } = index
-  if (deadLeaderships(index, page) > 0) return true
-  if (factsOf(page).leaderless === 0 || !index.isCurrent(page)) return false
-  return leaderlessShards(page).some(
-    ({ shardId, replicas }) => !world.isHeld(shardId) && replicas.some((node) => nodes.get(node)?.status === 'up'),
-  )
+  const { dead, vacant } = unled(index, page)
+  return dead > 0 || (index.isCurrent(page) && vacant.some((shard) => !index.world.isHeld(shard)))
+}
+
+/** The shards of an owner page that no live node leads. */
+interface Unled {
+  /** Number of shards whose leader is not up, or is in another life. */
+  readonly dead: number
+  /** Shards without a leader that have a replica that is up. */
+  readonly vacant: readonly ShardId[]
 }
 
 /** After a large failure, many rounds ask this of each page while no node changes. */
-const counted = new WeakMap<Page, { readonly nodes: PageIndex['nodes']; readonly dead: number }>()
+const known = new WeakMap<Page, Unled & { readonly nodes: PageIndex['nodes'] }>()
 
-/** Number of shards of the page whose leader is not up, or is in another life. */
-export function deadLeaderships(index: PageIndex, page: Page): number {
-  const known = counted.get(page)
-  if (known?.nodes === index.nodes) return known.dead
+export function unled(index: PageIndex, page: Page): Unled {
+  const { nodes } = index
+  const before = known.get(page)
+  if (before?.nodes === nodes) return before
   let dead = 0
   for (const life of factsOf(page).leaders) if (!index.isAlive(life)) dead += life.shards
-  counted.set(page, { nodes: index.nodes, dead })
-  return dead
+  const vacant = leaderlessShards(page)
+    .filter(({ replicas }) => replicas.some((node) => nodes.get(node)?.status === 'up'))
+    .map(({ shardId }) => shardId)
+  const found = { nodes, dead, vacant }
+  known.set(page, found)
+  return found
 }
 
 /**

@@ -1,10 +1,10 @@
-import { encodePage, leaderlessShards, shardCount } from '@meridian/topology'
+import { encodePage, shardCount } from '@meridian/topology'
 import type { MeridianError, Page, RangeId } from '@meridian/topology'
 import { relaidOut, settle } from './page-adoption.ts'
 import { Drain } from './page-drain.ts'
 import { familiesOf } from './page-families.ts'
 import type { Family } from './page-families.ts'
-import { changedShards, deadLeaderships, frozenAsG, isForeign, lead, needsLeaders } from './page-leaders.ts'
+import { changedShards, frozenAsG, isForeign, lead, needsLeaders, unled } from './page-leaders.ts'
 import { PAGE_PURPOSES, PageIndex } from './page-world.ts'
 import type { PagePlan, PageTxn, PageWorld } from './page-world.ts'
 import { RegionLimits } from '../region-timing.ts'
@@ -62,11 +62,9 @@ function byUrgency(index: PageIndex): readonly StoredPage[] {
   for (const stored of pages.values()) {
     const { page } = stored
     const frozen = frozenAsG(page, index.range(page.rangeId), rangesRevision) !== page
-    const isHandedOver =
-      leaderRequests.size > 0 &&
-      page.role === 'owner' &&
-      leaderlessShards(page).some(({ shardId }) => leaderRequests.has(shardId))
-    const urgency = frozen || isHandedOver ? Infinity : page.role === 'owner' ? deadLeaderships(index, page) : 0
+    const shards = page.role === 'owner' ? unled(index, page) : undefined
+    const isHandedOver = shards?.vacant.some((shard) => leaderRequests.has(shard)) === true
+    const urgency = frozen || isHandedOver ? Infinity : (shards?.dead ?? 0)
     if (urgency > 0) urgent.push({ stored, urgency })
     else rest.push(stored)
   }
