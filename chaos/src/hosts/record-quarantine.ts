@@ -12,7 +12,7 @@ export async function recordAllQuarantine(region: RegionClient, signal: AbortSig
     return routed.ok ? [routed.route.shardId] : []
   })
   const nodes = [...router.map.global.regions.keys()]
-    .flatMap((each) => [...router.map.region(each).nodes.values()])
+    .flatMap((each) => router.map.region(each).nodes.values())
     .filter(({ status }) => status === 'up')
     .map(({ address }) => address)
   await using pool = new ChannelPool({ tls })

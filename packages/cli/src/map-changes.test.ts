@@ -17,9 +17,9 @@ import {
   zoneId,
 } from '@meridian/topology'
 import type { NodeRecord, Page, RangeDescriptor } from '@meridian/topology'
-import { rangeSample } from '@meridian/topology/testing'
+import { packedSamples, rangeSample } from '@meridian/topology/testing'
 import { carriedOver, mapChanges } from './map-changes.ts'
-import { viewOf } from './map-view.ts'
+import { shardsOf, viewOf } from './map-view.ts'
 import type { MapView } from './map-view.ts'
 import { changeJson, changeLine } from './print/map-changes.ts'
 import { plain } from './print/paint.ts'
@@ -91,9 +91,9 @@ describe('the printed map', () => {
     const one = range(1, '', 'm')
     const two = range(2, 'm', '', { generation: generation(5) })
     const seen = await view([one, two], [page(one, 'n1', 1n), page({ ...two, generation: generation(4) }, 'n1', 1n)])
-    expect([...seen.shards.keys()]).toEqual(['1.0'])
+    expect([...seen.pages.keys()]).toEqual([1])
     expect(seen.unseen).toEqual([2])
-    expect(shardLines([...seen.shards.values()], layout)).toEqual([
+    expect(shardLines([...shardsOf(seen.pages.values())], layout)).toEqual([
       'shard  keyspace  start  end  region  leader  token  copies',
       '1.0    cities           m    us      n1      g1.e1       2',
     ])
@@ -123,6 +123,17 @@ describe('the changes between two maps', () => {
 
   it('are empty if the maps are equal', async () => {
     expect(told(await view([one], [page(one, 'n1', 1n)]), await view([one], [page(one, 'n1', 1n)]))).toEqual([])
+  })
+
+  it('are looked for only in the pages that changed', () => {
+    const { pages, unpacked } = packedSamples(8, [{ replicas: [nodeId('n1')] }])
+    const viewWith = (own: readonly Page[]): MapView => ({
+      ranges: new Map(),
+      pages: new Map(own.map((each) => [each.rangeId, { page: each, region: regionId('us'), addressOf: () => '' }])),
+      unseen: [],
+    })
+    expect(told(viewWith(pages), viewWith(pages.with(0, page(one, 'n2', 2n))))).toHaveLength(1)
+    expect(unpacked()).toBe(1)
   })
 
   it('show a new leader', async () => {

@@ -1,6 +1,7 @@
 import { sameReplication, tokensEqual } from '@meridian/topology'
 import type { NodeId, RangeDescriptor } from '@meridian/topology'
-import type { MapView, ShardView } from './map-view.ts'
+import { shardsOf } from './map-view.ts'
+import type { MapView, PageView, ShardView } from './map-view.ts'
 
 /** The differences between two reads of the map. */
 export type MapChange =
@@ -21,8 +22,9 @@ export function mapChanges(before: MapView, after: MapView): MapChange[] {
     if (old === undefined) changes.push({ kind: 'range-created', range })
     else if (old !== range && rangeDiffers(old, range)) changes.push({ kind: 'range-changed', before: old, range })
   }
-  for (const shard of after.shards.values()) {
-    const old = before.shards.get(shard.shardId)
+  const replaced = new Map(shardsOf(pagesOnlyIn(before, after)).map((shard) => [shard.shardId, shard]))
+  for (const shard of shardsOf(pagesOnlyIn(after, before))) {
+    const old = replaced.get(shard.shardId)
     if (old === undefined || old.leader !== shard.leader || !tokensEqual(old.token, shard.token)) {
       changes.push({ kind: 'leader-changed', before: old?.leader, shard })
     }
@@ -30,16 +32,17 @@ export function mapChanges(before: MapView, after: MapView): MapChange[] {
   return changes
 }
 
+const pagesOnlyIn = (one: MapView, other: MapView): Iterable<PageView> =>
+  one.pages.values().filter(({ page }) => other.pages.get(page.rangeId)?.page !== page)
+
 /**
- * `after`, with missing shards filled in from `before`. While a range changes, its shards are not known; when they
+ * `after`, with missing pages filled in from `before`. While a range changes, its shards are not known; when they
  * are known again, only real differences are reported.
  */
 export function carriedOver(before: MapView, after: MapView): MapView {
-  const shards = new Map(after.shards)
-  for (const shard of before.shards.values()) {
-    if (!shards.has(shard.shardId) && after.ranges.has(shard.rangeId)) shards.set(shard.shardId, shard)
-  }
-  return { ...after, shards }
+  const pages = new Map(after.pages)
+  for (const [id, page] of before.pages) if (!pages.has(id) && after.ranges.has(id)) pages.set(id, page)
+  return { ...after, pages }
 }
 
 function rangeDiffers(a: RangeDescriptor, b: RangeDescriptor): boolean {

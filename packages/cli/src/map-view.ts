@@ -1,6 +1,16 @@
 import type { MeridianClient } from '@meridian/client'
-import { rangeIsOpen, shardEnd, shardToken } from '@meridian/topology'
-import type { Key, KeyspaceName, NodeId, RangeDescriptor, RangeId, RegionId, ShardId, Token } from '@meridian/topology'
+import { MeridianError, packedOf, rangeIsOpen, shardAt, shardEnd, shardToken } from '@meridian/topology'
+import type {
+  Key,
+  KeyspaceName,
+  NodeId,
+  Page,
+  RangeDescriptor,
+  RangeId,
+  RegionId,
+  ShardId,
+  Token,
+} from '@meridian/topology'
 
 /** The map as a client follows it. */
 type RouteMap = MeridianClient['router']['map']
@@ -21,10 +31,17 @@ export interface ShardView {
   readonly replicas: readonly NodeId[]
 }
 
-/** Everything the map says at one moment. */
+/** The page under which a region leads a range. */
+export interface PageView {
+  readonly page: Page
+  readonly region: RegionId
+  readonly addressOf: (node: NodeId) => string | undefined
+}
+
+/** Everything the map says at one moment. The pages stay packed: a map may have a million shards. */
 export interface MapView {
   readonly ranges: ReadonlyMap<RangeId, RangeDescriptor>
-  readonly shards: ReadonlyMap<ShardId, ShardView>
+  readonly pages: ReadonlyMap<RangeId, PageView>
   /** Open ranges whose shards of this generation are not known yet: the range is changing. */
   readonly unseen: readonly RangeId[]
 }
@@ -32,31 +49,51 @@ export interface MapView {
 /** In order of keyspace and key. A page counts only under the generation of its range (SPEC T5). */
 export function viewOf(map: RouteMap, keyspace?: KeyspaceName): MapView {
   const ranges = new Map<RangeId, RangeDescriptor>()
-  const shards = new Map<ShardId, ShardView>()
+  const pages = new Map<RangeId, PageView>()
   const unseen: RangeId[] = []
   for (const range of map.global.ranges.list(keyspace)) {
     ranges.set(range.rangeId, range)
     const regional = map.region(range.owner)
     const page = regional.pages.get(range.rangeId)
-    if (page === undefined || page.role !== 'owner' || page.generation !== range.generation) {
-      if (rangeIsOpen(range)) unseen.push(range.rangeId)
-      continue
-    }
-    for (const [index, shard] of page.shards.entries()) {
-      const leader = shard.status === 'assigned' ? shard.leader : undefined
-      shards.set(shard.shardId, {
-        shardId: shard.shardId,
-        rangeId: range.rangeId,
-        keyspace: range.keyspace,
-        start: shard.start,
-        end: shardEnd(page, index),
-        region: range.owner,
-        token: shardToken(page, shard),
-        leader,
-        address: leader === undefined ? undefined : regional.nodes.get(leader)?.address,
-        replicas: shard.replicas,
-      })
-    }
+    if (page?.role === 'owner' && page.generation === range.generation)
+      pages.set(range.rangeId, { page, region: range.owner, addressOf: (node) => regional.nodes.get(node)?.address })
+    else if (rangeIsOpen(range)) unseen.push(range.rangeId)
   }
-  return { ranges, shards, unseen }
+  return { ranges, pages, unseen }
 }
+
+/** Unpacks the shards of these pages, one after the other. */
+export function* shardsOf(pages: Iterable<PageView>): Generator<ShardView, void> {
+  for (const view of pages)
+    for (let index = 0; index < packedOf(view.page).count; index += 1) yield shardIn(view, index)
+}
+
+/** @throws MeridianError SHARD_UNKNOWN */
+export function knownShard(map: RouteMap, id: ShardId): ShardView {
+  for (const view of viewOf(map).pages.values()) {
+    const index = packedOf(view.page).indexOf(id)
+    if (index !== undefined) return shardIn(view, index)
+  }
+  throw new MeridianError('SHARD_UNKNOWN', `the map has no shard ${id}`)
+}
+
+function shardIn({ page, region, addressOf }: PageView, index: number): ShardView {
+  const shard = shardAt(page, index)
+  const leader = shard.status === 'assigned' ? shard.leader : undefined
+  return {
+    shardId: shard.shardId,
+    rangeId: page.rangeId,
+    keyspace: page.keyspace,
+    start: shard.start,
+    end: shardEnd(page, index),
+    region,
+    token: shardToken(page, shard),
+    leader,
+    address: leader === undefined ? undefined : addressOf(leader),
+    replicas: shard.replicas,
+  }
+}
+
+/** How many shards the view has. */
+export const shardTotal = ({ pages }: MapView): number =>
+  pages.values().reduce((sum, { page }) => sum + packedOf(page).count, 0)

@@ -20,7 +20,10 @@ export async function quarantineIn(
 ): Promise<Quarantine> {
   const { map } = client.router
   const nodes = regions.flatMap((region) =>
-    [...map.region(region).nodes.values()].map(({ nodeId: node, address, duty }) => ({ region, node, address, duty })),
+    map
+      .region(region)
+      .nodes.values()
+      .map(({ nodeId: node, address, duty }) => ({ region, node, address, duty })),
   )
   const shards: QuarantinedShard[] = []
   const silent: SilentNode[] = []

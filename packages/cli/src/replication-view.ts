@@ -1,5 +1,5 @@
 import type { MeridianClient } from '@meridian/client'
-import { domainOf, rangeIsOpen, replicasOf } from '@meridian/topology'
+import { domainOf, packedOf, rangeIsOpen, replicasOf } from '@meridian/topology'
 import type { KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
 
 /** The replicas of a range in one region. */
@@ -46,12 +46,14 @@ function regionReplicas(
   wanted: number,
 ): RegionReplicas {
   const { pages, nodes } = map.region(region)
-  const known = new Set([...nodes.values()].map(({ zone }) => zone))
-  const zone = range.leaderZones?.find((each) => known.has(each))
+  const zone = range.leaderZones?.find((each) => nodes.values().some((node) => node.zone === each))
   const page = pages.get(range.rangeId)
-  const shards = page?.generation === range.generation ? page.shards : []
+  const packed = page?.generation === range.generation ? packedOf(page) : undefined
+  const shards = packed === undefined ? [] : Array.from({ length: packed.count }, (_, at) => packed.placement(at))
   const there = shards.map(({ replicas }) => replicas.filter((node) => nodes.get(node)?.status === 'up').length)
-  const placed = shards.map(({ replicas }) => replicas.flatMap((node) => nodes.get(node) ?? []))
+  const placed = (range.spread === undefined ? [] : shards).map(({ replicas }) =>
+    replicas.flatMap((node) => nodes.get(node) ?? []),
+  )
   return {
     region,
     role: region === range.owner ? 'owner' : 'standby',

@@ -46,6 +46,11 @@ export class Terminal {
 
   /** Lines for people; the text must be printable already. */
   print(...lines: readonly string[]): void {
+    this.#print(lines)
+  }
+
+  /** A long list cannot be spread into arguments. */
+  #print(lines: readonly string[]): void {
     this.#wipe()
     if (lines.length > 0) this.#sinks.stdout.write(`${lines.join('\n')}\n`)
   }
@@ -65,7 +70,7 @@ export class Terminal {
   /** Prints the document with --json, else the lines. */
   show(document: () => unknown, lines: () => readonly string[]): void {
     if (this.json) this.document(document())
-    else this.print(...lines())
+    else this.#print(lines())
   }
 
   /** Unchanged bytes; only for --raw. */

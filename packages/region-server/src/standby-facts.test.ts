@@ -1,7 +1,7 @@
 import type { OtherRegions } from '@meridian/region'
 import { nodeId, rangeId, regionId } from '@meridian/topology'
 import type { NodeRecord, Page } from '@meridian/topology'
-import { pageSample, rangeSample } from '@meridian/topology/testing'
+import { packedSamples, pageSample, rangeSample } from '@meridian/topology/testing'
 import { expect, test } from 'vitest'
 import { standbyFactsOf } from './standby-facts.ts'
 import type { StandbySources } from './standby-facts.ts'
@@ -76,4 +76,18 @@ test.each<[string, Page | undefined, Partial<StandbySources>, object]>([
 ])('a copy, when %s', (_, page, change, expected) => {
   expect(factsOf(EU, page, change), 'in the region of this server').toEqual(expected)
   expect(factsOf(US, page, change), 'in another region').toEqual(expected)
+})
+
+test('a takeover of many ranges reads the nodes once, and unpacks no page', () => {
+  const shard = { replicas: ['a', 'b', 'c'].map(nodeId) }
+  const { pages, unpacked } = packedSamples(8, [shard, shard], { role: 'standby' })
+  let reads = 0
+  const same = {
+    *[Symbol.iterator]() {
+      reads += 1
+      yield* nodes('ab')
+    },
+  }
+  for (const page of pages) expect(factsOf(US, page, { nodesOf: () => same })).toMatchObject({ stopped: 'all' })
+  expect([reads, unpacked()]).toEqual([1, 0])
 })

@@ -40,11 +40,10 @@ export function standbyFactsOf(
     const page = pageOf(range, region)
     const hasPage = page?.role === 'standby' && page.generation === globalView.range(range)?.generation
     const lag = lagEntries(range, region)
-    const nodes = [...(nodesOf(region) ?? [])]
+    const { down, isRoomy } = summaries.getOrInsertComputed(nodesOf(region) ?? [], summaryOf)
     // A node that is not known here may be up.
-    const down = new Set(nodes.flatMap(({ nodeId, status }) => (status === 'down' ? [nodeId] : [])))
-    const stopped = hasPage ? shardsStopped(page, (node) => !down.has(node)) : undefined
-    const strain = strainOf(nodes, region === own ? regionalAgeMs() : others.ageMs(region))
+    const stopped = hasPage && down.size > 0 ? shardsStopped(page, (node) => !down.has(node)) : undefined
+    const strain = strainOf(isRoomy, region === own ? regionalAgeMs() : others.ageMs(region))
     return {
       hasPage,
       ...(lag === undefined ? {} : { lagging: lag > LAG_ENTRIES_MAX }),
@@ -54,8 +53,17 @@ export function standbyFactsOf(
   }
 }
 
-/** Why another standby is preferred to a region with these nodes. */
-function strainOf(nodes: readonly NodeRecord[], ageMs: number | undefined): string | undefined {
+/** A takeover asks about each range. The nodes of a region are the same list until one of them changes. */
+const summaries = new WeakMap<Iterable<NodeRecord>, ReturnType<typeof summaryOf>>()
+
+function summaryOf(records: Iterable<NodeRecord>) {
+  const nodes = [...records]
+  const down = new Set(nodes.filter(({ status }) => status === 'down').map(({ nodeId }) => nodeId))
+  return { down, isRoomy: hasRoom(nodes) }
+}
+
+/** Why another standby is preferred to a region. */
+function strainOf(isRoomy: boolean, ageMs: number | undefined): string | undefined {
   if (ageMs === undefined || ageMs > UNHEARD_MS_MAX) return 'has told nothing for a while'
-  return hasRoom(nodes) ? undefined : 'has less than half of its capacity'
+  return isRoomy ? undefined : 'has less than half of its capacity'
 }

@@ -15,6 +15,7 @@ export class StoredNodes {
   readonly #nodes = new Map<NodeId, StoredNode>()
   /** Addresses that look-ups have asked for, by `nodeNumber`. */
   readonly #addresses: (string | undefined)[] = []
+  #records: readonly NodeRecord[] | undefined
 
   /** Undefined if there is none, or if this version cannot read it. */
   get(id: NodeId): NodeRecord | undefined {
@@ -24,12 +25,9 @@ export class StoredNodes {
     return stored.record ?? undefined
   }
 
-  /** All nodes that this version can read. */
-  *values(): Generator<NodeRecord> {
-    for (const id of this.#nodes.keys()) {
-      const node = this.get(id)
-      if (node !== undefined) yield node
-    }
+  /** All nodes that this version can read: the same list until a node changes. */
+  values(): readonly NodeRecord[] {
+    return (this.#records ??= [...this.#nodes.keys()].flatMap((id) => this.get(id) ?? []))
   }
 
   /** The address of the node with this number; undefined if there is none. */
@@ -56,6 +54,7 @@ export class StoredNodes {
     const before = this.#nodes.get(id)
     if (before !== undefined && bytes !== undefined && Buffer.compare(before.bytes, bytes) === 0) return false
     const address = this.get(id)?.address
+    this.#records = undefined
     if (before?.number !== undefined) this.#addresses[before.number] = undefined
     if (bytes === undefined) this.#nodes.delete(id)
     else this.#nodes.set(id, { bytes, record: undefined, number: undefined })

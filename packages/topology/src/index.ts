@@ -241,7 +241,15 @@ export type {
 export { isPartition } from './silence.ts'
 export { crowding, DEFAULT_SPREAD, domainOf, labelsComplaint, spreadOf } from './failure-domains.ts'
 export type { NodeLabels, Spread } from './failure-domains.ts'
-export { chooseLeader, chooseReplacement, chooseSurplus, LoadTally, nodesById, placeReplicas } from './placement.ts'
+export {
+  chooseLeader,
+  chooseReplacement,
+  chooseSurplus,
+  LoadTally,
+  nodesById,
+  placeReplicas,
+  shortlists,
+} from './placement.ts'
 export type { NodeLoad, NodeLoads } from './placement.ts'
 export { freezePage, heldShards, sameShards, standbyPage, thawPage } from './page-transitions.ts'
 export { adoptPages, failOver, handOver, openPage } from './shard-transitions.ts'

@@ -97,11 +97,11 @@ test('the facts that are read from the bytes are those of the objects', () => {
       for (const [node, count] of held) {
         const own = page.shards.filter((shard) => nodesOfShard(shard).includes(node))
         expect([count, shardsOn(page, [node])]).toEqual([own.length, own])
-        const ups = upCounts(page, new Set([node])).flatMap(({ there, all }) => Array<number>(all).fill(there))
+        const ups = upCounts(page, (each) => each !== node).flatMap(({ there, all }) => Array<number>(all).fill(there))
         expect(ups).toEqual(
           page.shards.map(({ replicas }) => replicas.filter((each) => each !== node).length).toSorted((a, b) => a - b),
         )
-        const stopped = upCounts(page, new Set([node])).reduce((sum, each) => sum + each.stopped, 0)
+        const stopped = upCounts(page, (each) => each !== node).reduce((sum, each) => sum + each.stopped, 0)
         expect(stopped).toBe(page.shards.filter((shard) => !hasQuorum(shard, (each) => each !== node)).length)
       }
     }),

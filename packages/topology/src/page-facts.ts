@@ -117,21 +117,38 @@ export interface UpCount {
   readonly joining: ShardId[]
 }
 
-/** It unpacks only shards in a joint change: while a zone is lost, a health check asks this of every page. */
-export function upCounts(page: Page, down: ReadonlySet<NodeId>): UpCount[] {
+/** The last answer for each page, and which of its nodes were up then. */
+const counted = new WeakMap<Page, { readonly up: string; readonly counts: readonly UpCount[] }>()
+
+/**
+ * While a zone is lost, repair, takeover and health checks ask this of every page again and again. So the shards are read only when
+ * a node of the page has gone down or come back.
+ */
+export function upCounts(page: Page, isUp: (node: NodeId) => boolean): readonly Readonly<UpCount>[] {
+  const packed = packedOf(page)
+  let up = ''
+  for (let node = 0; node < packed.nodeCount; node += 1) up += isUp(packed.node(node)) ? '1' : '0'
+  const before = counted.get(page)
+  if (before?.up === up) return before.counts
+  const counts = countUp(page, isUp)
+  counted.set(page, { up, counts })
+  return counts
+}
+
+/** It unpacks only shards in a joint change. */
+function countUp(page: Page, isUp: (node: NodeId) => boolean): UpCount[] {
   const packed = packedOf(page)
   const { bytes } = packed
-  const isUp = Array.from({ length: packed.nodeCount }, (_, node) => Number(!down.has(packed.node(node))))
+  const up = Array.from({ length: packed.nodeCount }, (_, node) => Number(isUp(packed.node(node))))
   const counts: UpCount[] = []
   for (let index = 0; index < packed.count; index += 1) {
     const { flags, replicasAt, leaderAt: end } = packed.stored(index)
     let [there, replicas] = [0, 0]
-    for (let at = replicasAt + 1; at < end; at = after(bytes, at), replicas += 1) there += isUp[shortAt(bytes, at)] ?? 0
+    for (let at = replicasAt + 1; at < end; at = after(bytes, at), replicas += 1) there += up[shortAt(bytes, at)] ?? 0
     const count = (counts[there] ??= { there, all: 0, stopped: 0, joining: [] })
     count.all += 1
     const isJoint = (flags & FLAG_JOINT) !== 0
-    if (isJoint ? !hasQuorum(shardAt(page, index), (node) => !down.has(node)) : 2 * there <= replicas)
-      count.stopped += 1
+    if (isJoint ? !hasQuorum(shardAt(page, index), isUp) : 2 * there <= replicas) count.stopped += 1
     if (flags & FLAG_JOINING) count.joining.push(packed.shardId(index))
   }
   return counts.flat()

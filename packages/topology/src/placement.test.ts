@@ -2,7 +2,15 @@ import { expect, test } from 'vitest'
 import { isMeridianError } from './errors.ts'
 import { nodeId } from './ids.ts'
 import type { NodeId } from './ids.ts'
-import { chooseLeader, chooseReplacement, chooseSurplus, LoadTally, nodesOfPage, placeReplicas } from './placement.ts'
+import {
+  chooseLeader,
+  chooseReplacement,
+  chooseSurplus,
+  LoadTally,
+  nodesOfPage,
+  placeReplicas,
+  shortlists,
+} from './placement.ts'
 import type { NodeLoad } from './placement.ts'
 import { nodesOf } from '../test/one-line-states.ts'
 
@@ -143,3 +151,27 @@ test('labels count before load when a replica is replaced or removed, and when a
   const many = [...nodes, ...racked(Array.from({ length: 30 }, (_, at) => `n${at}1@a`).join(' '))]
   expect(nodesOfPage(many, load, ['rack']).map((node) => node.nodeId)).toContain(c)
 })
+
+test.each([[['zone', 'host']], [['zone', 'rack', 'host']], [['rack', 'host']]])(
+  'a shortlist of many nodes gives the same replacement as all of them, spread by %j',
+  (spread) => {
+    const nodes = nodesOf(Array.from({ length: 2000 }, (_, at) => `n${at}@${'ab'[at % 2]}`).join(' ')).map(
+      (node, at) => ({
+        ...node,
+        labels: { rack: `r${Math.floor(at / 200)}` },
+      }),
+    )
+    // The first rack is new and nearly empty.
+    const load = new Map(
+      nodes.map(({ nodeId: id }, at) => [id, { replicas: at < 200 ? at % 7 : 50 + (at % 11), leaders: 0 }]),
+    )
+    const shortlist = shortlists(nodes, load)(spread)
+    expect(shortlist.length).toBeLessThan(300)
+    for (let at = 0; at < 2000; at += 37) {
+      const staying = [`n${at}`, `n${(at * 7 + 1) % 2000}`].map(nodeId)
+      expect(chooseReplacement(staying, nodes, load, spread, shortlist)).toBe(
+        chooseReplacement(staying, nodes, load, spread),
+      )
+    }
+  },
+)

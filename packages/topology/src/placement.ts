@@ -1,5 +1,5 @@
 import { MeridianError } from './errors.ts'
-import { crowding, DEFAULT_SPREAD } from './failure-domains.ts'
+import { crowding, DEFAULT_SPREAD, domainOf } from './failure-domains.ts'
 import type { Spread } from './failure-domains.ts'
 import type { NodeId } from './ids.ts'
 import { canGetReplicas } from './node-record.ts'
@@ -46,9 +46,7 @@ export function nodesOfPage(
   if (free.length <= NODES_PER_PAGE) return free
   // So many nodes are on several hosts anyway.
   const labels = spread.filter((label) => label !== 'host')
-  const left = free
-    .map((node) => ({ node, crowded: 0, share: ((load.get(node.nodeId) ?? NO_LOAD).replicas + 1) / node.capacity }))
-    .toSorted((a, b) => a.share - b.share || (a.node.nodeId < b.node.nodeId ? -1 : 1))
+  const left = byLoad(free, load).map((node) => ({ node, crowded: 0 }))
   const chosen: NodeRecord[] = []
   while (chosen.length < NODES_PER_PAGE) {
     const best = left.reduce((one, other) => (other.crowded < one.crowded ? other : one))
@@ -125,20 +123,58 @@ export function chooseLeader(
  * Chooses the node that replaces a replica, among those that are up, serving and not in `staying`. First by the failure
  * domains with the fewest of `staying`, then by the fewest replicas for the capacity, then by node id. Undefined if
  * there is none.
+ *
+ * @param among the part of `nodes` to choose from, see `shortlists`
  */
 export function chooseReplacement(
   staying: readonly NodeId[],
   nodes: readonly NodeRecord[],
   load: NodeLoads,
   spread = DEFAULT_SPREAD,
+  among = nodes,
 ): NodeRecord | undefined {
   const byId = nodesById(nodes)
   const others = staying.flatMap((node) => byId.get(node) ?? [])
-  return least(
-    nodes.filter((node) => canGetReplicas(node) && !staying.includes(node.nodeId)),
-    (a, b) => byNeighbours(a, b, others, spread) || byShare(a, b, load, 'replicas'),
-  )
+  let best: NodeRecord | undefined
+  let bestCrowding = Infinity
+  for (const node of among) {
+    if (!canGetReplicas(node) || others.includes(node)) continue
+    const crowded = crowding(node, others, spread)
+    if (best !== undefined && (crowded - bestCrowding || byShare(node, best, load, 'replicas')) >= 0) continue
+    best = node
+    bestCrowding = crowded
+  }
+  return best
 }
+
+/** About so many nodes are on a shortlist. */
+const SHORTLIST_NODES = 256
+
+/**
+ * For a plan with many calls of `chooseReplacement`: the least loaded nodes of each failure domain of a spread, or all nodes if they
+ * are few. So the plan looks at all nodes once, and not once per shard.
+ */
+export function shortlists(nodes: readonly NodeRecord[], load: NodeLoads): (spread?: Spread) => readonly NodeRecord[] {
+  if (nodes.length <= SHORTLIST_NODES) return () => nodes
+  const lists = new Map<string, readonly NodeRecord[]>()
+  return (spread = DEFAULT_SPREAD) =>
+    lists.getOrInsertComputed(spread.join(), () => {
+      // So many nodes are on several hosts anyway.
+      const labels = spread.filter((label) => label !== 'host')
+      const domains = Map.groupBy(byLoad(nodes.filter(canGetReplicas), load), (node) =>
+        labels.map((label) => domainOf(node, label)).join(),
+      )
+      const each = Math.max(2, Math.ceil(SHORTLIST_NODES / domains.size))
+      return [...domains.values()].flatMap((own) => own.slice(0, each))
+    })
+}
+
+/** Those with the fewest replicas for their capacity come first. */
+const byLoad = (nodes: readonly NodeRecord[], load: NodeLoads): NodeRecord[] =>
+  nodes
+    .map((node) => ({ node, share: ((load.get(node.nodeId) ?? NO_LOAD).replicas + 1) / node.capacity }))
+    .toSorted((a, b) => a.share - b.share || (a.node.nodeId < b.node.nodeId ? -1 : 1))
+    .map(({ node }) => node)
 
 /**
  * Chooses the replica that a shard can do without best, never its leader: first one that is not up, then one in the failure

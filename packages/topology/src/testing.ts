@@ -1,3 +1,6 @@
+import type { Key } from './key.ts'
+import { PackedPage } from './packed-page.ts'
+import { encodePage, pageOfPacked } from './page-codec.ts'
 import { keyspaceName, operationId, rangeId, regionId, shardId } from './ids.ts'
 import { keyOfText } from './key.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
@@ -52,4 +55,19 @@ export function pageSample(
     }),
     ...change,
   }
+}
+
+/** For tests: packed pages of ranges 1 to `count`, at most 8, as a server holds them. `unpacked` says how many of them a caller has read shard by shard. */
+export function packedSamples(count: number, ...[shards, change]: [Parameters<typeof pageSample>[1], Partial<Page>?]) {
+  const read = new Set<PackedPage>()
+  class Watched extends PackedPage {
+    override startOf(index: number): Key {
+      read.add(this)
+      return super.startOf(index)
+    }
+  }
+  const pages = Array.from({ length: count }, (_, at) =>
+    pageOfPacked(new Watched(encodePage(pageSample(at + 1, shards, change)))),
+  )
+  return { pages, unpacked: (): number => read.size }
 }

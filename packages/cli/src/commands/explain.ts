@@ -12,7 +12,7 @@ import { connect } from '../connection.ts'
 import type { Connection } from '../connection.ts'
 import { parseKeyPath } from '../key-path.ts'
 import type { KeyPath } from '../key-path.ts'
-import { viewOf } from '../map-view.ts'
+import { knownShard } from '../map-view.ts'
 import { changesText, whoText } from '../print/audit.ts'
 import { explanationJson, explanationLines } from '../print/explanation.ts'
 import { contextOf } from '../program.ts'
@@ -44,8 +44,7 @@ export function addExplain(program: Command): void {
     .action(async (id: ShardId, { since }: Options, self: Command) => {
       const context = contextOf(self)
       await using connection = await connect(context, { need: 'map' })
-      const known = viewOf(connection.client.router.map).shards.get(id)
-      if (known === undefined) throw new MeridianError('SHARD_UNKNOWN', `the map has no shard ${id}`)
+      const known = knownShard(connection.client.router.map, id)
       const older = await changesSince(context, connection, since, { range: known.rangeId })
       await explain(context, connection.client, known.region, { shardId: id }, older)
     })

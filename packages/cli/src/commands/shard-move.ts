@@ -7,7 +7,7 @@ import type { NodeId, OperationId, RegionId, ShardId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
 import { persistently } from '../following.ts'
-import { viewOf } from '../map-view.ts'
+import { knownShard } from '../map-view.ts'
 import { mutate, operationOption } from '../mutation.ts'
 import type { MutationOptions } from '../mutation.ts'
 import { moveJson, moveLines } from '../print/moves.ts'
@@ -44,8 +44,7 @@ export function addShardMove(group: Command): void {
       const context = contextOf(self)
       await using connection = await connect(context, { need: 'map' })
       const { client } = connection
-      const known = viewOf(client.router.map).shards.get(shard)
-      if (known === undefined) throw new MeridianError('SHARD_UNKNOWN', `the map has no shard ${shard}`)
+      const known = knownShard(client.router.map, shard)
       await move(context, client, known.region, shard, options)
     })
   withExamples(command, 'meridian shard move 12.0 --from us-east-n1 --to us-east-n4')

@@ -14,7 +14,7 @@ import {
 import type { KeyspaceName, NodeId, ShardId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
-import { viewOf } from '../map-view.ts'
+import { knownShard, shardsOf, shardTotal, viewOf } from '../map-view.ts'
 import { mutate, operationOption } from '../mutation.ts'
 import type { MutationOptions } from '../mutation.ts'
 import { printable } from '../printable.ts'
@@ -22,9 +22,13 @@ import { endJson } from '../print/ranges.ts'
 import { shardJson, shardLines } from '../print/shards.ts'
 import { contextOf } from '../program.ts'
 import { callOptions } from './range-results.ts'
+import { rowsShown } from '../print/table.ts'
 import { addShardMove, addShardMoves } from './shard-move.ts'
 import { addShardMerge } from './shard-merge.ts'
 import { addShardSplit } from './shard-split.ts'
+
+/** Maximum rows on a terminal. */
+const ROWS_MAX = 1000
 
 export function addShard(program: Command): void {
   const group = program.command('shard').description('Show shards, cut them, and change their leaders and replicas.')
@@ -38,15 +42,19 @@ export function addShard(program: Command): void {
       const context = contextOf(self)
       const { terminal } = context
       await using connection = await connect(context, { need: 'map' })
-      const { shards, unseen, ranges } = viewOf(connection.client.router.map, keyspace)
+      const view = viewOf(connection.client.router.map, keyspace)
+      const { pages, unseen, ranges } = view
       if (keyspace !== undefined && ranges.size === 0) {
         throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`)
       }
-      const all = [...shards.values()]
+      const total = shardTotal(view)
+      const shown = terminal.json ? total : Math.min(total, rowsShown(terminal.layout, ROWS_MAX))
+      const shards = shardsOf(pages.values()).take(shown)
       terminal.show(
-        () => ({ shards: all.map(shardJson), rangesInTransition: unseen }),
-        () => shardLines(all, terminal.layout),
+        () => ({ shards: Array.from(shards, shardJson), rangesInTransition: unseen }),
+        () => shardLines([...shards], terminal.layout),
       )
+      if (shown < total) terminal.note(`these are ${shown} of ${total} shards; use --json or a pipe to see all`)
       if (unseen.length > 0)
         terminal.note(`${unseen.length} active ranges are changing: their shards are not known yet`)
     })
@@ -62,8 +70,7 @@ export function addShard(program: Command): void {
       const context = contextOf(self)
       await using connection = await connect(context, { need: 'map' })
       const { control, router } = connection.client
-      const known = viewOf(router.map).shards.get(shard)
-      if (known === undefined) throw new MeridianError('SHARD_UNKNOWN', `the map has no shard ${shard}`)
+      const known = knownShard(router.map, shard)
       const { operation, result } = await mutate(context, options, (id) =>
         control.handOver(id, shard, options.to, known.region, callOptions(context)),
       )

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
 import { carriedOver, mapChanges } from '../map-changes.ts'
-import { viewOf } from '../map-view.ts'
+import { shardTotal, viewOf } from '../map-view.ts'
 import { changeJson, changeLine } from '../print/map-changes.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
@@ -32,7 +32,7 @@ async function watch(context: CommandContext): Promise<void> {
   try {
     let before = viewOf(router.map)
     terminal.note(
-      `following ${counted(before.ranges.size, 'range')} and ${counted(before.shards.size, 'shard')} from ${connection.place.label}`,
+      `following ${counted(before.ranges.size, 'range')} and ${counted(shardTotal(before), 'shard')} from ${connection.place.label}`,
     )
     for (;;) {
       await changed.promise

@@ -99,6 +99,15 @@ test('the status of a region has all these lines', () => {
   )
 })
 
+test('a terminal shows only some nodes of a large region, first those that are not up', () => {
+  const [up, down] = status.nodes
+  if (up === undefined || down === undefined) throw new Error('no nodes')
+  const text = lines(answered({ nodes: [...Array.from({ length: 9999 }, () => up), down] }))
+  const rows = text.filter((line) => /^ {2}us-east-\d/.test(line))
+  expect([rows.length, rows[0]]).toEqual([40, expect.stringContaining('down')])
+  expect(text).toContain('  nodes: 9999 up, 1 down; use --json to see all')
+})
+
 it('the status lists who runs which version if versions differ', () => {
   const [process] = status.processes
   if (process === undefined) throw new Error('no process')

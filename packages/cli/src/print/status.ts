@@ -4,7 +4,7 @@ import { printable } from '../printable.ts'
 import { operationJson, operationLines } from './operations.ts'
 import { continuesText, healthFacts } from './regions.ts'
 import { releaseLines } from './releases.ts'
-import { tableLines, wrapText } from './table.ts'
+import { rowsShown, tableLines, wrapText } from './table.ts'
 import type { Cell, Layout } from './table.ts'
 
 /** The answer of a region, or why there is none. */
@@ -20,6 +20,9 @@ export interface RegionStatus {
       }
     | { readonly ok: false; readonly code: string; readonly message: string }
 }
+
+/** Maximum rows on a terminal; `--json` prints all. */
+const NODE_ROWS_MAX = 40
 
 type Tier = NonNullable<GetStatusResponse['global']>
 
@@ -201,7 +204,10 @@ function tierRow(name: string, tier: Tier | undefined): Cell[] {
 
 function nodeLines(status: GetStatusResponse, layout: Layout): string[] {
   if (status.nodes.length === 0) return [`  ${layout.paint('bad', 'no nodes')}`]
-  return tableLines(
+  const rows = rowsShown(layout, NODE_ROWS_MAX)
+  const isCut = status.nodes.length > rows
+  const shown = isCut ? status.nodes.toSorted((a, b) => urgencyOf(b) - urgencyOf(a)).slice(0, rows) : status.nodes
+  const table = tableLines(
     [
       { title: 'node', wrap: true },
       { title: 'zone', wrap: true },
@@ -211,7 +217,7 @@ function nodeLines(status: GetStatusResponse, layout: Layout): string[] {
       { title: 'holds', align: 'right' },
       { title: 'silent', align: 'right' },
     ],
-    status.nodes.map((node) => [
+    shown.map((node) => [
       printable(node.nodeId),
       printable(node.zone),
       { text: printable(node.status), tone: node.status === 'up' ? 'good' : 'bad' },
@@ -223,7 +229,16 @@ function nodeLines(status: GetStatusResponse, layout: Layout): string[] {
     layout,
     2,
   )
+  if (!isCut) return table
+  const counts = [...Map.groupBy(status.nodes, (node) => node.status)].map(
+    ([state, { length }]) => `${length} ${printable(state)}`,
+  )
+  return [...table, ...complaintLines(`nodes: ${counts.join(', ')}; use --json to see all`, layout.width)]
 }
+
+/** Nodes that need attention come first, and those that are gone for good last. */
+const urgencyOf = ({ status }: GetStatusResponse['nodes'][number]): number =>
+  status === 'decommissioned' ? 0 : status === 'up' ? 1 : 2
 
 function positionLines(status: GetStatusResponse, layout: Layout): string[] {
   if (status.positions.length === 0) return []

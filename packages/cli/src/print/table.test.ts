@@ -1,5 +1,6 @@
 import { stripVTControlCharacters } from 'node:util'
 import { expect, test } from 'vitest'
+import { Terminal } from '../terminal.ts'
 import { colored, plain } from './paint.ts'
 import { cutTo, tableLines, wrapText } from './table.ts'
 
@@ -56,4 +57,16 @@ test('text is cut by characters, and wrapped at spaces, then at hyphens, then an
   expect([cutTo('𝒜𝒜𝒜𝒜', 3), cutTo('abc', 3), cutTo('abcd', 1)]).toEqual(['𝒜𝒜…', 'abc', '…'])
   expect(wrapText('one two three', 7)).toEqual(['one two', 'three'])
   expect(wrapText('to ap-northeast-1, abcdefghijk', 10)).toEqual(['to', 'ap-', 'northeast-', '1,', 'abcdefghij', 'k'])
+})
+
+test('a table may have more rows than a function may have arguments', () => {
+  const rows = Array.from({ length: 200_000 }, (_, at) => [String(at)])
+  const written: string[] = []
+  const sink = { write: (text: string | Uint8Array) => written.push(String(text)) > 0 }
+  const terminal = new Terminal({ stdout: sink, stderr: sink }, { json: false, quiet: false, color: false })
+  terminal.show(
+    () => rows,
+    () => tableLines([{ title: 'shard' }], rows, terminal.layout),
+  )
+  expect(written.join('').split('\n').slice(-2)).toEqual(['199999', ''])
 })

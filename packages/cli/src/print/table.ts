@@ -32,7 +32,7 @@ export function tableLines(
   indent = 0,
 ): string[] {
   const natural = columns.map((column, at) =>
-    Math.max(lengthOf(column.title), ...rows.map((row) => lengthOf(textOf(row[at] ?? '')))),
+    rows.reduce((most, row) => Math.max(most, lengthOf(textOf(row[at] ?? ''))), lengthOf(column.title)),
   )
   const widths = fit(natural, columns, layout.width - indent - GAP * (columns.length - 1))
   const linesOf = (cells: readonly Cell[], tone: Tone | undefined): string[] => {
@@ -64,6 +64,7 @@ export function cutTo(text: string, width: number): string {
 
 /** Lines of at most `width` characters, broken at spaces; a longer word is broken after a hyphen, if it has one. */
 export function wrapText(text: string, width: number): string[] {
+  if (text.length <= width) return [text]
   const lines: string[] = []
   let current: string | undefined
   for (const word of text.split(' ')) {
@@ -114,4 +115,5 @@ function shrink(widths: number[], chosen: (at: number) => boolean, least: number
 
 const textOf = (cell: Cell): string => (typeof cell === 'string' ? cell : cell.text)
 const toneOf = (cell: Cell): Tone => (typeof cell === 'string' ? 'plain' : cell.tone)
-const lengthOf = (text: string): number => Array.from(text).length
+const SURROGATE = /[\ud800-\udfff]/
+const lengthOf = (text: string): number => (SURROGATE.test(text) ? Array.from(text) : text).length

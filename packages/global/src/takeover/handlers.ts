@@ -9,7 +9,7 @@ import type { JournalParts } from '../journal/handlers.ts'
 import { takeoverOperation } from '../journal/journal.ts'
 import { votersWithout } from '../membership/member-steps.ts'
 import { checkedReason, knownRegion } from '../request-checks.ts'
-import { planWorldOf, toWirePlanned } from '../transfer/plan-request.ts'
+import { planWorldOf, shardsIn, toWirePlanned } from '../transfer/plan-request.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 import type { Authority } from './authority.ts'
 import { doubtAboutSilence } from './confirm-silence.ts'
@@ -88,7 +88,7 @@ export function takeoverHandlers(
         // A voter is named after its region.
         voters: votersWithout(members, region),
         ranges: globalView.ranges.list(),
-        shardsOf: (range) => copies.ownerPage(range)?.shards.length ?? 0,
+        shardsOf: (range) => shardsIn(copies.ownerPage(range)),
         load: (range) => copies.load(range),
         nodesOf,
         commitMs: copies.commitFloorMs() ?? 0,

@@ -1,3 +1,4 @@
+import { setImmediate as turn } from 'node:timers/promises'
 import type { HybridClock } from '@meridian/hlc'
 import { withTimeLimit } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
@@ -12,7 +13,7 @@ import type { RegionLeaseRecord } from '../region-lease/region-lease.ts'
 import { planTakes } from './takeover-plan.ts'
 import type { StandbyFacts, TakePlan } from './takeover-plan.ts'
 import type { TransferPorts } from '../transfer/transfer-driver.ts'
-import type { NodePlace } from '../transfer/transfer-state.ts'
+import type { NodePlace, TransferPage } from '../transfer/transfer-state.ts'
 
 export interface RegionVerbsOptions {
   readonly store: Store
@@ -46,6 +47,8 @@ const ATTEMPTS_MAX = 8
 const NONE = 0n as Revision
 /** How long to wait for a node's answer, ms. */
 const ASK_MS_MAX = 2000
+/** A region may have a million shards, and this server must keep its elections while it looks at them. */
+const SHARDS_PER_TURN = 1000
 /** Most stranded ranges that a refusal names. */
 const NAMED_MAX = 5
 
@@ -203,41 +206,50 @@ export class RegionVerbs {
     signal: AbortSignal,
   ): Promise<ReadonlyMap<RangeDescriptor['rangeId'], readonly ShardId[]>> {
     const { ports, clock } = this.#options
-    const pages = ranges.flatMap((range) => {
-      const target = targets.get(range.rangeId)
-      const page = target === undefined ? undefined : ports.page(range.rangeId, target)
-      return page === undefined ? [] : [{ range, page }]
-    })
-    const asked = new Map<NodeId, { node: NodePlace; shards: Set<ShardId> }>()
-    for (const { page } of pages) {
-      for (const { shardId, replicas } of page.shards) {
-        for (const node of replicas) {
-          const ask = asked.get(node.nodeId) ?? { node, shards: new Set<ShardId>() }
-          asked.set(node.nodeId, ask)
-          ask.shards.add(shardId)
-        }
-      }
+    let looks = 0
+    const isPauseDue = (shards: number): boolean => {
+      looks = looks >= SHARDS_PER_TURN ? shards : looks + shards
+      return looks >= SHARDS_PER_TURN
+    }
+    const pages = new Map<RangeDescriptor['rangeId'], TransferPage>()
+    const asked = new Map<NodeId, { readonly node: NodePlace; readonly shards: ShardId[] }>()
+    for (const { rangeId } of ranges) {
+      const target = targets.get(rangeId)
+      const page = target === undefined ? undefined : ports.page(rangeId, target)
+      if (page === undefined) continue
+      pages.set(rangeId, page)
+      for (const { shardId, replicas } of page.shards)
+        for (const node of replicas) asked.getOrInsert(node.nodeId, { node, shards: [] }).shards.push(shardId)
+      if (isPauseDue(page.shards.length)) await turn()
     }
     const answered = new Map<NodeId, ReadonlySet<ShardId>>()
-    await Promise.all(
-      [...asked.values()].map(async ({ node, shards }) => {
-        const ask = (late: AbortSignal) => ports.askPositions(node, [...shards], late)
+    const answers: Promise<unknown>[] = []
+    for (const { node, shards } of asked.values()) {
+      const ask = (late: AbortSignal) => ports.askPositions(node, shards, late)
+      const usable = async (): Promise<void> => {
         const positions = await withTimeLimit(clock, ASK_MS_MAX, ask, signal).catch(() => [])
-        const usable = positions.filter(({ installing }) => !installing)
-        answered.set(node.nodeId, new Set(usable.map(({ shardId }) => shardId)))
-      }),
-    )
+        answered.set(
+          node.nodeId,
+          new Set(positions.filter(({ installing }) => !installing).map(({ shardId }) => shardId)),
+        )
+      }
+      answers.push(usable())
+      if (isPauseDue(shards.length)) await turn()
+    }
+    await Promise.all(answers)
     signal.throwIfAborted()
-    return new Map(
-      pages.map(({ range, page }) => [
-        range.rangeId,
-        page.shards
-          .filter(({ shardId, replicas }) => {
-            const up = replicas.filter(({ nodeId }) => answered.get(nodeId)?.has(shardId) === true)
-            return up.length < Math.floor(replicas.length / 2) + 1
-          })
-          .map(({ shardId }) => shardId),
-      ]),
-    )
+    const silent = new Map<RangeDescriptor['rangeId'], readonly ShardId[]>()
+    for (const [rangeId, { shards }] of pages) {
+      const without = shards.filter(({ shardId, replicas }) => {
+        const up = replicas.filter(({ nodeId }) => answered.get(nodeId)?.has(shardId) === true)
+        return up.length < Math.floor(replicas.length / 2) + 1
+      })
+      silent.set(
+        rangeId,
+        without.map(({ shardId }) => shardId),
+      )
+      if (isPauseDue(shards.length)) await turn()
+    }
+    return silent
   }
 }

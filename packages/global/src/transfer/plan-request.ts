@@ -1,6 +1,6 @@
 import { toWireRange } from '@meridian/protocol'
 import type { PlannedTransfer as WirePlanned, PlanTransfersRequest } from '@meridian/protocol'
-import { formatMs, keyOfBytes, keyspaceName, MeridianError } from '@meridian/topology'
+import { formatMs, keyOfBytes, keyspaceName, MeridianError, shardCount } from '@meridian/topology'
 import type { Page, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
@@ -99,7 +99,7 @@ export function planWorldOf(server: PlanParts): PlanWorld {
     },
     illness: (region) => illnessOf(sights.get(region)),
     standbyFacts: (range, region) => copies.standbyFacts(range, region),
-    shards: (range) => copies.ownerPage(range)?.shards.length ?? 0,
+    shards: (range) => shardsIn(copies.ownerPage(range)),
     lagEntries: (range, region) => copies.load(range)?.lagEntries.get(region),
     writesPerS: (range) => copies.load(range)?.writesPerS ?? 0,
     commitFloorMs: copies.commitFloorMs() ?? 0,
@@ -138,3 +138,6 @@ export function toWirePlanned({ range, target, obstacles, lagEntries, ...outlook
     ...outlook,
   }
 }
+
+/** 0 if the page is not known. */
+export const shardsIn = (page: Page | undefined): number => (page === undefined ? 0 : shardCount(page))

@@ -1,3 +1,4 @@
+import { packedOf, placesOn } from '@meridian/topology'
 import type { NodeDuty, NodeId, RangeId } from '@meridian/topology'
 import type { ControllerState } from './controller-core.ts'
 import { overdue } from '../node-leases/node-liveness.ts'
@@ -67,19 +68,9 @@ export function healthOf(
 }
 
 function indispensableFor(view: RegionView, id: NodeId): number {
-  const up = new Set(
-    view
-      .nodeRecords()
-      .filter(({ status, nodeId }) => status === 'up' && nodeId !== id)
-      .map(({ nodeId }) => nodeId),
-  )
-  let count = 0
-  for (const page of view.pagesOf(id)) {
-    if (page.role === 'standby') continue
-    for (const { replicas } of page.shards) {
-      if (!replicas.includes(id)) continue
-      if (replicas.filter((replica) => up.has(replica)).length * 2 <= replicas.length) count += 1
-    }
-  }
-  return count
+  const isOther = (node: NodeId): boolean => node !== id && view.nodes.get(node)?.node.status === 'up'
+  return view
+    .pagesOf(id)
+    .flatMap((page) => (page.role === 'standby' ? [] : placesOn(page, [id]).map((at) => packedOf(page).placement(at))))
+    .filter(({ replicas }) => replicas.includes(id) && 2 * replicas.filter(isOther).length <= replicas.length).length
 }

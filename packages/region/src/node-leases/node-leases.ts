@@ -54,7 +54,7 @@ export function missingReplicas(
     const isComplete = haveReplicas(page, wanted) && down.isDisjointFrom(factsOf(page).held)
     if (isComplete) continue
     const { role } = page
-    for (const { there, joining, all, stopped } of upCounts(page, down)) {
+    for (const { there, joining, all, stopped } of upCounts(page, (node) => !down.has(node))) {
       if (there >= wanted) continue
       const name = `${role} ${wanted} ${there}`
       const { shards = 0, stopped: before = 0, copying = 0, copied } = found.get(name) ?? {}

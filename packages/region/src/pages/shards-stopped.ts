@@ -1,4 +1,4 @@
-import { factsOf, hasQuorum } from '@meridian/topology'
+import { factsOf, shardCount, upCounts } from '@meridian/topology'
 import type { NodeId, Page } from '@meridian/topology'
 
 /**
@@ -8,6 +8,6 @@ import type { NodeId, Page } from '@meridian/topology'
 export function shardsStopped(page: Page, isUp: (node: NodeId) => boolean): 'some' | 'all' | undefined {
   // Usually all nodes are up. Then no shard is looked at.
   if ([...factsOf(page).held.keys()].every(isUp)) return undefined
-  const stopped = page.shards.filter((shard) => !hasQuorum(shard, isUp)).length
-  return stopped === 0 ? undefined : stopped === page.shards.length ? 'all' : 'some'
+  const stopped = upCounts(page, isUp).reduce((sum, count) => sum + count.stopped, 0)
+  return stopped === 0 ? undefined : stopped === shardCount(page) ? 'all' : 'some'
 }

@@ -14,7 +14,7 @@ import {
 } from '@meridian/topology'
 import type { NodeId, NodeRecord, Page, ReplicaChange, Shard } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
-import { pageSample } from '@meridian/topology/testing'
+import { packedSamples, pageSample } from '@meridian/topology/testing'
 import { lostNodes } from './lost-nodes.ts'
 import { nextStep } from './move-core.ts'
 import type { MoveSight } from './move-core.ts'
@@ -217,6 +217,21 @@ describe('the choice of replicas to move', () => {
     expect(movesToBegin({ ...sight, pages, moves, wanted: () => 4 }).map((move) => move.from)).toEqual(
       from === '' ? [] : [from],
     )
+  })
+
+  it.each(['abc a', 'abcef a'])('of many shards such as %s, unpacks only as many as may move', (text) => {
+    const nodes = ['a', 'b', 'd', 'e', 'f'].map((id) => node(id)).concat(node('c', { status: 'down', downSinceMs: 0 }))
+    const { pages, unpacked } = packedSamples(8, Array<Shard>(RegionLimits.movesMax).fill(shard(text)))
+    expect(movesToBegin({ ...world(nodes), pages, wanted: () => text.length - 2 })).not.toEqual([])
+    expect(unpacked()).toBe(1)
+  })
+
+  it('finds a more urgent shard behind many others', () => {
+    const down = ['c', 'd'].map((id) => node(id, { status: 'down', downSinceMs: 0 }))
+    const nodes = ['a', 'b', 'e', 'f', 'g'].map((id) => node(id)).concat(down)
+    const { pages } = packedSamples(3, Array<Shard>(RegionLimits.movesMax).fill(shard('abcef a')))
+    const sight = { ...world(nodes), pages: [...pages, pageSample(4, [shard('abcde a')])], wanted: () => 5 }
+    expect(movesToBegin(sight)[0]?.shardId).toBe('4.0')
   })
 
   it.each([

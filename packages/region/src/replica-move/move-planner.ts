@@ -8,6 +8,8 @@ import {
   LoadTally,
   REPLICAS_MAX,
   shardsOn,
+  shortlists,
+  upCounts,
 } from '@meridian/topology'
 import type { AssignedShard, NodeId, NodeRecord, Page, ReplicaStep, Shard, ShardId, Spread } from '@meridian/topology'
 import { CopySlots } from './copies.ts'
@@ -65,12 +67,12 @@ export function targetOf(
   from: NodeId | undefined,
   { nodes, moves, load, wallMs }: Pick<MovePlanWorld, 'nodes' | 'moves' | 'load' | 'wallMs'>,
   spread?: Spread,
+  among = nodes,
 ): NodeId | undefined {
   const suspects = suspectsOf(moves, wallMs)
   const staying = shard.replicas.filter((node) => node !== from)
-  // The failure domains of the replicas that stay count, even if their nodes are suspect.
-  const able = nodes.filter(({ nodeId }) => staying.includes(nodeId) || (nodeId !== from && !suspects.has(nodeId)))
-  return chooseReplacement(staying, able, load, spread)?.nodeId
+  const able = among.filter(({ nodeId }) => nodeId !== from && !suspects.has(nodeId))
+  return chooseReplacement(staying, nodes, load, spread, able)?.nodeId
 }
 
 /** What one replica move changes in a shard, and how urgent it is. */
@@ -103,7 +105,11 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
     const count = wanted(page)
     const { held } = factsOf(page)
     if (haveReplicas(page, count) && lost.isDisjointFrom(held)) continue
+    // After the loss of a zone, all shards wait. Only a page with more urgent ones is unpacked.
+    const enough = waiting.findIndex((_, spare) => waiting.slice(0, spare + 1).flat().length >= RegionLimits.movesMax)
+    if (enough === 0) break
     const failed = [...held.keys()].filter((node) => lost.has(node) || !up.has(node))
+    if (failed.length > 0 && leastSpare(page, up) >= (enough < 0 ? Infinity : enough)) continue
     // Shards whose nodes all work are equally urgent if they have equally many replicas. So the first ones are enough.
     const needsAll = [...factsOf(page).replicaCounts].some((there) => {
       const spare = there > count ? REPLICAS_MAX : Math.ceil(there / 2) - 1
@@ -128,10 +134,11 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
   for (const { operation, from, to } of running)
     if (operation.startsWith(COUNT_MOVE) && from !== to) tally.add(from, { replicas: -1 })
   const slots = new CopySlots(world.copying ?? [])
+  const shortlist = shortlists(targets, load)
   const planned: PlannedMove[] = []
   for (const { shard, from: first, to: known, why, spread } of waiting.flat().slice(0, RegionLimits.movesMax)) {
     if (planned.length === room) break
-    const to = known ?? targetOf(shard, first, { ...world, load: tally.loads }, spread)
+    const to = known ?? targetOf(shard, first, { ...world, load: tally.loads }, spread, shortlist(spread))
     // A shard waits for its best target: from a worse one it would have to move again.
     if (to === undefined || (known === undefined && !slots.take(shard.leader, to))) continue
     if (known === undefined) tally.add(to, { replicas: 1 })
@@ -142,6 +149,13 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
     planned.push({ shardId: shard.shardId, from: from ?? to, to, why })
   }
   return planned
+}
+
+/** No shard of the page that has a write quorum can lose fewer nodes. Infinity: none has a quorum. */
+function leastSpare(page: Page, up: ReadonlySet<NodeId>): number {
+  const quorumMax = Math.floor(Math.max(...factsOf(page).replicaCounts) / 2) + 1
+  const working = upCounts(page, (node) => up.has(node)).find(({ all, stopped }) => stopped < all)
+  return working === undefined ? Infinity : Math.max(0, working.there - quorumMax)
 }
 
 function neededMove(

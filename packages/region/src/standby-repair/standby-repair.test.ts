@@ -1,7 +1,9 @@
 import { nodeId, rangeId, regionId } from '@meridian/topology'
-import type { Page } from '@meridian/topology'
+import type { NodeRecord, Page } from '@meridian/topology'
+import { packedSamples } from '@meridian/topology/testing'
 import { expect, it } from 'vitest'
 import { REGION_TIMING } from '../region-timing.ts'
+import { repairsOf } from './standby-repair.ts'
 import { Rig } from '../../test/rig.ts'
 import type { RigServer } from '../../test/rig.ts'
 import { range } from '../../test/rig-ranges.ts'
@@ -141,4 +143,17 @@ it('added nodes get standby copies, and a shard gives the next one when the last
   await rig.pass(20_000)
   expect(replicasOf(server)).not.toContain('d')
   expect(rig.violations()).toEqual([])
+})
+
+it('the plan for a region of many nodes pauses now and then, and fills many nodes', () => {
+  const nodes = Array.from({ length: 10_000 }, (_, at) => {
+    const status = at === 0 ? 'down' : 'up'
+    return { nodeId: `n${at}`, zone: 'a', address: `n${at}:1`, capacity: 1, status, duty: 'serving' } as NodeRecord
+  })
+  const shards = Array.from({ length: 100 }, () => ({ replicas: ['n0', 'n1', 'n2'].map(nodeId) }))
+  const { pages } = packedSamples(8, shards, { role: 'standby' })
+  const sight = { pages, nodes, lost: new Set([nodeId('n0')]), wanted: () => 3, load: new Map() }
+  const plan = [...repairsOf({ ...sight, isRecent: () => false, repairsMax: 200 })]
+  expect(plan.filter((repair) => repair === undefined)).toHaveLength(2)
+  expect(new Set(plan.flatMap((repair) => repair?.added ?? [])).size).toBe(200)
 })

@@ -1,4 +1,13 @@
-import { chooseReplacement, chooseSurplus, compareTokens, haveReplicas, LoadTally, shardsOn } from '@meridian/topology'
+import {
+  chooseReplacement,
+  chooseSurplus,
+  compareTokens,
+  factsOf,
+  haveReplicas,
+  LoadTally,
+  shardsOn,
+  shortlists,
+} from '@meridian/topology'
 import type { NodeId, NodeRecord, Page, ShardId, Spread } from '@meridian/topology'
 import type { Survey } from '../replica-move/position-survey.ts'
 
@@ -28,21 +37,34 @@ export interface RepairWorld {
   readonly repairsMax: number
 }
 
+/** Nodes that a plan looks at between two pauses: about 10 ms. To unpack a shard takes as long as some of these looks. */
+const LOOKS_PER_SLICE = 20_000
+const LOOKS_PER_SHARD = 10
+
 /**
  * The repairs to begin: one new replica of each shard at a time, and only while those that stay are up (R19). The
  * reason: if this region takes the range over, a quorum of its replicas decides which data exists. A quorum of new,
  * empty replicas would lose the data that the others hold. Dead replicas leave together, or each would wait for the other.
+ *
+ * Undefined: others should get a turn, so that a large region does not block the event loop.
  */
-export function repairsOf(world: RepairWorld): Repair[] {
+export function* repairsOf(world: RepairWorld): Generator<Repair | undefined, void> {
   const { pages, nodes, lost, wanted, load, isRecent, repairsMax } = world
   const up = new Set(nodes.filter(({ status }) => status === 'up').map(({ nodeId }) => nodeId))
   const tally = new LoadTally(load)
-  const repairs: Repair[] = []
+  const shortlist = shortlists(nodes, load)
+  let [repairs, looks] = [0, 0]
   for (const page of pages) {
     const count = wanted(page)
     const spread = world.spread?.(page)
-    for (const { shardId, replicas } of haveReplicas(page, count) ? shardsOn(page, [...lost]) : page.shards) {
-      if (repairs.length >= repairsMax) return repairs
+    const lostHere = [...factsOf(page).held.keys()].filter((node) => lost.has(node))
+    for (const { shardId, replicas } of haveReplicas(page, count) ? shardsOn(page, lostHere) : page.shards) {
+      if (repairs >= repairsMax) return
+      looks += LOOKS_PER_SHARD
+      if (looks > LOOKS_PER_SLICE) {
+        looks = 0
+        yield undefined
+      }
       const gone = replicas.find((node) => lost.has(node))
       if (gone === undefined && replicas.length === count) continue
       const leaving =
@@ -51,14 +73,17 @@ export function repairsOf(world: RepairWorld): Repair[] {
       const staying = replicas.filter((node) => (dead.length > 0 ? !dead.includes(node) : node !== leaving))
       if (isRecent(shardId) || !staying.every((node) => up.has(node))) continue
       const isAdded = staying.length < count
-      const added = isAdded ? chooseReplacement(staying, nodes, tally.loads, spread)?.nodeId : undefined
+      const added = isAdded
+        ? chooseReplacement(staying, nodes, tally.loads, spread, shortlist(spread))?.nodeId
+        : undefined
+      if (isAdded) looks += shortlist(spread).length
       if (isAdded && added === undefined) continue
       if (added !== undefined) tally.add(added, { replicas: 1 })
       if (gone === undefined && leaving !== undefined) tally.add(leaving, { replicas: -1 })
-      repairs.push({ page, shardId, staying, added })
+      repairs += 1
+      yield { page, shardId, staying, added }
     }
   }
-  return repairs
 }
 
 /** Whether each of `nodes` follows the shard under the page's generation, and has all that any copy here had `earlier`. */

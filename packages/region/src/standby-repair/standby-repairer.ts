@@ -1,6 +1,7 @@
+import { setImmediate as turn } from 'node:timers/promises'
 import { withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
-import { haveReplicas, isMeridianError, shardsOn } from '@meridian/topology'
+import { factsOf, haveReplicas, isMeridianError, packedOf, shardAt } from '@meridian/topology'
 import type { NodeId, Page, RangeId, RegionId, Revision, Shard, ShardId } from '@meridian/topology'
 import type { OtherRegions } from '../other-regions.ts'
 import { replicasWanted, spreadWanted } from '../owned-ranges.ts'
@@ -77,7 +78,7 @@ export class StandbyRepairer {
   }
 
   async round(signal: AbortSignal): Promise<void> {
-    const fed = await this.#caughtUp(this.#planned(), ({ staying }) => staying, signal)
+    const fed = await this.#caughtUp(await this.#planned(), ({ staying }) => staying, signal)
     const single = fed.filter(
       ({ page, shardId, staying }) => shardOf(page, shardId).replicas.length <= staying.length + 1,
     )
@@ -184,7 +185,7 @@ export class StandbyRepairer {
     return made
   }
 
-  #planned(): Repair[] {
+  async #planned(): Promise<Repair[]> {
     const { view, ranges, clock, wallMs, timing, isBraked } = this.#options
     const nowMs = clock.nowMs()
     const nodes = view.nodeRecords()
@@ -195,11 +196,10 @@ export class StandbyRepairer {
       if (nowMs - atMs >= timing.standbyRepairMs) this.#repairedMs.delete(shard)
     }
     const pages = this.pages
-      // The last check unpacks the page of the owner.
-      .filter((page) => !haveReplicas(page, replicasWanted(ranges, page)) || shardsOn(page, [...lost]).length > 0)
+      .filter((page) => !haveReplicas(page, replicasWanted(ranges, page)) || !lost.isDisjointFrom(factsOf(page).held))
       .filter((page) => this.#mayChange(page))
     if (pages.length === 0) return []
-    return repairsOf({
+    const plan = repairsOf({
       pages,
       nodes,
       lost,
@@ -209,6 +209,12 @@ export class StandbyRepairer {
       isRecent: (shard) => this.#repairedMs.has(shard),
       repairsMax: RegionLimits.standbyRepairsMax,
     })
+    const repairs: Repair[] = []
+    for (const repair of plan) {
+      if (repair === undefined) await turn()
+      else repairs.push(repair)
+    }
+    return repairs
   }
 
   #isFollowed(page: Page): boolean {
@@ -234,7 +240,7 @@ export class StandbyRepairer {
 }
 
 function shardOf(page: Page, id: ShardId): Shard {
-  const shard = page.shards.find(({ shardId }) => shardId === id)
-  if (shard === undefined) throw new Error(`page ${page.rangeId} has no shard ${id}`)
-  return shard
+  const index = packedOf(page).indexOf(id)
+  if (index === undefined) throw new Error(`page ${page.rangeId} has no shard ${id}`)
+  return shardAt(page, index)
 }

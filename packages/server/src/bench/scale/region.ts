@@ -46,6 +46,8 @@ import type { ServerFigures } from './server.ts'
 
 const SERVER = fileURLToPath(new URL('server.ts', import.meta.url))
 const REGION = 'us-east'
+/** So the server plans the repair of dead nodes within a run. No move ends, because the nodes have no data. */
+const REPLACE_AFTER_MS = 20_000
 const PUTS_AT_ONCE = 100
 const READY_MS_MAX = 60_000
 
@@ -151,6 +153,7 @@ export async function startLargeRegion(
 async function renderRegion(dataDir: string, basePort: number) {
   const topology = await loadTopology(join(REGIONS, 'topology.yaml'))
   const regions = topology.regions.filter(({ id }) => id === REGION)
-  await writeRendered(join(dataDir, 'regions'), render({ ...topology, basePort, tls: undefined, regions }))
+  const timing = { ...topology.timing, replaceAfterMs: REPLACE_AFTER_MS }
+  await writeRendered(join(dataDir, 'regions'), render({ ...topology, timing, basePort, tls: undefined, regions }))
   return loadRegionFolder(join(dataDir, 'regions', REGION))
 }

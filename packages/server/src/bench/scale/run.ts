@@ -146,6 +146,12 @@ async function* steps(
   yield speedLine('delay of the event loop after a restart, p99.9', 'ms', afterRestart.loopP999Ms, { most: 20 })
   yield await step('a zone is lost', () => kill(zone))
   yield await calm()
+  yield await step('status, health and what-if', async () => {
+    await using client = region.client()
+    await client.control.status(undefined, { signal })
+    await client.operations.regions(undefined, { signal })
+    await client.operations.predictLoss(region.id, { signal })
+  })
   yield await step('router and nodes agree on all leaders', async () => {
     await traffic?.stop()
     const alive = new Map(nodes.filter(({ isAlive }) => isAlive).map((node) => [node.id, node]))
