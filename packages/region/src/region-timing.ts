@@ -85,6 +85,8 @@ export const RegionLimits = {
   standbyRepairsMax: 1024,
   /** Requests (openings, hand-overs) that may wait for their turn at the controller. */
   commandsWaitingMax: 1024,
+  /** Registrations that one server works on at once: four transactions. The other nodes try again. */
+  registrationsMax: 128,
   /** Attempts of one registration, if other registrations of the same node interfere. */
   registerAttemptsMax: 4,
   /** Shards in one message of an assignment stream. */

@@ -2,6 +2,7 @@ import { INCARNATION_KEY, nodeEpoch, nodeId, zoneId } from '@meridian/topology'
 import type { MemoryStore } from '@meridian/store/memory'
 import { describe, expect, it } from 'vitest'
 import { NODE_WAIT_MS, Rig, RigNode } from '../../test/rig.ts'
+import { RegionLimits } from '../region-timing.ts'
 
 async function world(): Promise<Rig> {
   const rig = new Rig()
@@ -27,14 +28,28 @@ describe('node epochs (R2)', () => {
     await using rig = await world()
     const [server] = rig.servers
     if (server === undefined) throw new Error('no server')
-    const ids = Array.from({ length: 300 }, (_, at) => nodeId(`n${at === 101 ? 100 : at}`))
+    const ids = Array.from({ length: RegionLimits.registrationsMax }, (_, at) => nodeId(`n${at === 101 ? 100 : at}`))
     const node = { zone: zoneId('z1'), address: 'n.test:7001', capacity: 100, previousEpoch: nodeEpoch(0) }
     const before = rig.cluster.revision
     const answers = await Promise.allSettled(
       ids.map((id, at) => server.registry.register({ ...node, nodeId: id, attempt: `a${at}` }, rig.signal)),
     )
     expect(answers.filter(({ status }) => status === 'rejected')).toMatchObject([{ reason: { code: 'NODE_ID_TAKEN' } }])
-    expect(rig.cluster.revision - before).toBeLessThan(60n)
+    expect(rig.cluster.revision - before).toBeLessThan(50n)
+  })
+
+  it('are refused at once to nodes that would wait in a long line, and given when they ask again', async () => {
+    await using rig = await world()
+    const [server] = rig.servers
+    if (server === undefined) throw new Error('no server')
+    const nodes = Array.from(
+      { length: RegionLimits.registrationsMax + 1 },
+      (_, at) => new RigNode(`n${at}`, 'z1', rig.clock),
+    )
+    const answers = await Promise.allSettled(nodes.map((node) => node.register(server, rig.signal)))
+    expect(answers.filter(({ status }) => status === 'rejected')).toMatchObject([{ reason: { code: 'OVERLOADED' } }])
+    await nodes.at(-1)?.register(server, rig.signal)
+    expect(nodes.filter(({ epoch }) => epoch !== 1n)).toEqual([])
   })
 
   it.each([

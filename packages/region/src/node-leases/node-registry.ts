@@ -74,6 +74,7 @@ export class NodeRegistry {
   readonly #commits: CommitBatcher
   /** The last read of the store's incarnation. */
   #incarnation: Promise<StoreRecord | undefined> | undefined
+  #running = 0
 
   constructor(options: NodeRegistryOptions) {
     this.#options = options
@@ -82,9 +83,21 @@ export class NodeRegistry {
 
   /**
    * @throws MeridianError NODE_ID_TAKEN, NODE_DECOMMISSIONED, INVALID_ARGUMENT, UNAVAILABLE, OUTCOME_UNKNOWN,
-   *   CLOCK_OFFSET
+   *   CLOCK_OFFSET, OVERLOADED
    */
   async register(registration: Registration, signal: AbortSignal): Promise<NodeEpoch> {
+    // In a longer line, nodes would give up before their answer, and the server would work for nobody.
+    if (this.#running >= RegionLimits.registrationsMax)
+      throw new MeridianError('OVERLOADED', `${RegionLimits.registrationsMax} nodes are registering already.`)
+    this.#running += 1
+    try {
+      return await this.#register(registration, signal)
+    } finally {
+      this.#running -= 1
+    }
+  }
+
+  async #register(registration: Registration, signal: AbortSignal): Promise<NodeEpoch> {
     const { nodeId: id, attempt } = registration
     if (!/^[A-Za-z0-9._:-]{0,64}$/.test(attempt)) {
       throw new MeridianError(

@@ -14,6 +14,7 @@ import type { Pipe } from './pipe.ts'
 
 /** As in the data node. */
 const RENEW_MS = 2000
+const CALL_MS_MAX = 1500
 const RETRY = { delayMsMin: 100, delayMsMax: 2000 }
 
 type Methods = (typeof NodeServiceDefinition)['methods']
@@ -146,10 +147,7 @@ export class SimulatedNode {
 
   async #call<K extends keyof Methods>(name: K, request: RequestOf<Methods[K]>): Promise<ResponseOf<Methods[K]>> {
     const { requestType, responseType }: MethodDefinition = NodeServiceDefinition.methods[name]
-    return decodeMessage(
-      responseType,
-      await this.#pipe().unary(name, encodeMessage(requestType, request, undefined)),
-      undefined,
-    )
+    const answer = await this.#pipe().unary(name, encodeMessage(requestType, request, undefined), CALL_MS_MAX)
+    return decodeMessage(responseType, answer, undefined)
   }
 }

@@ -6,7 +6,7 @@ import { ERROR_CODES, isMeridianError, MeridianError } from '@meridian/topology'
 const [CALL, CANCEL, MESSAGE, END, FAILURE] = [0, 1, 2, 3, 4]
 const HEAD_BYTES = 10
 
-/** @param signal makes the signal that aborts when the caller cancels; only streams need one */
+/** @param signal makes the signal that aborts when the caller cancels; only calls that may wait long need one */
 export type Answer = (
   name: string,
   request: Buffer,
@@ -54,22 +54,35 @@ export class Pipe {
   /** Resolves after the last message. @throws MeridianError with the code of the other side */
   call(name: string, request: Uint8Array, onMessage: (message: Buffer) => void, signal?: AbortSignal): Promise<void> {
     if (this.closed.aborted) return Promise.reject(this.closed.reason)
-    const call = Object.assign(Promise.withResolvers<void>(), { onMessage })
-    const id = ++this.#count
-    this.#calls.set(id, call)
-    this.#send(id, CALL, name, request)
-    signal?.addEventListener('abort', () => {
-      this.#calls.delete(id)
-      this.#send(id, CANCEL)
-      call.resolve()
-    })
-    return call.promise
+    const { id, promise, resolve } = this.#begin(name, request, onMessage)
+    signal?.addEventListener('abort', () => resolve(this.#cancel(id)))
+    return promise
   }
 
-  async unary(name: string, request: Uint8Array): Promise<Buffer> {
+  /** @throws as `call`; UNAVAILABLE after `timeoutMs` */
+  async unary(name: string, request: Uint8Array, timeoutMs?: number): Promise<Buffer> {
+    this.closed.throwIfAborted()
     let answer: Buffer = NOTHING
-    await this.call(name, request, (message) => (answer = message))
+    const { id, promise, reject } = this.#begin(name, request, (message) => (answer = message))
+    const giveUp = (): void => {
+      this.#cancel(id)
+      reject(new MeridianError('UNAVAILABLE', 'no answer in time'))
+    }
+    using _ = timeoutMs === undefined ? undefined : setTimeout(giveUp, timeoutMs)
+    await promise
     return answer
+  }
+
+  #begin(name: string, request: Uint8Array, onMessage: (message: Buffer) => void) {
+    const call = Object.assign(Promise.withResolvers<void>(), { id: ++this.#count, onMessage })
+    this.#calls.set(call.id, call)
+    this.#send(call.id, CALL, name, request)
+    return call
+  }
+
+  #cancel(id: number): void {
+    this.#calls.delete(id)
+    this.#send(id, CANCEL)
   }
 
   #receive(frame: Buffer): void {

@@ -44,7 +44,7 @@ const pipe: Pipe = new Pipe(connect(socket), async (name, request, send, signal)
   if (name === 'figures') return send(Buffer.from(JSON.stringify(figures())))
   const [method, handler] = [service?.definition.methods[name], service?.handlers[name]]
   if (method === undefined || handler === undefined) throw new MeridianError('UNAVAILABLE', 'the server is starting')
-  const call = { signal: method.responseStream ? signal() : pipe.closed, caller: undefined }
+  const call = { signal: method.responseStream || name === 'registerNode' ? signal() : pipe.closed, caller: undefined }
   const answer = handler(decodeMessage(method.requestType, request, undefined), call)
   for await (const message of Symbol.asyncIterator in answer ? answer : [await answer])
     send(encodeMessage(method.responseType, message, undefined))

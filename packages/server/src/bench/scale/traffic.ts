@@ -1,3 +1,4 @@
+import { setImmediate as turn } from 'node:timers/promises'
 import type { MeridianClient } from '@meridian/client'
 import { silentLogger, systemClock } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
@@ -7,6 +8,7 @@ import type { LargeRegion } from './region.ts'
 
 const TICK_MS = 200
 const LOOKUPS_PER_TICK = 2000
+const TURN_MS_MAX = 10
 /** Has no shards, so its changes are commits that concern no node. */
 const OTHER = keyspaceName('other')
 
@@ -58,7 +60,11 @@ export class Traffic implements AsyncDisposable {
     const anyRoute = () => router.route(KEYSPACE, startOf(Math.floor(Math.random() * shards)))
     for (let tick = 0; !this.#stop.signal.aborted; tick += 1) {
       const paused = systemClock.sleep(TICK_MS)
-      for (let left = LOOKUPS_PER_TICK; left > 1; left -= 1) anyRoute()
+      for (let left = LOOKUPS_PER_TICK, sinceMs = performance.now(); left > 1; left -= 1) {
+        anyRoute()
+        // The nodes share this event loop, and the first look-up in each page takes long.
+        if (performance.now() - sinceMs > TURN_MS_MAX) sinceMs = await turn().then(() => performance.now())
+      }
       const found = anyRoute()
       const sentMs = performance.now()
       const split = control.split(operationId(`split-${tick}`), OTHER, [keyOfText(String(tick))])
