@@ -6,6 +6,8 @@ import { expect, it } from 'vitest'
 import { healthHandlers, readiness } from './handlers.ts'
 import type { HealthParts } from './handlers.ts'
 
+const WAITING = '2 ranges waiting for leaders after a change of owner or bounds'
+
 /** A server of `us` that is well, but has no nodes yet. */
 async function rig(change: Partial<HealthParts> = {}) {
   const opened = await openOperationRig()
@@ -41,7 +43,7 @@ it("regions are listed in order, and the server's own region with the facts that
     ['eu', true, 8300n],
     ['us', false, 7500n],
   ])
-  expect(regions[2]?.works).toContain('writes of 2 of 2 ranges, reads of all')
+  expect(regions[2]?.impaired).toContain(WAITING)
   expect(regions[0]?.impaired).toContain('its map was never heard of here')
 })
 
@@ -61,5 +63,5 @@ it('a region that continues by promises reports the moratorium, even if time pas
 it('a region without data nodes is not ready, and says so', async () => {
   await using opened = await rig()
   await opened.cities('FR')
-  expect(opened.readiness()).toEqual({ isReady: false, notes: ['no data node has registered'] })
+  expect(opened.readiness()).toEqual({ isReady: false, notes: [WAITING, 'no data node has registered'] })
 })

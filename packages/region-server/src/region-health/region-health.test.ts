@@ -13,6 +13,7 @@ const own: OwnRegion = {
   hasStopped: false,
   moratoriumMs: 0,
   rangesMs: [7500, 7500],
+  rangesWaiting: 0,
   hasController: true,
   nodesUp: 3,
   nodesDown: 0,
@@ -47,6 +48,12 @@ describe("the health of the server's own region", () => {
     expect(told(true).works).not.toContain('changes of owners and bounds')
     expect(told(false).impaired).toEqual([expect.stringContaining('nearly full (1800 MiB of 2048 MiB)')])
     expect(told(false).works).toContain('changes of owners and bounds')
+  })
+
+  it('does not count a range as served before its shards have leaders here', () => {
+    const { works, impaired } = regionHealth(facts({ own: { ...own, rangesWaiting: 1 } }))
+    expect(works[0]).toBe('writes of 1 of 2 ranges, reads of 1')
+    expect(impaired).toEqual(['1 range waiting for leaders after a change of owner or bounds'])
   })
 
   it('says that an operator failed it over, and that only an operator can return it', () => {

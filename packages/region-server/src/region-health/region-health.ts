@@ -32,6 +32,8 @@ export interface OwnRegion {
   readonly moratoriumMs: number
   /** Time left for each open range of the region, ms: that of the lease, or longer. */
   readonly rangesMs: readonly number[]
+  /** Open ranges that have no page of their generation here yet. After the takeover of a large region, that lasts a minute. */
+  readonly rangesWaiting: number
   readonly hasController: boolean
   readonly nodesUp: number
   readonly nodesDown: number
@@ -138,8 +140,13 @@ function ownWords(own: OwnRegion, open: readonly RangeDescriptor[]): Words {
   const stopped = own.missing.reduce((sum, each) => sum + (each.role === 'owner' ? each.stopped : 0), 0)
   const except = stopped === 0 ? '' : `, except ${counted(stopped, 'stopped shard')}`
   if (stopped > 0) impaired.push(`${counted(stopped, 'shard')} stopped: ${STOPPED_ADVICE}`)
-  if (writable > 0) works.push(`writes of ${writable} of ${counted(open.length, 'range')}, reads of all${except}`)
-  else if (open.length > 0) works.push('reads that ask a quorum, and stale ones')
+  const led = open.length - own.rangesWaiting
+  const reads = own.rangesWaiting === 0 ? 'all' : String(led)
+  if (own.rangesWaiting > 0)
+    impaired.push(`${counted(own.rangesWaiting, 'range')} waiting for leaders after a change of owner or bounds`)
+  if (writable > 0 && led > 0)
+    works.push(`writes of ${Math.min(writable, led)} of ${counted(open.length, 'range')}, reads of ${reads}${except}`)
+  else if (led > 0) works.push('reads that ask a quorum, and stale ones')
   if (writable < open.length) {
     impaired.push(
       `writes of ${counted(open.length - writable, 'range')} are refused: the region cannot prove its ownership`,

@@ -448,3 +448,14 @@ it('removing the leader of a shard raises its epoch and names no new leader', ()
   expect(after.shards[0]).not.toHaveProperty('leader')
   expect(after.shards[1]).toMatchObject({ status: 'assigned', epoch: 1n })
 })
+
+it('the takeover of many ranges settles more of them in each plan', () => {
+  const settled = (count: number): number => {
+    const at = (place: number) => (place === 0 || place === count ? '' : String(place).padStart(4, '0'))
+    const ranges = Array.from({ length: count }, (_, place) => `${place + 1}:${at(place)}-${at(place + 1)}`)
+    const pages = ranges.map((text, place) => `${text}@us/eu ${place + 1}.0@${at(place)} -`)
+    const taken = ranges.map((text) => `${text}#2`)
+    return planPages(world(taken, pages)).txns.flatMap(({ puts }) => puts).length
+  }
+  expect(settled(1500)).toBeGreaterThan(2 * RegionLimits.shardsPerPlanMax)
+})

@@ -13,6 +13,9 @@ import type { StoredPage } from '../region-view.ts'
 /** A shard that only gets another leader stays packed. So it takes less time than others. */
 const LEADER_COST = 1 / 4
 
+/** To find so many families takes as long as to settle a full page. With more, a plan settles more, or most time would go into finding them. */
+const FAMILIES_PER_PLAN = 256
+
 /**
  * Plans the changes that the pages of a region need now, in the order in which to commit them. No side effects. After a
  * large failure, the plan has only the first part of the changes, so that planning does not block the event loop for
@@ -24,9 +27,10 @@ export function planPages(world: PageWorld): PagePlan {
   const txns: PageTxn[] = []
   const touched = new Set<RangeId>()
   let planned = 0
-  const isFull = (): boolean => planned >= RegionLimits.shardsPerPlanMax
-  for (const family of familiesOf(index).toSorted((a, b) => weightOf(b) - weightOf(a))) {
-    if (isFull()) break
+  const isFull = (plans = 1): boolean => planned >= plans * RegionLimits.shardsPerPlanMax
+  const families = familiesOf(index)
+  for (const family of families.toSorted((a, b) => weightOf(b) - weightOf(a))) {
+    if (isFull(Math.ceil(families.length / FAMILIES_PER_PLAN))) break
     const settled = settle(index, family)
     refusals.push(...settled.refusals)
     for (const txn of settled.txns) {
