@@ -19,6 +19,7 @@ import {
 import type { NodeRecord, Page, RangeDescriptor } from '@meridian/topology'
 import { packedSamples, rangeSample } from '@meridian/topology/testing'
 import { carriedOver, mapChanges } from './map-changes.ts'
+import type { SeenView } from './map-changes.ts'
 import { shardsOf, viewOf } from './map-view.ts'
 import type { MapView } from './map-view.ts'
 import { changeJson, changeLine } from './print/map-changes.ts'
@@ -153,6 +154,34 @@ describe('the changes between two maps', () => {
     const after = await view([moved], [page(moved, 'n2', 1n)])
     expect(told(carriedOver(before, between), after)).toEqual(['shard 1.0 cities [, ∞): leader n1 -> n2, g2.e1, eu'])
   })
+
+  it.each([0, 1])(
+    'know the former leaders if the halves of a split arrive one by one, half %i first',
+    async (first) => {
+      const [left, right] = [
+        range(1, '', 'm', { generation: generation(2) }),
+        range(2, 'm', '', { generation: generation(2) }),
+      ]
+      const halves = [page(left, 'n1', 1n), page(right, 'n1', 1n)]
+      const whole = { ...page(one, 'n1', 1n), shards: halves.flatMap(({ shards }) => shards) }
+      const views = [
+        await view([left, right], halves.slice(first, first + 1)),
+        // Another map, so its pages count as changed.
+        await view([left, right], halves.slice(first, first + 1)),
+        await view([left, right], halves),
+      ]
+      let before: SeenView = await view([one], [whole])
+      const leaders = views.map((after) => {
+        const changes = mapChanges(before, after)
+        before = carriedOver(before, after)
+        return changes.flatMap((change) =>
+          change.kind === 'leader-changed' ? `${change.shard.shardId} ${change.before}` : [],
+        )
+      })
+      expect(leaders).toEqual([[`${first + 1}.0 n1`], [], [`${2 - first}.0 n1`]])
+      expect(before.earlier).toEqual([])
+    },
+  )
 
   it('show new bounds after a split', async () => {
     const left = range(1, '', 'm', { generation: generation(2) })

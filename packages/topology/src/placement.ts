@@ -147,7 +147,7 @@ export function chooseReplacement(
   return best
 }
 
-/** About so many nodes are on a shortlist. */
+/** About so many nodes are on a shortlist, but at least two of each failure domain. */
 const SHORTLIST_NODES = 256
 
 /**

@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
 import { carriedOver, mapChanges } from '../map-changes.ts'
+import type { SeenView } from '../map-changes.ts'
 import { shardTotal, viewOf } from '../map-view.ts'
 import { changeJson, changeLine } from '../print/map-changes.ts'
 import { contextOf } from '../program.ts'
@@ -30,7 +31,7 @@ async function watch(context: CommandContext): Promise<void> {
   const unsubscribe = router.subscribe(wake)
   signal.addEventListener('abort', wake, { once: true })
   try {
-    let before = viewOf(router.map)
+    let before: SeenView = viewOf(router.map)
     terminal.note(
       `following ${counted(before.ranges.size, 'range')} and ${counted(shardTotal(before), 'shard')} from ${connection.place.label}`,
     )

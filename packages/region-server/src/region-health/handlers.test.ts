@@ -1,7 +1,8 @@
 import { call, openOperationRig, US } from '@meridian/global/testing'
 import type { RegionView } from '@meridian/region'
-import { operationId, regionId } from '@meridian/topology'
-import type { RangeDescriptor } from '@meridian/topology'
+import { nodeId, operationId, regionId } from '@meridian/topology'
+import type { Page, RangeDescriptor, RangeId } from '@meridian/topology'
+import { pageSample } from '@meridian/topology/testing'
 import { expect, it } from 'vitest'
 import { healthHandlers, readiness } from './handlers.ts'
 import type { HealthParts } from './handlers.ts'
@@ -45,6 +46,18 @@ it("regions are listed in order, and the server's own region with the facts that
   ])
   expect(regions[2]?.impaired).toContain(WAITING)
   expect(regions[0]?.impaired).toContain('its map was never heard of here')
+})
+
+it('a range is served once the region has a page of its generation', async () => {
+  const pages = new Map<RangeId, { page: Page }>()
+  await using opened = await rig({ regionView: { pages, nodeRecords: () => [] } as unknown as RegionView })
+  await opened.cities('FR')
+  const works: (string | undefined)[] = []
+  for (const { rangeId, generation } of opened.globalView.ranges.list()) {
+    pages.set(rangeId, { page: pageSample(1, [{ replicas: [nodeId('a')] }], { generation }) })
+    works.push((await opened.handlers.listRegions({}, call)).regions[2]?.works[0])
+  }
+  expect(works).toEqual(['writes of 1 of 2 ranges, reads of 1', 'writes of 2 of 2 ranges, reads of all'])
 })
 
 it('a region that continues by promises reports the moratorium, even if time passes between two reads of the clock', async () => {

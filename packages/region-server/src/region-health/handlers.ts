@@ -101,9 +101,9 @@ function ownRegion(
     hasStopped: hasStopped(),
     moratoriumMs,
     rangesMs: open.map(({ rangeId }) => rangeMs.get(rangeId) ?? 0),
-    rangesWaiting: open.filter(
+    isWaiting: open.map(
       ({ rangeId, generation }) => (regionView.pages.get(rangeId)?.page.generation ?? 0n) < generation,
-    ).length,
+    ),
     hasController: (controller.controllerAddress ?? '') !== '',
     nodesUp: nodes.length - nodesDown - nodesGone,
     nodesDown,

@@ -13,7 +13,7 @@ const own: OwnRegion = {
   hasStopped: false,
   moratoriumMs: 0,
   rangesMs: [7500, 7500],
-  rangesWaiting: 0,
+  isWaiting: [false, false],
   hasController: true,
   nodesUp: 3,
   nodesDown: 0,
@@ -51,7 +51,7 @@ describe("the health of the server's own region", () => {
   })
 
   it('does not count a range as served before its shards have leaders here', () => {
-    const { works, impaired } = regionHealth(facts({ own: { ...own, rangesWaiting: 1 } }))
+    const { works, impaired } = regionHealth(facts({ own: { ...own, isWaiting: [true, false] } }))
     expect(works[0]).toBe('writes of 1 of 2 ranges, reads of 1')
     expect(impaired).toEqual(['1 range waiting for leaders after a change of owner or bounds'])
   })

@@ -32,8 +32,8 @@ export interface OwnRegion {
   readonly moratoriumMs: number
   /** Time left for each open range of the region, ms: that of the lease, or longer. */
   readonly rangesMs: readonly number[]
-  /** Open ranges that have no page of their generation here yet. After the takeover of a large region, that lasts a minute. */
-  readonly rangesWaiting: number
+  /** For each of them, whether it has no page of its generation here yet. After a large takeover, that lasts a minute. */
+  readonly isWaiting: readonly boolean[]
   readonly hasController: boolean
   readonly nodesUp: number
   readonly nodesDown: number
@@ -71,7 +71,7 @@ export interface Readiness {
   readonly notes: readonly string[]
 }
 
-/** Whether clients can write to some range of the region now. */
+/** Whether clients can write to some range of the region, now or as soon as this server has given its shards leaders. */
 export function canWrite({ crowded, regionalAgeMs, leaseMs, rangesMs, nodesUp }: OwnRegion): boolean {
   const isFull = crowded.some((store) => store.tier === 'regional' && store.isFull)
   const owns = rangesMs.length === 0 ? leaseMs > 0 : rangesMs.some((ms) => ms > 0)
@@ -140,12 +140,14 @@ function ownWords(own: OwnRegion, open: readonly RangeDescriptor[]): Words {
   const stopped = own.missing.reduce((sum, each) => sum + (each.role === 'owner' ? each.stopped : 0), 0)
   const except = stopped === 0 ? '' : `, except ${counted(stopped, 'stopped shard')}`
   if (stopped > 0) impaired.push(`${counted(stopped, 'shard')} stopped: ${STOPPED_ADVICE}`)
-  const led = open.length - own.rangesWaiting
-  const reads = own.rangesWaiting === 0 ? 'all' : String(led)
-  if (own.rangesWaiting > 0)
-    impaired.push(`${counted(own.rangesWaiting, 'range')} waiting for leaders after a change of owner or bounds`)
-  if (writable > 0 && led > 0)
-    works.push(`writes of ${Math.min(writable, led)} of ${counted(open.length, 'range')}, reads of ${reads}${except}`)
+  const waiting = own.isWaiting.filter(Boolean).length
+  const led = open.length - waiting
+  const served = own.rangesMs.filter((ms, at) => ms > 0 && own.isWaiting[at] !== true).length
+  if (waiting > 0) impaired.push(`${counted(waiting, 'range')} waiting for leaders after a change of owner or bounds`)
+  if (served > 0)
+    works.push(
+      `writes of ${served} of ${counted(open.length, 'range')}, reads of ${waiting === 0 ? 'all' : led}${except}`,
+    )
   else if (led > 0) works.push('reads that ask a quorum, and stale ones')
   if (writable < open.length) {
     impaired.push(

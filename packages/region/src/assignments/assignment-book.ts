@@ -295,6 +295,7 @@ export class AssignmentBook {
     }
     this.#followLearners(page)
     const away = others.standbyPages(page.rangeId).flatMap((standby) => learnersOf(page, index, standby))
+    // The generations come first, because they spare most records the unpacking of their shard.
     const isTaken =
       ranges.get(page.rangeId)?.generation !== page.generation && takenAway(ranges, region, page, shardAt(page, index))
     if (!isTaken) return away.length === 0 ? record : { ...record, learners: [...record.learners, ...away] }

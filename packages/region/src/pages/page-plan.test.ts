@@ -449,13 +449,20 @@ it('removing the leader of a shard raises its epoch and names no new leader', ()
   expect(after.shards[1]).toMatchObject({ status: 'assigned', epoch: 1n })
 })
 
-it('the takeover of many ranges settles more of them in each plan', () => {
-  const settled = (count: number): number => {
-    const at = (place: number) => (place === 0 || place === count ? '' : String(place).padStart(4, '0'))
-    const ranges = Array.from({ length: count }, (_, place) => `${place + 1}:${at(place)}-${at(place + 1)}`)
-    const pages = ranges.map((text, place) => `${text}@us/eu ${place + 1}.0@${at(place)} -`)
-    const taken = ranges.map((text) => `${text}#2`)
-    return planPages(world(taken, pages)).txns.flatMap(({ puts }) => puts).length
-  }
-  expect(settled(1500)).toBeGreaterThan(2 * RegionLimits.shardsPerPlanMax)
+it.each([
+  [100, 10, 1],
+  [1000, 10, 4],
+  [3000, 10, 8],
+  [3000, 0, RegionLimits.shardsPerPlanMax],
+])('of %i ranges that are taken over, %i with full pages, one plan settles %i', (count, full, settled) => {
+  const at = (place: number) => (place === 0 || place === count ? '' : String(place).padStart(4, '0'))
+  const ranges = Array.from({ length: count }, (_, place) => `${place + 1}:${at(place)}-${at(place + 1)}`)
+  const pages = ranges.map((text, place) => {
+    const shards = Array.from({ length: place > 0 && place <= full ? 512 : 1 }, (_, shard) =>
+      shard === 0 ? at(place) : `${at(place)}/${String(shard).padStart(3, '0')}`,
+    )
+    return `${text}@us/eu ${shards.map((start, shard) => `${place + 1}.${shard}@${start} -`).join(', ')}`
+  })
+  const taken = ranges.map((text) => `${text}#2`)
+  expect(planPages(world(taken, pages)).txns.flatMap(({ puts }) => puts)).toHaveLength(settled)
 })

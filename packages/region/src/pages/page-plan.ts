@@ -13,8 +13,12 @@ import type { StoredPage } from '../region-view.ts'
 /** A shard that only gets another leader stays packed. So it takes less time than others. */
 const LEADER_COST = 1 / 4
 
-/** To find so many families takes as long as to settle a full page. With more, a plan settles more, or most time would go into finding them. */
-const FAMILIES_PER_PLAN = 256
+/**
+ * To find so many families takes as long as to settle a full page. So a plan settles one of each so many, up to `LARGE_FAMILIES_MAX`,
+ * however large they are. Otherwise most of a large takeover would go into finding them.
+ */
+const FAMILIES_PER_SETTLED = 256
+const LARGE_FAMILIES_MAX = 8
 
 /**
  * Plans the changes that the pages of a region need now, in the order in which to commit them. No side effects. After a
@@ -27,10 +31,11 @@ export function planPages(world: PageWorld): PagePlan {
   const txns: PageTxn[] = []
   const touched = new Set<RangeId>()
   let planned = 0
-  const isFull = (plans = 1): boolean => planned >= plans * RegionLimits.shardsPerPlanMax
+  const isFull = (): boolean => planned >= RegionLimits.shardsPerPlanMax
   const families = familiesOf(index)
-  for (const family of families.toSorted((a, b) => weightOf(b) - weightOf(a))) {
-    if (isFull(Math.ceil(families.length / FAMILIES_PER_PLAN))) break
+  const familiesMin = Math.min(LARGE_FAMILIES_MAX, families.length / FAMILIES_PER_SETTLED)
+  for (const [place, family] of families.toSorted((a, b) => weightOf(b) - weightOf(a)).entries()) {
+    if (isFull() && place >= familiesMin) break
     const settled = settle(index, family)
     refusals.push(...settled.refusals)
     for (const txn of settled.txns) {
