@@ -169,7 +169,7 @@ export const TIER_MUTANTS: readonly Mutant[] = [
     killedBy: ['causality'],
     // The receiver already knows most stamps in messages from a store or the feed.
     seeds: 20,
-    firstSeed: 32,
+    firstSeed: 46,
     bends: () => ({ deafTo: ['messages'] }),
     faults: () => [],
   },
@@ -215,7 +215,7 @@ export const TIER_MUTANTS: readonly Mutant[] = [
     breaks: 'a linearizable read is answered with an old state of one member',
     killedBy: ['metadata', 'metadata-search'],
     seeds: 40,
-    firstSeed: 8,
+    firstSeed: 12,
     profile: { operatorPauseMs: 150 },
     bends: () => ({
       readAt: (_, store) => {
