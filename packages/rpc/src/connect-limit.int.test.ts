@@ -1,10 +1,11 @@
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
+import tls from 'node:tls'
 import { silentLogger } from '@meridian/loop'
 import { expect, it } from 'vitest'
 import { isServing, limitConnects, openChannel, serve } from './index.ts'
 
-it('a peer that accepts a connection and stays silent is tried again', async () => {
+it('a peer that accepts a connection and stays silent is tried again', { concurrent: true }, async () => {
   limitConnects()
   await using server = await serve({ listen: '127.0.0.1:0', log: silentLogger, services: [] })
   const port = Number(server.address.split(':')[1])
@@ -21,4 +22,15 @@ it('a peer that accepts a connection and stays silent is tried again', async () 
   await expect.poll(() => isServing(channel, 500), { timeout: 90_000 }).toBe(true)
   for (const socket of sockets) socket.destroy()
   link.close()
+})
+
+it('the end of a handshake that nobody waits for is no uncaught error', { concurrent: true }, async () => {
+  limitConnects()
+  const silent = createServer((socket) => socket.on('error', () => {}).resume())
+  await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
+  const socket = tls.connect((silent.address() as AddressInfo).port, '127.0.0.1')
+  // vitest fails the run if an error has no listener.
+  await new Promise((resolve) => socket.once('close', resolve))
+  expect(socket.errored).toMatchObject({ code: 'ETIMEDOUT' })
+  silent.close()
 })

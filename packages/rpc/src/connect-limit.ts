@@ -78,6 +78,8 @@ function limit(
       if (isOver) return
       onLate?.()
       const error = new Error(`${missing} within ${ms} ms`)
+      // Its owner may have stopped listening, and an error that nobody hears ends the process.
+      opening.on('error', () => {})
       opening.destroy(Object.assign(error, { code: 'ETIMEDOUT' }))
     })
   }, ms).unref()
