@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import tls from 'node:tls'
@@ -28,9 +29,14 @@ it('the end of a handshake that nobody waits for is no uncaught error', { concur
   limitConnects()
   const silent = createServer((socket) => socket.on('error', () => {}).resume())
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
-  const socket = tls.connect((silent.address() as AddressInfo).port, '127.0.0.1')
+  const plain = connect((silent.address() as AddressInfo).port, '127.0.0.1')
+  await once(plain, 'connect')
+  // So the NATS client gives up a connection.
+  const socket = tls.connect({ socket: plain }).on('error', () => {})
+  const closed = new Promise((resolve) => socket.on('close', () => resolve(socket.removeAllListeners())))
+  plain.removeAllListeners().destroy()
   // vitest fails the run if an error has no listener.
-  await new Promise((resolve) => socket.once('close', resolve))
+  await closed
   expect(socket.errored).toMatchObject({ code: 'ETIMEDOUT' })
   silent.close()
 })

@@ -78,9 +78,10 @@ function limit(
       if (isOver) return
       onLate?.()
       const error = new Error(`${missing} within ${ms} ms`)
-      // Its owner may have stopped listening, and an error that nobody hears ends the process.
-      opening.on('error', () => {})
       opening.destroy(Object.assign(error, { code: 'ETIMEDOUT' }))
+      // The error comes in the next tick, and ends the process if nobody listens. The NATS client may have removed all
+      // listeners during `destroy`.
+      opening.on('error', () => {})
     })
   }, ms).unref()
   const end = (): void => {
