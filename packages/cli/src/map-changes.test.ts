@@ -92,7 +92,7 @@ describe('the printed map', () => {
     const one = range(1, '', 'm')
     const two = range(2, 'm', '', { generation: generation(5) })
     const seen = await view([one, two], [page(one, 'n1', 1n), page({ ...two, generation: generation(4) }, 'n1', 1n)])
-    expect([...seen.pages.keys()]).toEqual([1])
+    expect(Array.from(shardsOf(seen.pages.values()), (shard) => shard.shardId)).toEqual(['1.0'])
     expect(seen.unseen).toEqual([2])
     expect(shardLines([...shardsOf(seen.pages.values())], layout)).toEqual([
       'shard  keyspace  start  end  region  leader  token  copies',

@@ -1,5 +1,5 @@
 import type { MeridianClient } from '@meridian/client'
-import { MeridianError, packedOf, rangeIsOpen, shardAt, shardEnd, shardToken } from '@meridian/topology'
+import { MeridianError, packedOf, rangeIsOpen, shardAt, shardCount, shardEnd, shardToken } from '@meridian/topology'
 import type {
   Key,
   KeyspaceName,
@@ -64,8 +64,7 @@ export function viewOf(map: RouteMap, keyspace?: KeyspaceName): MapView {
 
 /** Unpacks the shards of these pages, one after the other. */
 export function* shardsOf(pages: Iterable<PageView>): Generator<ShardView, void> {
-  for (const view of pages)
-    for (let index = 0; index < packedOf(view.page).count; index += 1) yield shardIn(view, index)
+  for (const view of pages) for (let index = 0; index < shardCount(view.page); index += 1) yield shardIn(view, index)
 }
 
 /** @throws MeridianError SHARD_UNKNOWN */
@@ -96,4 +95,4 @@ function shardIn({ page, region, addressOf }: PageView, index: number): ShardVie
 
 /** How many shards the view has. */
 export const shardTotal = ({ pages }: MapView): number =>
-  pages.values().reduce((sum, { page }) => sum + packedOf(page).count, 0)
+  pages.values().reduce((sum, { page }) => sum + shardCount(page), 0)

@@ -1,5 +1,6 @@
-import { packedOf } from '@meridian/topology'
+import { packedOf, shardToken } from '@meridian/topology'
 import type { NodeId, NodeRecord, Page, RegionId } from '@meridian/topology'
+import { toWireToken } from './mapping.ts'
 import type { ShardRecord } from './gen/meridian/topology/v1/topology.ts'
 
 /**
@@ -26,7 +27,7 @@ export function shardRecordOf(
     keyspace: page.keyspace,
     start: packed.startBytes(index),
     end: packed.startBytes(index + 1),
-    token: { generation: page.generation, epoch: shard.epoch },
+    token: toWireToken(shardToken(page, shard)),
     region,
     leader: leader ?? '',
     leaderAddress: leader === undefined ? '' : (nodes.get(leader)?.address ?? ''),

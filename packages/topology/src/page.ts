@@ -107,7 +107,7 @@ export function shardAt(page: Page, index: number): Shard {
   return shard
 }
 
-export function shardToken(page: Page, shard: Shard): Token {
+export function shardToken(page: Page, shard: Pick<Shard, 'epoch'>): Token {
   return { generation: page.generation, epoch: shard.epoch }
 }
 

@@ -48,7 +48,7 @@ export function addShard(program: Command): void {
         throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`)
       }
       const total = shardTotal(view)
-      const shown = terminal.json ? total : Math.min(total, rowsShown(terminal.layout, ROWS_MAX))
+      const shown = Math.min(total, rowsShown(terminal.layout, ROWS_MAX))
       const shards = shardsOf(pages.values()).take(shown)
       terminal.show(
         () => ({ shards: Array.from(shards, shardJson), rangesInTransition: unseen }),

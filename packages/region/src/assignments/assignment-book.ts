@@ -1,17 +1,7 @@
 import { createHash } from 'node:crypto'
 import { shardRecordOf } from '@meridian/protocol'
 import type { ShardRecord } from '@meridian/protocol'
-import {
-  EMPTY_KEY,
-  factsOf,
-  nodesOfShard,
-  packedOf,
-  placesOn,
-  RELEASE,
-  sameShards,
-  shardAt,
-  shardsOn,
-} from '@meridian/topology'
+import { EMPTY_KEY, factsOf, nodesOfShard, packedOf, placesOn, RELEASE, sameShards, shardsOn } from '@meridian/topology'
 import type { NodeId, Page, RangeId, RegionId, Shard, ShardId, ShardPlacement } from '@meridian/topology'
 import type { OtherRegions, StandbyPage } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
@@ -279,7 +269,7 @@ export class AssignmentBook {
         taken.set(page.rangeId, before)
         continue
       }
-      const shards = page.shards.filter((shard) => takenAway(ranges, region, page, shard))
+      const shards = page.shards.filter((_, index) => takenAway(ranges, region, page, index))
       taken.set(page.rangeId, { keys, shards: new Set(shards.map(({ shardId }) => shardId)) })
     }
     return taken
@@ -295,10 +285,8 @@ export class AssignmentBook {
     }
     this.#followLearners(page)
     const away = others.standbyPages(page.rangeId).flatMap((standby) => learnersOf(page, index, standby))
-    // The generations come first, because they spare most records the unpacking of their shard.
-    const isTaken =
-      ranges.get(page.rangeId)?.generation !== page.generation && takenAway(ranges, region, page, shardAt(page, index))
-    if (!isTaken) return away.length === 0 ? record : { ...record, learners: [...record.learners, ...away] }
+    if (!takenAway(ranges, region, page, index))
+      return away.length === 0 ? record : { ...record, learners: [...record.learners, ...away] }
     // G has given the shard to another region, so no node here leads it, although the page still names a leader (R12).
     return { ...record, leader: '', leaderAddress: '', leaderNodeEpoch: 0n, learners: [] }
   }
