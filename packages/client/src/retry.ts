@@ -17,7 +17,7 @@ export function worthRetrying(code: ErrorCode): boolean {
 }
 
 /** The time allowed for an answer, as a multiple of the slowest answer so far. */
-const ANSWER_FACTOR = 2
+export const ANSWER_FACTOR = 2
 /** The minimum time allowed for an answer, ms. */
 const ANSWER_MS_MIN = 50
 

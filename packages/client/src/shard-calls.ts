@@ -4,10 +4,20 @@ import type { Refusal, ShardRecord } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool } from '@meridian/rpc'
 import type { Route, Router } from '@meridian/router'
-import { ERROR_CODES, GLOBAL_STREAM, isMeridianError, keyBytes, MeridianError, regionStream } from '@meridian/topology'
+import {
+  compareTokens,
+  ERROR_CODES,
+  GLOBAL_STREAM,
+  isMeridianError,
+  keyBytes,
+  MeridianError,
+  regionStream,
+} from '@meridian/topology'
 import type { ErrorCode, Key, Token } from '@meridian/topology'
 import type { ClientObserver } from './client-event.ts'
 import { HighestTokens } from './highest-tokens.ts'
+import { RequestWindows } from './request-window.ts'
+import type { TimeLeft } from './request-window.ts'
 
 /** Longest wait for the answer of a single attempt, ms. The caller's deadline may be shorter. */
 const ATTEMPT_MS_MAX = 5000
@@ -19,47 +29,93 @@ export interface Refused {
   readonly message: string
   /** True if the request may have taken effect. */
   readonly unknown: boolean
+  /** How long the client itself held the request back, ms. Absent: 0. */
+  readonly heldMs?: number
 }
 
 export type Attempt<T> = { readonly ok: true; readonly value: T } | Refused
 
 export type DataClient = ReturnType<typeof clientOf<typeof DataServiceDefinition>>
 
+type Operation = 'write' | 'read' | 'scan'
+
+interface Answer {
+  token?: { generation: bigint; epoch: bigint } | undefined
+}
+
+type Send<T> = (
+  client: DataClient,
+  token: { generation: bigint; epoch: bigint },
+  options: { timeoutMs: number; signal: AbortSignal },
+) => Promise<
+  { readonly $case: 'results'; readonly value: T } | { readonly $case: 'refusal'; readonly value: Refusal } | undefined
+>
+
+/** A stale read does not wait for a slow replica, because another one can answer. */
+const NO_WAIT: TimeLeft = { remainingMs: 0, signal: AbortSignal.abort() }
+
 /** Sends one request once, to the node in its route, and learns newer records from refusals. */
 export class ShardCalls {
   readonly #pool: Pick<ChannelPool, 'channel'>
-  readonly #router: Pick<Router, 'adopt' | 'refresh'>
+  readonly #router: Pick<Router, 'adopt' | 'refresh' | 'route'>
   readonly #observe: ClientObserver
+  readonly #clock: Pick<Clock, 'nowMs'>
   readonly #highestTokens: HighestTokens
+  readonly #windows: RequestWindows
 
   constructor(
     pool: Pick<ChannelPool, 'channel'>,
-    router: Pick<Router, 'adopt' | 'refresh'>,
+    router: Pick<Router, 'adopt' | 'refresh' | 'route'>,
     clock: Pick<Clock, 'nowMs'>,
     observe: ClientObserver,
   ) {
     this.#highestTokens = new HighestTokens(ATTEMPT_MS_MAX, () => clock.nowMs())
+    this.#windows = new RequestWindows(() => clock.nowMs())
+    this.#clock = clock
     this.#pool = pool
     this.#router = router
     this.#observe = observe
   }
 
-  async attempt<T extends { token?: { generation: bigint; epoch: bigint } | undefined }>(
+  /** @param aboutThePast true for stale reads: their answer may be older than one already seen */
+  async attempt<T extends Answer>(
     route: Route,
-    operation: 'write' | 'read' | 'scan',
+    operation: Operation,
     items: number,
-    deadline: { readonly remainingMs: number; readonly signal: AbortSignal },
-    send: (
-      client: DataClient,
-      token: { generation: bigint; epoch: bigint },
-      options: { timeoutMs: number; signal: AbortSignal },
-    ) => Promise<
-      | { readonly $case: 'results'; readonly value: T }
-      | { readonly $case: 'refusal'; readonly value: Refusal }
-      | undefined
-    >,
-    /** True for stale reads: their answer may be older than one already seen. */
+    deadline: TimeLeft,
+    send: Send<T>,
     aboutThePast = false,
+  ): Promise<Attempt<T>> {
+    const { shardId, address, leader } = route
+    const begunMs = this.#clock.nowMs()
+    let sentMs: number | undefined
+    const attempt = await this.#windows.run(
+      `${shardId} ${address}`,
+      aboutThePast ? NO_WAIT : deadline,
+      () => this.#isCurrent(route),
+      () => {
+        sentMs = this.#clock.nowMs()
+        return this.#send(route, operation, items, deadline, send, aboutThePast)
+      },
+    )
+    if (attempt?.ok === true) return attempt
+    const heldMs = (sentMs ?? this.#clock.nowMs()) - begunMs
+    const message = `not sent: ${leader} (${address}) answers slowly, and earlier requests for shard ${shardId} still wait`
+    return { ...(attempt ?? { ok: false, code: 'OVERLOADED', message, unknown: false }), heldMs }
+  }
+
+  #isCurrent({ keyspace, start, token }: Route): boolean {
+    const now = this.#router.route(keyspace, start)
+    return now.ok && compareTokens(now.route.token, token) <= 0
+  }
+
+  async #send<T extends Answer>(
+    route: Route,
+    operation: Operation,
+    items: number,
+    deadline: TimeLeft,
+    send: Send<T>,
+    aboutThePast: boolean,
   ): Promise<Attempt<T>> {
     const where = { operation, shard: route.shardId, node: route.leader, token: route.token }
     this.#observe({ kind: 'attempt', ...where, items })
@@ -93,7 +149,7 @@ export class ShardCalls {
   }
 
   #refused(
-    where: { operation: 'write' | 'read' | 'scan'; shard: Route['shardId']; node: Route['leader']; token: Token },
+    where: { operation: Operation; shard: Route['shardId']; node: Route['leader']; token: Token },
     route: Route,
     refusal: Refusal,
   ): Refused {

@@ -103,10 +103,12 @@ export class Writer {
     let vain = 0
     while (pending.length > 0 && !deadline.passed) {
       const sentMs = this.#clock.nowMs()
-      await Promise.all(this.#requests(keyspace, pending).map((request) => this.#send(request, outcomes, deadline)))
+      const heldMs = await Promise.all(
+        this.#requests(keyspace, pending).map((request) => this.#send(request, outcomes, deadline)),
+      )
       pending = pending.filter((item) => outcomes[item.at] === undefined)
       if (pending.length === 0) break
-      answerMs = Math.max(answerMs, this.#clock.nowMs() - sentMs)
+      answerMs = Math.max(answerMs, this.#clock.nowMs() - sentMs - heldMs.reduce((a, b) => Math.max(a, b), 0))
       const pauseMs = this.#pauseMs(pending, vain, deadline.remainingMs, answerMs)
       if (pauseMs === undefined) break
       const rerouted = await this.#reroutes.pause(triedOf(pending), pauseMs, deadline.signal)
@@ -161,12 +163,12 @@ export class Writer {
     return requests
   }
 
-  /** One attempt. Writes without a definite answer stay pending. */
+  /** One attempt. Writes without a definite answer stay pending. @returns see `Refused.heldMs` */
   async #send(
     request: { route: Route; items: Pending[] },
     outcomes: (WriteOutcome | undefined)[],
     deadline: Deadline,
-  ): Promise<void> {
+  ): Promise<number> {
     const { route, items } = request
     const session = items[0]?.identity?.session ?? ''
     const attempt = await this.#calls.attempt<WriteResults>(
@@ -189,7 +191,7 @@ export class Writer {
         item.message = attempt.message
         if (!worthRetrying(attempt.code)) this.#settle(outcomes, item, { status: item.doubtful ? 'unknown' : 'failed' })
       }
-      return
+      return attempt.heldMs ?? 0
     }
     const bySequence = new Map(attempt.value.items.map((result) => [result.sequence, result]))
     const token = fromWireToken(attempt.value.token)
@@ -203,6 +205,7 @@ export class Writer {
       }
       this.#settle(outcomes, item, { status: 'ok', index: result.index, duplicate: result.duplicate, token })
     }
+    return 0
   }
 
   #settle(
