@@ -1,4 +1,5 @@
 import { setImmediate as turn } from 'node:timers/promises'
+import { WorkMeter } from '@meridian/loop'
 import { MapDigest } from '@meridian/topology'
 import type { Snapshot } from './snapshot.ts'
 
@@ -16,10 +17,9 @@ export async function isIntact(
   onRecord: (key: string, value: Uint8Array) => void,
 ): Promise<boolean> {
   const found = new MapDigest()
-  let count = 0
+  const work = new WorkMeter(RECORDS_PER_TURN)
   for (const [key, value] of records) {
-    count += 1
-    if (count % RECORDS_PER_TURN === 0) await turn()
+    if (work.isPauseDue()) await turn()
     found.toggle(key, value)
     onRecord(key, value)
   }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { backoffMs, LoopScope, silentLogger, systemClock } from './index.ts'
+import { backoffMs, LoopScope, silentLogger, systemClock, WorkMeter } from './index.ts'
 import { ManualClock } from './testing.ts'
 
 describe('backoff', () => {
@@ -49,5 +49,13 @@ describe('LoopScope', () => {
     await scope[Symbol.asyncDispose]()
     await scope[Symbol.asyncDispose]()
     expect({ ended, failures }).toEqual({ ended: true, failures: ['throws'] })
+  })
+})
+
+describe('WorkMeter', () => {
+  it('asks for a pause whenever the work since the last one is above the limit', () => {
+    const work = new WorkMeter(10)
+    work.add(4)
+    expect([6, 1, 10, 0, 25, 1].map((more) => work.isPauseDue(more))).toEqual([false, true, false, false, true, false])
   })
 })

@@ -1,4 +1,5 @@
 import { setImmediate as turn } from 'node:timers/promises'
+import { WorkMeter } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import type { Mirror, MirrorEvent } from '@meridian/store/mirror'
 import type { StoreRecord } from '@meridian/store'
@@ -141,11 +142,10 @@ export class RegionView implements Disposable {
    */
   static async open(mirror: Mirror, clock: Clock): Promise<RegionView> {
     const decoder = new EarlyDecoder(readPage)
-    let count = 0
+    const work = new WorkMeter(PAGES_PER_TURN)
     // A copy: the mirror may change between two turns.
     for (const { value } of Array.from(mirror.list(PAGE_PREFIX))) {
-      count += 1
-      if (count % PAGES_PER_TURN === 0) await turn()
+      if (work.isPauseDue()) await turn()
       decoder.prepare(value)
     }
     return new RegionView(mirror, clock, decoder)

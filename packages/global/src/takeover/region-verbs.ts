@@ -1,6 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import type { HybridClock } from '@meridian/hlc'
-import { withTimeLimit } from '@meridian/loop'
+import { withTimeLimit, WorkMeter } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { StampedWriter } from '@meridian/store'
 import type { Operation, Store, Txn } from '@meridian/store'
@@ -206,11 +206,7 @@ export class RegionVerbs {
     signal: AbortSignal,
   ): Promise<ReadonlyMap<RangeDescriptor['rangeId'], readonly ShardId[]>> {
     const { ports, clock } = this.#options
-    let looks = 0
-    const isPauseDue = (shards: number): boolean => {
-      looks = looks >= SHARDS_PER_TURN ? shards : looks + shards
-      return looks >= SHARDS_PER_TURN
-    }
+    const work = new WorkMeter(SHARDS_PER_TURN)
     const pages = new Map<RangeDescriptor['rangeId'], TransferPage>()
     const asked = new Map<NodeId, { readonly node: NodePlace; readonly shards: ShardId[] }>()
     for (const { rangeId } of ranges) {
@@ -220,7 +216,7 @@ export class RegionVerbs {
       pages.set(rangeId, page)
       for (const { shardId, replicas } of page.shards)
         for (const node of replicas) asked.getOrInsert(node.nodeId, { node, shards: [] }).shards.push(shardId)
-      if (isPauseDue(page.shards.length)) await turn()
+      if (work.isPauseDue(page.shards.length)) await turn()
     }
     const answered = new Map<NodeId, ReadonlySet<ShardId>>()
     const answers: Promise<unknown>[] = []
@@ -234,7 +230,7 @@ export class RegionVerbs {
         )
       }
       answers.push(usable())
-      if (isPauseDue(shards.length)) await turn()
+      if (work.isPauseDue(shards.length)) await turn()
     }
     await Promise.all(answers)
     signal.throwIfAborted()
@@ -248,7 +244,7 @@ export class RegionVerbs {
         rangeId,
         without.map(({ shardId }) => shardId),
       )
-      if (isPauseDue(shards.length)) await turn()
+      if (work.isPauseDue(shards.length)) await turn()
     }
     return silent
   }

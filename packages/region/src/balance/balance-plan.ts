@@ -1,3 +1,4 @@
+import { WorkMeter } from '@meridian/loop'
 import {
   canGetReplicas,
   crowding,
@@ -124,8 +125,8 @@ export class BalancePlan {
   readonly #leaderZones = new Map<ShardId, readonly ZoneId[]>()
   /** Nodes that found nobody to give to. */
   readonly #stuck = new Set<Share>()
+  readonly #work = new WorkMeter(LOOKS_PER_SLICE)
   #cost: number
-  #looks = 0
 
   constructor(what: keyof NodeLoad, world: BalanceWorld) {
     this.#what = what
@@ -182,10 +183,10 @@ export class BalancePlan {
     yield* this.#what === 'replicas' ? this.#spread() : this.#prefer()
     for (;;) {
       const least = Math.min(...[...this.#takers.values()].map(([taker]) => (taker ? burden(taker) : Infinity)))
-      this.#looks += 50
+      this.#work.add(50)
       let step: BalanceStep | undefined
       for (const giver of this.#givers) {
-        if (this.#isPauseDue()) yield undefined
+        if (this.#work.isPauseDue(0)) yield undefined
         const burdenMax = relief(giver) - 2 * Math.max(0, BAND * this.#mean - 1)
         if (least >= burdenMax) return
         if (this.#stuck.has(giver)) continue
@@ -198,20 +199,13 @@ export class BalancePlan {
     }
   }
 
-  #isPauseDue(): boolean {
-    if (this.#looks <= LOOKS_PER_SLICE) return false
-    this.#looks = 0
-    return true
-  }
-
   *#spread(): Generator<BalanceStep | undefined, void> {
     for (const page of this.#pages) {
       if (this.#world.wellSpread?.has(page) === true) continue
       let isEven = true
       const spread = this.#world.spread?.(page) ?? DEFAULT_SPREAD
       for (const shard of page.shards) {
-        this.#looks += 1
-        if (this.#isPauseDue()) yield undefined
+        if (this.#work.isPauseDue()) yield undefined
         const replicas = this.#recordsOf(shard)
         if (spread.every((label) => this.#isEven(replicas, label))) continue
         isEven = false
@@ -237,7 +231,7 @@ export class BalancePlan {
       .flat()
       .filter(({ node }) => !replicas.includes(node) && !this.#hasMoved(shard, node.nodeId))
       .toSorted(byBurden)
-    this.#looks += takers.length
+    this.#work.add(takers.length)
     let best: { readonly giver: Share; readonly taker: Share; readonly gain: number } | undefined
     for (const giver of givers) {
       const others = replicas.filter((node) => node !== giver.node)
@@ -268,8 +262,7 @@ export class BalancePlan {
       const zones = this.#world.leaderZones(page)
       if (zones.length === 0) continue
       for (const shard of page.shards) {
-        this.#looks += 1
-        if (this.#isPauseDue()) yield undefined
+        if (this.#work.isPauseDue()) yield undefined
         if (shard.status !== 'assigned' || shard.change !== undefined) continue
         this.#leaderZones.set(shard.shardId, zones)
         const giver = this.#shares.get(shard.leader)
@@ -318,7 +311,7 @@ export class BalancePlan {
   #mayGive(giver: Share, burdenMax: number): boolean {
     if (this.#what === 'replicas') return true
     for (const page of this.#pagesOf(giver.node.nodeId)) {
-      this.#looks += 4
+      this.#work.add(4)
       for (const node of factsOf(page).held.keys()) {
         const taker = this.#shares.get(node)
         if (taker !== undefined && burden(taker) < burdenMax) return true
@@ -342,7 +335,7 @@ export class BalancePlan {
     // Each node keeps the same mix. One that is left with standby copies only could lead nothing.
     const kinds = giver.copies > this.#copyShare * giver.count ? [copies, owned] : [owned, copies]
     for (const shard of kinds.values().flatMap((shards) => shards.values())) {
-      this.#looks += 1
+      this.#work.add(1)
       const taker = this.#takerOf(shard, giver)
       if (taker === undefined || burden(taker) >= (best === undefined ? burdenMax : burden(best.taker))) continue
       best = { shard, taker }
@@ -390,7 +383,7 @@ export class BalancePlan {
     const [held, led, copies]: [Shard[], Shard[], Shard[]] = [[], [], []]
     for (const page of this.#pagesOf(node)) {
       for (const shard of shardsOn(page, [node])) {
-        this.#looks += 2
+        this.#work.add(2)
         if (!canMove(page, shard) || this.#hasMoved(shard, node)) continue
         const spread = this.#world.spread?.(page) ?? DEFAULT_SPREAD
         if (spread !== DEFAULT_SPREAD) this.#spreads.set(shard.shardId, spread)

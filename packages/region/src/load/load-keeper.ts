@@ -1,6 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Clock, Logger } from '@meridian/loop'
-import { withTimeLimit } from '@meridian/loop'
+import { withTimeLimit, WorkMeter } from '@meridian/loop'
 import { formatKey, messageOf, packedOf, sameReplication, shardAt, shardCount, shardEnd } from '@meridian/topology'
 import type { Key, NodeId, Page, RangeDescriptor, RangeId, RegionId, ShardId } from '@meridian/topology'
 import type { Journal } from '../explain/journal.ts'
@@ -114,7 +114,7 @@ export class LoadKeeper {
     const measured = new Map<RangeId, RangeFigures>()
     const changes: LoadChange[] = []
     this.#large = new Map()
-    let looks = 0
+    const work = new WorkMeter(SHARDS_PER_TURN)
     for (const page of settledPages(view, ranges)) {
       const range = ranges.get(page.rangeId)
       if (range?.generation !== page.generation) continue
@@ -132,8 +132,7 @@ export class LoadKeeper {
         )
         if (change !== undefined) changes.push(change)
       }
-      looks += loads.length
-      if (looks > SHARDS_PER_TURN) looks = await turn(0)
+      if (work.isPauseDue(loads.length)) await turn()
     }
     this.#ranges = measured
     const { split = [], transfer = [], merge = [] } = Object.groupBy(changes, ({ kind }) => kind)

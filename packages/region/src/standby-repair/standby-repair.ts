@@ -1,3 +1,4 @@
+import { WorkMeter } from '@meridian/loop'
 import {
   chooseReplacement,
   chooseSurplus,
@@ -53,18 +54,15 @@ export function* repairsOf(world: RepairWorld): Generator<Repair | undefined, vo
   const up = new Set(nodes.filter(({ status }) => status === 'up').map(({ nodeId }) => nodeId))
   const tally = new LoadTally(load)
   const shortlist = shortlists(nodes, load)
-  let [repairs, looks] = [0, 0]
+  const work = new WorkMeter(LOOKS_PER_SLICE)
+  let repairs = 0
   for (const page of pages) {
     const count = wanted(page)
     const spread = world.spread?.(page)
     const lostHere = [...factsOf(page).held.keys()].filter((node) => lost.has(node))
     for (const { shardId, replicas } of haveReplicas(page, count) ? shardsOn(page, lostHere) : page.shards) {
       if (repairs >= repairsMax) return
-      looks += LOOKS_PER_SHARD
-      if (looks > LOOKS_PER_SLICE) {
-        looks = 0
-        yield undefined
-      }
+      if (work.isPauseDue(LOOKS_PER_SHARD)) yield undefined
       const gone = replicas.find((node) => lost.has(node))
       if (gone === undefined && replicas.length === count) continue
       const leaving =
@@ -76,7 +74,7 @@ export function* repairsOf(world: RepairWorld): Generator<Repair | undefined, vo
       const added = isAdded
         ? chooseReplacement(staying, nodes, tally.loads, spread, shortlist(spread))?.nodeId
         : undefined
-      if (isAdded) looks += shortlist(spread).length
+      if (isAdded) work.add(shortlist(spread).length)
       if (isAdded && added === undefined) continue
       if (added !== undefined) tally.add(added, { replicas: 1 })
       if (gone === undefined && leaving !== undefined) tally.add(leaving, { replicas: -1 })
