@@ -13,9 +13,10 @@ import { untilKnown } from '../until-known.ts'
 import { waitUntil } from '../wait-until.ts'
 
 const NAME = 'repair'
-const WRITES_PER_S = 60
+/** Only served writes count for a split. A small machine that is busy with the repair and with other work serves few. */
+const WRITES_PER_S = 15
 /** So the country needs two shards. */
-const SPLIT_ABOVE_PER_S = 40
+const SPLIT_ABOVE_PER_S = 9
 const HOT_PLACES = 16
 const LOOK_EVERY_MS = 1000
 const PICTURE_ROWS = 14
@@ -75,11 +76,16 @@ export const repairAct: Act = {
     recorder.record({ kind: 'fault', fault: 'kill', target: victim.processName })
     await world.kill(victim.processName)
     await world.addNode()
-    await waitUntil(context, 'full redundancy, the split and even leaders', async () => {
-      await clock.sleep(LOOK_EVERY_MS, signal)
-      const sample = await look()
-      samples.push(sample)
-      if (sample.shards < 2 || sample.nodes.some(({ node, held }) => node === victim.id && held > 0)) return false
+    const until = (what: string, isReached: (sample: Sample) => boolean | Promise<boolean>): Promise<void> =>
+      waitUntil(context, what, async () => {
+        await clock.sleep(LOOK_EVERY_MS, signal)
+        const sample = await look()
+        samples.push(sample)
+        return isReached(sample)
+      })
+    await until('full redundancy', ({ nodes }) => !nodes.some(({ node, held }) => node === victim.id && held > 0))
+    await until(`the split of ${country}`, ({ shards }) => shards > 1)
+    await until('even leaders', async () => {
       const { moving, replicas, leaders } = await balance(context, region.id, 'look')
       return moving === 0 && replicas?.toMove === 0 && leaders?.toMove === 0
     })
