@@ -17,13 +17,17 @@ const SLAB = 16_384
 let slab = new Int32Array(0)
 let slabUsed = 0
 
+/** To copy so many bytes one by one takes less time than a call of `Buffer.write`. */
+const SHORT_KEY = 20
+
 /** The key of the last `want`, followed by zeros. */
 const WANTED = Buffer.alloc(KEY_BYTES_MAX + 2 * LONGER)
 const WANTED_VIEW = new DataView(WANTED.buffer, WANTED.byteOffset)
 
-/** Call this before a search, and again after a table was made. Reading the bytes of a key from its string one by one takes longer. */
+/** Call this before a search, and again after a table was made. */
 export function want(key: Key): void {
-  WANTED.write(key, 0, KEY_BYTES_MAX, 'latin1')
+  if (key.length > SHORT_KEY) WANTED.write(key, 0, KEY_BYTES_MAX, 'latin1')
+  else for (let at = 0; at < key.length; at += 1) WANTED[at] = key.charCodeAt(at)
   for (let at = key.length; at < key.length + LONGER; at += 4) WANTED_VIEW.setInt32(at, 0)
 }
 
