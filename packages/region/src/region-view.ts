@@ -57,8 +57,8 @@ export const REGION_VIEW_PREFIXES = [
 const PAGES_PER_TURN = 64
 
 /** @throws Error if a shard of it cannot be read */
-function readPage(bytes: Uint8Array): Page {
-  const page = pageOfPacked(new PackedPage(bytes))
+function readPage(bytes: Uint8Array, before?: Page): Page {
+  const page = pageOfPacked(new PackedPage(bytes, before?.packed))
   factsOf(page)
   return page
 }
@@ -310,7 +310,9 @@ export class RegionView implements Disposable {
         const id = Number(key.slice(PAGE_PREFIX.length)) as RangeId
         const old = this.#pages.get(id)
         if (old !== undefined) before.push(old.page)
-        const page = this.#unreadable.read(key, value, this.#decoder.read)
+        const page = this.#unreadable.read(key, value, (bytes) =>
+          old === undefined ? this.#decoder.read(bytes) : readPage(bytes, old.page),
+        )
         if (page === undefined) this.#pages.delete(id)
         else this.#pages.set(id, { page, modRevision })
         this.#directory.replace(old?.page, page)

@@ -30,7 +30,8 @@ export class StoredPages {
   packed(id: RangeId): PackedPage | undefined {
     const stored = this.#pages.get(id)
     if (stored === undefined) return undefined
-    if (stored.packed === undefined) stored.packed = readable(() => new PackedPage(stored.bytes))
+    if (stored.packed === undefined)
+      stored.packed = readable(() => new PackedPage(stored.bytes, stored.indexed?.packed))
     return stored.packed ?? undefined
   }
 

@@ -253,7 +253,6 @@ export {
 export type { NodeLoad, NodeLoads } from './placement.ts'
 export { freezePage, heldShards, sameShards, standbyPage, thawPage } from './page-transitions.ts'
 export { adoptPages, failOver, handOver, openPage } from './shard-transitions.ts'
-export type { FailOver } from './shard-transitions.ts'
 export type { PageDecision } from './page-decision.ts'
 export { abortMove, beginMove, finishMove, joinMove, replicasAfter } from './shard-moves.ts'
 export type { ReplicaStep } from './shard-moves.ts'

@@ -139,3 +139,15 @@ test('a change of leaders in the bytes gives the bytes of the changed objects', 
     ),
   )
 })
+
+test('a page reads the same, whichever page is given as its earlier version', () => {
+  fc.assert(
+    fc.property(anyPage, anyPage, (page, other) => {
+      for (const before of [page, other]) {
+        const earlier = new PackedPage(encodePage(before))
+        earlier.shards()
+        expect(new PackedPage(encodePage(page), earlier).shards()).toEqual(page.shards)
+      }
+    }),
+  )
+})

@@ -71,8 +71,11 @@ export class PackedPage {
   readonly #ids: number[] = []
   #births: ReadonlySet<RangeId> | undefined
 
-  /** @throws Error that names the page, if the bytes are damaged or of another version */
-  constructor(bytes: Uint8Array) {
+  /**
+   * @param before an earlier version of the page. If it has the same header, the names of the nodes are not read again
+   * @throws Error that names the page, if the bytes are damaged or of another version
+   */
+  constructor(bytes: Uint8Array, before?: PackedPage) {
     const body = bytes.subarray(0, -CHECKSUM_BYTES)
     const sum =
       bytes.length < CHECKSUM_BYTES ? -1 : bytes.subarray(body.length).reduce((all, byte) => 256 * all + byte, 0)
@@ -106,6 +109,8 @@ export class PackedPage {
       const count = INPUT.number(SHARDS_PER_PAGE_MAX)
       if (count === 0) throw new Error('it has 0 shards')
       this.count = count
+      if (before !== undefined && areEqual(bytes, 0, INPUT.at, before.bytes, 0, before.beginOf(0)))
+        this.#nodes = before.#nodes
       this.#shards = new Uint32Array(2 * count + 1)
       this.startsSum = this.#findShards(body.length)
       this.extensions()

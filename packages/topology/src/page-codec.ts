@@ -115,8 +115,9 @@ export interface LeaderChange {
  */
 export function withLeaders(page: Page, changes: readonly LeaderChange[]): Page {
   if (changes.length === 0) return page
-  const bytes = rewritten(packedOf(page), changes)
-  const changed = pageOfPacked(new PackedPage(bytes))
+  const before = packedOf(page)
+  const bytes = rewritten(before, changes)
+  const changed = pageOfPacked(new PackedPage(bytes, before))
   encoded.set(changed, bytes)
   return changed
 }

@@ -50,8 +50,8 @@ test('a move can be aborted completely until both sets count', () => {
 
 test('a move survives crashes, hand-overs, freezes and splits', () => {
   const later = nodesOf('a@a- b@b c@c d@a')
-  expect(pageText(failOver(joint, later).page)).toMatch(/1\.0@ e3 [bd]#1 abd\(abc\)/)
-  expect(pageText(failOver(joint, nodesOf('a@a- b@b- c@c d@a-')).page)).toContain('1.0@ e3 - abd(abc)')
+  expect(pageText(failOver(joint, later))).toMatch(/1\.0@ e3 [bd]#1 abd\(abc\)/)
+  expect(pageText(failOver(joint, nodesOf('a@a- b@b- c@c d@a-')))).toContain('1.0@ e3 - abd(abc)')
   expect(pageText(paged(handOver(joint, id, nodeId('d'), nodes)))).toContain('1.0@ e3 d#1 abd(abc)')
   expect(pageText(thawPage(freezePage(joint, operationId('t1'), revision(7))))).toContain('1.0@ e4 a#1 abd(abc)')
   expect(pageText(paged(adoptPages(next, [joint], nodes, NONE)))).toContain('1.0@ e1 a#1 abd(abc)')
@@ -80,9 +80,9 @@ test.each([
   ['of a node that is no replica', () => joinMove(joining, id, { ...C_TO_D, from: nodeId('x') }), 'INVALID_ARGUMENT'],
   ['of the leader', () => joinMove(joining, id, { ...C_TO_D, from: nodeId('a') }), 'RANGE_BUSY'],
   ['without a joining node', () => joinMove(opened, id, C_TO_D), 'RANGE_BUSY'],
-  ['of a shard without a leader', () => joinMove(failOver(joining, []).page, id, C_TO_D), 'RANGE_BUSY'],
+  ['of a shard without a leader', () => joinMove(failOver(joining, []), id, C_TO_D), 'RANGE_BUSY'],
   ['to its last step before both sets count', () => finishMove(joining, id), 'RANGE_BUSY'],
-  ['to its last step without a leader', () => finishMove(failOver(joint, []).page, id), 'RANGE_BUSY'],
+  ['to its last step without a leader', () => finishMove(failOver(joint, []), id), 'RANGE_BUSY'],
   ['while its range is frozen', () => joinMove(frozen(joining), id, C_TO_D), 'RANGE_FROZEN'],
   ['to its last step while its range is frozen', () => finishMove(frozen(joint), id), 'RANGE_FROZEN'],
 ])('a move %s is refused', (_, decide, code) => {

@@ -209,7 +209,8 @@ class Tiers {
 
   #failOver(): boolean {
     const results = this.pages.map((page) => failOver(page, this.nodes))
-    this.write(results.map(({ page }) => page))
+    const isChanged = results.some((page, at) => page !== this.pages[at])
+    this.write(results)
     const lives = new Map(
       this.nodes.filter(({ status }) => status === 'up').map((each) => [each.nodeId, each.nodeEpoch]),
     )
@@ -217,7 +218,7 @@ class Tiers {
       if (shard.status === 'assigned') expect(lives.get(shard.leader)).toBe(shard.leaderNodeEpoch)
       else expect(shard.replicas.filter((replica) => lives.has(replica))).toEqual([])
     }
-    return results.some(({ changed }) => changed.length > 0)
+    return isChanged
   }
 
   #freeze(kind: 'freeze' | 'thaw', at: Key): boolean {
@@ -289,7 +290,7 @@ function violationOf(wrong: (page: Page) => readonly Page[]): string | undefined
   const opened = openPage(range, [keyOfText('d')], nodesOf('a@a b@b c@c'), 3, NONE)
   if (!opened.ok) throw opened.error
   expect(checker.observePages(eu, [opened.page])).toBeUndefined()
-  const second = failOver(opened.page, nodesOf('a@a- b@b c@c')).page
+  const second = failOver(opened.page, nodesOf('a@a- b@b c@c'))
   expect(checker.observePages(eu, [second])).toBeUndefined()
   return checker.observePages(eu, wrong(second))
 }

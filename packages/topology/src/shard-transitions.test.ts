@@ -143,9 +143,9 @@ test.each([
   ['a@a- b@b- c@c-', '1.0 e2 -, 1.1 e2 -, 1.2 e2 -'],
 ])('fail over with nodes %s changes %j', (nodes, expected) => {
   const before = open('1:-!', 'g m')
-  const { page, changed } = failOver(before, nodesOf(nodes))
+  const page = failOver(before, nodesOf(nodes))
   const moved = page.shards
-    .filter(({ shardId }) => changed.includes(shardId))
+    .filter((shard, at) => shard.epoch !== before.shards[at]?.epoch)
     .map(
       (shard) =>
         `${shard.shardId} e${shard.epoch} ${shard.status === 'assigned' ? `${shard.leader}#${shard.leaderNodeEpoch}` : '-'}`,
@@ -153,17 +153,17 @@ test.each([
   expect(moved.join(', ')).toBe(expected)
   expect(pageComplaint(page)).toBeUndefined()
   if (expected === '') expect(page).toBe(before)
-  expect(failOver(page, nodesOf(nodes)).page).toBe(page)
+  expect(failOver(page, nodesOf(nodes))).toBe(page)
 })
 
 test('a leaderless shard gets a leader, under a higher epoch, when a replica is up again', () => {
-  const { page } = failOver(open('1:-!'), [])
-  expect(pageText(failOver(page, nodesOf('a@a- b@b#7')).page)).toContain('1.0@ e3 b#7')
+  const page = failOver(open('1:-!'), [])
+  expect(pageText(failOver(page, nodesOf('a@a- b@b#7')))).toContain('1.0@ e3 b#7')
 })
 
 test('the shards of a lost node spread over the survivors', () => {
   const page = open('1:-!', 'b c d e f g h i')
-  const moved = failOver(page, nodesOf('a@a- b@b c@c')).page.shards.map((shard) =>
+  const moved = failOver(page, nodesOf('a@a- b@b c@c')).shards.map((shard) =>
     shard.status === 'assigned' ? shard.leader : '-',
   )
   expect(moved.filter((leader) => leader === 'b').length).toBeGreaterThanOrEqual(4)

@@ -111,28 +111,23 @@ export function adoptPages(
   })
 }
 
-export interface FailOver {
-  /** The same object if nothing changed. */
-  readonly page: Page
-  readonly changed: readonly ShardId[]
-}
-
 /**
  * Names a new leader for every shard whose leader is down or has another node epoch, and for every leaderless shard that has a
  * replica that is up. Each change raises the epoch, also the change to leaderless. So the old leader's token ends even if no
  * replica can take over. It unpacks only the shards that change.
  *
+ * @param tally the load of the nodes. The new leaders are added to it
  * @param waits whether a leaderless shard must stay so for now
+ * @returns the same object if nothing changed
  */
 export function failOver(
   page: Page,
   nodes: readonly NodeRecord[],
-  load: NodeLoads = new Map(),
+  tally = new LoadTally(new Map()),
   waits: (shard: ShardId) => boolean = () => false,
-): FailOver {
+): Page {
   const packed = packedOf(page)
   const byId = nodesById(nodes)
-  const tally = new LoadTally(load)
   const doubted = factsOf(page)
     .leaders.filter((life) => !leads(life, byId))
     .map(({ nodeId }) => nodeId)
@@ -147,7 +142,7 @@ export function failOver(
     if (leader !== undefined) tally.add(leader.nodeId, { leaders: 1 })
     if (leader !== undefined || isLed) changes.push({ index, epoch: epoch(shard.epoch + 1n), leader })
   }
-  return { page: withLeaders(page, changes), changed: changes.map(({ index }) => packed.shardId(index)) }
+  return withLeaders(page, changes)
 }
 
 /**

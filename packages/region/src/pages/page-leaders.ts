@@ -64,12 +64,11 @@ export function lead(index: PageIndex, page: Page): Page {
     if (target === undefined || waits(shardId)) continue
     const decision = handOver(requested, shardId, target, world.nodes)
     // If the target cannot lead any more, `failOver` chooses another leader.
-    if (decision.ok) requested = decision.page
+    if (!decision.ok) continue
+    requested = decision.page
+    tally.add(target, { leaders: 1 })
   }
-  const { page: led } = failOver(requested, world.nodes, tally.loads, waits)
-  for (const life of factsOf(page).leaders) if (index.isAlive(life)) tally.add(life.nodeId, { leaders: -life.shards })
-  for (const life of factsOf(led).leaders) tally.add(life.nodeId, { leaders: life.shards })
-  return led
+  return failOver(requested, world.nodes, tally, waits)
 }
 
 /**
