@@ -62,6 +62,24 @@ export async function transferWorld(manners: RigManners = { hearMs: () => 20, no
     stack.defer(() => scope[Symbol.asyncDispose]())
     return { ...server, stop: () => scope[Symbol.asyncDispose]() }
   }
+  /** Starts a server of the region that is never elected. */
+  const commitFrom = (region: RegionId, { store, view, service: ownership } = first): void => {
+    const log = silentLogger
+    const driver = new TransferDriver({
+      store,
+      view,
+      ownership,
+      ports: rig,
+      objection: () => undefined,
+      clock,
+      wallMs,
+      log,
+    })
+    const scope = stack.use(new LoopScope(log, (_, error) => errors.push(error)))
+    scope.start('commits', (signal) =>
+      driver.commitFrom(region, () => errors.push(new Error('a step has thrown')), signal),
+    )
+  }
   const transfers = new Transfers({ store: first.store, view: first.view, ownership: first.service, wallMs })
   const begin = (target: RegionId, operation: OperationId = operationId('move-1')) =>
     transfers.begin({ operation, keyspace: CITIES, key: EMPTY_KEY, target, reason: 'test' }, first.signal)
@@ -85,6 +103,7 @@ export async function transferWorld(manners: RigManners = { hearMs: () => 20, no
   return {
     first,
     serve,
+    commitFrom,
     clock,
     cluster,
     rig,

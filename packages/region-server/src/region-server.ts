@@ -271,6 +271,8 @@ async function open(
         noted(CONTROLLER_ROLE),
         (...leading) => controller.lead(...leading),
         (_, ended) => feed.publish(ended),
+        (leadership, ended) =>
+          confinement.unlessConfined((abort) => operations.commitTransfers(leadership, abort))(ended),
       ]),
   }
   const loops = {

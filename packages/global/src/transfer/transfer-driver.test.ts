@@ -83,6 +83,38 @@ describe('a planned transfer', () => {
   })
 })
 
+describe('a server of the source that is not elected', () => {
+  /** The elected server freezes the range, and then ends. */
+  async function frozenWorld() {
+    const w = await transferWorld()
+    const elected = await w.serve('a')
+    await w.pass(500)
+    await w.begin(WEST)
+    while (w.entry().phase !== 'freeze') await w.pass(5)
+    await elected.stop()
+    return w
+  }
+
+  it.each([
+    [EAST, 'clean'],
+    [WEST, 'freeze'],
+  ])('commits a frozen transfer out of its region, and no other: in %s it ends at %s', async (region, phase) => {
+    await using w = await frozenWorld()
+    w.commitFrom(region)
+    await w.pass(1000)
+    expect(w.entry().phase).toBe(phase)
+    expect(w.rig.violations).toEqual([])
+  })
+
+  it('neither commits nor aborts while the target lacks entries', async () => {
+    await using w = await frozenWorld()
+    for (const replica of w.rig.replicas(WEST)) replica.down = true
+    w.commitFrom(EAST)
+    await w.pass(2 * TRANSFER_TIMING.frozenMsMax)
+    expect(w.range()).toMatchObject({ owner: EAST, status: 'frozen' })
+  })
+})
+
 describe('a node that does not answer', () => {
   it('is asked again after a timeout on the same clock as all other timeouts', async () => {
     await using w = await transferWorld()

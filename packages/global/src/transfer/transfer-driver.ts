@@ -53,6 +53,13 @@ export interface TransferDriverOptions {
   readonly log: Logger
 }
 
+/** What a server may do with transfers. */
+interface Mandate {
+  /** Undefined: it is not elected, and only commits the new owner. */
+  readonly leadership: Leadership | undefined
+  readonly covers: (entry: TransferEntry) => boolean
+}
+
 /** Most transfers that run at once. Others wait; the oldest starts first. */
 const TRANSFERS_MAX = 16
 /** How long to wait for a node's answer, ms. */
@@ -68,6 +75,7 @@ const RETRY_MS = 250
 export class TransferDriver {
   readonly #options: TransferDriverOptions
   readonly #bells = new Set<() => void>()
+  #isElected = false
 
   constructor(options: TransferDriverOptions) {
     this.#options = options
@@ -75,8 +83,27 @@ export class TransferDriver {
 
   /** Runs until `signal` aborts. */
   async run(leadership: Leadership, signal: AbortSignal): Promise<void> {
+    this.#isElected = true
+    try {
+      await this.#drive({ leadership, covers: (entry) => !hasEnded(entry) }, () => void leadership.resign(), signal)
+    } finally {
+      this.#isElected = false
+    }
+  }
+
+  /**
+   * Commits the frozen transfers out of `region`, until `signal` aborts. It is for one server of that region, which has the barriers
+   * at once. The elected server may be far away, and writes wait for each of its questions (decision 0048).
+   */
+  commitFrom(region: RegionId, onFailure: () => void, signal: AbortSignal): Promise<void> {
+    const covers = ({ source, phase }: TransferEntry): boolean =>
+      source === region && phase === 'freeze' && !this.#isElected
+    return this.#drive({ leadership: undefined, covers }, onFailure, signal)
+  }
+
+  async #drive(mandate: Mandate, onFailure: () => void, signal: AbortSignal): Promise<void> {
     const { view, ports, log } = this.#options
-    await using scope = new LoopScope(log, () => void leadership.resign())
+    await using scope = new LoopScope(log, onFailure)
     const running = new Set<OperationId>()
     const ring = (): void => {
       for (const bell of this.#bells) bell()
@@ -88,13 +115,13 @@ export class TransferDriver {
     while (!signal.aborted) {
       const waiting = [...view.journal.values()]
         .filter((entry) => entry.kind === 'transfer')
-        .filter((entry) => !hasEnded(entry) && !running.has(entry.operation))
+        .filter((entry) => mandate.covers(entry) && !running.has(entry.operation))
         .toSorted((a, b) => a.startedWallMs - b.startedWallMs)
       for (const entry of waiting.slice(0, Math.max(0, TRANSFERS_MAX - running.size))) {
         running.add(entry.operation)
         scope.start(`transfer ${entry.operation}`, async () => {
           try {
-            await new Transfer(this.#options, entry, leadership, (bell) => this.#listen(bell)).run(ended)
+            await new Transfer(this.#options, entry, mandate, (bell) => this.#listen(bell)).run(ended)
           } finally {
             running.delete(entry.operation)
             ring()
@@ -129,7 +156,7 @@ type Ask = Exclude<TransferEffect, { kind: 'command' }>
 class Transfer {
   readonly #options: TransferDriverOptions
   readonly #operation: OperationId
-  readonly #leadership: Leadership
+  readonly #mandate: Mandate
   readonly #listen: (bell: () => void) => () => void
   readonly #timing: TransferTiming
   #state: TransferState
@@ -142,12 +169,12 @@ class Transfer {
   constructor(
     options: TransferDriverOptions,
     entry: TransferEntry,
-    leadership: Leadership,
+    mandate: Mandate,
     listen: (bell: () => void) => () => void,
   ) {
     this.#options = options
     this.#operation = entry.operation
-    this.#leadership = leadership
+    this.#mandate = mandate
     this.#listen = listen
     this.#timing = options.timing ?? TRANSFER_TIMING
     this.#state = initialTransfer(entry, options.clock.nowMs(), this.#timing)
@@ -155,13 +182,14 @@ class Transfer {
 
   async run(signal: AbortSignal): Promise<void> {
     const { view, clock, ports, objection, log } = this.#options
+    const { leadership, covers } = this.#mandate
     await using scope = new LoopScope(log)
     const ended = AbortSignal.any([signal, scope.signal])
     using stack = new DisposableStack()
     stack.defer(this.#listen(() => this.#ring()))
     while (!signal.aborted) {
       const stored = storedTransfer(view, this.#operation)
-      if (stored === undefined || hasEnded(stored.entry)) return
+      if (stored === undefined || !covers(stored.entry)) return
       const { entry } = stored
       const facts = {
         entry,
@@ -174,12 +202,13 @@ class Transfer {
       const effects = this.#tell({ kind: 'observed', nowMs: clock.nowMs(), facts })
       const command = effects.find((effect) => effect.kind === 'command')
       for (const effect of effects) if (effect.kind !== 'command') this.#ask(effect, scope, ended)
-      if (command === undefined) {
+      if (command === undefined || (leadership === undefined && command.command !== 'commit')) {
         await this.#rest(signal)
+        this.#tell({ kind: 'settled' })
         continue
       }
       try {
-        const revision = await commitStep(this.#options, stored, command, this.#leadership, signal)
+        const revision = await commitStep(this.#options, stored, command, leadership, signal)
         const { operation, rangeId, source, target } = entry
         if (command.command !== 'note') {
           const { phase, note } = command

@@ -13,7 +13,7 @@ const REGIONS = [EAST, WEST, SOUTH]
 const seed = seedOf('transfer')
 
 /**
- * One range, three regions, and two servers that continue transfers. Meanwhile elections and answers of G are lost,
+ * One range, three regions, and two servers that continue transfers. The sources commit them too. Meanwhile elections and answers of G are lost,
  * operators abort, regions hear late, and nodes fail and recover. Now and then the failover controller takes the range.
  */
 async function run(number: number, naughty: Partial<RigManners> = {}) {
@@ -23,6 +23,8 @@ async function run(number: number, naughty: Partial<RigManners> = {}) {
   await using _ = w
   const second = await w.serve('b')
   await w.serve('a')
+  // In half of the runs, so that the elected server also makes commits without a rival.
+  if (number % 2 === 1) for (const region of REGIONS) w.commitFrom(region, second)
   const stores = [w.first.store, second.store]
   const phases = new Map<string, string[]>()
   w.first.view.subscribe(() => {
