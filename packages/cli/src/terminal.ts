@@ -19,6 +19,8 @@ export interface Sinks {
 /** Width used when the terminal does not report one. */
 const COLUMNS_DEFAULT = 80
 
+const ITEMS_PER_WRITE = 1000
+
 /** Returns to the start of the line and clears it. */
 const WIPE = '\r\u001b[2K'
 
@@ -46,11 +48,11 @@ export class Terminal {
 
   /** Lines for people; the text must be printable already. */
   print(...lines: readonly string[]): void {
-    this.#print(lines)
+    this.printAll(lines)
   }
 
   /** A long list cannot be spread into arguments. */
-  #print(lines: readonly string[]): void {
+  printAll(lines: readonly string[]): void {
     this.#wipe()
     if (lines.length > 0) this.#sinks.stdout.write(`${lines.join('\n')}\n`)
   }
@@ -59,6 +61,23 @@ export class Terminal {
   document(value: unknown): void {
     this.#wipe()
     this.#sinks.stdout.write(`${jsonText(value)}\n`)
+  }
+
+  /** As `document({ [name]: items, ...rest })`, written in parts: a million items would not fit into one string. */
+  listDocument(name: string, items: Iterable<unknown>, rest: object): void {
+    const empty = jsonText({ [name]: [], ...rest })
+    const listEnd = empty.indexOf('[]') + 1
+    let text = empty.slice(0, listEnd)
+    let count = 0
+    this.#wipe()
+    for (const item of items) {
+      text += `${count === 0 ? '' : ','}\n${jsonText(item)}`.replaceAll('\n', '\n    ')
+      count += 1
+      if (count % ITEMS_PER_WRITE > 0) continue
+      this.#sinks.stdout.write(text)
+      text = ''
+    }
+    this.#sinks.stdout.write(`${text}${count === 0 ? '' : '\n  '}${empty.slice(listEnd)}\n`)
   }
 
   /** One of several documents of a command that keeps printing, on one line. */
@@ -70,7 +89,7 @@ export class Terminal {
   /** Prints the document with --json, else the lines. */
   show(document: () => unknown, lines: () => readonly string[]): void {
     if (this.json) this.document(document())
-    else this.#print(lines())
+    else this.printAll(lines())
   }
 
   /** Unchanged bytes; only for --raw. */

@@ -50,10 +50,8 @@ export function addShard(program: Command): void {
       const total = shardTotal(view)
       const shown = Math.min(total, rowsShown(terminal.layout, ROWS_MAX))
       const shards = shardsOf(pages.values()).take(shown)
-      terminal.show(
-        () => ({ shards: Array.from(shards, shardJson), rangesInTransition: unseen }),
-        () => shardLines([...shards], terminal.layout),
-      )
+      if (terminal.json) terminal.listDocument('shards', shards.map(shardJson), { rangesInTransition: unseen })
+      else terminal.printAll(shardLines([...shards], terminal.layout))
       if (shown < total) terminal.note(`these are ${shown} of ${total} shards; use --json or a pipe to see all`)
       if (unseen.length > 0)
         terminal.note(`${unseen.length} active ranges are changing: their shards are not known yet`)

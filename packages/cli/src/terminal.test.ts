@@ -1,0 +1,18 @@
+import { expect, it } from 'vitest'
+import { jsonText } from './print/json.ts'
+import { Terminal } from './terminal.ts'
+
+it.each([
+  [0, 1],
+  [1, 1],
+  [1000, 2],
+  [2500, 3],
+])('a list of %i items is written in %i parts, which are the same text as one document', (length, writes) => {
+  const parts: unknown[] = []
+  const sink = { write: (part: unknown) => parts.push(part) }
+  const items = Array.from({ length }, (_, at) => ({ at: BigInt(at), text: 'a\nb', inner: [at] }))
+  const terminal = new Terminal({ stdout: sink, stderr: sink }, { json: true, quiet: false, color: false })
+  terminal.listDocument('items', items, { more: [] })
+  expect(parts.join('')).toBe(`${jsonText({ items, more: [] })}\n`)
+  expect(parts).toHaveLength(writes)
+})
