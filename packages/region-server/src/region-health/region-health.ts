@@ -182,6 +182,7 @@ function ownWords(own: OwnRegion, open: readonly RangeDescriptor[]): Words {
   if (own.nodesUp === 0 && own.nodesDown === 0) impaired.push('no data node has registered')
   if (own.nodesDown > 0) impaired.push(`${own.nodesDown} of ${counted(own.nodesUp + own.nodesDown, 'node')} down`)
   for (const { role, shards, wanted, there, copying, copied = [] } of own.missing) {
+    if (there >= wanted) continue
     const mean = copied.reduce((sum, share) => sum + share, 0) / copied.length
     const far = copied.length === 0 ? '' : `: ${Math.floor(100 * mean)} %`
     const idle = own.nodesUp <= there ? '; no other node is up' : ''

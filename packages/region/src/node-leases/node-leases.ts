@@ -41,7 +41,7 @@ export interface MissingReplicas {
   readonly copied?: readonly number[] | undefined
 }
 
-/** Counts the shards and standby copies that have fewer replicas on nodes that are up than their ranges want. */
+/** Counts the shards and standby copies that have fewer replicas on nodes that are up than their ranges want, or no quorum. */
 export function missingReplicas(
   view: Pick<RegionView, 'pages' | 'nodeRecords'>,
   ranges: Pick<OwnedRanges, 'get'>,
@@ -55,7 +55,9 @@ export function missingReplicas(
     if (isComplete) continue
     const { role } = page
     for (const { there, joining, all, stopped } of upCounts(page, (node) => !down.has(node))) {
-      if (there >= wanted) continue
+      // A shard can have enough replicas and still no quorum: while it has too many, or while they change.
+      const lacking = there < wanted ? all : stopped
+      if (lacking === 0) continue
       const name = `${role} ${wanted} ${there}`
       const { shards = 0, stopped: before = 0, copying = 0, copied } = found.get(name) ?? {}
       const shares = joining.flatMap((shard) => progress?.get(shard) ?? [])
@@ -63,7 +65,7 @@ export function missingReplicas(
         role,
         wanted,
         there,
-        shards: shards + all,
+        shards: shards + lacking,
         stopped: before + stopped,
         copying: copying + joining.length,
         copied: shares.length === 0 ? copied : [...(copied ?? []), ...shares],

@@ -8,13 +8,15 @@ import {
   operationId,
   rangeId,
   regionId,
+  revision,
   shardId,
   token,
   zoneId,
 } from '@meridian/topology'
 import type { NodeId, NodeRecord, Page, ReplicaChange, Shard } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
-import { packedSamples, pageSample } from '@meridian/topology/testing'
+import { packedSamples, pageSample, rangeSample } from '@meridian/topology/testing'
+import { missingReplicas } from '../node-leases/node-leases.ts'
 import { lostNodes } from './lost-nodes.ts'
 import { nextStep } from './move-core.ts'
 import type { MoveSight } from './move-core.ts'
@@ -296,4 +298,15 @@ it('the record of a move is read as it was written', () => {
   expect(decodeMove(encodeMove({ ...MOVE, note: 'why "not"' }))).toEqual({ ...MOVE, note: 'why "not"' })
   expect(() => encodeMove({ ...MOVE, updatedWallMs: 1.5 })).toThrow(/is invalid/)
   expect(() => decodeMove(Buffer.from('{}'))).toThrow(/cannot be read/)
+})
+
+it('a shard without a quorum is counted as stopped, although it has as many replicas as are wanted', () => {
+  const [page] = packedSamples(1, [shard('ac(ab) a'), shard('ac a')]).pages
+  if (page === undefined) throw new Error('no page')
+  const view = {
+    pages: new Map([[page.rangeId, { page, modRevision: revision(1) }]]),
+    nodeRecords: () => [node('a'), node('b', { status: 'down' }), node('c')],
+  }
+  const ranges = { get: () => rangeSample(page.rangeId, { replicas: 2 }) }
+  expect(missingReplicas(view, ranges)).toMatchObject([{ wanted: 2, there: 2, shards: 1, stopped: 1 }])
 })
