@@ -15,8 +15,15 @@ export function balanceJson(first: BalanceRegionResponse, last: BalanceRegionRes
     const { toMove, imbalance, imbalanceAfter } = last[what] ?? EVEN
     return { toMove, imbalanceBefore: (first[what] ?? EVEN).imbalance, imbalance, imbalanceAfter }
   }
-  const { paused, waits, moving } = last
-  return { paused, waits: waits === '' ? null : waits, moving, replicas: both('replicas'), leaders: both('leaders') }
+  const { paused, waits, moving, aborted } = last
+  return {
+    paused,
+    waits: waits === '' ? null : waits,
+    moving,
+    aborted,
+    replicas: both('replicas'),
+    leaders: both('leaders'),
+  }
 }
 
 export function balanceLines(first: BalanceRegionResponse, last: BalanceRegionResponse, layout: Layout): string[] {
@@ -36,7 +43,9 @@ export function balanceLines(first: BalanceRegionResponse, last: BalanceRegionRe
     layout,
   )
   const waits = last.waits === '' ? [] : [`nothing moves now: ${printable(last.waits)}`]
-  return [...table, ...wrapText(LEGEND, layout.width), ...waits]
+  const aborted =
+    last.aborted === undefined ? [] : [`replica moves: ${last.aborted} taken back, ${last.moving} still on the way`]
+  return [...table, ...wrapText(LEGEND, layout.width), ...aborted, ...waits]
 }
 
 /** What is left, in one line. */

@@ -207,7 +207,7 @@ describe('an operator', () => {
     await rig.pass(3000)
     expect(held(server)).toBe('a9 b9 c9 d4')
     await balancer(server, (present) => present.pause(true, rig.signal))
-    await server.controller.acting(({ moves }) => moves.abortBalancing(rig.signal))
+    expect(await server.controller.acting(({ moves }) => moves.abortBalancing(rig.signal))).toBe(4)
     rig.positions.stuck.clear()
     await rig.pass(3000)
     expect(held(server)).toBe('a9 b9 c9 d0')

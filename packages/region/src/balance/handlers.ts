@@ -14,14 +14,15 @@ export function balanceHandlers(
   return {
     balanceRegion: ({ order }, { signal }) =>
       parts().controller.acting(async ({ balancer, moves }) => {
+        let aborted: number | undefined
         if (order === 'begin') balancer.begin()
         else if (order === 'pause' || order === 'resume') await balancer.pause(order === 'pause', signal)
         else if (order === 'abort') {
           await balancer.pause(true, signal)
-          await moves.abortBalancing(signal)
+          aborted = await moves.abortBalancing(signal)
         } else if (order !== 'look') throw new MeridianError('INVALID_ARGUMENT', `there is no order ${order}`)
         const { paused, waits = '', moving, replicas, leaders } = await balancer.outlook()
-        return { paused, waits, moving, replicas: toWire(replicas), leaders: toWire(leaders) }
+        return { paused, waits, moving, aborted, replicas: toWire(replicas), leaders: toWire(leaders) }
       }),
   }
 }

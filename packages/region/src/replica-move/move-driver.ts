@@ -153,16 +153,18 @@ export class MoveDriver {
     })
   }
 
-  /** Takes back the moves for balance that still copy. The others are about to end. */
-  async abortBalancing(signal: AbortSignal): Promise<void> {
+  /** Takes back the moves for balance that still copy. The others are about to end. @returns how many */
+  async abortBalancing(signal: AbortSignal): Promise<number> {
+    let aborted = 0
     for (const { operation } of this.#moves().filter((move) => move.operation.startsWith(BALANCE_MOVE))) {
       const isCopying = (): boolean => this.#options.view.moves.get(operation)?.move.phase === 'joining'
       try {
-        if (isCopying()) await this.abort(operation, signal)
+        if (isCopying() && (await this.abort(operation, signal)).phase === 'aborted') aborted += 1
       } catch (error) {
         if (isCopying()) throw error
       }
     }
+    return aborted
   }
 
   /**

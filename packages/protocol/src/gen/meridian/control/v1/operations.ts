@@ -453,7 +453,11 @@ export interface BalanceRegionResponse {
   /** Replicas on the way to another node. */
   moving: number;
   replicas: Unevenness | undefined;
-  leaders: Unevenness | undefined;
+  leaders:
+    | Unevenness
+    | undefined;
+  /** Copies that this request has taken back. */
+  aborted?: number | undefined;
 }
 
 export interface Unevenness {
@@ -4626,7 +4630,7 @@ export const BalanceRegionRequest: MessageFns<BalanceRegionRequest> = {
 };
 
 function createBaseBalanceRegionResponse(): BalanceRegionResponse {
-  return { paused: false, waits: "", moving: 0, replicas: undefined, leaders: undefined };
+  return { paused: false, waits: "", moving: 0, replicas: undefined, leaders: undefined, aborted: undefined };
 }
 
 export const BalanceRegionResponse: MessageFns<BalanceRegionResponse> = {
@@ -4645,6 +4649,9 @@ export const BalanceRegionResponse: MessageFns<BalanceRegionResponse> = {
     }
     if (message.leaders !== undefined) {
       Unevenness.encode(message.leaders, writer.uint32(42).fork()).join();
+    }
+    if (message.aborted !== undefined) {
+      writer.uint32(48).uint32(message.aborted);
     }
     return writer;
   },
@@ -4700,6 +4707,14 @@ export const BalanceRegionResponse: MessageFns<BalanceRegionResponse> = {
             }
 
             message.leaders = Unevenness.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.aborted = reader.uint32();
             continue;
           }
         }
