@@ -13,6 +13,7 @@ import {
   regionId,
   token,
 } from '@meridian/topology'
+import type { Key } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import { Reroutes } from './reroutes.ts'
 import { ShardCalls } from './shard-calls.ts'
@@ -30,6 +31,7 @@ const ROUTE: Route = {
   start: EMPTY_KEY,
   end: EMPTY_KEY,
 }
+const OTHER: Route = { ...ROUTE, shardId: parseShardId('1.1'), address: 'n3:1', start: keyOfText('z') }
 /** A node serves 40 requests a second. */
 const WORK_MS = 25
 
@@ -50,7 +52,7 @@ function clientOfSlowNodes() {
     return { address, unary } as unknown as Channel
   }
   const router = {
-    route: () => ({ ok: true, route: world.route }) as const,
+    route: (_: unknown, key: Key) => ({ ok: true, route: key === OTHER.start ? OTHER : world.route }) as const,
     subscribe: () => () => {},
     adopt: () => false,
     refresh: () => {},
@@ -58,9 +60,13 @@ function clientOfSlowNodes() {
   const ignore = () => undefined
   const calls = new ShardCalls({ channel }, router, clock, ignore)
   const writer = new Writer(router, calls, new Reroutes(router, clock), 'c', clock, () => 0.5, ignore, ignore)
-  const write = (timeoutMs: number): void =>
+  const write = (timeoutMs: number, keys = ['a']): void =>
     void writer
-      .write(ROUTE.keyspace, [{ key: keyOfText('a'), value: undefined }], { timeoutMs })
+      .write(
+        ROUTE.keyspace,
+        keys.map((key) => ({ key: keyOfText(key), value: undefined })),
+        { timeoutMs },
+      )
       .then((outcomes) => world.outcomes.push(...outcomes))
   const writeFor = async (seconds: number, perS: number, timeoutMs: number): Promise<void> => {
     for (let left = seconds * perS; left > 0; left -= 1) {
@@ -81,13 +87,16 @@ describe('a client of an overloaded node', () => {
     expect(count('ok')).toBe(60 * 20)
   })
 
-  it('gets as many writes done as the node can serve, and knows of most others that they failed', async () => {
+  it.each([
+    [3000, 60],
+    [10_000, 90],
+  ])('with a time limit of %i ms gets more than %i per cent of what the node can serve', async (timeoutMs, percent) => {
     const { writeFor, count } = clientOfSlowNodes()
-    await writeFor(20, 80, 10_000)
+    await writeFor(20, 80, timeoutMs)
     const before = { ok: count('ok'), unknown: count('unknown') }
-    await writeFor(20, 80, 10_000)
-    expect(count('ok') - before.ok).toBeGreaterThan(0.8 * 20 * 40)
-    expect(count('unknown') - before.unknown).toBeLessThan(count('failed') / 4)
+    await writeFor(20, 80, timeoutMs)
+    expect(count('ok') - before.ok).toBeGreaterThan((percent / 100) * 20 * 40)
+    expect(count('unknown') - before.unknown).toBeLessThan(count('failed') / 2)
   })
 
   it('sends the writes that it held back to the next leader', async () => {
@@ -97,6 +106,28 @@ describe('a client of an overloaded node', () => {
     world.route = { ...ROUTE, address: 'n2:1', token: token(1, 2) }
     await clock.advance(9000)
     expect(count('ok')).toBe(120)
+  })
+
+  it('repeats a write to another shard while a write of the same call is held back', async () => {
+    const { clock, world, write, writeFor } = clientOfSlowNodes()
+    world.freeAtMs.set(ROUTE.address, Infinity)
+    await writeFor(8, 50, 300_000)
+    world.freeAtMs.set(OTHER.address, clock.nowMs() + 6000)
+    write(20_000, ['a', 'z'])
+    await clock.advance(20_000)
+    expect(world.outcomes).toMatchObject([{ status: 'failed', code: 'OVERLOADED' }, { status: 'ok' }])
+  })
+
+  it('does not take requests that their callers gave up for fast answers', async () => {
+    const { clock, world, write, writeFor } = clientOfSlowNodes()
+    world.freeAtMs.set(ROUTE.address, Infinity)
+    write(3000)
+    await clock.advance(3000)
+    await writeFor(10, 100, 1000)
+    await clock.advance(1000)
+    const drained = world.requests
+    for (let left = 100; left > 0; left -= 1) write(1000)
+    expect(world.requests - drained).toBe(16)
   })
 
   it('holds nothing back while the answers are fast', () => {

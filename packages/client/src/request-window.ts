@@ -14,7 +14,7 @@ interface Window {
   limit: number
   running: number
   slowAtMs: number
-  /** How long the last fast request took. */
+  /** The time to allow for the next answer. */
   answerMs: number
   /** Oldest first: a node refuses a write if thousands of later ones have passed it. */
   readonly waiting: Set<() => void>
@@ -36,26 +36,26 @@ export class RequestWindows {
   /**
    * Calls `send` when the target has room.
    *
-   * @param isWanted asked after a wait
+   * @param isWanted asked after a wait. Undefined: the caller does not wait
    * @returns undefined if `send` was not called: it is not wanted any more, or no time is left for its answer
    */
   async run<T>(
     target: string,
     left: TimeLeft,
-    isWanted: () => boolean,
+    isWanted: (() => boolean) | undefined,
     send: () => Promise<T>,
   ): Promise<T | undefined> {
     this.#forget()
     const window = this.#windows.get(target)
     if (window !== undefined && window.running < window.limit) window.running += 1
-    else if (window !== undefined && !(await waitForRoom(window, left, isWanted))) return undefined
+    else if (window !== undefined && !(isWanted && (await waitForRoom(window, left, isWanted)))) return undefined
     const sentMs = this.#nowMs()
     try {
       return await send()
     } finally {
       const tookMs = this.#nowMs() - sentMs
       if (tookMs > SLOW_MS) this.#narrow(target)
-      if (window !== undefined) leave(window, tookMs)
+      if (window !== undefined) leave(window, tookMs, left)
     }
   }
 
@@ -89,12 +89,12 @@ function waitForRoom(window: Window, left: TimeLeft, isWanted: () => boolean): P
   })
 }
 
-function leave(window: Window, tookMs: number): void {
+function leave(window: Window, tookMs: number, left: TimeLeft): void {
+  // If the caller has given up, the answer would have taken longer.
+  const isFast = tookMs <= SLOW_MS && !left.signal.aborted && left.remainingMs > 0
   window.running -= 1
-  if (tookMs <= SLOW_MS) {
-    window.answerMs = tookMs
-    window.limit += 1
-  }
+  window.answerMs = isFast ? tookMs : Math.max(window.answerMs, Math.min(tookMs, SLOW_MS))
+  if (isFast) window.limit += 1
   for (const wake of window.waiting) {
     if (window.running >= window.limit) return
     wake()

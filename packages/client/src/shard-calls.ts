@@ -29,7 +29,7 @@ export interface Refused {
   readonly message: string
   /** True if the request may have taken effect. */
   readonly unknown: boolean
-  /** How long the client itself held the request back, ms. Absent: 0. */
+  /** Time of the attempt that says nothing about the next one, ms: the client held the request back. Absent: 0. */
   readonly heldMs?: number
 }
 
@@ -50,9 +50,6 @@ type Send<T> = (
 ) => Promise<
   { readonly $case: 'results'; readonly value: T } | { readonly $case: 'refusal'; readonly value: Refusal } | undefined
 >
-
-/** A stale read does not wait for a slow replica, because another one can answer. */
-const NO_WAIT: TimeLeft = { remainingMs: 0, signal: AbortSignal.abort() }
 
 /** Sends one request once, to the node in its route, and learns newer records from refusals. */
 export class ShardCalls {
@@ -91,15 +88,17 @@ export class ShardCalls {
     let sentMs: number | undefined
     const attempt = await this.#windows.run(
       `${shardId} ${address}`,
-      aboutThePast ? NO_WAIT : deadline,
-      () => this.#isCurrent(route),
+      deadline,
+      // A stale read does not wait for a slow replica, because another one can answer.
+      aboutThePast ? undefined : () => this.#isCurrent(route),
       () => {
         sentMs = this.#clock.nowMs()
         return this.#send(route, operation, items, deadline, send, aboutThePast)
       },
     )
     if (attempt?.ok === true) return attempt
-    const heldMs = (sentMs ?? this.#clock.nowMs()) - begunMs
+    // The next attempt at the same leader would wait as long again.
+    const heldMs = (sentMs ?? (this.#isCurrent(route) ? begunMs : this.#clock.nowMs())) - begunMs
     const message = `not sent: ${leader} (${address}) answers slowly, and earlier requests for shard ${shardId} still wait`
     return { ...(attempt ?? { ok: false, code: 'OVERLOADED', message, unknown: false }), heldMs }
   }

@@ -90,7 +90,7 @@ export class Writer {
   async write(keyspace: KeyspaceName, writes: readonly Write[], options: WriteOptions = {}): Promise<WriteOutcome[]> {
     using deadline = new Deadline(this.#clock, options.timeoutMs ?? 30_000, options.signal)
     const outcomes: (WriteOutcome | undefined)[] = writes.map(() => undefined)
-    let pending = writes.map((write, at): Pending => ({
+    const pending = writes.map((write, at): Pending => ({
       write,
       at,
       identity: undefined,
@@ -99,26 +99,40 @@ export class Writer {
       code: 'NO_ROUTE',
       message: 'not sent',
     }))
+    await this.#persist(keyspace, pending, outcomes, deadline)
+    return outcomes.map((outcome, at) => {
+      if (outcome === undefined) throw new Error(`write ${at} has no outcome`)
+      return outcome
+    })
+  }
+
+  /** Tries until each write has an outcome. Writes of different requests go on separately, so a slow shard delays no other. */
+  async #persist(
+    keyspace: KeyspaceName,
+    writes: readonly Pending[],
+    outcomes: (WriteOutcome | undefined)[],
+    deadline: Deadline,
+  ): Promise<void> {
+    let pending = writes
     let answerMs = 0
     let vain = 0
     while (pending.length > 0 && !deadline.passed) {
-      const sentMs = this.#clock.nowMs()
-      const heldMs = await Promise.all(
-        this.#requests(keyspace, pending).map((request) => this.#send(request, outcomes, deadline)),
-      )
+      const requests = this.#requests(keyspace, pending)
+      const [request] = requests
+      if (request !== undefined && request.items.length < pending.length) {
+        const groups = [...requests.map(({ items }) => items), pending.filter(({ tried }) => tried.route === undefined)]
+        await Promise.all(groups.map((group) => this.#persist(keyspace, group, outcomes, deadline)))
+        return
+      }
+      if (request !== undefined) answerMs = Math.max(answerMs, await this.#send(request, outcomes, deadline))
       pending = pending.filter((item) => outcomes[item.at] === undefined)
-      if (pending.length === 0) break
-      answerMs = Math.max(answerMs, this.#clock.nowMs() - sentMs - heldMs.reduce((a, b) => Math.max(a, b), 0))
+      if (pending.length === 0) return
       const pauseMs = this.#pauseMs(pending, vain, deadline.remainingMs, answerMs)
       if (pauseMs === undefined) break
       const rerouted = await this.#reroutes.pause(triedOf(pending), pauseMs, deadline.signal)
       vain = rerouted ? 0 : vain + 1
     }
     for (const item of pending) this.#settle(outcomes, item, { status: item.doubtful ? 'unknown' : 'failed' })
-    return outcomes.map((outcome, at) => {
-      if (outcome === undefined) throw new Error(`write ${at} has no outcome`)
-      return outcome
-    })
   }
 
   /** If an outcome is already unknown, only an answer can settle it. So the pauses then do not reserve time. */
@@ -163,7 +177,7 @@ export class Writer {
     return requests
   }
 
-  /** One attempt. Writes without a definite answer stay pending. @returns see `Refused.heldMs` */
+  /** One attempt. Writes without a definite answer stay pending. @returns how long the answer took, ms */
   async #send(
     request: { route: Route; items: Pending[] },
     outcomes: (WriteOutcome | undefined)[],
@@ -171,6 +185,7 @@ export class Writer {
   ): Promise<number> {
     const { route, items } = request
     const session = items[0]?.identity?.session ?? ''
+    const begunMs = this.#clock.nowMs()
     const attempt = await this.#calls.attempt<WriteResults>(
       route,
       'write',
@@ -184,6 +199,7 @@ export class Writer {
         return response.outcome
       },
     )
+    const tookMs = this.#clock.nowMs() - begunMs
     if (!attempt.ok) {
       for (const item of items) {
         item.doubtful ||= attempt.unknown
@@ -191,7 +207,7 @@ export class Writer {
         item.message = attempt.message
         if (!worthRetrying(attempt.code)) this.#settle(outcomes, item, { status: item.doubtful ? 'unknown' : 'failed' })
       }
-      return attempt.heldMs ?? 0
+      return tookMs - (attempt.heldMs ?? 0)
     }
     const bySequence = new Map(attempt.value.items.map((result) => [result.sequence, result]))
     const token = fromWireToken(attempt.value.token)
@@ -205,7 +221,7 @@ export class Writer {
       }
       this.#settle(outcomes, item, { status: 'ok', index: result.index, duplicate: result.duplicate, token })
     }
-    return 0
+    return tookMs
   }
 
   #settle(
