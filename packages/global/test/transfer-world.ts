@@ -76,9 +76,7 @@ export async function transferWorld(manners: RigManners = { hearMs: () => 20, no
       log,
     })
     const scope = stack.use(new LoopScope(log, (_, error) => errors.push(error)))
-    scope.start('commits', (signal) =>
-      driver.commitFrom(region, () => errors.push(new Error('a step has thrown')), signal),
-    )
+    scope.start('commits', (signal) => driver.commitFrom(region, signal))
   }
   const transfers = new Transfers({ store: first.store, view: first.view, ownership: first.service, wallMs })
   const begin = (target: RegionId, operation: OperationId = operationId('move-1')) =>

@@ -56,7 +56,7 @@ export interface Operations {
   /** For the leader of the global tier. */
   readonly duties: readonly Duty[]
   /** For the controller of the region. */
-  readonly commitTransfers: Duty
+  readonly commitTransfers: (signal: AbortSignal) => Promise<void>
   /** Needs an election of its own, see `electForEvacuations`. */
   readonly evacuate: Duty
   /** Each runs until its signal aborts. */
@@ -150,7 +150,7 @@ export function composeOperations(sources: OperationSources): Operations {
           ...leading,
         ),
     ],
-    commitTransfers: (leadership, signal) => driver.commitFrom(region, () => void leadership.resign(), signal),
+    commitTransfers: (signal) => driver.commitFrom(region, signal),
     evacuate: (...leading) => evacuationDriver.run(...leading),
     loops: { 'lease watch': (signal) => authority.watch(signal), 'range loads': (signal) => loads.run(signal) },
   }

@@ -271,8 +271,7 @@ async function open(
         noted(CONTROLLER_ROLE),
         (...leading) => controller.lead(...leading),
         (_, ended) => feed.publish(ended),
-        (leadership, ended) =>
-          confinement.unlessConfined((abort) => operations.commitTransfers(leadership, abort))(ended),
+        (_, ended) => confinement.unlessConfined(operations.commitTransfers)(ended),
       ]),
   }
   const loops = {

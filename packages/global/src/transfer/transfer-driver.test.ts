@@ -1,8 +1,8 @@
 import { drainKey, EMPTY_KEY, operationId } from '@meridian/topology'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { TRANSFER_TIMING } from './transfer-state.ts'
 import { SOUTH, transferWorld } from '../../test/transfer-world.ts'
-import { CITIES, EAST, nextOperation, WEST } from '../../test/world.ts'
+import { CITIES, EAST, nextOperation, openGlobalServer, WEST } from '../../test/world.ts'
 
 const phases = (w: Awaited<ReturnType<typeof transferWorld>>): string[] => {
   const seen: string[] = []
@@ -104,6 +104,22 @@ describe('a server of the source that is not elected', () => {
     await w.pass(1000)
     expect(w.entry().phase).toBe(phase)
     expect(w.rig.violations).toEqual([])
+  })
+
+  it('makes an abort that it overtakes say that the transfer is committed', async () => {
+    await using w = await frozenWorld()
+    await using other = await openGlobalServer(w.cluster, 'b', undefined, { clock: w.clock })
+    const { store, signal } = w.first
+    const txn = store.txn.bind(store)
+    const committed = Promise.withResolvers<void>()
+    vi.spyOn(store, 'txn').mockImplementation((...args) => committed.promise.then(() => txn(...args)))
+    const refused = w.transfers.abort(operationId('move-1'), 'too slow', signal).catch((error: unknown) => error)
+    await w.pass(10)
+    w.commitFrom(EAST, other)
+    await w.pass(1000)
+    committed.resolve()
+    await w.pass(100)
+    expect(await refused).toMatchObject({ code: 'TRANSFER_ENDED' })
   })
 
   it('neither commits nor aborts while the target lacks entries', async () => {

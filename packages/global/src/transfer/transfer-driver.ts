@@ -1,4 +1,4 @@
-import { LoopScope, withTimeLimit } from '@meridian/loop'
+import { aborted, LoopScope, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import type { Leadership, Store } from '@meridian/store'
 import { isMeridianError } from '@meridian/topology'
@@ -95,10 +95,13 @@ export class TransferDriver {
    * Commits the frozen transfers out of `region`, until `signal` aborts. It is for one server of that region, which has the barriers
    * at once. The elected server may be far away, and writes wait for each of its questions (decision 0048).
    */
-  commitFrom(region: RegionId, onFailure: () => void, signal: AbortSignal): Promise<void> {
+  async commitFrom(region: RegionId, signal: AbortSignal): Promise<void> {
     const covers = ({ source, phase }: TransferEntry): boolean =>
       source === region && phase === 'freeze' && !this.#isElected
-    return this.#drive({ leadership: undefined, covers }, onFailure, signal)
+    // After a bug, the transfers are left to the elected server. The other duties of this one must go on.
+    const failed = new AbortController()
+    await this.#drive({ leadership: undefined, covers }, () => failed.abort(), AbortSignal.any([signal, failed.signal]))
+    await aborted(signal)
   }
 
   async #drive(mandate: Mandate, onFailure: () => void, signal: AbortSignal): Promise<void> {

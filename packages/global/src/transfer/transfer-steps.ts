@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { Leadership, Operation, Store } from '@meridian/store'
-import { journalKey, MeridianError, operationId } from '@meridian/topology'
+import { isMeridianError, journalKey, MeridianError, operationId } from '@meridian/topology'
 import type { OperationId, OwnershipCommand, Revision } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { encodeJournal } from '../journal/journal.ts'
@@ -78,8 +78,12 @@ export async function commitStep(
   const change: OwnershipCommand =
     command === 'commit' ? { ...on, kind: KINDS.commit, target } : { ...on, kind: KINDS[command] }
   const company = { guards, operations: () => [journal], refusal }
-  const { revision } = await ownership.mutate(stepOperation(entry), change, signal, company)
-  return revision
+  try {
+    return (await ownership.mutate(stepOperation(entry), change, signal, company)).revision
+  } catch (error) {
+    // Another server has made another step under this id.
+    throw isMeridianError(error, 'OPERATION_REUSED') ? refusal(key) : error
+  }
 }
 
 function after(entry: TransferEntry, { phase, note, abortCause }: TransferStep, wallMs: number): TransferEntry {
