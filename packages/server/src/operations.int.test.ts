@@ -263,6 +263,7 @@ it('a shard is cut in two at a key while clients write, and its standby region f
   expect(again.parts).toEqual(parts)
   for (const [at, key] of keys.entries())
     expect(await routed(key, (route) => route.shardId === parts[at])).toMatchObject({ leader })
+  expect(await told('shard split k/f')).toMatchObject({ shardId: null, parts: [] })
   for (const [at, writer] of writers.entries()) {
     await writer[Symbol.asyncDispose]()
     const { written, largestGapMs } = writer

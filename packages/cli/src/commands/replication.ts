@@ -233,6 +233,20 @@ function addSet(group: Command): void {
         () => ({ changed: [...changed.values()].map(rangeJson) }),
         () => [`${changed.size} of ${counted(ranges.length, 'range')} changed`],
       )
+      // No error: the nodes of the zone may come later.
+      const zones = new Set(
+        [...router.map.global.regions.keys()].flatMap((id) =>
+          router.map
+            .region(id)
+            .nodes.values()
+            .map(({ zone }) => zone),
+        ),
+      )
+      for (const zone of leaders ?? [])
+        if (!zones.has(zone))
+          context.terminal.note(
+            `no node is in zone ${zone}; nodes are in ${[...zones].toSorted().join(', ') || 'none'}`,
+          )
       if (changed.size === 0) return
       if ((splitSize ?? splitRequests ?? mergeSize ?? followDemand) !== undefined)
         context.terminal.note(`see what follows from it: meridian explain range ${place.keyspace}/KEY`)

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { formatKey } from '@meridian/topology'
+import { formatKey, isMeridianError } from '@meridian/topology'
 import type { OperationId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
@@ -7,6 +7,7 @@ import { parseKeyPath } from '../key-path.ts'
 import type { KeyPath } from '../key-path.ts'
 import { mutate, operationOption } from '../mutation.ts'
 import type { MutationOptions } from '../mutation.ts'
+import { printable } from '../printable.ts'
 import { rangeJson } from '../print/ranges.ts'
 import { contextOf } from '../program.ts'
 import { callOptions } from './range-results.ts'
@@ -28,7 +29,17 @@ export function addShardSplit(group: Command): void {
       const { control } = connection.client
       const { dryRun = false } = options
       const split = (id: OperationId) => control.splitShard(id, keyspace, key, dryRun, callOptions(context))
-      const { operation, result } = await mutate(context, options, split)
+      const outcome = await mutate(context, options, split).catch((error: unknown) => {
+        const startsThere = isMeridianError(error, 'INVALID_ARGUMENT') ? error.details['startsThere'] : undefined
+        if (startsThere === undefined) throw error
+        return startsThere
+      })
+      if (typeof outcome === 'string')
+        return context.terminal.show(
+          () => ({ dryRun, shardId: null, parts: [], ranges: [] }),
+          () => [`nothing to split: shard ${printable(outcome)} starts at ${formatKey(key)} already`],
+        )
+      const { operation, result } = outcome
       const { ranges, revision, shardId, parts } = result
       const [left, right] = parts
       context.terminal.show(

@@ -62,7 +62,9 @@ export function shardToCut(
   if (shard === undefined) throw new Error(`page ${page.rangeId} has no shard`)
   const { shardId, change, status } = shard
   if (shard.start === key)
-    throw new MeridianError('INVALID_ARGUMENT', `shard ${shardId} starts at ${formatKey(key)} already`)
+    throw new MeridianError('INVALID_ARGUMENT', `shard ${shardId} starts at ${formatKey(key)} already`, {
+      details: { startsThere: shardId },
+    })
   if (range.status !== 'active')
     throw new MeridianError(
       'RANGE_BUSY',

@@ -153,7 +153,7 @@ describe("the health of the server's own region", () => {
 
   it('says that balancing is paused', () => {
     expect(regionHealth(facts({ own: { ...own, isBalancePaused: true } })).impaired).toEqual([
-      'balancing is paused: meridian rebalance REGION --resume',
+      'balancing is paused: meridian rebalance us --resume',
     ])
   })
 

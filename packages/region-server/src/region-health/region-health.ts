@@ -85,7 +85,7 @@ export function regionHealth(facts: RegionFacts): RegionHealth {
   const isLost = (range: RangeDescriptor): boolean => isLostRange(facts.store, range)
   const lost = owned.filter(isLost)
   const open = owned.filter((range) => rangeIsOpen(range) && !isLost(range))
-  const { works, impaired } = facts.own === undefined ? otherWords(facts, open) : ownWords(facts.own, open)
+  const { works, impaired } = facts.own === undefined ? otherWords(facts, open) : ownWords(region, facts.own, open)
   if (facts.store?.state === 'lost') {
     impaired.push('its store lost its data: standbys take over its ranges, then it starts with a new store')
   }
@@ -133,7 +133,7 @@ interface Words {
   readonly impaired: string[]
 }
 
-function ownWords(own: OwnRegion, open: readonly RangeDescriptor[]): Words {
+function ownWords(region: RegionId, own: OwnRegion, open: readonly RangeDescriptor[]): Words {
   const works: string[] = []
   const impaired: string[] = []
   const writable = own.rangesMs.filter((ms) => ms > 0).length
@@ -177,7 +177,7 @@ function ownWords(own: OwnRegion, open: readonly RangeDescriptor[]): Words {
       'no shard has enough nodes that are up to write: the lease is not renewed, so that standbys take over',
     )
   }
-  if (own.isBalancePaused) impaired.push('balancing is paused: meridian rebalance REGION --resume')
+  if (own.isBalancePaused) impaired.push(`balancing is paused: meridian rebalance ${region} --resume`)
   if (open.length === 0 && own.leaseMs <= 0) impaired.push('the region has no lease')
   if (own.nodesUp === 0 && own.nodesDown === 0) impaired.push('no data node has registered')
   if (own.nodesDown > 0) impaired.push(`${own.nodesDown} of ${counted(own.nodesUp + own.nodesDown, 'node')} down`)

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Clock, Logger } from '@meridian/loop'
 import { formatMs, isMeridianError, LoadTally, MeridianError, operationId } from '@meridian/topology'
-import type { NodeId, NodeLoad, Page, RangeId, Revision, ShardId } from '@meridian/topology'
+import type { NodeId, NodeLoad, Page, RangeId, RegionId, Revision, ShardId } from '@meridian/topology'
 import { BalancePlan, endText, reasonOf } from './balance-plan.ts'
 import type { BalanceStep, BalanceWorld, NodeShare } from './balance-plan.ts'
 import { BALANCE_KEY, encodeBalance } from './balance-record.ts'
@@ -32,6 +32,7 @@ import type { ReplicaPositions } from '../replica-move/replica-positions.ts'
 import type { StandbyRepairer } from '../standby-repair/standby-repairer.ts'
 
 export interface BalancerOptions {
+  readonly region: RegionId
   readonly view: RegionView
   readonly ranges: OwnedRanges
   readonly positions: ReplicaPositions
@@ -147,7 +148,10 @@ export class Balancer {
    */
   begin(): void {
     if (this.#options.view.balance?.record.paused === true)
-      throw new MeridianError('REGION_BUSY', 'Balancing is paused. Resume it first: meridian rebalance REGION --resume')
+      throw new MeridianError(
+        'REGION_BUSY',
+        `Balancing is paused. Resume it first: meridian rebalance ${this.#options.region} --resume`,
+      )
     this.#isAsked = true
     this.#changed = true
   }
