@@ -13,7 +13,7 @@ import type {
 } from '@meridian/topology'
 
 /** The map as a client follows it. */
-type RouteMap = MeridianClient['router']['map']
+export type RouteMap = MeridianClient['router']['map']
 
 /** A shard as the map has it. */
 export interface ShardView {

@@ -2,35 +2,15 @@ import { ManualClock } from '@meridian/loop/testing'
 import type { WriteRequest } from '@meridian/protocol'
 import type { Route } from '@meridian/router'
 import type { Channel, UnaryOptions } from '@meridian/rpc'
-import {
-  EMPTY_KEY,
-  keyOfText,
-  keyspaceName,
-  MeridianError,
-  nodeId,
-  parseShardId,
-  rangeId,
-  regionId,
-  token,
-} from '@meridian/topology'
+import { keyOfText, MeridianError, parseShardId, token } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
+import { ROUTE } from '../test/route.ts'
 import { Reroutes } from './reroutes.ts'
 import { ShardCalls } from './shard-calls.ts'
 import { Writer } from './writer.ts'
 import type { WriteOutcome } from './writer.ts'
 
-const ROUTE: Route = {
-  keyspace: keyspaceName('k'),
-  shardId: parseShardId('1.0'),
-  rangeId: rangeId(1),
-  region: regionId('east'),
-  leader: nodeId('n1'),
-  address: 'n1:1',
-  token: token(1, 1),
-  start: EMPTY_KEY,
-  end: EMPTY_KEY,
-}
 const OTHER: Route = { ...ROUTE, shardId: parseShardId('1.1'), address: 'n3:1', start: keyOfText('z') }
 /** A node serves 40 requests a second. */
 const WORK_MS = 25

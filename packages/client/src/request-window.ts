@@ -8,7 +8,7 @@ const LIMIT_MIN = 16
 /** An idle window ends this long after its last slow request, ms. */
 const KEPT_MS = 30_000
 
-export type TimeLeft = Pick<Deadline, 'remainingMs' | 'signal'>
+export type TimeLeft = Pick<Deadline, 'remainingMs' | 'signal' | 'passed'>
 
 interface Window {
   limit: number
@@ -91,7 +91,7 @@ function waitForRoom(window: Window, left: TimeLeft, isWanted: () => boolean): P
 
 function leave(window: Window, tookMs: number, left: TimeLeft): void {
   // If the caller has given up, the answer would have taken longer.
-  const isFast = tookMs <= SLOW_MS && !left.signal.aborted && left.remainingMs > 0
+  const isFast = tookMs <= SLOW_MS && !left.passed
   window.running -= 1
   window.answerMs = isFast ? tookMs : Math.max(window.answerMs, Math.min(tookMs, SLOW_MS))
   if (isFast) window.limit += 1

@@ -85,7 +85,7 @@ export class ShardCalls {
   ): Promise<Attempt<T>> {
     const { shardId, address, leader } = route
     const begunMs = this.#clock.nowMs()
-    let sentMs: number | undefined
+    let sentMs = begunMs
     const attempt = await this.#windows.run(
       `${shardId} ${address}`,
       deadline,
@@ -97,10 +97,11 @@ export class ShardCalls {
       },
     )
     if (attempt?.ok === true) return attempt
+    if (attempt !== undefined) return { ...attempt, heldMs: sentMs - begunMs }
     // The next attempt at the same leader would wait as long again.
-    const heldMs = (sentMs ?? (this.#isCurrent(route) ? begunMs : this.#clock.nowMs())) - begunMs
+    const heldMs = this.#isCurrent(route) ? 0 : this.#clock.nowMs() - begunMs
     const message = `not sent: ${leader} (${address}) answers slowly, and earlier requests for shard ${shardId} still wait`
-    return { ...(attempt ?? { ok: false, code: 'OVERLOADED', message, unknown: false }), heldMs }
+    return { ok: false, code: 'OVERLOADED', message, unknown: false, heldMs }
   }
 
   #isCurrent({ keyspace, start, token }: Route): boolean {

@@ -1,23 +1,11 @@
 import { ManualClock } from '@meridian/loop/testing'
-import type { Route } from '@meridian/router'
-import { EMPTY_KEY, keyOfText, keyspaceName, nodeId, parseShardId, rangeId, regionId, token } from '@meridian/topology'
+import { keyOfText } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
+import { ROUTE } from '../test/route.ts'
 import { Reroutes } from './reroutes.ts'
 import type { ShardCalls } from './shard-calls.ts'
 import { Writer } from './writer.ts'
 
-const K = keyspaceName('k')
-const ROUTE: Route = {
-  keyspace: K,
-  shardId: parseShardId('1.0'),
-  rangeId: rangeId(1),
-  region: regionId('east'),
-  leader: nodeId('n1'),
-  address: 'n1:1',
-  token: token(1, 1),
-  start: EMPTY_KEY,
-  end: EMPTY_KEY,
-}
 /** Time that a node needs for an answer, ms. */
 const ANSWER_MS = 240
 
@@ -54,7 +42,7 @@ describe('a write that is refused until its deadline', () => {
         () => undefined,
         () => {},
       )
-      const written = writer.write(K, [{ key: keyOfText('a'), value: Buffer.from('1') }], { timeoutMs })
+      const written = writer.write(ROUTE.keyspace, [{ key: keyOfText('a'), value: Buffer.from('1') }], { timeoutMs })
       let outcomes: Awaited<typeof written> | undefined
       void written.then((result) => (outcomes = result))
       while (outcomes === undefined && clock.nowMs() <= timeoutMs) await clock.advance(1)

@@ -49,11 +49,15 @@ export async function transferWorld(manners: RigManners = { hearMs: () => 20, no
   const errors: unknown[] = []
   const wallMs = () => 1_800_000_000_000 + clock.nowMs()
 
-  const serve = async (name: string, objection: (region: RegionId) => string | undefined = () => undefined) => {
+  const log = silentLogger
+  const driverOn = (
+    { store, view, service: ownership }: typeof first,
+    objection: (region: RegionId) => string | undefined = () => undefined,
+  ) => new TransferDriver({ store, view, ownership, ports: rig, objection, clock, wallMs, log })
+  const serve = async (name: string, objection?: (region: RegionId) => string | undefined) => {
     const server = name === 'a' ? first : stack.use(await openGlobalServer(cluster, name, undefined, { clock }))
-    const { store, view, service: ownership } = server
-    const log = silentLogger
-    const driver = new TransferDriver({ store, view, ownership, ports: rig, objection, clock, wallMs, log })
+    const { store } = server
+    const driver = driverOn(server, objection)
     const scope = new LoopScope(log, (_, error) => errors.push(error))
     const candidate = { role: AUTHORITY_ROLE, value: name, ttlMs: 5000, clock, log, random: () => 0.5 }
     scope.start('driver', (signal) =>
@@ -63,18 +67,8 @@ export async function transferWorld(manners: RigManners = { hearMs: () => 20, no
     return { ...server, stop: () => scope[Symbol.asyncDispose]() }
   }
   /** Starts a server of the region that is never elected. */
-  const commitFrom = (region: RegionId, { store, view, service: ownership } = first): void => {
-    const log = silentLogger
-    const driver = new TransferDriver({
-      store,
-      view,
-      ownership,
-      ports: rig,
-      objection: () => undefined,
-      clock,
-      wallMs,
-      log,
-    })
+  const commitFrom = (region: RegionId, server = first): void => {
+    const driver = driverOn(server)
     const scope = stack.use(new LoopScope(log, (_, error) => errors.push(error)))
     scope.start('commits', (signal) => driver.commitFrom(region, signal))
   }

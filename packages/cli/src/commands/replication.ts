@@ -27,6 +27,7 @@ import type {
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
 import { parseKeyPath } from '../key-path.ts'
+import type { RouteMap } from '../map-view.ts'
 import { mutate } from '../mutation.ts'
 import { rangeJson } from '../print/ranges.ts'
 import { replicationJson, replicationLines } from '../print/replication.ts'
@@ -233,20 +234,7 @@ function addSet(group: Command): void {
         () => ({ changed: [...changed.values()].map(rangeJson) }),
         () => [`${changed.size} of ${counted(ranges.length, 'range')} changed`],
       )
-      // No error: the nodes of the zone may come later.
-      const zones = new Set(
-        [...router.map.global.regions.keys()].flatMap((id) =>
-          router.map
-            .region(id)
-            .nodes.values()
-            .map(({ zone }) => zone),
-        ),
-      )
-      for (const zone of leaders ?? [])
-        if (!zones.has(zone))
-          context.terminal.note(
-            `no node is in zone ${zone}; nodes are in ${[...zones].toSorted().join(', ') || 'none'}`,
-          )
+      if (leaders !== undefined) for (const text of emptyZoneNotes(router.map, leaders)) context.terminal.note(text)
       if (changed.size === 0) return
       if ((splitSize ?? splitRequests ?? mergeSize ?? followDemand) !== undefined)
         context.terminal.note(`see what follows from it: meridian explain range ${place.keyspace}/KEY`)
@@ -260,6 +248,14 @@ function addSet(group: Command): void {
     'meridian replication set cities/FR --leaders eu-west-a,eu-west-b',
     'meridian replication set cities --split-size 16MiB --merge-size 1MiB',
   )
+}
+
+/** A zone without nodes is no error: they may come later. */
+function emptyZoneNotes(map: RouteMap, wanted: readonly ZoneId[]): string[] {
+  const nodes = [...map.global.regions.keys()].flatMap((id) => map.region(id).nodes.values())
+  const zones = new Set(nodes.map(({ zone }) => zone))
+  const there = [...zones].toSorted().join(', ') || 'none'
+  return wanted.filter((zone) => !zones.has(zone)).map((zone) => `no node is in zone ${zone}; nodes are in ${there}`)
 }
 
 type Change = (operation: OperationId, ranges: readonly RangeDescriptor[]) => Promise<Mutated>
