@@ -1,6 +1,11 @@
 import { silentLogger } from '@meridian/loop'
 import { NodeServiceDefinition } from '@meridian/protocol'
-import type { ShardRecord, WatchAssignmentsResponse } from '@meridian/protocol'
+import type {
+  ConfirmRangesRequest,
+  ConfirmRangesResponse,
+  ShardRecord,
+  WatchAssignmentsResponse,
+} from '@meridian/protocol'
 import { implement, serve } from '@meridian/rpc'
 import type { RpcServer } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
@@ -21,6 +26,10 @@ export class TestRegion implements AsyncDisposable {
   #revision = 1n
   leaseMs = 6_000
   regionLeaseMs = 9_000
+  /** False: as an older server. */
+  confirmsWithRenewals = true
+  confirmCalls = 0
+  renewals = 0
   /** Number of registrations whose answer is lost after the decision. */
   answersLost = 0
   appliedRevision = 0n
@@ -94,6 +103,10 @@ export class TestRegion implements AsyncDisposable {
     await this.#server?.[Symbol.asyncDispose]()
   }
 
+  #confirm({ ranges }: ConfirmRangesRequest): ConfirmRangesResponse {
+    return { remainingMs: this.regionLeaseMs, confirmed: this.regionLeaseMs === 0 ? [] : ranges }
+  }
+
   #tell(message: WatchAssignmentsResponse): void {
     for (const tell of this.#watchers.keys()) tell(message)
   }
@@ -135,7 +148,9 @@ export class TestRegion implements AsyncDisposable {
         }
         this.appliedRevision = request.appliedRevision
         if (this.leaseMs === 0) return Promise.reject(new MeridianError('NOT_CONTROLLER', 'ask another server'))
-        return Promise.resolve({ leaseMs: this.leaseMs, revision: ++this.#revision })
+        this.renewals += 1
+        const confirmation = this.confirmsWithRenewals && request.ranges.length > 0 ? this.#confirm(request) : undefined
+        return Promise.resolve({ leaseMs: this.leaseMs, revision: ++this.#revision, confirmation })
       },
       endNodeLife: ({ nodeId, nodeEpoch }) => {
         this.ended.push(`${nodeId}#${nodeEpoch}`)
@@ -143,8 +158,10 @@ export class TestRegion implements AsyncDisposable {
         return Promise.resolve({})
       },
       releaseShards: () => Promise.resolve({ shards: [] }),
-      confirmRanges: (request) =>
-        Promise.resolve({ remainingMs: this.regionLeaseMs, confirmed: this.regionLeaseMs === 0 ? [] : request.ranges }),
+      confirmRanges: (request) => {
+        this.confirmCalls += 1
+        return Promise.resolve(this.#confirm(request))
+      },
       watchAssignments: async function* (request, call) {
         const waiting: WatchAssignmentsResponse[] = [everything()]
         let wake = Promise.withResolvers<void>()

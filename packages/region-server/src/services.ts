@@ -66,7 +66,7 @@ export type ServerParts = GlobalParts &
 /** Every service that a region server answers. @param parts throws MeridianError UNAVAILABLE while it is starting */
 export function servicesOf(parts: () => ServerParts): Service[] {
   const global = globalHandlers(parts)
-  const regional = regionalHandlers(parts)
+  const regional = regionalHandlers(parts, global.node.confirmRanges)
   const backup = backupHandlers(parts)
   return [
     implement(OwnershipServiceDefinition, { ...global.ownership, ...mergeHandlers(parts) }),

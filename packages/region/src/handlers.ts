@@ -9,7 +9,7 @@ import type { ExplainParts } from './explain/handlers.ts'
 import { loadHandlers } from './load/handlers.ts'
 import type { LoadParts } from './load/handlers.ts'
 import { nodeHandlers } from './node-leases/handlers.ts'
-import type { NodeParts } from './node-leases/handlers.ts'
+import type { ConfirmRanges, NodeParts } from './node-leases/handlers.ts'
 import { moveHandlers } from './replica-move/handlers.ts'
 import type { MoveParts } from './replica-move/handlers.ts'
 
@@ -26,10 +26,10 @@ export type RegionalParts = AssignmentParts &
  * The request handlers of this tier, by service.
  * @param parts throws MeridianError UNAVAILABLE while the server starts
  */
-export function regionalHandlers(parts: () => RegionalParts) {
+export function regionalHandlers(parts: () => RegionalParts, confirmRanges: ConfirmRanges) {
   return {
     leadership: leadershipHandlers(parts),
-    node: { ...nodeHandlers(parts), ...assignmentHandlers(parts) },
+    node: { ...nodeHandlers(parts, confirmRanges), ...assignmentHandlers(parts) },
     nodeOperation: {
       ...drainHandlers(parts),
       ...moveHandlers(parts),

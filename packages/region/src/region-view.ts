@@ -132,6 +132,7 @@ export class RegionView implements Disposable {
   #byKey: IntervalIndex<Interval & Pick<Page, 'rangeId'>> | undefined
   #nodeRecords: readonly NodeRecord[] | undefined
   #renewalsMs = 0
+  #renewalsRevision = 0n as Revision
   #electedRevision = 0n as Revision
   readonly #unreadable = new UnreadableRecords()
   #renewals: Renewals | undefined
@@ -184,6 +185,11 @@ export class RegionView implements Disposable {
 
   get renewals(): Renewals | undefined {
     return this.#renewals
+  }
+
+  /** The mod revision of `renewals`. */
+  get renewalsRevision(): Revision {
+    return this.#renewalsRevision
   }
 
   /** The records that this version cannot read, by key, with the reason. They are ignored. */
@@ -333,7 +339,10 @@ export class RegionView implements Disposable {
       } else if (key === BALANCE_KEY) {
         const record = this.#unreadable.read(key, value, decodeBalance)
         this.#balance = record === undefined ? undefined : { record, modRevision }
-      } else if (key === RENEWALS_KEY) this.#noteRenewals(this.#unreadable.read(key, value, decodeRenewals), revision)
+      } else if (key === RENEWALS_KEY) {
+        this.#noteRenewals(this.#unreadable.read(key, value, decodeRenewals), revision)
+        this.#renewalsRevision = modRevision
+      }
     }
     if (nodes.length > 0) this.#nodeRecords = undefined
     const places = before.map((old) => {

@@ -1,6 +1,6 @@
 import { decodeRegionLease, REGION_LEASE_PREFIX } from '@meridian/global'
 import { formatTimestamp, ZERO_TIMESTAMP } from '@meridian/hlc'
-import type { ConfirmRangesRequest, ConfirmRangesResponse } from '@meridian/protocol'
+import type { ConfirmRangesRequest, ConfirmRangesResponse, RenewNodeResponse } from '@meridian/protocol'
 import type { Txn } from '@meridian/store'
 import {
   decodePage,
@@ -24,6 +24,7 @@ import { GLOBAL_TIER } from '../../history/store-event.ts'
 import type { FaultStep } from '../faults/fault-step.ts'
 import { pairWithLeader } from '../faults/ordeal.ts'
 import type { SimRandom } from '../kernel/random.ts'
+import type { Bends } from '../cluster/bends.ts'
 import type { SimCluster } from '../cluster/sim-cluster.ts'
 import { again, serversOf } from './fault-plans.ts'
 import type { Mutant } from './mutant.ts'
@@ -64,6 +65,20 @@ function withoutOrigins(value: Uint8Array): Uint8Array {
 }
 
 /** Mutants of region takeovers, and of what a region may do after it was taken over. */
+/** Changes each confirmation of the region lease that a node gets. */
+const confirming = (
+  bend: (answer: ConfirmRangesResponse, asked: ConfirmRangesRequest) => ConfirmRangesResponse,
+): Bends => ({
+  received: (_, method, response, { request }) => {
+    // The codec of the method created both.
+    const asked = request as ConfirmRangesRequest
+    if (method === 'NodeService/ConfirmRanges') return bend(response as ConfirmRangesResponse, asked)
+    if (method !== 'NodeService/RenewNode') return response
+    const { confirmation, ...renewal } = response as RenewNodeResponse
+    return { ...renewal, confirmation: confirmation && bend(confirmation, asked) }
+  },
+})
+
 export const REGION_MUTANTS: readonly Mutant[] = [
   {
     name: 'never-balanced',
@@ -160,15 +175,8 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     seeds: 60,
     firstSeed: 45,
     profile: { serversPerRegion: 2, pauseMs: 100, moratorium: false },
-    bends: () => ({
-      received: (_, method, response, { request }) => {
-        if (method !== 'NodeService/ConfirmRanges') return response
-        // The codec of this method created it.
-        const { remainingMs } = response as ConfirmRangesResponse
-        const { ranges } = request as ConfirmRangesRequest
-        return remainingMs === 0 ? response : { remainingMs, confirmed: ranges }
-      },
-    }),
+    bends: () =>
+      confirming((answer, { ranges }) => (answer.remainingMs === 0 ? answer : { ...answer, confirmed: ranges })),
     // After the region returns, one of its servers renews the lease. The other server, which may be the controller, is
     // paused. The client is still cut off from all servers.
     faults: (sim, random) => {
@@ -196,14 +204,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     seeds: 5,
     firstSeed: 5,
     profile: { moratorium: false },
-    bends: () => ({
-      received: (_, method, response) => {
-        if (method !== 'NodeService/ConfirmRanges') return response
-        // The codec of this method created it.
-        const { remainingMs, confirmed } = response as ConfirmRangesResponse
-        return { remainingMs: remainingMs === 0 ? 0 : 9000, confirmed }
-      },
-    }),
+    bends: () => confirming((answer) => (answer.remainingMs === 0 ? answer : { ...answer, remainingMs: 9000 })),
     faults: (sim, random) => [cutOff(sim, random)],
   },
   {

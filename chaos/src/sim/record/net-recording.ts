@@ -107,9 +107,12 @@ export class NetRecording implements NetworkTap {
       case 'DataService/Read':
         this.#sources.onRead(client.name, server, request as ReadRequest, response as ReadResponse)
         return
-      case 'NodeService/RenewNode':
-        this.#renewed(life, request as RenewNodeRequest, response as RenewNodeResponse, sentLocalMs)
+      case 'NodeService/RenewNode': {
+        const [asked, answer] = [request as RenewNodeRequest, response as RenewNodeResponse]
+        this.#renewed(life, asked, answer, sentLocalMs)
+        if (answer.confirmation !== undefined) this.#confirmed(life, asked, answer.confirmation, sentLocalMs)
         return
+      }
       case 'NodeService/ConfirmRanges':
         this.#confirmed(life, request as ConfirmRangesRequest, response as ConfirmRangesResponse, sentLocalMs)
         return

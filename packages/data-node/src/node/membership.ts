@@ -1,6 +1,6 @@
 import { backoffMs, LoopScope, tracedFrom, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger, SpanFacts } from '@meridian/loop'
-import type { WatchAssignmentsResponse } from '@meridian/protocol'
+import type { ConfirmRangesRequest, ConfirmRangesResponse, WatchAssignmentsResponse } from '@meridian/protocol'
 import { generation, isMeridianError, MeridianError, nodeEpoch, rangeId } from '@meridian/topology'
 import type { NodeEpoch, NodeId, NodeLabels, Release, ZoneId } from '@meridian/topology'
 import type { ClockGuardLoop } from '@meridian/hlc'
@@ -71,6 +71,7 @@ export class Membership {
   #appliedRevision = 0n
   /** Of the assignments that this life has applied; 0 if it needs them all. */
   #digest = 0n
+  #confirmedWithRenewalMs = -Infinity
 
   constructor(options: MembershipOptions) {
     this.#options = options
@@ -212,12 +213,17 @@ export class Membership {
             // Read for each attempt, before sending: the lease counts from here.
             const sentMs = clock.nowMs()
             const { jumps } = guard
-            const request = { nodeId, nodeEpoch: epoch, appliedRevision: this.#appliedRevision }
-            const { leaseMs } = await client.renewNode(request, {
+            const request = {
+              nodeId,
+              nodeEpoch: epoch,
+              appliedRevision: this.#appliedRevision,
+              ranges: this.#ledRanges(),
+            }
+            const { leaseMs, confirmation } = await client.renewNode(request, {
               timeoutMs: NODE_LIMITS.regionCallMs,
               signal: mayCut ? cut : signal,
             })
-            return { sentMs, leaseMs, jumps }
+            return { sentMs, leaseMs, confirmation, jumps }
           }),
         )
         signal.throwIfAborted()
@@ -226,6 +232,10 @@ export class Membership {
         // The request is from before a clock jump. Its answer grants nothing, because the clock was wrong.
         if (answered.jumps !== guard.jumps) continue
         nodeLease.granted(answered.sentMs, answered.leaseMs)
+        if (answered.confirmation !== undefined) {
+          this.#takeConfirmation(answered.sentMs, answered.confirmation)
+          this.#confirmedWithRenewalMs = clock.nowMs()
+        }
         guard.cleared(answered.jumps)
         failures = 0
         const everyMs = Math.min(NODE_LIMITS.renewEveryMs, answered.leaseMs / NODE_LIMITS.renewalsPerLease)
@@ -243,33 +253,27 @@ export class Membership {
     }
   }
 
+  /** Asks only if renewals do not bring the confirmations: they need the controller and its store, and any server can confirm. */
   async #confirm(signal: AbortSignal): Promise<void> {
     const { nodeId, clock, log, regionLeases, ledPairs, guard } = this.#options
+    const { confirmEveryMs, confirmRetryMs, regionCallMs: timeoutMs } = NODE_LIMITS
     const api = this.#options.api()
+    const lacksIn = (ms: number): boolean => {
+      const atMs = clock.nowMs() + ms
+      return ledPairs().some((pair) => !regionLeases.check(pair, atMs))
+    }
     for (let failures = 0; ;) {
-      const pairs = ledPairs().slice(0, NODE_LIMITS.confirmPairsMax)
-      let lacks = false
-      if (pairs.length > 0) {
+      const isRenewing = clock.nowMs() - this.#confirmedWithRenewalMs < confirmEveryMs + timeoutMs
+      if (lacksIn(isRenewing ? confirmEveryMs + timeoutMs : Infinity)) {
         try {
-          const ranges = pairs.map((pair) => ({ rangeId: pair.rangeId, generation: pair.generation, remainingMs: 0 }))
           await api.ask(async (client) => {
             const sentMs = clock.nowMs()
             const { jumps } = guard
-            const answer = await client.confirmRanges(
-              { nodeId, ranges },
-              { timeoutMs: NODE_LIMITS.regionCallMs, signal },
-            )
+            const answer = await client.confirmRanges({ nodeId, ranges: this.#ledRanges() }, { timeoutMs, signal })
             signal.throwIfAborted()
-            const confirmed = answer.confirmed.map((pair) => ({
-              rangeId: rangeId(pair.rangeId),
-              generation: generation(pair.generation),
-              remainingMs: pair.remainingMs,
-            }))
-            if (jumps === guard.jumps) regionLeases.confirmed(sentMs, answer.remainingMs, confirmed)
+            if (jumps === guard.jumps) this.#takeConfirmation(sentMs, answer)
           })
           failures = 0
-          const nowMs = clock.nowMs()
-          lacks = ledPairs().some((pair) => !regionLeases.check(pair, nowMs))
         } catch (error) {
           signal.throwIfAborted()
           log.warn({ err: error }, 'region lease not confirmed')
@@ -277,8 +281,22 @@ export class Membership {
           continue
         }
       }
-      await this.#confirmSleep.wait(lacks ? NODE_LIMITS.confirmRetryMs : NODE_LIMITS.confirmEveryMs, signal)
+      await this.#confirmSleep.wait(lacksIn(0) ? confirmRetryMs : confirmEveryMs, signal)
     }
+  }
+
+  #ledRanges(): ConfirmRangesRequest['ranges'] {
+    const pairs = this.#options.ledPairs().slice(0, NODE_LIMITS.confirmPairsMax)
+    return pairs.map((pair) => ({ rangeId: pair.rangeId, generation: pair.generation, remainingMs: 0 }))
+  }
+
+  #takeConfirmation(sentMs: number, { remainingMs, confirmed }: ConfirmRangesResponse): void {
+    const pairs = confirmed.map((pair) => ({
+      rangeId: rangeId(pair.rangeId),
+      generation: generation(pair.generation),
+      remainingMs: pair.remainingMs,
+    }))
+    this.#options.regionLeases.confirmed(sentMs, remainingMs, pairs)
   }
 
   async #watch(signal: AbortSignal): Promise<void> {

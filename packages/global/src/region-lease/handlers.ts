@@ -3,8 +3,8 @@ import type { HandlersOf } from '@meridian/rpc'
 import { generation, MeridianError, rangeId } from '@meridian/topology'
 import type { RegionAgent } from './region-agent.ts'
 
-/** Most ranges in one request. A region has up to 1,300 pages of one range each, and one node may hold them all. */
-const RANGES_MAX = 8192
+/** Most ranges in one request. A data node asks for no more. */
+const RANGES_MAX = 16_384
 
 export interface ConfirmationParts {
   readonly agent: Pick<RegionAgent, 'confirm'>

@@ -41,6 +41,7 @@ const ATTEMPTS_MAX = 32
  * region writes the same record from the same configuration, and adds its own release.
  *
  * @param own the server that registers. The same commit compares the cluster version, so it cannot rise unseen.
+ * @returns a revision at which G has the record
  * @throws MeridianError VERSION_MISMATCH when its release cannot take part; NO_REGION_LEASE when the region was removed;
  * UNAVAILABLE, OUTCOME_UNKNOWN
  */
@@ -49,7 +50,7 @@ export async function registerRegion(
   record: RegionRecord,
   signal?: AbortSignal,
   own?: { readonly server: string; readonly release: Release },
-): Promise<void> {
+): Promise<Revision> {
   const key = memberKey(record.region)
   const leaseKey = regionLeaseKey(record.region)
   const keys = [key, SETTINGS_KEY, leaseKey]
@@ -86,7 +87,7 @@ export async function registerRegion(
       },
       signal,
     )
-    if (outcome.committed) return
+    if (outcome.committed) return outcome.revision
     found = [...outcome.records]
   }
   throw new MeridianError(

@@ -24,14 +24,13 @@ import type {
 } from '@meridian/topology'
 import { BRAKE_OFF, braked } from '../node-leases/brake.ts'
 import type { Brake } from '../node-leases/brake.ts'
-import { observe, overdue, signalled } from '../node-leases/node-liveness.ts'
-import type { NodeWatches } from '../node-leases/node-liveness.ts'
+import { NodeWatches } from '../node-leases/node-liveness.ts'
 import { planPages } from '../pages/page-plan.ts'
 import type { HandOver, PagePlan, PageTxn, PageWorld } from '../pages/page-world.ts'
 import { RegionLimits } from '../region-timing.ts'
 import type { RegionTiming } from '../region-timing.ts'
 import type { Removal } from '../region-view.ts'
-import type { Renewals } from '../node-leases/renewals.ts'
+import type { SeenRenewals } from '../node-leases/renewals.ts'
 import { UnknownPast } from './unknown-past.ts'
 import type { Suspect } from './unknown-past.ts'
 
@@ -47,15 +46,14 @@ export interface ControllerState {
   readonly timing: RegionTiming
   /** W_N, ms, for the longest lease that may still run, as last read from the renewals. */
   readonly nodeWaitMs: number
+  /** `step` changes it in place. */
   readonly watches: NodeWatches
-  /** The counters that `watches` has. Most rounds find the same ones. */
-  readonly counters: Renewals['nodes'] | undefined
   /** Time of the last linearizable read that E answered; undefined before the first one, and after a failure of E. */
   readonly provenMs: number | undefined
   readonly raftTerm: bigint | undefined
   /**
-   * Highest applied revision that each life reported. This is the only part of the state that `step` changes in place:
-   * a copy at each renewal would cost time in proportion to the number of nodes.
+   * Highest applied revision that each life reported. `step` changes it in place: a copy at each renewal would cost
+   * time in proportion to the number of nodes.
    */
   readonly applied: Map<NodeId, { readonly nodeEpoch: NodeEpoch; readonly revision: Revision }>
   readonly holds: ReadonlyMap<ShardId, Hold>
@@ -102,7 +100,7 @@ export type ControllerEvent =
       readonly kind: 'observed'
       readonly nowMs: number
       readonly raftTerm: bigint
-      readonly renewals: Renewals | undefined
+      readonly renewals: SeenRenewals | undefined
       readonly renewalsRevision: Revision
       readonly world: RegionWorld
     }
@@ -137,8 +135,7 @@ export function initialState(options: Pick<ControllerState, 'region' | 'timing'>
   return {
     ...options,
     nodeWaitMs: waitMsOf(UNRECORDED_LEASE_MS),
-    watches: new Map(),
-    counters: undefined,
+    watches: new NodeWatches(),
     provenMs: undefined,
     raftTerm: undefined,
     applied: new Map(),
@@ -155,7 +152,7 @@ export function initialState(options: Pick<ControllerState, 'region' | 'timing'>
 
 /**
  * Makes all decisions of the controller. Returns the new state, and the effects in the order in which to perform them.
- * The caller must not use the old state again, see `applied`.
+ * The caller must not use the old state again, see `watches` and `applied`.
  */
 export function step(
   state: ControllerState,
@@ -181,14 +178,8 @@ export function step(
     case 'removed':
       return [{ ...state, holds: heldBy(state, event.removals, event.nowMs) }, []]
     case 'spared':
-      return [
-        {
-          ...state,
-          watches: signalled(state.watches, event.nodes, 'spared'),
-          brake: { ...state.brake, fallen: state.brake.fallen.slice(0, -event.nodes.length) },
-        },
-        [],
-      ]
+      state.watches.signal(event.nodes, 'spared')
+      return [{ ...state, brake: { ...state.brake, fallen: state.brake.fallen.slice(0, -event.nodes.length) } }, []]
     case 'caught-up':
       return [{ ...state, caughtUpMs: event.askedMs }, []]
     case 'leader-requested':
@@ -201,22 +192,19 @@ function observed(
   event: Extract<ControllerEvent, { kind: 'observed' }>,
 ): readonly [ControllerState, readonly ControllerEffect[]] {
   const { nowMs, raftTerm, renewals, world } = event
-  const { timing } = before
+  const { timing, watches } = before
   // Silence counts only while E provably works: no gap between reads, and no Raft election (R5, I12, J9).
   const restart =
     before.provenMs === undefined || nowMs - before.provenMs > timing.storeGapMsMax || before.raftTerm !== raftTerm
   const nodeWaitMs = waitMsOf(renewals?.leaseMs ?? UNRECORDED_LEASE_MS)
   const nodes = nodesById(world.nodes)
-  const isSame = !restart && nodes === before.nodes && renewals?.nodes === before.counters
-  const watches = isSame ? before.watches : observe(before.watches, world.nodes, renewals, nowMs, restart)
+  watches.observe(world.nodes, renewals, nowMs, restart)
   const seen: ControllerState = {
     ...before,
     nodeWaitMs,
-    watches,
     provenMs: nowMs,
     raftTerm,
     nodes,
-    counters: renewals?.nodes,
     past: before.past !== undefined && nowMs - before.past.sinceMs < nodeWaitMs ? before.past : undefined,
     pagelessMs: since(before.pagelessMs, pagelessOf(before.region, world), nowMs),
     unfollowedMs: since(before.unfollowedMs, unfollowedOf(before.region, world), nowMs),
@@ -227,7 +215,7 @@ function observed(
     [...seen.leaderRequests].filter(([shard, { token }]) => compareTokens(tokens.get(shard) ?? token, token) <= 0),
   )
 
-  const late = overdue(watches, nowMs, nodeWaitMs).flatMap((id) => nodes.get(id) ?? [])
+  const late = watches.overdue(nowMs, nodeWaitMs).flatMap((id) => nodes.get(id) ?? [])
   const [brake, silent] = braked(before.brake, {
     nowMs,
     silent: late,
@@ -240,10 +228,8 @@ function observed(
   if (silent.length > 0) {
     // The next round changes the pages. It needs the node epochs that this transaction writes.
     const lives = silent.map((nodeId) => ({ nodeId, nodeEpoch: watches.get(nodeId)?.nodeEpoch ?? (0n as NodeEpoch) }))
-    return [
-      { ...state, watches: signalled(watches, silent, 'overdue') },
-      [{ kind: 'expire-nodes', lives, renewalsRevision: event.renewalsRevision }],
-    ]
+    watches.signal(silent, 'overdue')
+    return [state, [{ kind: 'expire-nodes', lives, renewalsRevision: event.renewalsRevision }]]
   }
   const vacant = [...leaderRequests].filter(([shard, { token }]) => isAt(tokens, shard, token))
   const plan = planPages({

@@ -1,7 +1,6 @@
 import { packedOf, placesOn } from '@meridian/topology'
 import type { NodeDuty, NodeId, RangeId } from '@meridian/topology'
 import type { ControllerState } from './controller-core.ts'
-import { overdue } from '../node-leases/node-liveness.ts'
 import { nodeLoadOf } from '../node-leases/node-leases.ts'
 import { downNodes } from '../replica-move/lost-nodes.ts'
 import type { DownNode } from '../replica-move/lost-nodes.ts'
@@ -49,7 +48,7 @@ export function healthOf(
         ? undefined
         : {
             onMs: nowMs - on.sinceMs,
-            silent: overdue(state.watches, nowMs, state.nodeWaitMs),
+            silent: state.watches.overdue(nowMs, state.nodeWaitMs),
             nextInMs: Math.max(0, on.nextMs - nowMs),
           },
     drains: view

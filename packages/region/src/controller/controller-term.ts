@@ -25,7 +25,6 @@ import { LoadKeeper } from '../load/load-keeper.ts'
 import type { LoadPorts } from '../load/load-keeper.ts'
 import { MoveDriver, movesOf } from '../replica-move/move-driver.ts'
 import { afterLife } from '../node-leases/node-registry.ts'
-import { overdueInMs } from '../node-leases/node-liveness.ts'
 import { healthOf } from './controller-health.ts'
 import type { ControllerHealth } from './controller-health.ts'
 import type { OtherRegions } from '../other-regions.ts'
@@ -281,8 +280,7 @@ export class ControllerTerm implements AsyncDisposable {
   /** Time until the next round if nothing changes: short enough to notice at once that a node was silent for W_N. */
   #nextLookInMs(): number {
     const { clock, timing } = this.#options
-    const overdueMs = overdueInMs(this.#state.watches, clock.nowMs(), this.#state.nodeWaitMs)
-    return Math.min(timing.probeEveryMs, Math.ceil(overdueMs))
+    return Math.ceil(this.#state.watches.overdueInMs(clock.nowMs(), this.#state.nodeWaitMs, timing.probeEveryMs))
   }
 
   /** Sleeps for `ms`. Unless `deaf`, it also ends when something changes. */
@@ -302,11 +300,16 @@ export class ControllerTerm implements AsyncDisposable {
   /** One round: reads E, decides, performs the effects. @returns whether there may be more to do at once */
   async #look(signal: AbortSignal): Promise<boolean> {
     this.#changed = false
-    const { store, clock } = this.#options
+    const { store, view, clock } = this.#options
     const { records, raftTerm } = await store.list(RENEWALS_KEY, { signal })
     const stored = records.find(({ key }) => key === RENEWALS_KEY)
     const unreadable = new UnreadableRecords()
-    const renewals = unreadable.read(RENEWALS_KEY, stored?.value, decodeRenewals)
+    const renewals = unreadable.read(RENEWALS_KEY, stored?.value, (bytes) =>
+      // While a zone is silent, the record lists thousands of nodes.
+      view.renewals !== undefined && view.renewalsRevision === stored?.modRevision
+        ? view.renewals
+        : decodeRenewals(bytes),
+    )
     const [why] = unreadable.reasons.values()
     // Until the next renewal has written the record anew, nobody knows which nodes are silent.
     if (why !== undefined) throw new MeridianError('UNAVAILABLE', why)
@@ -316,7 +319,7 @@ export class ControllerTerm implements AsyncDisposable {
       kind: 'observed',
       nowMs: beganMs,
       raftTerm,
-      renewals: this.#batcher.completed(renewals),
+      renewals: this.#batcher.counts.seen(renewals),
       renewalsRevision: stored?.modRevision ?? (0n as Revision),
       world: this.#world(),
     })

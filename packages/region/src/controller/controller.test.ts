@@ -11,7 +11,7 @@ import { ControllerTerm } from './controller-term.ts'
 import { nodeStatuses } from '../node-leases/node-leases.ts'
 import { REGION_TIMING } from '../region-timing.ts'
 import { REGION_VIEW_PREFIXES, RegionView } from '../region-view.ts'
-import { decodeRenewals, encodeRenewals, renew } from '../node-leases/renewals.ts'
+import { decodeRenewals, encodeRenewals, RenewalCounts } from '../node-leases/renewals.ts'
 import { EU, NODE_LEASE_MS, NODE_WAIT_MS, Rig, RigNode } from '../../test/rig.ts'
 import type { RigServer } from '../../test/rig.ts'
 
@@ -296,13 +296,10 @@ describe('failover', () => {
       raced += 1
       const stored = rig.cluster.history.at(RENEWALS_KEY)
       if (stored === undefined) throw new Error('no renewals')
-      const renewed = renew(
-        decodeRenewals(stored.value),
-        decodeRenewals(stored.value).elect,
-        { leaseMs: NODE_LEASE_MS, knownForMs: 0 },
-        [{ nodeId: a.id, nodeEpoch: a.epoch }],
-        server.view.nodeRecords(),
-      )
+      const [before, counts] = [decodeRenewals(stored.value), new RenewalCounts()]
+      counts.adopt(before)
+      counts.renew([{ nodeId: a.id, nodeEpoch: a.epoch }], server.view.nodeRecords(), 0)
+      const renewed = counts.stored(before.elect, NODE_LEASE_MS, 0)
       rig.cluster.apply({
         guards: [],
         operations: [{ kind: 'put', key: RENEWALS_KEY, value: encodeRenewals(renewed) }],

@@ -26,8 +26,12 @@ export interface NodeParts {
   readonly clusterVersion: () => number
 }
 
+/** The handler of `ConfirmRanges`, which belongs to the global tier. */
+export type ConfirmRanges = HandlersOf<typeof NodeServiceDefinition>['confirmRanges']
+
 export function nodeHandlers(
   parts: () => NodeParts,
+  confirmRanges: ConfirmRanges,
 ): Pick<HandlersOf<typeof NodeServiceDefinition>, 'registerNode' | 'renewNode' | 'endNodeLife' | 'releaseShards'> {
   return {
     registerNode: async (request, call) => {
@@ -62,7 +66,9 @@ export function nodeHandlers(
         const { version, format } = reportedRelease(node)
         checkRelease({ version, format, oldestFormat: 0 }, clusterVersion())
       }
-      return controller.renew(renewal, call.signal)
+      const confirmation = request.ranges.length === 0 ? undefined : await confirmRanges(request, call)
+      const answer = await controller.renew(renewal, call.signal)
+      return { leaseMs: answer.leaseMs, revision: answer.revision, confirmation }
     },
 
     endNodeLife: async (request, call) => {

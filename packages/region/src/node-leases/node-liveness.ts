@@ -1,5 +1,6 @@
+import { nodesById } from '@meridian/topology'
 import type { NodeEpoch, NodeId, NodeRecord } from '@meridian/topology'
-import type { Renewals } from './renewals.ts'
+import type { SeenRenewals } from './renewals.ts'
 
 /**
  * The state of one node, as the controller sees it.
@@ -32,102 +33,104 @@ export const NODE_TRANSITIONS: Readonly<Record<NodePhase, Readonly<Record<NodeSi
 }
 
 export interface NodeWatch {
-  readonly phase: NodePhase
-  readonly nodeEpoch: NodeEpoch
+  phase: NodePhase
+  nodeEpoch: NodeEpoch
   /** The counter of this life, as last read from E. 0 before the first renewal. */
-  readonly counter: bigint
+  counter: bigint
   /** Controller's clock at the linearizable read that first showed this counter, or at the last restart of the wait. */
-  readonly sinceMs: number
+  sinceMs: number
 }
 
-export type NodeWatches = ReadonlyMap<NodeId, NodeWatch>
+/** The silence of each node. It changes in place: a round of a large region must not cost a step for each of its nodes. */
+export class NodeWatches {
+  readonly #watches = new Map<NodeId, NodeWatch>()
+  #nodes: readonly NodeRecord[] = []
+  /** No counted silence began earlier. So most rounds need not look at any watch. */
+  #oldestMs = Infinity
 
-/**
- * The new watches after a linearizable read of the renewals. `nodes` are the node records as this server knows them.
- *
- * @param restart every wait starts again, because E did not provably work since the last read, or this is the first
- *   read
- */
-export function observe(
-  watches: NodeWatches,
-  nodes: Iterable<NodeRecord>,
-  renewals: Renewals | undefined,
-  nowMs: number,
-  restart: boolean,
-): NodeWatches {
-  const next = new Map<NodeId, NodeWatch>()
-  for (const node of nodes) {
-    const before = watches.get(node.nodeId)
-    const count = renewals?.nodes.get(node.nodeId)
-    const counter = count?.nodeEpoch === node.nodeEpoch ? count.counter : 0n
-    const { nodeEpoch } = node
-    if (before === undefined) {
-      next.set(node.nodeId, { nodeEpoch, counter, phase: node.status === 'up' ? 'counting' : 'down', sinceMs: nowMs })
-      continue
-    }
-    const signal = signalOf(before, node, counter)
-    if (signal === undefined && !restart && before.phase !== 'down') {
-      next.set(node.nodeId, before)
-      continue
-    }
-    const phase = signal === undefined ? before.phase : NODE_TRANSITIONS[before.phase][signal]
-    next.set(node.nodeId, {
-      nodeEpoch,
-      counter,
-      phase,
-      sinceMs: signal === undefined && !restart ? before.sinceMs : nowMs,
-    })
+  get(id: NodeId): Readonly<NodeWatch> | undefined {
+    return this.#watches.get(id)
   }
-  return next
+
+  /**
+   * Takes a linearizable read of the renewals. `nodes` are the node records as this server knows them.
+   *
+   * @param restart every wait starts again, because E did not provably work since the last read, or this is the first
+   *   read
+   */
+  observe(nodes: readonly NodeRecord[], renewals: SeenRenewals | undefined, nowMs: number, restart: boolean): void {
+    const [before, byId] = [this.#nodes, nodesById(nodes)]
+    const look = (node: NodeRecord | undefined): void => node && this.#look(node, renewals, nowMs, restart)
+    this.#nodes = nodes
+    if (restart || renewals?.renewed === undefined) nodes.forEach(look)
+    else {
+      for (const id of renewals.renewed) look(byId.get(id))
+      if (nodes !== before) nodes.filter((node, at) => node !== before[at]).forEach(look)
+    }
+    if (nodes === before) return
+    for (const { nodeId } of before.filter((node, at) => node !== nodes[at]))
+      if (!byId.has(nodeId)) this.#watches.delete(nodeId)
+  }
+
+  signal(ids: readonly NodeId[], signal: NodeSignal): void {
+    for (const id of ids) {
+      const watch = this.#watches.get(id)
+      if (watch === undefined) continue
+      watch.phase = NODE_TRANSITIONS[watch.phase][signal]
+      this.#oldestMs = Math.min(this.#oldestMs, watch.sinceMs)
+    }
+  }
+
+  /** Up nodes whose counter has not moved for `waitMs`, longest silence first. */
+  overdue(nowMs: number, waitMs: number): NodeId[] {
+    return this.#silentFor(nowMs, waitMs)
+      .toSorted((a, b) => a.sinceMs - b.sinceMs)
+      .map(({ id }) => id)
+  }
+
+  /**
+   * Time from `nowMs` until the next node becomes overdue if no node renews, ms, but at most `mostMs`. Nodes that are
+   * overdue already do not count.
+   */
+  overdueInMs(nowMs: number, waitMs: number, mostMs: number): number {
+    return this.#silentFor(nowMs + mostMs, waitMs)
+      .map(({ sinceMs }) => sinceMs + waitMs - nowMs)
+      .reduce((least, inMs) => (inMs > 0 ? Math.min(least, inMs) : least), mostMs)
+  }
+
+  #silentFor(atMs: number, waitMs: number): { readonly id: NodeId; readonly sinceMs: number }[] {
+    if (atMs - this.#oldestMs < waitMs) return []
+    const silent = []
+    let oldestMs = Infinity
+    for (const [id, { phase, sinceMs }] of this.#watches) {
+      if (phase !== 'counting') continue
+      oldestMs = Math.min(oldestMs, sinceMs)
+      if (atMs - sinceMs >= waitMs) silent.push({ id, sinceMs })
+    }
+    this.#oldestMs = oldestMs
+    return silent
+  }
+
+  #look(node: NodeRecord, renewals: SeenRenewals | undefined, nowMs: number, restart: boolean): void {
+    const { nodeId, nodeEpoch, status } = node
+    const count = renewals?.nodes.get(nodeId)
+    const counter = count?.nodeEpoch === nodeEpoch ? count.counter : 0n
+    const watch = this.#watches.get(nodeId)
+    this.#oldestMs = Math.min(this.#oldestMs, nowMs)
+    if (watch === undefined) {
+      this.#watches.set(nodeId, { nodeEpoch, counter, phase: status === 'up' ? 'counting' : 'down', sinceMs: nowMs })
+      return
+    }
+    const signal = signalOf(watch, node, counter)
+    if (signal !== undefined) watch.phase = NODE_TRANSITIONS[watch.phase][signal]
+    if (signal !== undefined || restart) watch.sinceMs = nowMs
+    watch.nodeEpoch = nodeEpoch
+    watch.counter = counter
+  }
 }
 
 function signalOf(before: NodeWatch, node: NodeRecord, counter: bigint): NodeSignal | undefined {
   if (node.status === 'down') return before.phase === 'down' ? undefined : 'fell'
   if (before.phase === 'down' || before.nodeEpoch !== node.nodeEpoch) return 'rose'
   return counter === before.counter ? undefined : 'renewed'
-}
-
-/** Many rounds ask about the same watches, and nearly always no node is overdue. */
-const oldest = new WeakMap<NodeWatches, number>()
-
-/** Start of the longest silence of a node that is counted. Infinity if there is none. */
-function oldestMs(watches: NodeWatches): number {
-  return oldest.getOrInsertComputed(watches, () => {
-    let ms = Infinity
-    for (const { phase, sinceMs } of watches.values()) if (phase === 'counting' && sinceMs < ms) ms = sinceMs
-    return ms
-  })
-}
-
-/** Up nodes whose counter has not moved for `waitMs`, longest silence first. */
-export function overdue(watches: NodeWatches, nowMs: number, waitMs: number): NodeId[] {
-  if (nowMs - oldestMs(watches) < waitMs) return []
-  const silent: { readonly id: NodeId; readonly sinceMs: number }[] = []
-  for (const [id, { phase, sinceMs }] of watches)
-    if (phase === 'counting' && nowMs - sinceMs >= waitMs) silent.push({ id, sinceMs })
-  return silent.toSorted((a, b) => a.sinceMs - b.sinceMs).map(({ id }) => id)
-}
-
-/**
- * Time from `nowMs` until the next node becomes overdue if no node renews, ms. Nodes that are overdue already do not
- * count.
- */
-export function overdueInMs(watches: NodeWatches, nowMs: number, waitMs: number): number {
-  const firstMs = oldestMs(watches) + waitMs - nowMs
-  if (firstMs > 0) return firstMs
-  let nextMs = Infinity
-  for (const { phase, sinceMs } of watches.values()) {
-    const inMs = sinceMs + waitMs - nowMs
-    if (phase === 'counting' && inMs > 0) nextMs = Math.min(nextMs, inMs)
-  }
-  return nextMs
-}
-
-export function signalled(watches: NodeWatches, ids: readonly NodeId[], signal: NodeSignal): NodeWatches {
-  const next = new Map(watches)
-  for (const id of ids) {
-    const watch = next.get(id)
-    if (watch !== undefined) next.set(id, { ...watch, phase: NODE_TRANSITIONS[watch.phase][signal] })
-  }
-  return next
 }

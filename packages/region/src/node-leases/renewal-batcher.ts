@@ -1,10 +1,12 @@
 import { setImmediate as turn } from 'node:timers/promises'
+import { WorkMeter } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import { guardedTxn } from '@meridian/store'
 import type { Leadership, Store } from '@meridian/store'
 import {
   decodeNode,
   isMeridianError,
+  longestLeaseMs,
   MeridianError,
   nodeKey,
   RENEWALS_KEY,
@@ -14,8 +16,7 @@ import type { NodeEpoch, NodeId, NodeRecord, Revision } from '@meridian/topology
 import { RegionLimits } from '../region-timing.ts'
 import type { RegionTiming } from '../region-timing.ts'
 import type { RegionView } from '../region-view.ts'
-import { decodeRenewals, encodeRenewals, renew, storedRenewals, UNREADABLE_RENEWALS } from './renewals.ts'
-import type { Renewals } from './renewals.ts'
+import { decodeRenewals, encodeRenewals, RenewalCounts, UNREADABLE_RENEWALS } from './renewals.ts'
 
 /** Each answer is a message to send. One commit of a large region has thousands. */
 const ANSWERS_PER_TURN = 256
@@ -52,7 +53,7 @@ export interface RenewalBatcherOptions {
 
 /** `/renewals` as last read or written by this controller. */
 interface KnownRenewals {
-  readonly renewals: Renewals | undefined
+  readonly leaseMs: number | undefined
   readonly modRevision: Revision
 }
 
@@ -68,13 +69,12 @@ interface Slot {
  * commit the node was up, in that life, and not behind (R4, R5, R6).
  */
 export class RenewalBatcher {
+  /** Those of the last commit that was sent, whatever became of it. */
+  readonly counts = new RenewalCounts()
   readonly #options: RenewalBatcherOptions
   readonly #slots = new Map<NodeId, Slot>()
   readonly #answering = new Set<Promise<void>>()
   #known: KnownRenewals | undefined
-  /** The counters of the last commit that was sent, whatever became of it. */
-  #sent: Renewals | undefined
-  readonly #renewedMs = new Map<NodeId, number>()
   /** The lease that this controller grants, and since when no controller grants longer ones. */
   #granting: { readonly leaseMs: number; readonly sinceMs: number } | undefined
   /** Revision of this controller's first commit. */
@@ -92,7 +92,10 @@ export class RenewalBatcher {
    *   OUTCOME_UNKNOWN
    */
   async renew(request: RenewalRequest, signal: AbortSignal): Promise<RenewalAnswer> {
-    await this.#checkLife(request, signal)
+    const seen = this.#options.view.nodes.get(request.nodeId)?.node
+    const isSeen = seen !== undefined && seen.nodeEpoch >= request.nodeEpoch
+    const stale = staleness(request, isSeen ? seen : await this.#storedNode(request.nodeId, signal))
+    if (stale !== undefined) throw stale
     signal.throwIfAborted()
     if (this.#closed) throw lost()
     this.#options.onReport(request)
@@ -157,16 +160,10 @@ export class RenewalBatcher {
       const known = await this.#read(signal)
       const leaseMs = this.#options.nodeLeaseMs()
       const sentMs = clock.nowMs()
-      const next = renew(
-        known.renewals,
-        leadership.token,
-        { leaseMs, knownForMs: this.#grantedForMs(leaseMs, sentMs) },
-        slots.map(({ request }) => request),
-        view.nodeRecords(),
-      )
-      this.#sent = next
-      for (const { request } of slots) this.#renewedMs.set(request.nodeId, sentMs)
-      const stored = storedRenewals(next, view.nodeRecords(), (id) => sentMs - this.#renewedMs.getOrInsert(id, sentMs))
+      const longestMs = longestLeaseMs(known.leaseMs, { leaseMs, knownForMs: this.#grantedForMs(leaseMs, sentMs) })
+      const renewed = slots.map(({ request }) => request)
+      this.counts.renew(renewed, view.nodeRecords(), sentMs)
+      const stored = this.counts.stored(leadership.token, longestMs, sentMs)
       const outcome = await guardedTxn(
         store,
         leadership,
@@ -183,7 +180,7 @@ export class RenewalBatcher {
       onCommit?.(clock.nowMs() - sentMs)
       // Earlier controllers granted their leases before this commit, because it compared the election key.
       if (leaseMs !== this.#granting?.leaseMs) this.#granting = { leaseMs, sinceMs: clock.nowMs() }
-      this.#known = { renewals: next, modRevision: outcome.revision }
+      this.#known = { leaseMs: longestMs, modRevision: outcome.revision }
       this.#floor ??= outcome.revision
       const answering = this.#answer(slots, { revision: outcome.revision, leaseMs }, signal)
       this.#answering.add(answering)
@@ -217,8 +214,9 @@ export class RenewalBatcher {
     )
     try {
       await view.waitFor(answer.revision, AbortSignal.any([late.signal, signal]))
-      for (const [at, slot] of slots.entries()) {
-        if ((at + 1) % ANSWERS_PER_TURN === 0) await turn()
+      const work = new WorkMeter(ANSWERS_PER_TURN)
+      for (const slot of slots) {
+        if (work.isPauseDue()) await turn()
         this.#answerOne(slot, answer)
       }
     } catch (error) {
@@ -246,15 +244,6 @@ export class RenewalBatcher {
     resolve(answer)
   }
 
-  /**
-   * A record that was just read, with the counters of all nodes. They may include a commit that is still on its way. That is safe:
-   * a lease counts from the time when its node asked, which was earlier.
-   */
-  completed(stored: Renewals | undefined): Renewals | undefined {
-    if (stored?.lateMs === undefined) return stored
-    return { elect: stored.elect, leaseMs: stored.leaseMs, nodes: this.#sent?.nodes ?? new Map() }
-  }
-
   /** True from the first commit of this controller on. */
   get hasBegun(): boolean {
     return this.#floor !== undefined
@@ -272,18 +261,10 @@ export class RenewalBatcher {
     return removed > this.#floor ? removed : this.#floor
   }
 
-  async #checkLife(request: RenewalRequest, signal: AbortSignal): Promise<void> {
-    const { view, store } = this.#options
-    const seen = view.nodes.get(request.nodeId)?.node
-    if (seen !== undefined && seen.nodeEpoch >= request.nodeEpoch) {
-      const stale = staleness(request, seen)
-      if (stale !== undefined) throw stale
-      return
-    }
-    // Perhaps the node registered through another server a moment ago, and this view is behind.
-    const stored = await store.get(nodeKey(request.nodeId), { signal })
-    const stale = staleness(request, stored === undefined ? undefined : decodeNode(stored.value))
-    if (stale !== undefined) throw stale
+  /** Perhaps the node registered through another server a moment ago, and this view is behind. */
+  async #storedNode(id: NodeId, signal: AbortSignal): Promise<NodeRecord | undefined> {
+    const stored = await this.#options.store.get(nodeKey(id), { signal })
+    return stored && decodeNode(stored.value)
   }
 
   async #read(signal: AbortSignal): Promise<KnownRenewals> {
@@ -294,10 +275,9 @@ export class RenewalBatcher {
     const [why] = unreadable.reasons.values()
     // Replace an unreadable record: otherwise all nodes would lose their leases. They renew again in a moment.
     if (why !== undefined) this.#options.log.warn({ why }, 'the record of renewals was damaged and is written again')
-    this.#known = {
-      renewals: why === undefined ? this.completed(renewals) : UNREADABLE_RENEWALS,
-      modRevision: stored?.modRevision ?? (0n as Revision),
-    }
+    const found = why === undefined ? renewals : UNREADABLE_RENEWALS
+    this.counts.adopt(found)
+    this.#known = { leaseMs: found?.leaseMs, modRevision: stored?.modRevision ?? (0n as Revision) }
     return this.#known
   }
 }

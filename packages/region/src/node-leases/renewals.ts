@@ -2,7 +2,6 @@ import {
   absentAs,
   counter,
   integer,
-  longestLeaseMs,
   nodeEpoch,
   nodeId,
   nodesById,
@@ -11,7 +10,7 @@ import {
   text,
   UNRECORDED_LEASE_MS,
 } from '@meridian/topology'
-import type { Field, Grant, NodeEpoch, NodeId, NodeRecord, Revision } from '@meridian/topology'
+import type { Field, NodeEpoch, NodeId, NodeRecord, Revision } from '@meridian/topology'
 
 /** How often one life of a node has renewed. The pair rises with every committed renewal. */
 export interface RenewalCount {
@@ -32,7 +31,7 @@ export interface Renewals {
    */
   readonly leaseMs: number
   readonly nodes: ReadonlyMap<NodeId, RenewalCount>
-  /** If present, `nodes` has only those that have not renewed for this time, ms. See `storedRenewals`. */
+  /** If present, `nodes` has only those that have not renewed for this time, ms. See `RenewalCounts.stored`. */
   readonly lateMs?: number
 }
 
@@ -41,53 +40,83 @@ export interface RenewedLife {
   readonly nodeEpoch: NodeEpoch
 }
 
-/**
- * The next record. The counters of `renewed` rise, and a new life starts at 1. Lives that `nodes` no longer shows as up
- * are dropped. Their epoch never returns, so no counter falls during a life that a controller may watch (R3).
- */
-export function renew(
-  before: Renewals | undefined,
-  elect: Revision,
-  grant: Grant,
-  renewed: readonly RenewedLife[],
-  nodes: readonly NodeRecord[],
-): Renewals {
-  const byId = nodesById(nodes)
-  const counts = new Map(before?.nodes)
-  for (const [id, count] of counts) {
-    const node = byId.get(id)
-    // A higher life than the one known here was registered a moment ago, through another server.
-    if (node?.status !== 'up' || count.nodeEpoch < node.nodeEpoch) counts.delete(id)
-  }
-  for (const { nodeId: id, nodeEpoch: life } of renewed) {
-    const count = counts.get(id)
-    if (count !== undefined && count.nodeEpoch > life) continue
-    counts.set(id, { nodeEpoch: life, counter: count?.nodeEpoch === life ? count.counter + 1n : 1n })
-  }
-  return { elect, leaseMs: longestLeaseMs(before?.leaseMs, grant), nodes: counts }
+/** The renewals as the controller judges by them. */
+export interface SeenRenewals extends Renewals {
+  /** If present, no other node has renewed since the last round. */
+  readonly renewed?: Iterable<NodeId>
 }
 
 /** In a region with more nodes, the record lists only those that are late. */
 export const LISTED_NODES_MAX = 128
 
-/**
- * What is stored of the renewals. A list of 10,000 nodes, written twice a second, would fill etcd in an hour. Safety does not need
- * the list: the controller that counts is also the one that judges, and the next one begins every wait anew (R5). Other servers
- * read it only to show who is silent.
- *
- * @param silentMs time since the last renewal of a node
- */
-export function storedRenewals(
-  all: Renewals,
-  nodes: readonly NodeRecord[],
-  silentMs: (node: NodeId) => number,
-): Renewals {
-  if (all.nodes.size <= LISTED_NODES_MAX) return all
-  const lateMs = Math.round((all.leaseMs * 2) / 3)
-  const late = nodes
-    .filter(({ status, nodeId: id }) => status === 'up' && silentMs(id) >= lateMs)
-    .map(({ nodeId: id, nodeEpoch: life }) => [id, all.nodes.get(id) ?? { nodeEpoch: life, counter: 0n }] as const)
-  return { ...all, nodes: new Map(late), lateMs }
+/** The counters of all nodes, kept by the controller. They change in place, so a commit costs only the nodes that have renewed. */
+export class RenewalCounts {
+  #counts = new Map<NodeId, { nodeEpoch: NodeEpoch; counter: bigint }>()
+  /** When each node last renewed, or else when it was first seen up. */
+  readonly #heard = new Map<NodeId, { readonly nodeId: NodeId; atMs: number }>()
+  /** Those of `#heard` that are up in `#nodes`. */
+  #up: { readonly nodeId: NodeId; readonly atMs: number }[] = []
+  #nodes: readonly NodeRecord[] | undefined
+  #renewed = new Set<NodeId>()
+
+  /** Goes on from a stored record, unless that lists only the late nodes. */
+  adopt(stored: Renewals | undefined): void {
+    if (stored?.lateMs !== undefined) return
+    this.#counts = new Map(Array.from(stored?.nodes ?? [], ([id, count]) => [id, { ...count }]))
+    this.#nodes = undefined
+  }
+
+  /**
+   * The counters of `renewed` rise, and a new life starts at 1. Lives that `nodes` no longer shows as up are dropped. Their epoch never
+   * returns, so no counter falls during a life that a controller may watch (R3).
+   */
+  renew(renewed: readonly RenewedLife[], nodes: readonly NodeRecord[], nowMs: number): void {
+    const heard = (id: NodeId) => this.#heard.getOrInsertComputed(id, () => ({ nodeId: id, atMs: nowMs }))
+    if (nodes !== this.#nodes) {
+      const byId = nodesById(nodes)
+      for (const [id, count] of this.#counts) {
+        const node = byId.get(id)
+        // A higher life than the one known here was registered a moment ago, through another server.
+        if (node?.status !== 'up' || count.nodeEpoch < node.nodeEpoch) this.#counts.delete(id)
+      }
+      this.#up = nodes.filter(({ status }) => status === 'up').map(({ nodeId: id }) => heard(id))
+      this.#nodes = nodes
+    }
+    for (const { nodeId: id, nodeEpoch: life } of renewed) {
+      heard(id).atMs = nowMs
+      this.#renewed.add(id)
+      const count = this.#counts.get(id)
+      if (count?.nodeEpoch === life) count.counter += 1n
+      else if (count === undefined || count.nodeEpoch < life) this.#counts.set(id, { nodeEpoch: life, counter: 1n })
+    }
+  }
+
+  /**
+   * The record to store now. A list of 10,000 nodes, written twice a second, would fill etcd in an hour. Safety does not need the list:
+   * the controller that counts is also the one that judges, and the next one begins every wait anew (R5). Other servers read it only to
+   * show who is silent.
+   */
+  stored(elect: Revision, leaseMs: number, nowMs: number): Renewals {
+    if (this.#counts.size <= LISTED_NODES_MAX) return { elect, leaseMs, nodes: this.#counts }
+    const lateMs = Math.round((leaseMs * 2) / 3)
+    const byId = nodesById(this.#nodes ?? [])
+    const late = this.#up
+      .filter(({ atMs }) => nowMs - atMs >= lateMs)
+      .flatMap(({ nodeId: id }) => byId.get(id) ?? [])
+      .map(({ nodeId: id, nodeEpoch: life }) => [id, this.#counts.get(id) ?? { nodeEpoch: life, counter: 0n }] as const)
+    return { elect, leaseMs, nodes: new Map(late), lateMs }
+  }
+
+  /**
+   * A record that was just read, with the counters of all nodes. They may include a commit that is still on its way. That is safe:
+   * a lease counts from the time when its node asked, which was earlier. The caller must judge by each result, at once.
+   */
+  seen(stored: Renewals | undefined): SeenRenewals | undefined {
+    if (stored?.lateMs === undefined) return stored
+    const renewed = this.#renewed
+    this.#renewed = new Set()
+    return { elect: stored.elect, leaseMs: stored.leaseMs, nodes: this.#counts, renewed }
+  }
 }
 
 /** Replaces a record that cannot be read. All counters start again, and the longest possible lease may still run. */

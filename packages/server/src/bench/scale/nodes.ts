@@ -37,6 +37,8 @@ export class SimulatedNode {
   readonly #pipe: () => Pipe
   #stream = new AbortController()
   #ranges: { rangeId: number; generation: bigint; remainingMs: number }[] = []
+  /** When a renewal last brought a confirmation of its ranges. */
+  #confirmedMs = -Infinity
   #applied = 0n
   #digest = 0n
 
@@ -53,7 +55,10 @@ export class SimulatedNode {
     await this.#persistently(async () => {
       this.epoch = (await this.#call('registerNode', { ...own, ...RELEASE, previousEpoch: 0n })).nodeEpoch
     })
-    const confirm = () => this.#call('confirmRanges', { nodeId, ranges: this.#ranges })
+    const confirm = async (): Promise<void> => {
+      if (this.#ranges.length > 0 && performance.now() - this.#confirmedMs > RENEW_MS + CALL_MS_MAX)
+        await this.#call('confirmRanges', { nodeId, ranges: this.#ranges })
+    }
     await Promise.all([
       this.#repeat(() => this.#follow(), RETRY.delayMsMin),
       this.#repeat(() => this.#renew(), RENEW_MS),
@@ -87,11 +92,13 @@ export class SimulatedNode {
 
   async #renew(): Promise<void> {
     const sentMs = performance.now()
-    const { leaseMs } = await this.#call('renewNode', {
+    const { leaseMs, confirmation } = await this.#call('renewNode', {
       nodeId: this.id,
       nodeEpoch: this.epoch,
       appliedRevision: this.#applied,
+      ranges: this.#ranges,
     })
+    if (confirmation !== undefined) this.#confirmedMs = performance.now()
     if (this.leaseEndMs > 0 && this.leaseEndMs < performance.now()) this.lapses += 1
     this.leaseEndMs = sentMs + leaseMs
   }

@@ -16,7 +16,7 @@ export type Answer = (
 
 /**
  * Carries the calls between a server and all simulated nodes over one socket. It replaces gRPC for them, because 10,000 nodes make
- * 10,000 calls a second. Two cores are too few for both ends of so many gRPC calls.
+ * 5,000 calls a second. Two cores are too few for both ends of so many gRPC calls.
  */
 export class Pipe {
   readonly #closed = new AbortController()

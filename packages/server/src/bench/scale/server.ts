@@ -46,8 +46,8 @@ const pipe: Pipe = new Pipe(connect(socket), async (name, request, send, signal)
   if (method === undefined || handler === undefined) throw new MeridianError('UNAVAILABLE', 'the server is starting')
   const call = { signal: method.responseStream || name === 'registerNode' ? signal() : pipe.closed, caller: undefined }
   const answer = handler(decodeMessage(method.requestType, request, undefined), call)
-  for await (const message of Symbol.asyncIterator in answer ? answer : [await answer])
-    send(encodeMessage(method.responseType, message, undefined))
+  if (answer instanceof Promise) return send(encodeMessage(method.responseType, await answer, undefined))
+  for await (const message of answer) send(encodeMessage(method.responseType, message, undefined))
 })
 
 const toNode = (address: string): Channel => ({

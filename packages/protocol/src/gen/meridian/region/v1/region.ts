@@ -45,6 +45,8 @@ export interface RenewNodeRequest {
    * stopped serving what was taken from it. The controller extends no lease of a node that is behind a removal.
    */
   appliedRevision: bigint;
+  /** As for `ConfirmRanges`. So a node at rest makes one call instead of two. */
+  ranges: RangeGeneration[];
 }
 
 export interface RenewNodeResponse {
@@ -52,6 +54,8 @@ export interface RenewNodeResponse {
   leaseMs: number;
   /** Revision of the region's store that holds the renewal. */
   revision: bigint;
+  /** The answer for `ranges`. Absent if there are none, and from older servers. */
+  confirmation: ConfirmRangesResponse | undefined;
 }
 
 export interface EndNodeLifeRequest {
@@ -405,7 +409,7 @@ export const RegisterNodeResponse: MessageFns<RegisterNodeResponse> = {
 };
 
 function createBaseRenewNodeRequest(): RenewNodeRequest {
-  return { nodeId: "", nodeEpoch: 0n, appliedRevision: 0n };
+  return { nodeId: "", nodeEpoch: 0n, appliedRevision: 0n, ranges: [] };
 }
 
 export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
@@ -424,6 +428,9 @@ export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
         throw new globalThis.Error("value provided for field message.appliedRevision of type uint64 too large");
       }
       writer.uint32(24).uint64(message.appliedRevision);
+    }
+    for (const v of message.ranges) {
+      RangeGeneration.encode(v!, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -465,6 +472,14 @@ export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
             message.appliedRevision = reader.uint64() as bigint;
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.ranges.push(RangeGeneration.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -479,7 +494,7 @@ export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
 };
 
 function createBaseRenewNodeResponse(): RenewNodeResponse {
-  return { leaseMs: 0, revision: 0n };
+  return { leaseMs: 0, revision: 0n, confirmation: undefined };
 }
 
 export const RenewNodeResponse: MessageFns<RenewNodeResponse> = {
@@ -492,6 +507,9 @@ export const RenewNodeResponse: MessageFns<RenewNodeResponse> = {
         throw new globalThis.Error("value provided for field message.revision of type uint64 too large");
       }
       writer.uint32(16).uint64(message.revision);
+    }
+    if (message.confirmation !== undefined) {
+      ConfirmRangesResponse.encode(message.confirmation, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -523,6 +541,14 @@ export const RenewNodeResponse: MessageFns<RenewNodeResponse> = {
             }
 
             message.revision = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.confirmation = ConfirmRangesResponse.decode(reader, reader.uint32());
             continue;
           }
         }
