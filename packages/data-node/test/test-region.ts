@@ -30,6 +30,8 @@ export class TestRegion implements AsyncDisposable {
   confirmsWithRenewals = true
   confirmCalls = 0
   renewals = 0
+  /** Renewals of nodes that have applied less are refused. */
+  awaitedRevision = 0n
   /** Number of registrations whose answer is lost after the decision. */
   answersLost = 0
   appliedRevision = 0n
@@ -149,6 +151,10 @@ export class TestRegion implements AsyncDisposable {
         this.appliedRevision = request.appliedRevision
         if (this.leaseMs === 0) return Promise.reject(new MeridianError('NOT_CONTROLLER', 'ask another server'))
         this.renewals += 1
+        if (request.appliedRevision < this.awaitedRevision) {
+          const details = { behind: String(this.awaitedRevision) }
+          return Promise.reject(new MeridianError('UNAVAILABLE', 'the node is behind', { details }))
+        }
         const confirmation = this.confirmsWithRenewals && request.ranges.length > 0 ? this.#confirm(request) : undefined
         return Promise.resolve({ leaseMs: this.leaseMs, revision: ++this.#revision, confirmation })
       },

@@ -7,6 +7,8 @@ export interface Snapshot {
   readonly records: ReadonlyMap<string, Uint8Array>
   /** Digest of `records`, 16 hex digits. A fetched snapshot with a wrong digest is discarded. */
   readonly digest: string
+  /** This process has computed the digest from the records, so a follower takes it at once. */
+  readonly isChecked?: boolean
 }
 
 /** Where a follower fetches snapshots: a region server, or a substitute in tests. Throws MeridianError UNAVAILABLE. */

@@ -31,7 +31,7 @@ export interface StreamFollowerOptions {
   readonly log: Logger
   /** Uniform in [0, 1). */
   readonly random: () => number
-  /** A snapshot has this record. Comes before `onResync`, in many turns of the event loop, so that slow work can be done ahead. */
+  /** A snapshot that needs a check has this record. Comes before `onResync`, in many turns of the event loop, so that slow work can be done ahead. */
   readonly onRecord?: (key: string, value: Uint8Array) => void
   /** The view has just moved to `position`. `changes` is empty if only the position changed. */
   readonly onApplied?: (changes: readonly RecordChange[], position: Position) => void
@@ -323,7 +323,7 @@ export class StreamFollower implements AsyncDisposable {
       this.#take({ kind: 'snapshot-failed' })
       return
     }
-    const intact = snapshot.stream === stream && (await isIntact(snapshot, onRecord))
+    const intact = snapshot.stream === stream && (snapshot.isChecked === true || (await isIntact(snapshot, onRecord)))
     if (signal.aborted) return
     if (!intact)
       this.#log.warn({ revision: snapshot.position.revision }, 'feed snapshot discarded: its digest is wrong')

@@ -9,6 +9,7 @@ import type { NodeIdentity } from '../storage/node-storage.ts'
 import { InterruptibleSleep } from './interruptible-sleep.ts'
 import type { LagMeter } from './lag-meter.ts'
 import { NODE_LIMITS } from './node-config.ts'
+import { awaitedRevision } from './region-api.ts'
 import type { RegionApi } from './region-api.ts'
 
 export interface MembershipOptions {
@@ -72,6 +73,8 @@ export class Membership {
   /** Of the assignments that this life has applied; 0 if it needs them all. */
   #digest = 0n
   #confirmedWithRenewalMs = -Infinity
+  /** The controller extends the lease once this revision is applied. */
+  #awaitedRevision: bigint | undefined
 
   constructor(options: MembershipOptions) {
     this.#options = options
@@ -99,6 +102,7 @@ export class Membership {
       // The region may have a new store, which counts its revisions from the beginning.
       this.#appliedRevision = 0n
       this.#digest = 0n
+      this.#awaitedRevision = undefined
       onLife(epoch)
       const over = Promise.withResolvers<void>()
       const failed = (_loop: string, error: unknown): void => over.reject(error)
@@ -141,7 +145,8 @@ export class Membership {
     const { nodeId, zone, address, capacity, release, log, clock } = this.#options
     const api = this.#options.api()
     let identity = this.#options.identity()
-    if (identity.attempt === '') {
+    const isOwnAttempt = identity.attempt === ''
+    if (isOwnAttempt) {
       // Store the attempt first. If this process ends before it stores the answer, the next process repeats the attempt
       // and gets the same epoch. Otherwise it would present an epoch that is not the last one assigned.
       identity = { nodeEpoch: identity.nodeEpoch, attempt: this.#options.newAttempt() }
@@ -159,6 +164,7 @@ export class Membership {
           capacity,
           previousEpoch: identity.nodeEpoch,
           attempt,
+          isOwnAttempt,
           ...release,
         }
         const answer = await api.ask((client) =>
@@ -194,6 +200,7 @@ export class Membership {
     const api = this.#options.api()
     // At least every second renewal must run to its end, however often shards are lost.
     let mayCut = true
+    let everyMs: number = NODE_LIMITS.renewEveryMs
     for (let failures = 0; ;) {
       const begunMs = clock.nowMs()
       await probe(signal)
@@ -238,7 +245,7 @@ export class Membership {
         }
         guard.cleared(answered.jumps)
         failures = 0
-        const everyMs = Math.min(NODE_LIMITS.renewEveryMs, answered.leaseMs / NODE_LIMITS.renewalsPerLease)
+        everyMs = Math.min(NODE_LIMITS.renewEveryMs, answered.leaseMs / NODE_LIMITS.renewalsPerLease)
         await this.#renewalSleep.wait(everyMs * (0.8 + 0.4 * random()), signal)
       } catch (error) {
         signal.throwIfAborted()
@@ -248,7 +255,14 @@ export class Membership {
         }
         if (isMeridianError(error, 'VERSION_MISMATCH')) throw error
         log.warn({ err: error }, 'lease not renewed')
-        await this.#backOff(failures++, signal)
+        const awaited = awaitedRevision(error)
+        if (awaited === undefined) await this.#backOff(failures++, signal)
+        else if (awaited > this.#appliedRevision) {
+          // Only the assignments help. Quick retries of thousands of nodes would keep the server from sending them.
+          this.#awaitedRevision = awaited
+          await this.#renewalSleep.wait(everyMs * (0.8 + 0.4 * random()), signal)
+          this.#awaitedRevision = undefined
+        }
       }
     }
   }
@@ -343,7 +357,7 @@ export class Membership {
       this.#digest = message.digest
       // The change of a leader waits until the old leader reports that it has stopped. It reports this with its next
       // renewal.
-      if (gaveUp) this.#renewalSleep.interrupt()
+      if (gaveUp || message.revision >= (this.#awaitedRevision ?? Infinity)) this.#renewalSleep.interrupt()
       pending = undefined
       heard()
     }

@@ -162,6 +162,15 @@ describe('three data nodes', () => {
     await waitFor('a call of its own', () => w.region.confirmCalls > calls)
   })
 
+  it('do not renew more often while the controller waits for their assignments', async () => {
+    await using w = await setup()
+    w.region.awaitedRevision = 2n ** 60n
+    const [beganMs, renewals] = [performance.now(), w.region.renewals]
+    await waitFor('refused renewals', () => w.region.renewals > renewals + 2 * NODES.length)
+    // One of the nodes has paused twice.
+    expect(performance.now() - beganMs).toBeGreaterThan(3000)
+  })
+
   it('stop lease reads first when their leases end, then writes and quorum reads', async () => {
     await using w = await setup(700)
     w.region.regionLeaseMs = 6_000

@@ -53,7 +53,14 @@ export class RegionApi {
   }
 }
 
+/** The revision of assignments that the controller waits for, if it refused a renewal for that reason. */
+export function awaitedRevision(error: unknown): bigint | undefined {
+  const behind = isMeridianError(error, 'UNAVAILABLE') ? error.details['behind'] : undefined
+  return typeof behind === 'string' && /^[0-9]+$/.test(behind) ? BigInt(behind) : undefined
+}
+
 function asksElsewhere(error: unknown): boolean {
+  if (awaitedRevision(error) !== undefined) return false
   return (
     isMeridianError(error, 'UNAVAILABLE') ||
     isMeridianError(error, 'NOT_CONTROLLER') ||

@@ -48,6 +48,7 @@ export function nodeHandlers(
         capacity: request.capacity,
         previousEpoch: nodeEpoch(request.previousEpoch),
         attempt: request.attempt,
+        isOwnAttempt: request.isOwnAttempt,
         release,
       }
       return { nodeEpoch: await registry.register(registration, call.signal) }

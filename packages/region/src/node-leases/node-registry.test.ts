@@ -129,6 +129,26 @@ describe('node epochs (R2)', () => {
     await expect(node.register(server, rig.signal)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
   })
 
+  it('are given again after the node was declared dead, but only to the process that chose the attempt', async () => {
+    await using rig = await world()
+    const [server] = rig.servers
+    if (server === undefined) throw new Error('no server')
+    await rig.join('b@z1 c@z1')
+    const node = { nodeId: nodeId('a'), zone: zoneId('z1'), address: 'a.test:7001', capacity: 100 }
+    const first = { ...node, previousEpoch: nodeEpoch(0), attempt: 'lost', isOwnAttempt: true }
+    await server.registry.register(first, rig.signal)
+    await rig.pass(2 * NODE_WAIT_MS)
+    expect(await server.registry.register(first, rig.signal)).toBe(1n)
+    await rig.pass(100)
+    expect(server.view.nodes.get(node.nodeId)?.node).toMatchObject({ status: 'down', nodeEpoch: 2n })
+    expect(server.view.nodes.get(node.nodeId)?.node.diskLost).toBeUndefined()
+    const fromDisk = server.registry.register({ ...first, isOwnAttempt: false }, rig.signal)
+    await expect(fromDisk).rejects.toMatchObject({ code: 'NODE_ID_TAKEN' })
+    expect(await server.registry.register({ ...node, previousEpoch: nodeEpoch(1), attempt: 'next' }, rig.signal)).toBe(
+      3n,
+    )
+  })
+
   it('are refused to a node whose address is not valid', async () => {
     await using rig = await world()
     const [server] = rig.servers

@@ -38,6 +38,8 @@ export interface Registration {
    * Each start of the process chooses a new value, and its retries repeat it. Empty: every call is a new registration.
    */
   readonly attempt: string
+  /** This process chose `attempt`, and did not read it from its disk. */
+  readonly isOwnAttempt?: boolean
   /** Absent if the node did not send it. */
   readonly release?: ReportedRelease
 }
@@ -87,7 +89,10 @@ export class NodeRegistry {
    */
   async register(registration: Registration, signal: AbortSignal): Promise<NodeEpoch> {
     // In a longer line, nodes would give up before their answer, and the server would work for nobody.
-    if (this.#running >= RegionLimits.registrationsMax)
+    // A node whose answer was lost comes first, because its silence counts already.
+    const known = this.#options.view.nodes.get(registration.nodeId)?.node
+    const isWaitedFor = known?.status === 'up' && known.nodeEpoch > registration.previousEpoch
+    if (this.#running >= RegionLimits.registrationsMax * (isWaitedFor ? 2 : 1))
       throw new MeridianError('OVERLOADED', `${RegionLimits.registrationsMax} nodes are registering already.`)
     this.#running += 1
     try {
@@ -164,9 +169,10 @@ export class NodeRegistry {
     const held = await store.get(INCARNATION_KEY, { signal })
     if (held === undefined) throw new MeridianError('UNAVAILABLE', 'the regional store is empty')
     this.#incarnation = Promise.resolve(held)
-    if (stored !== undefined && registration.previousEpoch === 0n) await this.#noteEmptyDisk(stored, signal)
-    const known = stored && decodeNode(stored.value)
-    const decided = decideRegistration(region, registration, known, last && decodeAttempt(last), floorOf(held))
+    const [known, before] = [stored && decodeNode(stored.value), last && decodeAttempt(last)]
+    if (stored !== undefined && registration.previousEpoch === 0n && !isRepeated(registration, known, before))
+      await this.#noteEmptyDisk(stored, signal)
+    const decided = decideRegistration(region, registration, known, before, floorOf(held))
     return { decided, modRevision: stored?.modRevision, incarnation: held.value }
   }
 
@@ -238,17 +244,16 @@ export type RegistrationDecision =
  */
 export function decideRegistration(
   region: RegionId,
-  { nodeId: id, zone, labels, address, capacity, previousEpoch, attempt, release }: Registration,
+  registration: Registration,
   known: NodeRecord | undefined,
   last: RegistrationAttempt | undefined,
   floor = 0n,
 ): RegistrationDecision {
+  const { nodeId: id, zone, labels, address, capacity, previousEpoch, release } = registration
   if (known?.duty === 'decommissioned')
     throw new MeridianError('NODE_DECOMMISSIONED', `Node ${id} was decommissioned; its id is not given out again.`)
-  if (attempt !== '' && known?.status === 'up' && last?.attempt === attempt && last.nodeEpoch === known.nodeEpoch) {
-    return { kind: 'repeated', nodeEpoch: known.nodeEpoch }
-  }
   const handedOut = lastHandedOut(known)
+  if (isRepeated(registration, known, last)) return { kind: 'repeated', nodeEpoch: nodeEpoch(handedOut) }
   if (known === undefined ? previousEpoch > floor : previousEpoch !== handedOut) {
     throw new MeridianError(
       'NODE_ID_TAKEN',
@@ -274,6 +279,19 @@ export function decideRegistration(
       ...(labels && { labels }),
     },
   }
+}
+
+/**
+ * If the life of that attempt is over, an attempt from a disk proves nothing: the disk may be a copy from before that life. The process
+ * that chose the attempt gets the epoch of that life. Its first renewal is refused, and it registers again.
+ */
+function isRepeated(
+  { attempt, isOwnAttempt = false }: Registration,
+  known: NodeRecord | undefined,
+  last: RegistrationAttempt | undefined,
+): boolean {
+  const isLast = attempt !== '' && last?.attempt === attempt && last.nodeEpoch === lastHandedOut(known)
+  return isLast && (known?.status === 'up' || isOwnAttempt)
 }
 
 /** When a life ends, the epoch rises by one, and this new epoch is not handed out. */

@@ -1,3 +1,4 @@
+import { awaitedRevision } from '@meridian/data-node'
 import { backoffMs, systemClock } from '@meridian/loop'
 import {
   GetLoadResponse,
@@ -40,6 +41,7 @@ export class SimulatedNode {
   /** When a renewal last brought a confirmation of its ranges. */
   #confirmedMs = -Infinity
   #applied = 0n
+  #awaited: bigint | undefined
   #digest = 0n
 
   constructor(place: number, pipe: () => Pipe) {
@@ -53,7 +55,9 @@ export class SimulatedNode {
     const { id: nodeId, zone } = this
     const own = { nodeId, zone, address: nodeId + NODE_ADDRESS_END, capacity: 100, labels: [], attempt: 'first' }
     await this.#persistently(async () => {
-      this.epoch = (await this.#call('registerNode', { ...own, ...RELEASE, previousEpoch: 0n })).nodeEpoch
+      this.epoch = (
+        await this.#call('registerNode', { ...own, ...RELEASE, previousEpoch: 0n, isOwnAttempt: true })
+      ).nodeEpoch
     })
     const confirm = async (): Promise<void> => {
       if (this.#ranges.length > 0 && performance.now() - this.#confirmedMs > RENEW_MS + CALL_MS_MAX)
@@ -92,15 +96,18 @@ export class SimulatedNode {
 
   async #renew(): Promise<void> {
     const sentMs = performance.now()
-    const { leaseMs, confirmation } = await this.#call('renewNode', {
-      nodeId: this.id,
-      nodeEpoch: this.epoch,
-      appliedRevision: this.#applied,
-      ranges: this.#ranges,
-    })
-    if (confirmation !== undefined) this.#confirmedMs = performance.now()
-    if (this.leaseEndMs > 0 && this.leaseEndMs < performance.now()) this.lapses += 1
-    this.leaseEndMs = sentMs + leaseMs
+    const request = { nodeId: this.id, nodeEpoch: this.epoch, appliedRevision: this.#applied, ranges: this.#ranges }
+    try {
+      const { leaseMs, confirmation } = await this.#call('renewNode', request)
+      if (confirmation !== undefined) this.#confirmedMs = performance.now()
+      if (this.leaseEndMs > 0 && this.leaseEndMs < performance.now()) this.lapses += 1
+      this.leaseEndMs = sentMs + leaseMs
+    } catch (error) {
+      const awaited = awaitedRevision(error)
+      if (awaited === undefined) throw error
+      if (awaited <= this.#applied) return this.#renew()
+      this.#awaited = awaited
+    }
   }
 
   #follow(): Promise<void> {
@@ -129,8 +136,10 @@ export class SimulatedNode {
     this.#applied = revision
     this.#digest = digest
     this.isAssigned = true
+    const isAwaited = revision >= (this.#awaited ?? Infinity)
+    if (isAwaited) this.#awaited = undefined
     // A hand-over waits for this report.
-    if (this.led.size < before) this.#renew().catch(() => {})
+    if (isAwaited || this.led.size < before) this.#renew().catch(() => {})
   }
 
   async #repeat(work: () => Promise<unknown>, pauseMs: number): Promise<void> {

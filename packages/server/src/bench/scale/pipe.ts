@@ -94,7 +94,10 @@ export class Pipe {
     if (kind === MESSAGE) return call?.onMessage(message)
     this.#calls.delete(id)
     if (kind === END) call?.resolve()
-    else call?.reject(new MeridianError(ERROR_CODES.find((code) => code === name) ?? 'INTERNAL', name))
+    else {
+      const details = JSON.parse(String(message)) as MeridianError['details']
+      call?.reject(new MeridianError(ERROR_CODES.find((code) => code === name) ?? 'INTERNAL', name, { details }))
+    }
   }
 
   async #serve(id: number, name: string, request: Buffer): Promise<void> {
@@ -103,7 +106,8 @@ export class Pipe {
       await this.#answer(name, request, (message) => this.#send(id, MESSAGE, '', message), signal)
       this.#send(id, END)
     } catch (error) {
-      this.#send(id, FAILURE, isMeridianError(error) ? error.code : 'INTERNAL')
+      const { code, details } = isMeridianError(error) ? error : { code: 'INTERNAL', details: {} }
+      this.#send(id, FAILURE, code, Buffer.from(JSON.stringify(details)))
     }
     this.#streams.delete(id)
   }

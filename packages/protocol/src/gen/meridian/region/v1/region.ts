@@ -24,6 +24,11 @@ export interface RegisterNodeRequest {
   version: string;
   format: number;
   oldestFormat: number;
+  /**
+   * This process chose `attempt`, and did not read it from its disk. So the disk is no old copy, and a repetition gets
+   * its epoch also after the node was declared dead.
+   */
+  isOwnAttempt: boolean;
   /** Failure domains of the node besides its zone and host. */
   labels: NodeLabel[];
 }
@@ -154,6 +159,7 @@ function createBaseRegisterNodeRequest(): RegisterNodeRequest {
     version: "",
     format: 0,
     oldestFormat: 0,
+    isOwnAttempt: false,
     labels: [],
   };
 }
@@ -189,6 +195,9 @@ export const RegisterNodeRequest: MessageFns<RegisterNodeRequest> = {
     }
     if (message.oldestFormat !== 0) {
       writer.uint32(72).uint32(message.oldestFormat);
+    }
+    if (message.isOwnAttempt !== false) {
+      writer.uint32(80).bool(message.isOwnAttempt);
     }
     for (const v of message.labels) {
       NodeLabel.encode(v!, writer.uint32(482).fork()).join();
@@ -279,6 +288,14 @@ export const RegisterNodeRequest: MessageFns<RegisterNodeRequest> = {
             }
 
             message.oldestFormat = reader.uint32();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.isOwnAttempt = reader.bool();
             continue;
           }
           case 60: {
