@@ -83,12 +83,12 @@ export async function runMap({ shards, rounds, progress }: MapBenchOptions): Pro
   const [changeUs, jsonUs] = medians(rounds, changes(map.value, sample))
   const routes = (
     keys: string,
-    { routeNs, tokenNs, treeNs, arrayNs }: typeof long,
+    { routeNs, tokenNs, treeNs, arrayNs, readNs }: typeof long,
     goals: [number, number, number],
   ) => [
     speedLine(`route, ${keys}`, 'ns', routeNs, { better: goals[0] }, ['sorted-btree', treeNs]),
     speedLine(`route, ${keys}`, 'ns', routeNs, { better: goals[1] }, ['sorted array', arrayNs]),
-    speedLine(`route, ${keys}`, 'ns', routeNs, { most: goals[2] }),
+    speedLine(`route, ${keys}`, 'ns', routeNs, { most: goals[2] }, ['floor, one read of memory', readNs]),
     speedLine(`route and its token, ${keys}`, 'ns', tokenNs, undefined, ['sorted array', arrayNs]),
   ]
   return [
@@ -115,21 +115,25 @@ function lookups(sample: MapSample, map: RouteMap, array: readonly ShardObject[]
     const found = map.route(KEYSPACE, key, into)
     return found.ok ? found.route.leader.length : 0
   }
-  const [keyNs, routeNs, tokenNs, treeNs, arrayNs] = medians(rounds, [
+  const table = new Int32Array(2 * sample.shards).fill(0)
+  const [keyNs, readNs, routeNs, tokenNs, treeNs, arrayNs] = medians(rounds, [
     // The keys alone: a client has just made its key, so it need not wait for it.
     () => lookupNs(sample, (key) => key.charCodeAt(key.length - 1)),
+    () => lookupNs(sample, (key) => table[placeOf(key) % table.length] ?? 0),
     () => lookupNs(sample, route),
     () => lookupNs(sample, (key) => route(key) + Number(into.token.epoch)),
     () => lookupNs(sample, (key) => tree.getPairOrNextLower(key, pair)?.[1].leader.length ?? 0),
     () => lookupNs(sample, (key) => array[lastAtOrBelow(array, key)]?.leader.length ?? 0),
   ])
   // After the timings, so the compiler is done: until then, the code allocates numbers.
-  const passes = Math.ceil((10 * sample.shards) / sample.queries.length)
+  // In one loop, because each new loop allocates too, until the compiled code takes over.
+  const count = Math.max(10 * sample.shards, sample.queries.length)
   const before = getHeapStatistics().total_allocated_bytes
-  for (let pass = 0; pass < passes; pass += 1) lookupNs(sample, route)
-  const allocated = (getHeapStatistics().total_allocated_bytes - before) / (passes * sample.queries.length)
+  lookupNs(sample, route, count)
+  const allocated = (getHeapStatistics().total_allocated_bytes - before) / count
   return {
     allocated,
+    readNs: readNs - keyNs,
     routeNs: routeNs - keyNs,
     tokenNs: tokenNs - keyNs,
     treeNs: treeNs - keyNs,
@@ -204,16 +208,23 @@ const copied = (records: ReadonlyMap<string, Uint8Array>): ReadonlyMap<string, U
   new Map([...records].map(([key, value]) => [key, Uint8Array.from(value)]))
 
 /** Each look-up waits for the answer of the one before it. All queries take their turn. */
-function lookupNs({ queries, shards }: MapSample, lookup: (key: Key) => number): number {
+function lookupNs({ queries, shards }: MapSample, lookup: (key: Key) => number, count = queries.length): number {
   // Always 0, but the compiler does not know it.
   const share = shards < 0 ? 1 : 0
   const us = tookUs(() => {
     let at = 0
-    for (let left = queries.length; left > 0; left -= 1)
+    for (let left = count; left > 0; left -= 1)
       at = (at + 40_503 + share * lookup(queries[at] ?? EMPTY_KEY)) % queries.length
     return at
   })
-  return (us * 1000) / queries.length
+  return (us * 1000) / count
+}
+
+/** A random number from the last bytes of a key. */
+function placeOf(key: Key): number {
+  let place = 0
+  for (let at = key.length - 6; at < key.length; at += 1) place = Math.imul(place ^ key.charCodeAt(at), 0x9e3779b1)
+  return place >>> 4
 }
 
 /** A shard of each of some pages gets a new epoch, and then is looked up. @returns tasks that return µs per page */
