@@ -1,21 +1,26 @@
+import { LinkedAbort } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
+
+/** Without a reason, each abort would make an error with a stack trace. */
+const DONE = new Error('done')
 
 /** The time limit of one call: the time left, and a signal that aborts at the end. The caller disposes it. */
 export class Deadline implements Disposable {
   readonly #clock: Clock
   readonly #untilMs: number
   readonly #done = new AbortController()
+  readonly #late: LinkedAbort
   readonly signal: AbortSignal
 
   constructor(clock: Clock, timeoutMs: number, signal?: AbortSignal) {
     this.#clock = clock
     this.#untilMs = clock.nowMs() + timeoutMs
-    const late = new AbortController()
+    this.#late = new LinkedAbort(signal)
     clock.sleep(timeoutMs, this.#done.signal).then(
-      () => late.abort(new DOMException('The deadline has passed.', 'TimeoutError')),
+      () => this.#late.abort(new DOMException('The deadline has passed.', 'TimeoutError')),
       () => {}, // the call ended first
     )
-    this.signal = signal === undefined ? late.signal : AbortSignal.any([late.signal, signal])
+    this.signal = this.#late.signal
   }
 
   get remainingMs(): number {
@@ -27,6 +32,7 @@ export class Deadline implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#done.abort()
+    this.#done.abort(DONE)
+    this.#late[Symbol.dispose]()
   }
 }

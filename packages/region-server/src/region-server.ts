@@ -10,7 +10,7 @@ import {
   runJanitor,
 } from '@meridian/global'
 import { keepCeiling } from '@meridian/hlc'
-import { LoopScope } from '@meridian/loop'
+import { LinkedAbort, LoopScope } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
 import { Assignments, CONTROLLER_ROLE, NodeRegistry, REGION_TIMING, RegionController } from '@meridian/region'
 import { ChannelPool, withLimits } from '@meridian/rpc'
@@ -306,7 +306,10 @@ async function open(
     controller,
     others,
     registry: new NodeRegistry({ region, store: regionStore, view: regionView, writer }),
-    assignments: (node, abort, digest) => assignments.follow(node, AbortSignal.any([abort, closing]), digest),
+    assignments: async function* (node, abort, digest) {
+      using either = new LinkedAbort(abort, closing)
+      yield* assignments.follow(node, either.signal, digest)
+    },
     clusterVersion: () => globalView.clusterVersion,
     copyProgress: (abort) => askCopyProgress({ view: regionView, positions, clock, log }, abort),
     isServed: (page, shard, abort) => leaderServes(positions, regionView.nodes, page, shard, abort),

@@ -1,3 +1,4 @@
+import { LinkedAbort } from '@meridian/loop'
 import { AnswerNotNeeded } from '@meridian/store'
 import type { Store, Txn, TxnOutcome } from '@meridian/store'
 
@@ -29,11 +30,8 @@ export async function resentTxn(
   changes: LeaderChanges,
   signal: AbortSignal,
 ): Promise<Answered> {
-  // `AbortSignal.any` for each transaction would cost too much on this path.
-  const over = new AbortController()
-  const onAbort = (): void => over.abort(signal.reason)
   signal.throwIfAborted()
-  signal.addEventListener('abort', onAbort, { once: true })
+  using over = new LinkedAbort(signal)
   const sent: Promise<TxnOutcome>[] = []
   const answer = Promise.withResolvers<Answered>()
   let failed = 0
@@ -57,7 +55,6 @@ export async function resentTxn(
     return await answer.promise
   } finally {
     unsubscribe()
-    signal.removeEventListener('abort', onAbort)
     over.abort(new AnswerNotNeeded())
   }
 }

@@ -1,4 +1,4 @@
-import { aborted, LoopScope } from '@meridian/loop'
+import { aborted, LinkedAbort, LoopScope } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import { guardedTxn } from '@meridian/store'
 import type { Leadership, Operation, Store } from '@meridian/store'
@@ -180,9 +180,9 @@ export class Authority {
   }
 
   async #rest(ms: number, signal: AbortSignal): Promise<void> {
-    const woken = new AbortController()
+    using woken = new LinkedAbort(signal)
     this.#wake = () => woken.abort()
-    await this.#options.clock.sleep(ms, AbortSignal.any([signal, woken.signal])).catch(() => {})
+    await this.#options.clock.sleep(ms, woken.signal).catch(() => {})
     this.#wake = undefined
   }
 

@@ -1,4 +1,4 @@
-import { aborted, LoopScope, withTimeLimit } from '@meridian/loop'
+import { aborted, LinkedAbort, LoopScope, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import type { Leadership, Store } from '@meridian/store'
 import { isMeridianError } from '@meridian/topology'
@@ -275,9 +275,9 @@ class Transfer {
   /** Waits until something changes, but at most until it is time to ask again. */
   async #rest(signal: AbortSignal): Promise<void> {
     if (this.#changed) return
-    const woken = new AbortController()
+    using woken = new LinkedAbort(signal)
     this.#wake = () => woken.abort()
-    await this.#options.clock.sleep(this.#everyMs, AbortSignal.any([signal, woken.signal])).catch(() => {})
+    await this.#options.clock.sleep(this.#everyMs, woken.signal).catch(() => {})
     this.#wake = undefined
   }
 }

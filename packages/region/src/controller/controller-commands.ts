@@ -1,3 +1,4 @@
+import { LinkedAbort, withTimeLimit } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import {
   canGetReplicas,
@@ -108,24 +109,17 @@ export class ControllerCommands {
       return token
     })
     if (nobodys === undefined) return
-    const late = new AbortController()
-    const over = AbortSignal.any([late.signal, signal, ended])
-    const timer = clock.sleep(nodeWaitMs() + HAND_OVER_SLACK_MS, over).then(
-      () => late.abort(new Error('late')),
-      () => {},
-    )
+    // The view may still show the old leader, under a lower token.
+    const isLed = (): boolean => {
+      const found = view.shard(id)
+      if (found === undefined || found.shard.status !== 'assigned') return false
+      return compareTokens(shardToken(found.stored.page, found.shard), nobodys) > 0
+    }
+    using either = new LinkedAbort(signal, ended)
     try {
-      // The view may still show the old leader, under a lower token.
-      await view.seen(over, () => {
-        const found = view.shard(id)
-        if (found === undefined || found.shard.status !== 'assigned') return false
-        return compareTokens(shardToken(found.stored.page, found.shard), nobodys) > 0
-      })
+      await withTimeLimit(clock, nodeWaitMs() + HAND_OVER_SLACK_MS, (over) => view.seen(over, isLed), either.signal)
     } catch (cause) {
       throw new MeridianError('OUTCOME_UNKNOWN', `The new leader of shard ${id} was not seen in time.`, { cause })
-    } finally {
-      late.abort(new Error('done'))
-      await timer
     }
   }
 

@@ -1,5 +1,5 @@
 import type { Clock, Logger } from '@meridian/loop'
-import { backoffMs, LoopScope, withTimeLimit } from '@meridian/loop'
+import { backoffMs, LinkedAbort, LoopScope, withTimeLimit } from '@meridian/loop'
 import type { Guard, Leadership, Operation, StampedWriter, Store } from '@meridian/store'
 import {
   encodeNode,
@@ -285,13 +285,13 @@ export class ControllerTerm implements AsyncDisposable {
 
   /** Sleeps for `ms`. Unless `deaf`, it also ends when something changes. */
   async #rest(ms: number, deaf: boolean, signal: AbortSignal): Promise<void> {
-    const woken = new AbortController()
+    using woken = new LinkedAbort(signal)
     if (!deaf && this.#changed) return
     if (!deaf) this.#wake = () => woken.abort(new Error('woken'))
     try {
-      await this.#options.clock.sleep(ms, AbortSignal.any([woken.signal, signal]))
+      await this.#options.clock.sleep(ms, woken.signal)
     } catch (error) {
-      if (!woken.signal.aborted && !signal.aborted) throw error
+      if (!woken.signal.aborted) throw error
     } finally {
       this.#wake = undefined
     }

@@ -1,3 +1,4 @@
+import { LinkedAbort } from '@meridian/loop'
 import { isMeridianError, MeridianError } from '@meridian/topology'
 import { RegionLimits } from '../region-timing.ts'
 
@@ -33,7 +34,8 @@ export class Turns {
       if (this.#ended.aborted) {
         throw new MeridianError('LEADERSHIP_LOST', 'This server is no longer the controller of the region.')
       }
-      return await act(AbortSignal.any([signal, this.#ended]))
+      using either = new LinkedAbort(signal, this.#ended)
+      return await act(either.signal)
     } catch (error) {
       if (!this.#ended.aborted || isMeridianError(error)) throw error
       throw new MeridianError('OUTCOME_UNKNOWN', 'The leadership ended while the change was under way.', {

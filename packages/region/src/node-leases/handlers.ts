@@ -67,8 +67,8 @@ export function nodeHandlers(
         const { version, format } = reportedRelease(node)
         checkRelease({ version, format, oldestFormat: 0 }, clusterVersion())
       }
-      const confirmation = request.ranges.length === 0 ? undefined : await confirmRanges(request, call)
       const answer = await controller.renew(renewal, call.signal)
+      const confirmation = request.ranges.length === 0 ? undefined : await confirmRanges(request, call)
       return { leaseMs: answer.leaseMs, revision: answer.revision, confirmation }
     },
 

@@ -1,5 +1,5 @@
 import { setImmediate as turn } from 'node:timers/promises'
-import { WorkMeter } from '@meridian/loop'
+import { withTimeLimit, WorkMeter } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import { guardedTxn } from '@meridian/store'
 import type { Leadership, Store } from '@meridian/store'
@@ -207,13 +207,8 @@ export class RenewalBatcher {
    */
   async #answer(slots: readonly Slot[], answer: RenewalAnswer, signal: AbortSignal): Promise<void> {
     const { view, clock } = this.#options
-    const late = new AbortController()
-    const timer = clock.sleep(answer.leaseMs, AbortSignal.any([late.signal, signal])).then(
-      () => late.abort(new Error('late')),
-      () => {},
-    )
     try {
-      await view.waitFor(answer.revision, AbortSignal.any([late.signal, signal]))
+      await withTimeLimit(clock, answer.leaseMs, (late) => view.waitFor(answer.revision, late), signal)
       const work = new WorkMeter(ANSWERS_PER_TURN)
       for (const slot of slots) {
         if (work.isPauseDue()) await turn()
@@ -221,9 +216,6 @@ export class RenewalBatcher {
       }
     } catch (error) {
       for (const slot of slots) slot.reject(signal.aborted ? lost() : error)
-    } finally {
-      late.abort(new Error('done'))
-      await timer
     }
   }
 

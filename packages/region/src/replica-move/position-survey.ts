@@ -1,3 +1,4 @@
+import { withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import type { NodeId, Shard, ShardId } from '@meridian/topology'
 import type { RegionView } from '../region-view.ts'
@@ -69,22 +70,15 @@ export class PositionSurvey {
   ): Promise<void> {
     const { positions, clock, log } = this.#options
     const record = { nodeId: node, address }
-    const late = new AbortController()
-    const timer = clock.sleep(ASKED_MS_MAX, AbortSignal.any([late.signal, signal])).then(
-      () => late.abort(new Error('late')),
-      () => {},
-    )
+    const ask = (late: AbortSignal) => positions.positions(record, shards, late)
     try {
-      for (const position of await positions.positions(record, shards, AbortSignal.any([late.signal, signal]))) {
+      for (const position of await withTimeLimit(clock, ASKED_MS_MAX, ask, signal)) {
         const known = into.get(position.shardId)
         if (known === undefined) into.set(position.shardId, new Map([[node, position]]))
         else known.set(node, position)
       }
     } catch (error) {
       if (!signal.aborted) log.debug({ err: error, node }, 'node does not report its positions')
-    } finally {
-      late.abort(new Error('done'))
-      await timer
     }
   }
 }

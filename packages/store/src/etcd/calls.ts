@@ -1,3 +1,4 @@
+import { LinkedAbort } from '@meridian/loop'
 import type { Clock, Logger, TlsIdentity } from '@meridian/loop'
 import { MeridianError } from '@meridian/topology'
 import { AnswerNotNeeded } from '../answer-not-needed.ts'
@@ -60,7 +61,7 @@ function calling({ isWrite, provesLeader }: Kind) {
     signal?: AbortSignal,
   ): Promise<T> => {
     const { endpoints, log } = context
-    const bounds = new Bounds(context, signal)
+    using bounds = new Bounds(context, signal)
     let failure: unknown
     const order = endpoints.order()
     for (const [index, endpoint] of order.entries()) {
@@ -105,17 +106,16 @@ async function whileUsersChange<T>(attempt: () => Promise<T>): Promise<T> {
 }
 
 /** The remaining time for one call, and the signals that end it early. */
-class Bounds {
-  readonly signal: AbortSignal
+class Bounds extends LinkedAbort {
   readonly #context: CallContext
   readonly #caller: AbortSignal | undefined
   readonly #untilMs: number
 
   constructor(context: CallContext, caller: AbortSignal | undefined) {
+    super(caller, context.closed)
     this.#context = context
     this.#caller = caller
     this.#untilMs = context.clock.nowMs() + context.requestTimeoutMs
-    this.signal = caller === undefined ? context.closed : AbortSignal.any([caller, context.closed])
     this.throwIfEnded()
   }
 
