@@ -1,6 +1,6 @@
 import { shardsStopped } from '@meridian/region'
 import type { RegionView } from '@meridian/region'
-import { rangeIsOpen } from '@meridian/topology'
+import { nodesOutOfService, rangeIsOpen } from '@meridian/topology'
 import type { NodeRecord, RangeDescriptor, RegionId } from '@meridian/topology'
 
 /** How long a region that cannot write keeps its lease, ms. Nodes that restart need less. */
@@ -23,7 +23,7 @@ export interface RegionSources {
 export function hasStopped({ region, ranges, pages, nodes, wallMs }: RegionSources): boolean {
   // The controller adds the time a moment after it has noted that a node is down.
   const down = new Map(
-    nodes.flatMap(({ nodeId, status, downSinceMs = wallMs }) =>
+    nodesOutOfService(nodes).flatMap(({ nodeId, status, downSinceMs = wallMs }) =>
       status === 'down' ? [[nodeId, downSinceMs] as const] : [],
     ),
   )

@@ -247,6 +247,7 @@ export {
   chooseSurplus,
   LoadTally,
   nodesById,
+  nodesOutOfService,
   placeReplicas,
   shortlists,
 } from './placement.ts'

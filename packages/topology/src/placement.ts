@@ -24,6 +24,15 @@ export function nodesById(nodes: readonly NodeRecord[]): ReadonlyMap<NodeId, Nod
   return indexes.getOrInsertComputed(nodes, indexOf)
 }
 
+const outOfService = new WeakMap<readonly NodeRecord[], readonly NodeRecord[]>()
+
+/** The nodes of a list that are down, or have another duty than to serve. Most rounds of a controller concern only these. */
+export function nodesOutOfService(nodes: readonly NodeRecord[]): readonly NodeRecord[] {
+  return outOfService.getOrInsertComputed(nodes, () =>
+    nodes.filter(({ status, duty }) => status !== 'up' || duty !== 'serving'),
+  )
+}
+
 function indexOf(nodes: readonly NodeRecord[]): ReadonlyMap<NodeId, NodeRecord> {
   const index = new Map<NodeId, NodeRecord>()
   for (const node of nodes) index.set(node.nodeId, node)

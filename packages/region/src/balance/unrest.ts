@@ -26,9 +26,10 @@ const SILENT_MS_MAX = 5000
 export function unrestOf({ pages, nodes, load, moves, balanced, isBraked, silentMs }: RestSight): string | undefined {
   if (isBraked) return 'too many nodes are silent at once'
   for (const { nodeId, status, duty } of nodes) {
+    if (status === 'up' && silentMs(nodeId) > SILENT_MS_MAX) return `node ${nodeId} is silent`
+    if (status === 'up' && duty === 'serving') continue
     const { replicas = 0, leaders = 0 } = load.get(nodeId) ?? {}
     if (status === 'down' && replicas > 0) return `node ${nodeId} is down and has ${counted(replicas, 'replica')}`
-    if (status === 'up' && silentMs(nodeId) > SILENT_MS_MAX) return `node ${nodeId} is silent`
     if (duty === 'draining' && leaders > 0) return `node ${nodeId} is being drained`
     if ((duty === 'leaving' || duty === 'decommissioned') && replicas > 0) return `node ${nodeId} is leaving`
   }

@@ -97,7 +97,10 @@ describe('the silence of a node (R5)', () => {
   })
 
   it('is the same if only the nodes that changed or renewed are looked at', () => {
-    const change = fc.tuple(fc.constantFrom('renew', 'renew', 'up', 'down', 'delete'), fc.constantFrom(...'abcd'))
+    const change = fc.tuple(
+      fc.constantFrom('renew', 'renew', 'up', 'down', 'delete'),
+      fc.constantFrom('a', 'b', 'c', 'd'),
+    )
     const round = fc.record({ changes: fc.array(change, { maxLength: 3 }), restart: fc.nat(9).map((at) => at === 0) })
     fc.assert(
       fc.property(fc.array(round, { maxLength: 30 }), (rounds) => {

@@ -1,4 +1,4 @@
-import { formatMs, isPartition } from '@meridian/topology'
+import { formatMs, isPartition, nodesOutOfService } from '@meridian/topology'
 import type { NodeId, NodeLoads, NodeRecord } from '@meridian/topology'
 
 export interface LossSight {
@@ -24,9 +24,10 @@ export function downNodes({ nodes, load, wallMs, replaceAfterMs, isBraked }: Los
   // Otherwise the machines of years would add up to half of the region.
   const isReplaced = ({ nodeId, status, downSinceMs = wallMs }: NodeRecord): boolean =>
     status === 'down' && wallMs - downSinceMs >= replaceAfterMs && (load.get(nodeId)?.replicas ?? 0) === 0
-  const present = nodes.filter((node) => node.duty !== 'decommissioned' && !isReplaced(node))
+  const out = nodesOutOfService(nodes)
+  const present = out.filter((node) => node.duty !== 'decommissioned' && !isReplaced(node))
   const down = present.filter(({ status }) => status === 'down')
-  const isTooMany = isBraked || isPartition(down.length, present.length)
+  const isTooMany = isBraked || isPartition(down.length, nodes.length - out.length + present.length)
   return down.map(({ nodeId, downSinceMs = wallMs, diskLost = false }) => ({
     nodeId,
     replacedInMs: isTooMany ? Infinity : diskLost ? 0 : Math.max(0, downSinceMs + replaceAfterMs - wallMs),
@@ -38,7 +39,7 @@ export function downNodes({ nodes, load, wallMs, replaceAfterMs, isBraked }: Los
  * too long or have lost their disk.
  */
 export function lostNodes(sight: LossSight): ReadonlySet<NodeId> {
-  const going = sight.nodes.filter(({ duty }) => duty === 'leaving' || duty === 'decommissioned')
+  const going = nodesOutOfService(sight.nodes).filter(({ duty }) => duty === 'leaving' || duty === 'decommissioned')
   const dead = downNodes(sight).filter(({ replacedInMs }) => replacedInMs === 0)
   return new Set([...going, ...dead].map(({ nodeId }) => nodeId))
 }

@@ -9,6 +9,7 @@ import {
   joinMove,
   MeridianError,
   nodeKey,
+  nodesOutOfService,
   operationId,
   shardsOn,
 } from '@meridian/topology'
@@ -201,10 +202,9 @@ export class MoveDriver {
     const open = this.#moves().filter((move) => !isOver(move))
     const { view, ranges } = this.#options
     const isIncomplete =
-      view
-        .nodeRecords()
-        .some(({ status, duty }) => status === 'down' || duty === 'leaving' || duty === 'decommissioned') ||
-      settledPages(view, ranges).some((page) => !haveReplicas(page, replicasWanted(ranges, page)))
+      nodesOutOfService(view.nodeRecords()).some(
+        ({ status, duty }) => status === 'down' || duty === 'leaving' || duty === 'decommissioned',
+      ) || settledPages(view, ranges).some((page) => !haveReplicas(page, replicasWanted(ranges, page)))
     if (open.length === 0 && !isIncomplete && view.moves.size === 0) return
     const survey = await this.#survey.ask(
       open.flatMap(({ shardId, to }) => {
@@ -329,9 +329,10 @@ export class MoveDriver {
   /** Records since when nodes are down, so that the time goes on if the controller changes. */
   async #noteDown(signal: AbortSignal): Promise<void> {
     const { view, writer, wallMs } = this.#options
-    const fallen = [...view.nodes.values()]
-      .filter(({ node }) => node.status === 'down' && node.downSinceMs === undefined)
+    const fallen = nodesOutOfService(view.nodeRecords())
+      .filter(({ status, downSinceMs }) => status === 'down' && downSinceMs === undefined)
       .slice(0, RegionLimits.nodesPerTxnMax)
+      .flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
     if (fallen.length === 0) return
     const downSinceMs = wallMs()
     await writer.commit(

@@ -6,6 +6,7 @@ import {
   formatMs,
   haveReplicas,
   LoadTally,
+  nodesOutOfService,
   REPLICAS_MAX,
   shardsOn,
   shortlists,
@@ -178,5 +179,7 @@ function neededMove(
 
 /** Nodes that are leaving and hold nothing any more. */
 export function gone(nodes: readonly NodeRecord[], load: LoadTally['loads']): NodeRecord[] {
-  return nodes.filter((node) => node.duty === 'leaving' && (load.get(node.nodeId)?.replicas ?? 0) === 0)
+  return nodesOutOfService(nodes).filter(
+    (node) => node.duty === 'leaving' && (load.get(node.nodeId)?.replicas ?? 0) === 0,
+  )
 }

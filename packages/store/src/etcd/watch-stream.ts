@@ -13,10 +13,10 @@ import type { KeySpan } from './records.ts'
  */
 const READ_DELAY_MS = 2
 /**
- * How often a stream checks if the wait of its reader has ended, ms. So a wait may end late by this much. One timer per wait,
+ * A stream checks at least this often if the wait of its reader has ended, ms. So a shorter wait may end late. One timer per wait,
  * stopped at each response, took more time than the responses.
  */
-const TICK_MS = 250
+const TICK_MS = 1000
 
 /** Responses queued for a slow reader before the stream is paused. */
 const QUEUE_LENGTH_MAX = 16
@@ -94,8 +94,8 @@ export class WatchStream implements Disposable {
   async next(timeoutMs: number, signal: AbortSignal): Promise<IWatchResponse | undefined> {
     signal.throwIfAborted()
     if (this.#queue.length === 0 && this.#failure === undefined) await this.#arrival(timeoutMs)
-    // A reader with a backlog does not wait.
-    if (this.#queue.length === 1) await this.#clock.sleep(READ_DELAY_MS, signal)
+    // A reader with a backlog does not wait, and a response without events is no work.
+    if (this.#queue.length === 1 && this.#queue[0]?.events.length !== 0) await this.#clock.sleep(READ_DELAY_MS, signal)
     signal.throwIfAborted()
     const response = this.#queue.shift()
     if (response !== undefined) {
@@ -132,8 +132,9 @@ export class WatchStream implements Disposable {
   async #tick(): Promise<void> {
     const { signal } = this.#ended
     while (!signal.aborted) {
-      if (this.#untilMs !== undefined && this.#clock.nowMs() >= this.#untilMs) this.#wake?.()
-      await this.#clock.sleep(TICK_MS, signal).catch(() => {})
+      const leftMs = (this.#untilMs ?? Infinity) - this.#clock.nowMs()
+      if (leftMs <= 0) this.#wake?.()
+      await this.#clock.sleep(leftMs > 0 ? Math.min(TICK_MS, Math.ceil(leftMs)) : TICK_MS, signal).catch(() => {})
     }
   }
 }

@@ -17,8 +17,8 @@ export async function fanOut(region: LargeRegion, signal: AbortSignal): Promise<
   await using open = new AsyncDisposableStack()
   const { control } = open.use(region.client())
   await control.createKeyspace(operationId('fan'), KEYSPACE, region.id, [])
-  let [left, last] = [0, Promise.withResolvers<number>()]
-  const arrived = (): void => void ((left -= 1) === 0 && last.resolve(performance.now()))
+  let [arrivalsMs, all]: [number[], PromiseWithResolvers<void>] = [[], Promise.withResolvers()]
+  const arrived = (): void => void (arrivalsMs.push(performance.now()) === ROUTERS && all.resolve())
   for (let count = 0; count < ROUTERS; count += 1) {
     const bus = open.use(await region.openBus())
     const client = open.use(region.client({ bus }))
@@ -30,23 +30,30 @@ export async function fanOut(region: LargeRegion, signal: AbortSignal): Promise<
       for (; ranges < global.ranges.list(KEYSPACE).length; ranges += 1) arrived()
     })
   }
-  /** From the end of `send` until the last router has the news, ms. */
-  const tookMs = async (send: () => unknown): Promise<number> => {
+  /** From the end of `send` until each router has the news, ms, in order. */
+  const tookMs = async (send: () => unknown): Promise<number[]> => {
     await systemClock.sleep(20, signal)
-    ;[left, last] = [ROUTERS, Promise.withResolvers<number>()]
+    ;[arrivalsMs, all] = [[], Promise.withResolvers()]
     await send()
     const sentMs = performance.now()
-    return Math.max(0, (await unlessAborted(last.promise, signal)) - sentMs)
+    await unlessAborted(all.promise, signal)
+    return arrivalsMs.map((atMs) => Math.max(0, atMs - sentMs))
   }
-  const [ours, bare]: [number[], number[]] = [[], []]
+  const [ours, bare]: [number[][], number[][]] = [[], []]
   for (let round = 0; round < ROUNDS; round += 1) {
     ours.push(await tookMs(() => control.split(operationId(`fan-${round}`), KEYSPACE, [keyOfText(String(round))])))
     bare.push(await tookMs(() => region.bus.publish(SUBJECT, Buffer.alloc(BYTES))))
   }
-  const [oursMs = 0, bareMs = 0] = [ours, bare].map((all) => distributionOf(all.slice(WARM_UP_ROUNDS)).p50)
+  const medianMs = (rounds: readonly number[][], router: number): number =>
+    distributionOf(rounds.slice(WARM_UP_ROUNDS).map((round) => round.at(router) ?? 0)).p50
+  const [oursMs, bareMs] = [medianMs(ours, -1), medianMs(bare, -1)]
   const what = `commit acknowledged to applied in ${ROUTERS} routers, median`
   return [
     speedLine(what, 'ms', oursMs, { within: 1.5 }, ['bare NATS publish', bareMs]),
-    speedLine(what, 'ms', oursMs, { most: 1.5 }),
+    speedLine(what, 'ms', oursMs, { most: 1.5 }, ['floor, bare NATS publish', bareMs]),
+    speedLine('the same in the first of them', 'ms', medianMs(ours, 0), undefined, [
+      'bare NATS publish',
+      medianMs(bare, 0),
+    ]),
   ]
 }
