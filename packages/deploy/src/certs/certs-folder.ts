@@ -88,7 +88,8 @@ export async function issueCerts(
     const known = [...new Set(wantedCertificates(topology).map(({ machine }) => machine))]
     throw new MeridianError('REGION_UNKNOWN', `the topology has no ${machines}; it has: ${known.join(', ')}`)
   }
-  return Promise.all(wanted.map((each) => issue(dir, topology.name, each, life, folderOf(each.machine, each.name))))
+  // One after the other, so that nothing is still written after an error.
+  return Array.fromAsync(wanted, (each) => issue(dir, topology.name, each, life, folderOf(each.machine, each.name)))
 }
 
 /**

@@ -306,7 +306,7 @@ export class ControllerTerm implements AsyncDisposable {
     const unreadable = new UnreadableRecords()
     const renewals = unreadable.read(RENEWALS_KEY, stored?.value, (bytes) =>
       // While a zone is silent, the record lists thousands of nodes.
-      view.renewals !== undefined && view.renewalsRevision === stored?.modRevision
+      view.renewals?.lateMs !== undefined && view.renewalsRevision === stored?.modRevision
         ? view.renewals
         : decodeRenewals(bytes),
     )
