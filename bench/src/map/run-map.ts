@@ -186,10 +186,9 @@ async function longestTurnMs({ global, region }: MapSample): Promise<number> {
   })
   const synced = router.synced(starting.signal).finally(() => starting.abort())
   while (!starting.signal.aborted) {
-    const begun = process.threadCpuUsage()
+    const begunUs = threadUs()
     await turn()
-    const { user, system } = process.threadCpuUsage(begun)
-    longestUs = Math.max(longestUs, user + system)
+    longestUs = Math.max(longestUs, threadUs() - begunUs)
   }
   await synced
   return longestUs / 1000
@@ -274,11 +273,17 @@ function medians<const T extends readonly (() => number)[]>(
 }
 
 /** Time that this thread was at work: on a busy machine, other processes do not count. */
-function tookUs(task: () => unknown): number {
-  const begun = process.threadCpuUsage()
-  task()
-  const { user, system } = process.threadCpuUsage(begun)
+function threadUs(): number {
+  // Linux brings the figure of a thread up to date only every few milliseconds, or when it is asked for that of the process.
+  process.cpuUsage()
+  const { user, system } = process.threadCpuUsage()
   return user + system
+}
+
+function tookUs(task: () => unknown): number {
+  const begunUs = threadUs()
+  task()
+  return threadUs() - begunUs
 }
 
 /** What `make` returns, and the memory that it takes. */

@@ -113,7 +113,7 @@ export function rangeComplaint(range: RangeDescriptor): string | undefined {
   if (rangeIsEmpty(range)) return `its interval ${formatKeyRange(range)} holds no key`
   if (range.generation < 1n) return `its generation is ${range.generation}, and the first one is 1`
   if (range.standbys.length > STANDBYS_MAX) return `it has ${range.standbys.length} standbys of at most ${STANDBYS_MAX}`
-  if (new Set([range.owner, ...range.standbys]).size !== range.standbys.length + 1) {
+  if (range.standbys.includes(range.owner) || hasRepeats(range.standbys)) {
     return `owner ${range.owner} and standbys ${range.standbys.join(', ')} are not distinct regions`
   }
   return replicationComplaint(range) ?? policyComplaint(range)
@@ -138,12 +138,13 @@ export function replicationComplaint(policy: ReplicationPolicy): string | undefi
     return `${replicas} replicas are wanted, not 1 to ${REPLICAS_MAX}`
   if (leaderZones.length > LEADER_ZONES_MAX)
     return `leaders are wanted in ${leaderZones.length} zones of at most ${LEADER_ZONES_MAX}`
-  if (new Set(leaderZones).size !== leaderZones.length) return 'it names a zone twice'
+  if (hasRepeats(leaderZones)) return 'it names a zone twice'
   if (spares.length > STANDBYS_MAX) return `it names ${spares.length} spares of at most ${STANDBYS_MAX}`
-  return new Set(spares).size === spares.length
-    ? (spreadComplaint(policy.spread ?? []) ?? loadPolicyComplaint(policy))
-    : 'it names a spare twice'
+  if (hasRepeats(spares)) return 'it names a spare twice'
+  return (policy.spread && spreadComplaint(policy.spread)) ?? loadPolicyComplaint(policy)
 }
+
+const hasRepeats = (names: readonly string[]): boolean => names.length > 1 && new Set(names).size < names.length
 
 /** Says what is wrong with a failover policy; undefined if it is valid. */
 export function policyComplaint({
