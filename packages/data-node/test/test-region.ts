@@ -1,11 +1,6 @@
 import { silentLogger } from '@meridian/loop'
 import { NodeServiceDefinition } from '@meridian/protocol'
-import type {
-  ConfirmRangesRequest,
-  ConfirmRangesResponse,
-  ShardRecord,
-  WatchAssignmentsResponse,
-} from '@meridian/protocol'
+import type { ShardRecord, WatchAssignmentsResponse } from '@meridian/protocol'
 import { implement, serve } from '@meridian/rpc'
 import type { RpcServer } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
@@ -26,12 +21,6 @@ export class TestRegion implements AsyncDisposable {
   #revision = 1n
   leaseMs = 6_000
   regionLeaseMs = 9_000
-  /** False: as an older server. */
-  confirmsWithRenewals = true
-  confirmCalls = 0
-  renewals = 0
-  /** Renewals of nodes that have applied less are refused. */
-  awaitedRevision = 0n
   /** Number of registrations whose answer is lost after the decision. */
   answersLost = 0
   appliedRevision = 0n
@@ -105,10 +94,6 @@ export class TestRegion implements AsyncDisposable {
     await this.#server?.[Symbol.asyncDispose]()
   }
 
-  #confirm({ ranges }: ConfirmRangesRequest): ConfirmRangesResponse {
-    return { remainingMs: this.regionLeaseMs, confirmed: this.regionLeaseMs === 0 ? [] : ranges }
-  }
-
   #tell(message: WatchAssignmentsResponse): void {
     for (const tell of this.#watchers.keys()) tell(message)
   }
@@ -150,13 +135,7 @@ export class TestRegion implements AsyncDisposable {
         }
         this.appliedRevision = request.appliedRevision
         if (this.leaseMs === 0) return Promise.reject(new MeridianError('NOT_CONTROLLER', 'ask another server'))
-        this.renewals += 1
-        if (request.appliedRevision < this.awaitedRevision) {
-          const details = { behind: String(this.awaitedRevision) }
-          return Promise.reject(new MeridianError('UNAVAILABLE', 'the node is behind', { details }))
-        }
-        const confirmation = this.confirmsWithRenewals && request.ranges.length > 0 ? this.#confirm(request) : undefined
-        return Promise.resolve({ leaseMs: this.leaseMs, revision: ++this.#revision, confirmation })
+        return Promise.resolve({ leaseMs: this.leaseMs, revision: ++this.#revision, confirmation: undefined })
       },
       endNodeLife: ({ nodeId, nodeEpoch }) => {
         this.ended.push(`${nodeId}#${nodeEpoch}`)
@@ -164,10 +143,8 @@ export class TestRegion implements AsyncDisposable {
         return Promise.resolve({})
       },
       releaseShards: () => Promise.resolve({ shards: [] }),
-      confirmRanges: (request) => {
-        this.confirmCalls += 1
-        return Promise.resolve(this.#confirm(request))
-      },
+      confirmRanges: (request) =>
+        Promise.resolve({ remainingMs: this.regionLeaseMs, confirmed: this.regionLeaseMs === 0 ? [] : request.ranges }),
       watchAssignments: async function* (request, call) {
         const waiting: WatchAssignmentsResponse[] = [everything()]
         let wake = Promise.withResolvers<void>()

@@ -333,8 +333,8 @@ export class DataNode implements AsyncDisposable {
    */
   #confirmRegionLease(): void {
     const nowMs = this.#config.clock.nowMs()
-    const untilAskedMs = NODE_LIMITS.confirmEveryMs + NODE_LIMITS.regionCallMs
-    const lacks = (pair: RangeGeneration): boolean => !this.#regionLeases.check(pair, nowMs, untilAskedMs)
+    const lacks = (pair: RangeGeneration): boolean =>
+      !this.#regionLeases.check(pair, nowMs, NODE_LIMITS.confirmReserveMs)
     if (this.#ledPairs().some(lacks)) this.#membership?.confirmRegionLease()
   }
 

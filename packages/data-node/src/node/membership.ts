@@ -9,7 +9,7 @@ import type { NodeIdentity } from '../storage/node-storage.ts'
 import { InterruptibleSleep } from './interruptible-sleep.ts'
 import type { LagMeter } from './lag-meter.ts'
 import { NODE_LIMITS } from './node-config.ts'
-import { awaitedRevision } from './region-api.ts'
+import { awaitedBy } from './region-api.ts'
 import type { RegionApi } from './region-api.ts'
 
 export interface MembershipOptions {
@@ -72,7 +72,8 @@ export class Membership {
   #appliedRevision = 0n
   /** Of the assignments that this life has applied; 0 if it needs them all. */
   #digest = 0n
-  #confirmedWithRenewalMs = -Infinity
+  /** When a renewal last brought a confirmation of the region lease, and from where. */
+  #confirmedWithRenewal = { atMs: -Infinity, server: '' }
   /** The controller extends the lease once this revision is applied. */
   #awaitedRevision: bigint | undefined
 
@@ -200,7 +201,10 @@ export class Membership {
     const api = this.#options.api()
     // At least every second renewal must run to its end, however often shards are lost.
     let mayCut = true
-    let everyMs: number = NODE_LIMITS.renewEveryMs
+    const pause = (leaseMs: number): Promise<void> => {
+      const everyMs = Math.min(NODE_LIMITS.renewEveryMs, leaseMs / NODE_LIMITS.renewalsPerLease)
+      return this.#renewalSleep.wait(everyMs * (0.8 + 0.4 * random()), signal)
+    }
     for (let failures = 0; ;) {
       const begunMs = clock.nowMs()
       await probe(signal)
@@ -241,12 +245,11 @@ export class Membership {
         nodeLease.granted(answered.sentMs, answered.leaseMs)
         if (answered.confirmation !== undefined) {
           this.#takeConfirmation(answered.sentMs, answered.confirmation)
-          this.#confirmedWithRenewalMs = clock.nowMs()
+          this.#confirmedWithRenewal = { atMs: clock.nowMs(), server: api.address }
         }
         guard.cleared(answered.jumps)
         failures = 0
-        everyMs = Math.min(NODE_LIMITS.renewEveryMs, answered.leaseMs / NODE_LIMITS.renewalsPerLease)
-        await this.#renewalSleep.wait(everyMs * (0.8 + 0.4 * random()), signal)
+        await pause(answered.leaseMs)
       } catch (error) {
         signal.throwIfAborted()
         if (isMeridianError(error, 'NODE_EPOCH_STALE') || isMeridianError(error, 'NODE_UNKNOWN')) {
@@ -255,30 +258,34 @@ export class Membership {
         }
         if (isMeridianError(error, 'VERSION_MISMATCH')) throw error
         log.warn({ err: error }, 'lease not renewed')
-        const awaited = awaitedRevision(error)
+        const awaited = awaitedBy(error)
         if (awaited === undefined) await this.#backOff(failures++, signal)
-        else if (awaited > this.#appliedRevision) {
+        else if (awaited.revision > this.#appliedRevision) {
           // Only the assignments help. Quick retries of thousands of nodes would keep the server from sending them.
-          this.#awaitedRevision = awaited
-          await this.#renewalSleep.wait(everyMs * (0.8 + 0.4 * random()), signal)
+          this.#awaitedRevision = awaited.revision
+          await pause(awaited.leaseMs)
           this.#awaitedRevision = undefined
         }
       }
     }
   }
 
-  /** Asks only if renewals do not bring the confirmations: they need the controller and its store, and any server can confirm. */
+  /** Asks for what renewals do not bring in time. They need the controller and its store, but any server can confirm. */
   async #confirm(signal: AbortSignal): Promise<void> {
     const { nodeId, clock, log, regionLeases, ledPairs, guard } = this.#options
-    const { confirmEveryMs, confirmRetryMs, regionCallMs: timeoutMs } = NODE_LIMITS
+    const { confirmEveryMs, confirmRetryMs, confirmReserveMs, regionCallMs: timeoutMs } = NODE_LIMITS
     const api = this.#options.api()
-    const lacksIn = (ms: number): boolean => {
-      const atMs = clock.nowMs() + ms
-      return ledPairs().some((pair) => !regionLeases.check(pair, atMs))
-    }
     for (let failures = 0; ;) {
-      const isRenewing = clock.nowMs() - this.#confirmedWithRenewalMs < confirmEveryMs + timeoutMs
-      if (lacksIn(isRenewing ? confirmEveryMs + timeoutMs : Infinity)) {
+      const { atMs, server } = this.#confirmedWithRenewal
+      const ends = ledPairs().map((pair) => regionLeases.validUntil(pair) - confirmReserveMs)
+      const restMs = ends.reduce((a, b) => Math.min(a, b), atMs + confirmReserveMs) - clock.nowMs()
+      if (restMs > 0) {
+        failures = 0
+        api.use(server)
+        await this.#confirmSleep.wait(Math.ceil(restMs), signal)
+        continue
+      }
+      if (ends.length > 0) {
         try {
           await api.ask(async (client) => {
             const sentMs = clock.nowMs()
@@ -295,7 +302,9 @@ export class Membership {
           continue
         }
       }
-      await this.#confirmSleep.wait(lacksIn(0) ? confirmRetryMs : confirmEveryMs, signal)
+      const nowMs = clock.nowMs()
+      const lacks = ledPairs().some((pair) => !regionLeases.check(pair, nowMs))
+      await this.#confirmSleep.wait(lacks ? confirmRetryMs : confirmEveryMs, signal)
     }
   }
 

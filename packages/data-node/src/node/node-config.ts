@@ -74,6 +74,8 @@ export const NODE_LIMITS = {
   /** Minimum number of renewals per lease, so that two of them may be lost. */
   renewalsPerLease: 3,
   confirmEveryMs: 2_000,
+  /** A node asks at the latest when a confirmation has this much left. That is enough if two servers are silent. */
+  confirmReserveMs: 3_500,
   /** If a leader needs a pair without a lease, it asks again after this time. */
   confirmRetryMs: 250,
   regionCallMs: 1_500,

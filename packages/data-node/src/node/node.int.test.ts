@@ -150,27 +150,6 @@ describe('three data nodes', () => {
     expect(read.values[0]?.value?.toString()).toBe('two')
   })
 
-  it('have the region lease confirmed with their renewals, and by calls of their own if a server does not do that', async () => {
-    await using w = await setup(700)
-    const record = await w.lead(1n, 'n1')
-    await waitFor('region lease', () => w.client.write(record, 's', [[1, 'k', 'one']]))
-    const [calls, renewals] = [w.region.confirmCalls, w.region.renewals]
-    // Three nodes need more than four seconds for these.
-    await waitFor('many renewals', () => w.region.renewals > renewals + 66)
-    expect(w.region.confirmCalls).toBe(calls)
-    w.region.confirmsWithRenewals = false
-    await waitFor('a call of its own', () => w.region.confirmCalls > calls)
-  })
-
-  it('do not renew more often while the controller waits for their assignments', async () => {
-    await using w = await setup()
-    w.region.awaitedRevision = 2n ** 60n
-    const [beganMs, renewals] = [performance.now(), w.region.renewals]
-    await waitFor('refused renewals', () => w.region.renewals > renewals + 2 * NODES.length)
-    // One of the nodes has paused twice.
-    expect(performance.now() - beganMs).toBeGreaterThan(3000)
-  })
-
   it('stop lease reads first when their leases end, then writes and quorum reads', async () => {
     await using w = await setup(700)
     w.region.regionLeaseMs = 6_000

@@ -37,6 +37,11 @@ export class RegionApi {
     this.#at += 1
   }
 
+  /** Goes on with this server, which another loop has just heard from. */
+  use(address: string): void {
+    this.#at = Math.max(0, this.#addresses.indexOf(address))
+  }
+
   /** Asks each server once, beginning with the last one that worked. Throws the error of the last server. */
   async ask<T>(call: (client: NodeServiceClient) => Promise<T>): Promise<T> {
     for (let tried = 1; ; tried++) {
@@ -53,14 +58,18 @@ export class RegionApi {
   }
 }
 
-/** The revision of assignments that the controller waits for, if it refused a renewal for that reason. */
-export function awaitedRevision(error: unknown): bigint | undefined {
-  const behind = isMeridianError(error, 'UNAVAILABLE') ? error.details['behind'] : undefined
-  return typeof behind === 'string' && /^[0-9]+$/.test(behind) ? BigInt(behind) : undefined
+/**
+ * The revision of assignments that the controller waits for, if it refused a renewal for that reason, and the lease that it grants. Older
+ * servers do not tell the lease; their refusal counts as any other.
+ */
+export function awaitedBy(error: unknown): { readonly revision: bigint; readonly leaseMs: number } | undefined {
+  const { behind = '', leaseMs = '' } = isMeridianError(error, 'UNAVAILABLE') ? error.details : {}
+  const isTold = [behind, leaseMs].every((text) => /^[0-9]+$/.test(text))
+  return isTold ? { revision: BigInt(behind), leaseMs: Number(leaseMs) } : undefined
 }
 
 function asksElsewhere(error: unknown): boolean {
-  if (awaitedRevision(error) !== undefined) return false
+  if (awaitedBy(error) !== undefined) return false
   return (
     isMeridianError(error, 'UNAVAILABLE') ||
     isMeridianError(error, 'NOT_CONTROLLER') ||

@@ -89,7 +89,9 @@ export async function issueCerts(
     throw new MeridianError('REGION_UNKNOWN', `the topology has no ${machines}; it has: ${known.join(', ')}`)
   }
   // One after the other, so that nothing is still written after an error.
-  return Array.fromAsync(wanted, (each) => issue(dir, topology.name, each, life, folderOf(each.machine, each.name)))
+  const issued: Issued[] = []
+  for (const each of wanted) issued.push(await issue(dir, topology.name, each, life, folderOf(each.machine, each.name)))
+  return issued
 }
 
 /**

@@ -93,7 +93,7 @@ export class NodeRegistry {
     const known = this.#options.view.nodes.get(registration.nodeId)?.node
     const isWaitedFor = known?.status === 'up' && known.nodeEpoch > registration.previousEpoch
     if (this.#running >= RegionLimits.registrationsMax * (isWaitedFor ? 2 : 1))
-      throw new MeridianError('OVERLOADED', `${RegionLimits.registrationsMax} nodes are registering already.`)
+      throw new MeridianError('OVERLOADED', `${this.#running} nodes are registering already.`)
     this.#running += 1
     try {
       return await this.#register(registration, signal)

@@ -20,6 +20,8 @@ import { decodeRenewals, encodeRenewals, RenewalCounts, UNREADABLE_RENEWALS } fr
 
 /** Each answer is a message to send. One commit of a large region has thousands. */
 const ANSWERS_PER_TURN = 256
+/** After this time, ms, the rest is answered without a pause. On a busy server turns are long, and nodes would give up their calls. */
+const ANSWERING_MS_MAX = 100
 
 export interface RenewalRequest {
   readonly nodeId: NodeId
@@ -88,7 +90,7 @@ export class RenewalBatcher {
 
   /**
    * @throws MeridianError NODE_EPOCH_STALE, NODE_UNKNOWN; UNAVAILABLE if the node has not applied a removal yet
-   *   (`behind` in the details), or if a newer renewal of the node took the slot; OVERLOADED; LEADERSHIP_LOST;
+   *   (`behind` and `leaseMs` in the details), or if a newer renewal of the node took the slot; OVERLOADED; LEADERSHIP_LOST;
    *   OUTCOME_UNKNOWN
    */
   async renew(request: RenewalRequest, signal: AbortSignal): Promise<RenewalAnswer> {
@@ -209,9 +211,9 @@ export class RenewalBatcher {
     const { view, clock } = this.#options
     try {
       await withTimeLimit(clock, answer.leaseMs, (late) => view.waitFor(answer.revision, late), signal)
-      const work = new WorkMeter(ANSWERS_PER_TURN)
+      const [work, untilMs] = [new WorkMeter(ANSWERS_PER_TURN), clock.nowMs() + ANSWERING_MS_MAX]
       for (const slot of slots) {
-        if (work.isPauseDue()) await turn()
+        if (work.isPauseDue() && clock.nowMs() < untilMs) await turn()
         this.#answerOne(slot, answer)
       }
     } catch (error) {
@@ -229,7 +231,13 @@ export class RenewalBatcher {
         new MeridianError(
           'UNAVAILABLE',
           `Node ${request.nodeId} has applied its assignments up to ${request.appliedRevision}; its lease is extended from ${behind} on.`,
-          { details: { behind: String(behind), applied: String(request.appliedRevision) } },
+          {
+            details: {
+              behind: String(behind),
+              applied: String(request.appliedRevision),
+              leaseMs: String(answer.leaseMs),
+            },
+          },
         ),
       )
     }

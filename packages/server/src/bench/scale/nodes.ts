@@ -1,4 +1,4 @@
-import { awaitedRevision } from '@meridian/data-node'
+import { awaitedBy, NODE_LIMITS } from '@meridian/data-node'
 import { backoffMs, systemClock } from '@meridian/loop'
 import {
   GetLoadResponse,
@@ -11,12 +11,10 @@ import type { MethodDefinition, RequestOf, ResponseOf } from '@meridian/rpc'
 import { isMeridianError, MeridianError, RELEASE } from '@meridian/topology'
 import { NODE_ADDRESS_END, ZONES } from './layout.ts'
 import { NOTHING } from './pipe.ts'
-import type { Pipe } from './pipe.ts'
+import type { Pipe, PipeKind } from './pipe.ts'
 
-/** As in the data node. */
-const RENEW_MS = 2000
-const CALL_MS_MAX = 1500
-const RETRY = { delayMsMin: 100, delayMsMax: 2000 }
+const { renewEveryMs: RENEW_MS, regionCallMs: CALL_MS_MAX } = NODE_LIMITS
+const RETRY = { delayMsMin: NODE_LIMITS.retryDelayMsMin, delayMsMax: NODE_LIMITS.retryDelayMsMax }
 
 type Methods = (typeof NodeServiceDefinition)['methods']
 
@@ -35,7 +33,7 @@ export class SimulatedNode {
   leaseEndMs = 0
   /** How often its lease had ended before the next renewal was answered. */
   lapses = 0
-  readonly #pipe: () => Pipe
+  readonly #pipe: (kind: PipeKind) => Pipe
   #stream = new AbortController()
   #ranges: { rangeId: number; generation: bigint; remainingMs: number }[] = []
   /** When a renewal last brought a confirmation of its ranges. */
@@ -44,7 +42,7 @@ export class SimulatedNode {
   #awaited: bigint | undefined
   #digest = 0n
 
-  constructor(place: number, pipe: () => Pipe) {
+  constructor(place: number, pipe: (kind: PipeKind) => Pipe) {
     this.id = `n${place}`
     this.zone = ZONES[place % ZONES.length] ?? ''
     this.#pipe = pipe
@@ -60,7 +58,7 @@ export class SimulatedNode {
       ).nodeEpoch
     })
     const confirm = async (): Promise<void> => {
-      if (this.#ranges.length > 0 && performance.now() - this.#confirmedMs > RENEW_MS + CALL_MS_MAX)
+      if (this.#ranges.length > 0 && performance.now() - this.#confirmedMs > NODE_LIMITS.confirmReserveMs)
         await this.#call('confirmRanges', { nodeId, ranges: this.#ranges })
     }
     await Promise.all([
@@ -103,7 +101,7 @@ export class SimulatedNode {
       if (this.leaseEndMs > 0 && this.leaseEndMs < performance.now()) this.lapses += 1
       this.leaseEndMs = sentMs + leaseMs
     } catch (error) {
-      const awaited = awaitedRevision(error)
+      const awaited = awaitedBy(error)?.revision
       if (awaited === undefined) throw error
       if (awaited <= this.#applied) return this.#renew()
       this.#awaited = awaited
@@ -114,7 +112,7 @@ export class SimulatedNode {
     this.isAssigned = false
     this.#stream = new AbortController()
     const request = WatchAssignmentsRequest.encode({ nodeId: this.id, digest: this.#digest }).finish()
-    return this.#pipe().call(
+    return this.#pipe('streams').call(
       'watchAssignments',
       request,
       (bytes) => this.#apply(WatchAssignmentsResponse.decode(bytes)),
@@ -163,7 +161,7 @@ export class SimulatedNode {
 
   async #call<K extends keyof Methods>(name: K, request: RequestOf<Methods[K]>): Promise<ResponseOf<Methods[K]>> {
     const { requestType, responseType }: MethodDefinition = NodeServiceDefinition.methods[name]
-    const answer = await this.#pipe().unary(name, encodeMessage(requestType, request, undefined), CALL_MS_MAX)
+    const answer = await this.#pipe('calls').unary(name, encodeMessage(requestType, request, undefined), CALL_MS_MAX)
     return decodeMessage(responseType, answer, undefined)
   }
 }

@@ -6,6 +6,8 @@ import { ERROR_CODES, isMeridianError, MeridianError } from '@meridian/topology'
 const [CALL, CANCEL, MESSAGE, END, FAILURE] = [0, 1, 2, 3, 4]
 const HEAD_BYTES = 10
 
+export type PipeKind = 'calls' | 'streams'
+
 /** @param signal makes the signal that aborts when the caller cancels; only calls that may wait long need one */
 export type Answer = (
   name: string,
@@ -15,7 +17,7 @@ export type Answer = (
 ) => Promise<void>
 
 /**
- * Carries the calls between a server and all simulated nodes over one socket. It replaces gRPC for them, because 10,000 nodes make
+ * Carries calls between a server and all simulated nodes over one socket. It replaces gRPC for them, because 10,000 nodes make
  * 5,000 calls a second. Two cores are too few for both ends of so many gRPC calls.
  */
 export class Pipe {

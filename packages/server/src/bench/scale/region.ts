@@ -42,6 +42,7 @@ import { REGIONS } from '../../paths.ts'
 import { NODE_ADDRESS_END, rangeOf } from './layout.ts'
 import { SimulatedNode } from './nodes.ts'
 import { NOTHING, Pipe } from './pipe.ts'
+import type { PipeKind } from './pipe.ts'
 import type { ServerFigures } from './server.ts'
 
 const SERVER = fileURLToPath(new URL('server.ts', import.meta.url))
@@ -66,8 +67,10 @@ export async function startLargeRegion(
   if (folder.data?.nats === undefined || place === undefined) throw new Error('assertion: a region without a server')
   const { config, configPath, nats } = folder.data
 
-  let newest: Pipe | undefined
-  const pipe = (): Pipe => {
+  /** Each process of the server opens two: for calls, then for streams. */
+  const pipes: Pipe[] = []
+  const pipe = (kind: PipeKind): Pipe => {
+    const newest = pipes.findLast((_, at) => at % 2 === (kind === 'calls' ? 0 : 1))
     if (newest === undefined) throw new MeridianError('UNAVAILABLE', 'the server has not started yet')
     return newest
   }
@@ -76,10 +79,11 @@ export async function startLargeRegion(
   const socket = join(dataDir, 'nodes.socket')
   const listener = open.use(
     createServer((connection) => {
-      newest = new Pipe(connection, (name, _, send) => {
+      const opened = new Pipe(connection, (name, _, send) => {
         const [method = '', address = ''] = name.split(' ')
         return Promise.resolve(send(byAddress.get(address)?.answer(method) ?? NOTHING))
       })
+      pipes.push(opened)
     }),
   )
   await once(listener.listen(socket), 'listening')
@@ -111,7 +115,7 @@ export async function startLargeRegion(
     openBus,
     client: (options: Partial<ClientOptions> = {}) =>
       new MeridianClient({ servers: [place.advertise], bus, ...options }),
-    figures: async () => JSON.parse(String(await pipe().unary('figures', NOTHING))) as ServerFigures,
+    figures: async () => JSON.parse(String(await pipe('calls').unary('figures', NOTHING))) as ServerFigures,
     stopServer: () => supervisor.stop(place.id),
     startServer: () => supervisor.restart(place.id, signal),
     /** Resolves once the server answers. Its port opens earlier. */

@@ -13,6 +13,7 @@ import { PROTO_DIR } from '../../paths.ts'
 import { systemPorts } from '../../region-server.ts'
 import { NODE_ADDRESS_END } from './layout.ts'
 import { Pipe } from './pipe.ts'
+import type { Answer } from './pipe.ts'
 
 /** What the server measured of itself since it was last asked. */
 export interface ServerFigures {
@@ -40,7 +41,7 @@ function figures(): ServerFigures {
 }
 
 let service: Service | undefined
-const pipe: Pipe = new Pipe(connect(socket), async (name, request, send, signal) => {
+const serve: Answer = async (name, request, send, signal) => {
   if (name === 'figures') return send(Buffer.from(JSON.stringify(figures())))
   const [method, handler] = [service?.definition.methods[name], service?.handlers[name]]
   if (method === undefined || handler === undefined) throw new MeridianError('UNAVAILABLE', 'the server is starting')
@@ -48,7 +49,10 @@ const pipe: Pipe = new Pipe(connect(socket), async (name, request, send, signal)
   const answer = handler(decodeMessage(method.requestType, request, undefined), call)
   if (answer instanceof Promise) return send(encodeMessage(method.responseType, await answer, undefined))
   for await (const message of answer) send(encodeMessage(method.responseType, message, undefined))
-})
+}
+const pipe: Pipe = new Pipe(connect(socket), serve)
+// The second connection has the streams. Real nodes do not wait for their renewals behind the shards of all other nodes.
+void new Pipe(connect(socket), serve)
 
 const toNode = (address: string): Channel => ({
   address,

@@ -25,8 +25,8 @@ export interface RegisterNodeRequest {
   format: number;
   oldestFormat: number;
   /**
-   * This process chose `attempt`, and did not read it from its disk. So the disk is no old copy, and a repetition gets
-   * its epoch also after the node was declared dead.
+   * This process chose `attempt`, and did not read it from its disk. So it has never served under the epoch of that
+   * attempt, and a repetition gets the epoch also after the node was declared dead.
    */
   isOwnAttempt: boolean;
   /** Failure domains of the node besides its zone and host. */

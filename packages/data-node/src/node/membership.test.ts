@@ -1,0 +1,136 @@
+import { silentLogger } from '@meridian/loop'
+import { ManualClock } from '@meridian/loop/testing'
+import type { RenewNodeRequest } from '@meridian/protocol'
+import { ChannelPool } from '@meridian/rpc'
+import type { Channel, Transport } from '@meridian/rpc'
+import { generation, MeridianError, nodeEpoch, nodeId, rangeId, RELEASE, zoneId } from '@meridian/topology'
+import { expect, test } from 'vitest'
+import { LeaseClock, RegionLeases } from '../fence/lease-clock.ts'
+import { LagMeter } from './lag-meter.ts'
+import { Membership } from './membership.ts'
+import { RegionApi } from './region-api.ts'
+
+const SERVERS = ['s1:1', 's2:1', 's3:1']
+const LED = { rangeId: rangeId(1), generation: generation(1) }
+
+/** A node that leads one range, and three servers that answer as the test says. */
+function world() {
+  const clock = new ManualClock()
+  const region = {
+    silent: new Set<string>(),
+    hasController: true,
+    isOlder: false,
+    leaseMs: 6000,
+    /** Renewals of a node that has applied less are refused. */
+    awaited: 0n,
+    calls: [] as string[],
+    assignments: Promise.withResolvers<bigint>(),
+  }
+  // The region renews its own lease of 9 s every 2 s.
+  const confirmation = () => ({ remainingMs: 8600 - (clock.nowMs() % 2000), confirmed: [{ ...LED, remainingMs: 0 }] })
+  async function unary(server: string, method: string, request: RenewNodeRequest, signal?: AbortSignal) {
+    region.calls.push(method)
+    if (region.silent.has(server) || (method === 'RenewNode' && !region.hasController)) {
+      await clock.sleep(1500, signal)
+      throw new MeridianError('UNAVAILABLE', 'no answer in time')
+    }
+    if (method !== 'RenewNode') return { nodeEpoch: 1n, ...confirmation() }
+    await clock.sleep(400, signal)
+    const { leaseMs, awaited, isOlder } = region
+    const details = { behind: String(awaited), leaseMs: String(leaseMs) }
+    if (request.appliedRevision < awaited) throw new MeridianError('UNAVAILABLE', 'the node is behind', { details })
+    return { leaseMs, confirmation: isOlder ? undefined : confirmation() }
+  }
+  async function* stream() {
+    yield { complete: true, shards: [], removed: [], revision: await region.assignments.promise, digest: 0n, trace: '' }
+    await new Promise(() => {})
+  }
+  const connect = (address: string) =>
+    ({
+      address,
+      unary: (_, { name }, request, { signal }) => unary(address, name, request as RenewNodeRequest, signal),
+      stream: (..._) => stream(),
+      [Symbol.asyncDispose]: () => Promise.resolve(),
+    }) as Channel
+  const pool = new ChannelPool({ transport: { connect } as unknown as Transport })
+  const [nodeLease, regionLeases, lag] = [new LeaseClock(), new RegionLeases(), new LagMeter(clock, Infinity)]
+  const membership = new Membership({
+    nodeId: nodeId('n1'),
+    zone: zoneId('a'),
+    labels: {},
+    address: 'n1:1',
+    capacity: 1,
+    release: RELEASE,
+    api: () => new RegionApi(pool, SERVERS),
+    clock,
+    log: silentLogger,
+    random: () => 0.9,
+    newAttempt: () => 'first',
+    lag,
+    identity: () => ({ nodeEpoch: nodeEpoch(0), attempt: '' }),
+    storeIdentity: () => Promise.resolve(),
+    probe: () => Promise.resolve(),
+    nodeLease,
+    regionLeases,
+    guard: { jumps: 0, cleared: () => true },
+    ledPairs: () => [LED],
+    onLife: () => {},
+    onLifeLost: () => {},
+    onAssignments: () => false,
+  })
+  // It only waits for the manual clock, so it need not be stopped.
+  void membership.run(new AbortController().signal)
+  return {
+    region,
+    nodeLease,
+    clock,
+    /** The calls in the next `ms`, and whether the region lease held all the time. */
+    async pass(ms: number) {
+      region.calls = []
+      await clock.advance(0)
+      let held = true
+      for (let left = ms; left > 0; left -= 100) {
+        await clock.advance(100)
+        held &&= regionLeases.check(LED, clock.nowMs())
+      }
+      const count = (method: string): number => region.calls.filter((each) => each === method).length
+      return { held, renewals: count('RenewNode'), confirms: count('ConfirmRanges') }
+    },
+  }
+}
+
+test('a node at rest only renews, unless its server is too old to confirm with a renewal', async () => {
+  const { region, pass } = world()
+  await pass(1000)
+  expect(await pass(30_000)).toMatchObject({ held: true, confirms: 0 })
+  region.isOlder = true
+  await pass(4000)
+  expect(await pass(20_000)).toMatchObject({ held: true, confirms: 10 })
+})
+
+test.each([0, 700, 1400, 2100, 2800, 3500])(
+  'the region lease holds if two servers fall silent after %d ms',
+  async (ms) => {
+    const { region, pass } = world()
+    await pass(10_000 + ms)
+    region.hasController = false
+    region.silent = new Set(SERVERS.slice(0, 2))
+    expect(await pass(15_000)).toMatchObject({ held: true })
+  },
+)
+
+test.each([
+  [6000, 4],
+  [1500, 11],
+])(
+  'a node that is behind keeps the pause of a lease of %d ms, and renews when it has its shards',
+  async (leaseMs, renewals) => {
+    const { region, nodeLease, clock, pass } = world()
+    Object.assign(region, { leaseMs, awaited: 7n })
+    expect(await pass(10_000)).toMatchObject({ renewals })
+    await pass(500)
+    region.assignments.resolve(7n)
+    await pass(1000)
+    expect(nodeLease.check(clock.nowMs())).toBe(true)
+  },
+)
