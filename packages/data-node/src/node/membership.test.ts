@@ -49,7 +49,7 @@ function world() {
     ({
       address,
       unary: (_, { name }, request, { signal }) => unary(address, name, request as RenewNodeRequest, signal),
-      stream: (..._) => stream(),
+      stream: () => stream(),
       [Symbol.asyncDispose]: () => Promise.resolve(),
     }) as Channel
   const pool = new ChannelPool({ transport: { connect } as unknown as Transport })
@@ -85,7 +85,7 @@ function world() {
     nodeLease,
     clock,
     /** The calls in the next `ms`, and whether the region lease held all the time. */
-    async pass(ms: number) {
+    pass: async (ms: number) => {
       region.calls = []
       await clock.advance(0)
       let held = true
