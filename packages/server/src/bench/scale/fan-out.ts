@@ -50,10 +50,13 @@ export async function fanOut(region: LargeRegion, signal: AbortSignal): Promise<
   const what = `commit acknowledged to applied in ${ROUTERS} routers, median`
   return [
     speedLine(what, 'ms', oursMs, { within: 1.5 }, ['bare NATS publish', bareMs]),
-    speedLine(what, 'ms', oursMs, { most: 1.5 }, ['floor, bare NATS publish', bareMs]),
-    speedLine('the same in the first of them', 'ms', medianMs(ours, 0), undefined, [
-      'bare NATS publish',
-      medianMs(bare, 0),
-    ]),
+    speedLine(what, 'ms', oursMs, { most: 1.5 }),
+    speedLine(
+      'commit acknowledged to applied in the first of these routers, median',
+      'ms',
+      medianMs(ours, 0),
+      undefined,
+      ['bare NATS publish', medianMs(bare, 0)],
+    ),
   ]
 }
