@@ -53,7 +53,7 @@ export class StoredNodes {
   put(id: NodeId, bytes: Uint8Array | undefined): boolean {
     const before = this.#nodes.get(id)
     if (before !== undefined && bytes !== undefined && Buffer.compare(before.bytes, bytes) === 0) return false
-    const address = before && this.get(id)?.address
+    const address = this.get(id)?.address
     this.#records = undefined
     if (before?.number !== undefined) this.#addresses[before.number] = undefined
     if (bytes === undefined) this.#nodes.delete(id)

@@ -28,9 +28,7 @@ const outOfService = new WeakMap<readonly NodeRecord[], readonly NodeRecord[]>()
 
 /** The nodes of a list that are down, or have another duty than to serve. Most rounds of a controller concern only these. */
 export function nodesOutOfService(nodes: readonly NodeRecord[]): readonly NodeRecord[] {
-  return outOfService.getOrInsertComputed(nodes, () =>
-    nodes.filter(({ status, duty }) => status !== 'up' || duty !== 'serving'),
-  )
+  return outOfService.getOrInsertComputed(nodes, () => nodes.filter((node) => !canGetReplicas(node)))
 }
 
 function indexOf(nodes: readonly NodeRecord[]): ReadonlyMap<NodeId, NodeRecord> {

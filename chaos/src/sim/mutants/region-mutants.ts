@@ -64,7 +64,6 @@ function withoutOrigins(value: Uint8Array): Uint8Array {
   return encodePage({ ...page, shards })
 }
 
-/** Mutants of region takeovers, and of what a region may do after it was taken over. */
 /** Changes each confirmation of the region lease that a node gets. */
 const confirming = (
   bend: (answer: ConfirmRangesResponse, asked: ConfirmRangesRequest) => ConfirmRangesResponse,
@@ -79,6 +78,7 @@ const confirming = (
   },
 })
 
+/** Mutants of region takeovers, and of what a region may do after it was taken over. */
 export const REGION_MUTANTS: readonly Mutant[] = [
   {
     name: 'never-balanced',

@@ -1,4 +1,4 @@
-import { counted, leaderlessShards } from '@meridian/topology'
+import { canGetReplicas, counted, leaderlessShards } from '@meridian/topology'
 import type { NodeId, NodeLoads, NodeRecord, Page, ShardId } from '@meridian/topology'
 import type { ReplicaMove } from '../replica-move/move-record.ts'
 
@@ -25,9 +25,10 @@ const SILENT_MS_MAX = 5000
  */
 export function unrestOf({ pages, nodes, load, moves, balanced, isBraked, silentMs }: RestSight): string | undefined {
   if (isBraked) return 'too many nodes are silent at once'
-  for (const { nodeId, status, duty } of nodes) {
+  for (const node of nodes) {
+    const { nodeId, status, duty } = node
     if (status === 'up' && silentMs(nodeId) > SILENT_MS_MAX) return `node ${nodeId} is silent`
-    if (status === 'up' && duty === 'serving') continue
+    if (canGetReplicas(node)) continue
     const { replicas = 0, leaders = 0 } = load.get(nodeId) ?? {}
     if (status === 'down' && replicas > 0) return `node ${nodeId} is down and has ${counted(replicas, 'replica')}`
     if (duty === 'draining' && leaders > 0) return `node ${nodeId} is being drained`

@@ -69,6 +69,7 @@ describe('the silence of a node (R5)', () => {
     expect(watches.overdueInMs(1000, 1000, 5000)).toBe(900)
     watches.signal([A], 'overdue')
     expect(watches.overdueInMs(1000, 1000, 5000)).toBe(5000)
+    expect(new NodeWatches().overdueInMs(0, 1000, 5000)).toBe(5000)
   })
 
   it('is counted again from zero after E was not seen to work', () => {
@@ -89,6 +90,8 @@ describe('the silence of a node (R5)', () => {
     expect(watches.overdue(2000, 1000)).toEqual([])
     watches.signal([A], 'spared')
     expect(watches.overdue(2000, 1000)).toEqual([A])
+    watches.signal([A], 'overdue')
+    expect(watches.get(A)?.phase).toBe('expired')
     watches.observe([record(2, 'down')], undefined, 2000, false)
     expect(watches.get(A)?.phase).toBe('down')
     expect(watches.overdue(99_000, 1000)).toEqual([])

@@ -36,6 +36,8 @@ describe('renewals (R3)', () => {
     expect(Buffer.from(encodeRenewals(second)).toString()).toBe(
       '{"elect":"12","leaseMs":6000,"nodes":[["a","3","1"],["b","1","2"],["c","1","1"]]}',
     )
+    // `second` was encoded and decoded.
+    expect(second).toEqual(counts.stored(elect, 6000, 0))
   })
 
   it('start a new counter for a new node epoch, and never return to an old epoch', () => {
