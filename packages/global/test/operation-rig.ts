@@ -135,7 +135,10 @@ export async function openOperationRig() {
     hlc,
     address: 'us.test:1',
     standbyFacts,
-    objection: (region) => (globalView.drained.has(region) ? 'is drained' : undefined),
+    objection: (region) => {
+      if (globalView.drained.has(region)) return 'is drained'
+      return sights.get(region)?.verdict === 'late' ? 'has a lease that is late' : undefined
+    },
     clock,
     wallMs,
     // One shard per range, with one replica in each region.
@@ -199,7 +202,7 @@ export async function openOperationRig() {
     transfers,
     evacuations: new Evacuations({ store, view: globalView, ownership, hlc, wallMs }),
     verbs,
-    authority: { regions: () => [...sights.values()], forecast },
+    authority: { regions: () => [...sights.values()], forecast, catchUp: () => Promise.resolve() },
     globalStore: store,
     nodesOf: () => [],
     probes: { own: EU, fromHere: () => Promise.resolve([]), from: () => Promise.resolve([]) },

@@ -668,6 +668,8 @@ it('without the global tier, writes end with the lease, and continue when it is 
   })
   // The server may learn of its lease later than the nodes.
   await waitFor('a ready server', async () => (await ready(servers[0])).startsWith('200 ready\n'))
+  // It has no writer here, and the next test needs it as a target.
+  await waitFor(`the lease of ${WEST}`, async () => (await health(WEST)).continuesMs > 0, { timeoutMs: 60_000 })
   expect(await decided()).toEqual(before)
 })
 

@@ -210,6 +210,20 @@ describe('the failover controller', () => {
     expect([...w.first.view.journal.values()]).toEqual([])
   })
 
+  it('shows no region as late once it has caught up after a time without G', async () => {
+    await using w = await world(1)
+    const { authority, store, signal } = w.first
+    const verdicts = () => authority.regions().map(({ verdict }) => verdict)
+    await w.seconds(2)
+    store.faults.isolate('unavailable')
+    const caughtUp = authority.catchUp(signal).then(verdicts)
+    await w.clock.advance(6000)
+    expect(verdicts()).toEqual(['late', 'late', 'late'])
+    store.faults.heal()
+    await w.clock.advance(1000)
+    expect(await caughtUp).toEqual(['renewing', 'renewing', 'renewing'])
+  })
+
   it('records why it takes nothing over when more than one region is silent', async () => {
     await using w = await world(5)
     await w.seconds(6)

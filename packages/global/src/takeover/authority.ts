@@ -1,4 +1,4 @@
-import { aborted, LinkedAbort, LoopScope } from '@meridian/loop'
+import { aborted, LinkedAbort, LoopScope, unlessAborted } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import { guardedTxn } from '@meridian/store'
 import type { Leadership, Operation, Store } from '@meridian/store'
@@ -95,6 +95,7 @@ export class Authority {
   #state: TakeoverState
   #acting: { readonly leadership: Leadership; readonly scope: LoopScope } | undefined
   #wake: (() => void) | undefined
+  #nextLook = Promise.withResolvers<void>()
   readonly #forcedTerms = new Set<string>()
   readonly #moved = new Map<string, number>()
 
@@ -118,6 +119,15 @@ export class Authority {
       stillMs: Math.floor(nowMs - watch.sinceMs),
       objection: objectionTo(this.#state, region, view.drained, nowMs),
     }))
+  }
+
+  /**
+   * Resolves when G has answered one more look. While G elects a leader, nobody can renew and every region seems late.
+   * The next look starts the waits over.
+   */
+  async catchUp(signal: AbortSignal): Promise<void> {
+    this.#wake?.()
+    await unlessAborted(this.#nextLook.promise, signal)
   }
 
   /** What would be taken over, and what not, if the region was lost now. Undefined if it never had a lease. */
@@ -153,6 +163,8 @@ export class Authority {
         for (const [region, { record, modRevision }] of look.leases) {
           if (record.status === 'live') gate?.returned(region, modRevision)
         }
+        this.#nextLook.resolve()
+        this.#nextLook = Promise.withResolvers()
       } catch (error) {
         if (signal.aborted) return
         if (!isMeridianError(error)) throw error

@@ -54,6 +54,22 @@ it('a region that another region still hears is never powered off, and is failed
   expect(operation).toMatchObject({ operation: 'takeover:us:2', phase: 'taking' })
 })
 
+it('a region is failed over by a new look at the leases: the look from before its loss shows the others as late', async () => {
+  await using opened = await openOperationRig()
+  await opened.cities('FR')
+  const renewing = new Map(opened.sights)
+  for (const region of renewing.keys()) opened.sights.set(region, sightOf(region, { verdict: 'late', stillMs: 6000 }))
+  const catchUp = () => Promise.resolve(renewing.forEach((sight, region) => opened.sights.set(region, sight)))
+  const probes = { ...opened.parts().probes, from: () => Promise.resolve(['us-n1:1']) }
+  const authority = { ...opened.parts().authority, catchUp }
+  const { failOverRegion } = takeoverHandlers(() => ({ ...opened.parts(), authority, probes }))
+  const request = { region: 'us', reason: '', poweredOff: true, evenStranded: false, evenAlive: false, dryRun: true }
+  const { takes, refusal } = await failOverRegion(request, call)
+  expect(takes.map(({ obstacles }) => obstacles)).toEqual([[], []])
+  // Only regions that renew are asked whether they hear it.
+  expect(refusal).toContain('us still runs')
+})
+
 it('anybody who may read can see what the loss of a region would mean', async () => {
   await using opened = await openOperationRig()
   const handlers = takeoverHandlers(opened.parts)

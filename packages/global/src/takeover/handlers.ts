@@ -21,7 +21,7 @@ import { confirms } from './second-region.ts'
 export interface TakeoverParts extends JournalParts {
   readonly globalView: JournalParts['globalView'] & Pick<GlobalView, 'record'>
   readonly verbs: Pick<RegionVerbs, 'drain' | 'undrain' | 'planFailOver' | 'failOver' | 'liftBar'>
-  readonly authority: Pick<Authority, 'regions' | 'forecast'>
+  readonly authority: Pick<Authority, 'regions' | 'forecast' | 'catchUp'>
   readonly globalStore: Pick<Store, 'members'>
   readonly nodesOf: NodesOf
   readonly probes: RegionProbes
@@ -56,9 +56,10 @@ export function takeoverHandlers(
       const region = knownRegion(server, request.region)
       const reason = checkedReason(request.reason)
       const { dryRun, poweredOff, evenStranded, evenAlive } = request
+      // The lost region may have led G.
+      await Promise.all([server.ownership.catchUp(call.signal), server.authority.catchUp(call.signal)])
       const refusal = evenAlive && !poweredOff ? '' : await refusalOf(server, region, call.signal)
       if (dryRun) {
-        await server.ownership.catchUp(call.signal)
         const plan = await server.verbs.planFailOver(region, call.signal)
         return { operation: undefined, takes: takesOf(server, region, plan, poweredOff), refusal }
       }
@@ -80,7 +81,11 @@ export function takeoverHandlers(
       const server = parts()
       const region = knownRegion(server, request.region)
       const { globalStore, ownership, authority, copies, globalView, nodesOf } = server
-      const [members] = await Promise.all([globalStore.members(call.signal), ownership.catchUp(call.signal)])
+      const [members] = await Promise.all([
+        globalStore.members(call.signal),
+        ownership.catchUp(call.signal),
+        authority.catchUp(call.signal),
+      ])
       const forecast = authority.forecast(region)
       if (forecast === undefined) throw new MeridianError('REGION_UNKNOWN', `region ${region} never had a lease`)
       return regionLoss(region, {
