@@ -1,5 +1,5 @@
 import type { GlobalView } from '@meridian/global'
-import { nodeStatuses, replicaCounts } from '@meridian/region'
+import { nodesByStatus, replicaCounts } from '@meridian/region'
 import type { RegionView, ReplicaCounts } from '@meridian/region'
 import type { StreamReport } from '@meridian/router'
 import type { RttRow } from '@meridian/tax'
@@ -62,15 +62,13 @@ export function serverFacts(server: ServerParts): ServerFacts {
   const nowMs = clock.nowMs()
   // The lag of one that has ended would only grow.
   const followers = server.followers.list(nowMs).filter(({ heardMs }) => nowMs - heardMs < REPORT_MS_MAX)
-  const nodes = new Map<string, number>()
-  for (const { status } of nodeStatuses(regionView)) nodes.set(status, (nodes.get(status) ?? 0) + 1)
   return {
     isReady: readiness(server).isReady,
     leaseMs: agent.remainingMs(),
     rtts: rtts.rows().filter(({ source }) => source === region),
     clockOffsets: server.clockOffsets(),
     stores: server.stores(),
-    nodes,
+    nodes: nodesByStatus(regionView),
     nodesHeldBack: server.controller.health()?.brake?.silent.length ?? 0,
     replicas: replicaCounts(regionView, { get: (id) => globalView.range(id) }),
     operations: recentOperations(globalView, regionView, wallMs()),

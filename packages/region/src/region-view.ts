@@ -129,6 +129,7 @@ export class RegionView implements Disposable {
   readonly #counts = new ShardCounts()
   /** Replicas held and shards led per node, now. */
   readonly load: NodeLoads = this.#counts.loads((id) => this.#nodes.get(id)?.node)
+  readonly counts: Pick<ShardCounts, 'holdings' | 'owned'> = this.#counts
   #byKey: IntervalIndex<Interval & Pick<Page, 'rangeId'>> | undefined
   #nodeRecords: readonly NodeRecord[] | undefined
   #renewalsMs = 0

@@ -1,6 +1,6 @@
 import type { Authority, CopySights, GlobalView, Moratorium, RegionAgent } from '@meridian/global'
 import type { RegionServiceDefinition } from '@meridian/protocol'
-import { missingReplicas, nodeStatuses, replicaCounts } from '@meridian/region'
+import { missingReplicas, nodesByStatus, replicaCounts } from '@meridian/region'
 import type { OtherRegions, RegionController, RegionView } from '@meridian/region'
 import type { HandlersOf } from '@meridian/rpc'
 import { isLostRange, rangeIsOpen } from '@meridian/topology'
@@ -89,10 +89,10 @@ function ownRegion(
   const moratoriumMs = moratorium?.remainingMs() ?? 0
   const { remainingMs: leaseMs, confirmed } = agent.confirm(open)
   const rangeMs = new Map(confirmed.map(({ rangeId, remainingMs }) => [rangeId, remainingMs]))
-  const nodes = nodeStatuses(regionView)
+  const nodes = nodesByStatus(regionView)
   const ranges = { get: (id: RangeId) => globalView.range(id) }
-  const nodesDown = nodes.filter(({ status }) => status === 'down').length
-  const nodesGone = nodes.filter(({ status }) => status === 'decommissioned').length
+  const nodesDown = nodes.get('down') ?? 0
+  const nodesGone = nodes.get('decommissioned') ?? 0
   return {
     globalAgeMs: agent.globalAgeMs(),
     regionalAgeMs: regionalAgeMs(),
@@ -105,7 +105,7 @@ function ownRegion(
       ({ rangeId, generation }) => (regionView.pages.get(rangeId)?.page.generation ?? 0n) < generation,
     ),
     hasController: (controller.controllerAddress ?? '') !== '',
-    nodesUp: nodes.length - nodesDown - nodesGone,
+    nodesUp: regionView.nodes.size - nodesDown - nodesGone,
     nodesDown,
     missing: missingReplicas(regionView, ranges, progress),
     shardsLeaderless: replicaCounts(regionView, ranges).leaderless,

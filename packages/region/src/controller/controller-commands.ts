@@ -14,8 +14,7 @@ import {
 import type { NodeDuty, NodeId, RegionId, ShardId } from '@meridian/topology'
 import type { ControllerEvent } from './controller-core.ts'
 import type { Journal } from '../explain/journal.ts'
-import { nodeLoadOf } from '../node-leases/node-leases.ts'
-import type { NodeHoldings } from '../node-leases/node-leases.ts'
+import type { NodeHoldings } from '../pages/shard-counts.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { vacate } from '../pages/page-leaders.ts'
 import type { PageTxn } from '../pages/page-world.ts'
@@ -138,7 +137,7 @@ export class ControllerCommands {
       const stored = view.nodes.get(id)
       if (stored === undefined) throw new MeridianError('NODE_UNKNOWN', `There is no node ${id}.`)
       const { node, modRevision } = stored
-      const holdings = nodeLoadOf(view, id)
+      const holdings = view.counts.holdings(id)
       if (node.duty === duty) return holdings
       if (node.duty === 'decommissioned')
         throw new MeridianError('NODE_DECOMMISSIONED', `Node ${id} was decommissioned. This cannot be undone.`)

@@ -1,7 +1,6 @@
-import { packedOf, placesOn } from '@meridian/topology'
+import { nodesOutOfService, packedOf, placesOn } from '@meridian/topology'
 import type { NodeDuty, NodeId, RangeId } from '@meridian/topology'
 import type { ControllerState } from './controller-core.ts'
-import { nodeLoadOf } from '../node-leases/node-leases.ts'
 import { downNodes } from '../replica-move/lost-nodes.ts'
 import type { DownNode } from '../replica-move/lost-nodes.ts'
 import type { LoadKeeper } from '../load/load-keeper.ts'
@@ -51,16 +50,17 @@ export function healthOf(
             silent: state.watches.overdue(nowMs, state.nodeWaitMs),
             nextInMs: Math.max(0, on.nextMs - nowMs),
           },
-    drains: view
-      .nodeRecords()
+    drains: nodesOutOfService(nodes)
       .filter((node) => node.duty !== 'serving' && node.duty !== 'decommissioned')
       .map(({ nodeId, duty }) => ({
         nodeId,
         duty,
-        ...nodeLoadOf(view, nodeId),
+        ...view.counts.holdings(nodeId),
         indispensable: indispensableFor(view, nodeId),
       })),
-    down: down.map((node) => ({ ...node, held: nodeLoadOf(view, node.nodeId).held })).filter(({ held }) => held > 0),
+    down: down
+      .map((node) => ({ ...node, held: view.counts.holdings(node.nodeId).held }))
+      .filter(({ held }) => held > 0),
     slow: [...loads.survey.slow].map(([nodeId, { evidence }]) => ({ nodeId, evidence })),
     hot: [...loads.ranges].flatMap(([id, { hot }]) => (hot.length > 0 ? id : [])),
   }

@@ -1,6 +1,6 @@
 import type { NodeStatus } from '@meridian/protocol'
-import { factsOf, haveReplicas, upCounts } from '@meridian/topology'
-import type { NodeId, NodeRecord, Page, ShardId } from '@meridian/topology'
+import { factsOf, haveReplicas, nodesOutOfService, upCounts } from '@meridian/topology'
+import type { NodeRecord, Page, ShardId } from '@meridian/topology'
 import { replicasWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import type { RegionView } from '../region-view.ts'
@@ -11,21 +11,16 @@ function statusOf({ status, duty }: NodeRecord): string {
   return status
 }
 
-export interface NodeHoldings {
-  readonly led: number
-  readonly held: number
+/** How many nodes have each status of `nodeStatuses`. */
+export function nodesByStatus(view: Pick<RegionView, 'nodeRecords'>): ReadonlyMap<string, number> {
+  return counted.getOrInsertComputed(view.nodeRecords(), (nodes) => {
+    const groups = Map.groupBy(nodes, statusOf)
+    return new Map(groups.entries().map(([status, { length }]) => [status, length]))
+  })
 }
 
-/** How many shards a node leads and holds, including those of ranges that the region only follows. */
-export function nodeLoadOf(view: Pick<RegionView, 'pagesOf'>, id: NodeId): NodeHoldings {
-  let [led, held] = [0, 0]
-  for (const page of view.pagesOf(id)) {
-    const facts = factsOf(page)
-    held += facts.held.get(id) ?? 0
-    for (const { nodeId, shards } of facts.leaders) if (nodeId === id) led += shards
-  }
-  return { led, held }
-}
+/** Each health probe asks for it, and nodes rarely change. */
+const counted = new WeakMap<readonly NodeRecord[], ReadonlyMap<string, number>>()
 
 export interface MissingReplicas {
   readonly role: Page['role']
@@ -47,7 +42,9 @@ export function missingReplicas(
   ranges: Pick<OwnedRanges, 'get'>,
   progress?: ReadonlyMap<ShardId, number>,
 ): MissingReplicas[] {
-  const down = new Set(view.nodeRecords().flatMap(({ status, nodeId }) => (status === 'down' ? [nodeId] : [])))
+  const down = new Set(
+    nodesOutOfService(view.nodeRecords()).flatMap(({ status, nodeId }) => (status === 'down' ? [nodeId] : [])),
+  )
   const found = new Map<string, MissingReplicas>()
   for (const { page } of view.pages.values()) {
     const wanted = replicasWanted(ranges, page)
@@ -77,24 +74,20 @@ export function missingReplicas(
 
 /** The nodes of the region as this server sees them, sorted by id. Any server can answer, not only the controller. */
 export function nodeStatuses(view: RegionView): NodeStatus[] {
-  const led = new Map<NodeId, number>()
-  const held = new Map<NodeId, number>()
-  for (const { page } of view.pages.values()) {
-    const facts = factsOf(page)
-    for (const [node, shards] of facts.held) held.set(node, (held.get(node) ?? 0) + shards)
-    for (const { nodeId, shards } of facts.leaders) led.set(nodeId, (led.get(nodeId) ?? 0) + shards)
-  }
   return view
     .nodeRecords()
     .toSorted((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
-    .map((node) => ({
-      nodeId: node.nodeId,
-      zone: node.zone,
-      address: node.address,
-      nodeEpoch: node.nodeEpoch,
-      status: statusOf(node),
-      shardsLed: led.get(node.nodeId) ?? 0,
-      shardsHeld: held.get(node.nodeId) ?? 0,
-      silentMs: BigInt(Math.max(0, Math.round(view.silentMs(node.nodeId)))),
-    }))
+    .map((node) => {
+      const { led, held } = view.counts.holdings(node.nodeId)
+      return {
+        nodeId: node.nodeId,
+        zone: node.zone,
+        address: node.address,
+        nodeEpoch: node.nodeEpoch,
+        status: statusOf(node),
+        shardsLed: led,
+        shardsHeld: held,
+        silentMs: BigInt(Math.max(0, Math.round(view.silentMs(node.nodeId)))),
+      }
+    })
 }

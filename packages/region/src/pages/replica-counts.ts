@@ -12,20 +12,18 @@ export interface ReplicaCounts {
   readonly replicasUp: number
 }
 
-/** Costs a few steps per page and node, because the facts of a page are cached. */
+/** Costs one step per page and one per node. */
 export function replicaCounts(
-  view: Pick<RegionView, 'pages' | 'nodeRecords'>,
+  view: Pick<RegionView, 'pages' | 'nodeRecords' | 'counts'>,
   ranges: Pick<OwnedRanges, 'get'>,
 ): ReplicaCounts {
-  const up = new Set(view.nodeRecords().flatMap(({ nodeId, status }) => (status === 'up' ? [nodeId] : [])))
   let [shards, leaderless, wanted, replicasUp] = [0, 0, 0, 0]
   for (const { page } of view.pages.values()) {
     if (page.role !== 'owner') continue
-    const facts = factsOf(page)
     shards += shardCount(page)
     wanted += shardCount(page) * replicasWanted(ranges, page)
-    leaderless += facts.leaderless
-    for (const [node, held] of facts.held) if (up.has(node)) replicasUp += held
+    leaderless += factsOf(page).leaderless
   }
+  for (const { nodeId, status } of view.nodeRecords()) if (status === 'up') replicasUp += view.counts.owned(nodeId)
   return { shards, leaderless, replicasWanted: wanted, replicasUp }
 }

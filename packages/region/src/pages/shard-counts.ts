@@ -1,9 +1,25 @@
 import { factsOf } from '@meridian/topology'
 import type { NodeId, NodeLoads, NodeRecord, Page } from '@meridian/topology'
 
+/** How many shards a node leads, in any of its lives, and holds. Those of ranges that the region only follows count too. */
+export interface NodeHoldings {
+  readonly led: number
+  readonly held: number
+}
+
+interface Counts {
+  held: number
+  /** Of `held`, those in pages that the region owns. */
+  owned: number
+  led: number
+  readonly ledByEpoch: Map<bigint, number>
+}
+
+const noCounts = (): Counts => ({ held: 0, owned: 0, led: 0, ledByEpoch: new Map() })
+
 /** How many shards each node holds and leads in a set of pages that changes. */
 export class ShardCounts {
-  readonly #nodes = new Map<NodeId, { replicas: number; readonly ledByEpoch: Map<bigint, number> }>()
+  readonly #nodes = new Map<NodeId, Counts>()
 
   constructor(pages: Iterable<Page> = []) {
     for (const page of pages) this.replace(undefined, page)
@@ -20,26 +36,38 @@ export class ShardCounts {
     return {
       get: (node) => {
         const counts = this.#nodes.get(node)
-        if (counts === undefined || counts.replicas === 0) return undefined
+        if (counts === undefined || counts.held === 0) return undefined
         const record = recordOf(node)
         const leaders = record?.status === 'up' ? counts.ledByEpoch.get(record.nodeEpoch) : 0
-        return { replicas: counts.replicas, leaders: leaders ?? 0 }
+        return { replicas: counts.held, leaders: leaders ?? 0 }
       },
     }
+  }
+
+  holdings(node: NodeId): NodeHoldings {
+    const { led = 0, held = 0 } = this.#nodes.get(node) ?? {}
+    return { led, held }
+  }
+
+  /** The replicas of the node in pages that the region owns. */
+  owned(node: NodeId): number {
+    return this.#nodes.get(node)?.owned ?? 0
   }
 
   #count(page: Page, sign: 1 | -1): void {
     const { held, leaders } = factsOf(page)
     for (const [node, shards] of held) {
-      const known = this.#nodes.get(node)
-      if (known === undefined) this.#nodes.set(node, { replicas: shards, ledByEpoch: new Map() })
-      else known.replicas += sign * shards
+      const counts = this.#nodes.getOrInsertComputed(node, noCounts)
+      counts.held += sign * shards
+      if (page.role === 'owner') counts.owned += sign * shards
     }
     for (const { nodeId, nodeEpoch, shards } of leaders) {
-      const led = this.#nodes.get(nodeId)?.ledByEpoch
-      const count = (led?.get(nodeEpoch) ?? 0) + sign * shards
-      if (count === 0) led?.delete(nodeEpoch)
-      else led?.set(nodeEpoch, count)
+      const counts = this.#nodes.getOrInsertComputed(nodeId, noCounts)
+      const led = counts.ledByEpoch
+      const count = (led.get(nodeEpoch) ?? 0) + sign * shards
+      counts.led += sign * shards
+      if (count === 0) led.delete(nodeEpoch)
+      else led.set(nodeEpoch, count)
     }
   }
 }

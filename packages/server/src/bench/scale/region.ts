@@ -108,6 +108,7 @@ export async function startLargeRegion(
   return {
     id: config.region,
     address: place.advertise,
+    metrics: place.metrics,
     nodes,
     regional,
     regionalEndpoints: config.regional.endpoints,

@@ -9,10 +9,15 @@ import type { LargeRegion } from './region.ts'
 const TICK_MS = 200
 const LOOKUPS_PER_TICK = 2000
 const TURN_MS_MAX = 10
+/** Five seconds. */
+const TICKS_PER_PROBE = 25
 /** Has no shards, so its changes are commits that concern no node. */
 const OTHER = keyspaceName('other')
 
-/** A router that looks up 10,000 keys a second. It also asks for ten changes a second: five hand-overs and five splits of ranges. */
+/**
+ * A router that looks up 10,000 keys a second. It also asks for ten changes a second: five hand-overs and five splits of ranges.
+ * As a monitor does, it reads the server's `/readyz` and `/metrics` in turn.
+ */
 export class Traffic implements AsyncDisposable {
   readonly client: MeridianClient
   #counts = { commitsMs: [] as number[], failed: 0, resyncs: 0 }
@@ -71,8 +76,17 @@ export class Traffic implements AsyncDisposable {
       this.#keep(split.then(() => this.#counts.commitsMs.push(performance.now() - sentMs)))
       if (found.ok)
         this.#keep(control.handOver(operationId(`lead-${tick}`), found.route.shardId, undefined, this.#region.id))
+      if (tick % TICKS_PER_PROBE === 0) this.#keep(this.#probe(tick % 2 === 0 ? 'readyz' : 'metrics'))
       await paused
     }
+  }
+
+  /** Nobody answers while the server restarts. */
+  async #probe(path: string): Promise<void> {
+    await fetch(`http://${this.#region.metrics}/${path}`).then(
+      (response) => response.bytes(),
+      () => {},
+    )
   }
 
   #keep(work: Promise<unknown>): void {
