@@ -13,6 +13,7 @@ import { etcdUsers, openEtcdStore } from '@meridian/store/etcd'
 import type { Release } from '@meridian/topology'
 import { openAuditFile } from './audit-files.ts'
 import { fsyncProbe } from './fsync-probe.ts'
+import { countBuffersAsHeap } from './heap.ts'
 import { fetchIssuerKeys } from './issuer-keys.ts'
 import { ServerMetrics } from './monitoring/server-metrics.ts'
 
@@ -34,6 +35,7 @@ export interface ServerProcessOptions {
 
 /** Starts a region server with the real clocks, etcd, NATS and gRPC. */
 export function startServerProcess(options: ServerProcessOptions): Promise<AsyncDisposable> {
+  countBuffersAsHeap()
   return startRegionServer({ ...options, ports: systemPorts(options) })
 }
 

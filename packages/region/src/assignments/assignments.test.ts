@@ -39,6 +39,15 @@ describe('assignments', () => {
     expect(updates.flatMap(({ shards }) => shards).at(-1)).toMatchObject({ shardId: '1.0', leader: 'b' })
   })
 
+  it('follow a large message with an empty one at once, so that the stream does not keep its records', async () => {
+    const { rig, updates } = await followed(
+      'b',
+      Array.from({ length: 99 }, (_, at) => String(100 + at)),
+    )
+    await using _ = rig
+    expect(updates.map(({ shards }) => shards.length)).toEqual([100, 0])
+  })
+
   it('open at 3,000 a second after a first burst', async () => {
     const { rig, server } = await followed('b')
     await using _ = rig

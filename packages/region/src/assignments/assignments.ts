@@ -36,6 +36,11 @@ const PROGRESS_MS_PER_NODE = 4
 const BURST_MS = 50
 /** Fixed cost of a message, counted in records. */
 const MESSAGE_COST = 8
+/**
+ * After more records than this, a message without any follows at once. Each generator on the way to the node keeps its last message
+ * until the next one. With 10,000 nodes, these were two thirds of the heap.
+ */
+const KEPT_RECORDS_MAX = 64
 
 /** One stream of a node. */
 interface Follower {
@@ -131,7 +136,7 @@ export class Assignments {
     const complete = shards === undefined
     const told = complete ? { changed: book.all(node), removed: [] } : book.changed(node, shards)
     changes.clear()
-    follower.isDue = false
+    follower.isDue = told.changed.length > KEPT_RECORDS_MAX
     follower.trace = undefined
     follower.toldMs = this.#clock.nowMs()
     if (this.#followers.delete(follower)) this.#followers.add(follower)

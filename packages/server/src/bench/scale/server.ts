@@ -8,6 +8,7 @@ import { startRegionServer } from '@meridian/region-server'
 import { decodeMessage, encodeMessage } from '@meridian/rpc'
 import type { Channel, Service, Transport } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
+import { countBuffersAsHeap } from '../../heap.ts'
 import { openLog } from '../../log.ts'
 import { PROTO_DIR } from '../../paths.ts'
 import { systemPorts } from '../../region-server.ts'
@@ -28,6 +29,7 @@ const config = await loadProcessConfig(file)
 const [place] = config.servers
 if (place === undefined) throw new Error('assertion: a region without a server')
 await privateFolder(dataDir)
+countBuffersAsHeap()
 
 const delay = monitorEventLoopDelay({ resolution: 2 })
 delay.enable()
