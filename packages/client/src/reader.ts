@@ -9,7 +9,7 @@ import type { ClientObserver } from './client-event.ts'
 import { Deadline } from './deadline.ts'
 import { noRoute } from './no-route.ts'
 import type { Reroutes } from './reroutes.ts'
-import { RETRY_BACKOFF, worthRetrying } from './retry.ts'
+import { backoffStep, RETRY_BACKOFF, worthRetrying } from './retry.ts'
 import type { Attempt, ShardCalls } from './shard-calls.ts'
 
 /** Rows per scan request. */
@@ -182,7 +182,10 @@ export class Reader {
         if (!worthRetrying(answer.code)) throw new MeridianError(last.code, last.message)
         if (deadline.passed) break
       }
-      const pauseMs = Math.min(backoffMs(RETRY_BACKOFF, vain, this.#random), deadline.remainingMs)
+      const pauseMs = Math.min(
+        backoffMs(RETRY_BACKOFF, backoffStep(last.code, vain), this.#random),
+        deadline.remainingMs,
+      )
       // A stale read does not depend on a token, so waiting for a newer token would not help.
       const tried = replicas.length > 0 ? [] : [{ keyspace, key, route: result.ok ? result.route : undefined }]
       const rerouted = await this.#reroutes.pause(tried, pauseMs, deadline.signal)

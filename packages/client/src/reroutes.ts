@@ -1,3 +1,4 @@
+import { LinkedAbort } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import type { Router } from '@meridian/router'
 import { compareTokens } from '@meridian/topology'
@@ -10,6 +11,8 @@ export interface Tried {
   /** The route that was used; undefined if there was none. */
   readonly route: { readonly start: Key; readonly token: Token } | undefined
 }
+
+const REROUTED = new Error('there is a new route')
 
 /** All callers that wait for a new route of one shard, or of one key without a shard. */
 interface Slot {
@@ -42,14 +45,14 @@ export class Reroutes implements Disposable {
    */
   async pause(tried: readonly Tried[], ms: number, signal: AbortSignal): Promise<boolean> {
     if (tried.some((each) => this.#isRerouted(each))) return true
-    const rerouted = new AbortController()
-    const wake = (): void => rerouted.abort()
+    using ended = new LinkedAbort(signal)
+    const wake = (): void => ended.abort(REROUTED)
     const ends = tried.map((each) => this.#enter(each, wake))
     try {
-      await this.#clock.sleep(ms, AbortSignal.any([signal, rerouted.signal]))
+      await this.#clock.sleep(ms, ended.signal)
       return false
     } catch {
-      return rerouted.signal.aborted
+      return ended.signal.reason === REROUTED
     } finally {
       for (const end of ends) end()
     }

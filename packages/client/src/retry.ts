@@ -6,6 +6,14 @@ import type { ErrorCode } from '@meridian/topology'
 /** Pause between attempts while the map or the leader is changing. */
 export const RETRY_BACKOFF = { delayMsMin: 20, delayMsMax: 1000 }
 
+/**
+ * The `attempt` to compute a pause from. A freeze ends with a new token, and a new route ends every pause. So a frozen shard gets the
+ * longest one: its nodes must finish the transfer, and further attempts would slow them down.
+ *
+ * @param vain attempts without a new route
+ */
+export const backoffStep = (code: ErrorCode, vain: number): number => (code === 'RANGE_FROZEN' ? Infinity : vain)
+
 /** How to react to a refusal, from the error table. */
 export function retryClass(code: ErrorCode): RetryClass {
   return ERROR_TABLE[code].retry

@@ -1,5 +1,5 @@
 import { ManualClock } from '@meridian/loop/testing'
-import { keyOfText } from '@meridian/topology'
+import { keyOfText, token } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import { ROUTE } from '../test/route.ts'
 import { Reroutes } from './reroutes.ts'
@@ -52,4 +52,39 @@ describe('a write that is refused until its deadline', () => {
       expect(patiencesMs.at(-1)).toBeLessThan(4 * ANSWER_MS)
     },
   )
+})
+
+it('a write to a frozen shard waits for the next route, and is sent as soon as that comes', async () => {
+  const clock = new ManualClock()
+  let [route, changed] = [ROUTE, () => {}]
+  const router = {
+    route: () => ({ ok: true, route }) as const,
+    subscribe: (listener: () => void) => ((changed = listener), () => {}),
+  }
+  const sentMs: number[] = []
+  const attempt: ShardCalls['attempt'] = () => {
+    sentMs.push(clock.nowMs())
+    return Promise.resolve({
+      ok: false,
+      code: route === ROUTE ? 'RANGE_FROZEN' : 'FORBIDDEN',
+      message: 'no',
+      unknown: false,
+    })
+  }
+  const writer = new Writer(
+    router,
+    { attempt },
+    new Reroutes(router, clock),
+    'c',
+    clock,
+    () => 0,
+    () => undefined,
+    () => {},
+  )
+  const written = writer.write(ROUTE.keyspace, [{ key: keyOfText('a'), value: Buffer.from('1') }])
+  await clock.advance(400)
+  route = { ...ROUTE, token: token(ROUTE.token.generation + 1n, 1) }
+  changed()
+  await written
+  expect(sentMs).toEqual([0, 400])
 })

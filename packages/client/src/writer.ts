@@ -9,7 +9,7 @@ import type { ClientObserver } from './client-event.ts'
 import { Deadline } from './deadline.ts'
 import { noRoute } from './no-route.ts'
 import type { Reroutes, Tried } from './reroutes.ts'
-import { answerablePauseMs, RETRY_BACKOFF, worthRetrying } from './retry.ts'
+import { answerablePauseMs, backoffStep, RETRY_BACKOFF, worthRetrying } from './retry.ts'
 import { Sessions } from './session.ts'
 import type { WriteIdentity } from './session.ts'
 import type { ShardCalls } from './shard-calls.ts'
@@ -136,7 +136,8 @@ export class Writer {
   }
 
   /** If an outcome is already unknown, only an answer can settle it. So the pauses then do not reserve time. */
-  #pauseMs(pending: readonly Pending[], attempt: number, remainingMs: number, answerMs: number): number | undefined {
+  #pauseMs(pending: readonly Pending[], vain: number, remainingMs: number, answerMs: number): number | undefined {
+    const attempt = pending.reduce((least, { code }) => Math.min(least, backoffStep(code, vain)), Infinity)
     if (pending.every(({ doubtful }) => !doubtful))
       return answerablePauseMs(attempt, remainingMs, answerMs, this.#random)
     return Math.min(backoffMs(RETRY_BACKOFF, attempt, this.#random), remainingMs)
