@@ -1,3 +1,4 @@
+import { LinkedAbort } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 
 /** A sleep that another part of the program can end early. If nobody waits, `interrupt` ends the next sleep. */
@@ -17,22 +18,7 @@ export class InterruptibleSleep {
 
   /** Resolves after `ms` or at `interrupt`. Rejects with the signal's reason. Only one caller may wait at a time. */
   async wait(ms: number, signal: AbortSignal): Promise<void> {
-    if (!this.#interrupted) {
-      const cut = new AbortController()
-      const interrupted = new Promise<void>((resolve) => {
-        this.#wake = resolve
-      })
-      const slept = this.#clock.sleep(ms, AbortSignal.any([signal, cut.signal])).catch((error: unknown) => {
-        // `interrupt` ended this sleep, so the error is expected.
-        if (!cut.signal.aborted) throw error
-      })
-      try {
-        await Promise.race([interrupted, slept])
-      } finally {
-        this.#wake = undefined
-        cut.abort()
-      }
-    }
+    if (!this.#interrupted) await this.during(signal, (cut) => this.#clock.sleep(ms, cut))
     this.#interrupted = false
     signal.throwIfAborted()
   }
@@ -43,10 +29,10 @@ export class InterruptibleSleep {
    */
   async during<T>(signal: AbortSignal, work: (cut: AbortSignal) => Promise<T>): Promise<T | undefined> {
     this.#interrupted = false
-    const cut = new AbortController()
+    using cut = new LinkedAbort(signal)
     this.#wake = () => cut.abort(new Error('interrupted'))
     try {
-      return await work(AbortSignal.any([signal, cut.signal]))
+      return await work(cut.signal)
     } catch (error) {
       signal.throwIfAborted()
       if (!cut.signal.aborted) throw error

@@ -1,3 +1,4 @@
+import { LinkedAbort } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import type { Router, RouteResult, StreamReport } from '@meridian/router'
 import {
@@ -72,7 +73,7 @@ export class Lookups {
     withinMs: number,
     signal: AbortSignal,
   ): Promise<RouteResult> {
-    const found = new AbortController()
+    using found = new LinkedAbort(signal)
     let result = this.route(keyspace, key)
     const isNewer = (): boolean => result.ok && compareTokens(result.route.token, after) > 0
     const unsubscribe = this.#router.subscribe(() => {
@@ -80,8 +81,7 @@ export class Lookups {
       if (isNewer()) found.abort()
     })
     try {
-      const enough = AbortSignal.any([found.signal, signal])
-      if (!isNewer()) await this.#clock.sleep(Math.min(withinMs, WAIT_MS_MAX), enough).catch(() => {})
+      if (!isNewer()) await this.#clock.sleep(Math.min(withinMs, WAIT_MS_MAX), found.signal).catch(() => {})
     } finally {
       unsubscribe()
     }

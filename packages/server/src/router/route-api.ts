@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { durationMs, jsonText } from '@meridian/cli'
+import { LinkedAbort } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { RouteChanges } from '@meridian/router'
 import type { Router, RouteResult } from '@meridian/router'
@@ -136,12 +137,13 @@ export class RouteApi {
         if (!response.write(`${jsonText(document, 'line')}\n`)) await once(response, 'drain', { signal: either })
       }
       while (!either.aborted) {
-        news = new AbortController()
+        using next = new LinkedAbort(either)
+        news = next
         // A stream ends when its reader loses the role.
         await this.#options.admit?.(response.req)
         for (const change of changes.next()) await write(intervalDocument(router.map, form, change))
         await write({ beacon: { ageMs: Math.round(Math.max(...router.reports().map(({ ageMs }) => ageMs))) } })
-        await clock.sleep(BEACON_EVERY_MS, AbortSignal.any([news.signal, either])).catch(() => {})
+        await clock.sleep(BEACON_EVERY_MS, next.signal).catch(() => {})
       }
     } catch (error) {
       if (!either.aborted) throw error
