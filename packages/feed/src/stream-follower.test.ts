@@ -71,6 +71,22 @@ describe('StreamFollower', () => {
     expect(follower.ageMs()).toBeLessThan(4_000)
   })
 
+  it.each([
+    [false, 3],
+    [true, 0],
+  ])('with isChecked %s, checks %i records of a snapshot', async (isChecked, expected) => {
+    const [time, history] = [clock(), historyOf(3)]
+    let checked = 0
+    await using follower = followerOf({
+      clock: time,
+      source: { fetch: () => Promise.resolve({ ...history.snapshotAt(), isChecked }) },
+      onRecord: () => (checked += 1),
+    })
+    await time.advance(SUBSCRIBE_WAIT_MS)
+    await follower.synced
+    expect([follower.position, checked]).toEqual([history.head, expected])
+  })
+
   it('does not count a pause of its own process as silence of the bus', async () => {
     const time = clock()
     let stalledMs = 0

@@ -6,7 +6,7 @@ export type { Encoder } from './encode.ts'
 export { ERROR_TABLE, errorOfStatus } from './error-table.ts'
 export type { ErrorRow, RetryClass } from './error-table.ts'
 export { decodeErrorDetails, encodeErrorDetails } from './error-details.ts'
-export { REASON_CHARS_MAX } from './limits.ts'
+export { CONFIRM_RANGES_MAX, REASON_CHARS_MAX } from './limits.ts'
 export {
   fromWirePosition,
   fromWireRange,

@@ -1,5 +1,6 @@
 import { backoffMs, LoopScope, tracedFrom, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger, SpanFacts } from '@meridian/loop'
+import { CONFIRM_RANGES_MAX } from '@meridian/protocol'
 import type { ConfirmRangesRequest, ConfirmRangesResponse, WatchAssignmentsResponse } from '@meridian/protocol'
 import { generation, isMeridianError, MeridianError, nodeEpoch, rangeId } from '@meridian/topology'
 import type { NodeEpoch, NodeId, NodeLabels, Release, ZoneId } from '@meridian/topology'
@@ -309,7 +310,7 @@ export class Membership {
   }
 
   #ledRanges(): ConfirmRangesRequest['ranges'] {
-    const pairs = this.#options.ledPairs().slice(0, NODE_LIMITS.confirmPairsMax)
+    const pairs = this.#options.ledPairs().slice(0, CONFIRM_RANGES_MAX)
     return pairs.map((pair) => ({ rangeId: pair.rangeId, generation: pair.generation, remainingMs: 0 }))
   }
 

@@ -131,6 +131,4 @@ export const NODE_LIMITS = {
   releaseMs: 5_000,
   /** Limit for shards with a log on one node. */
   shardsMax: 16_384,
-  /** Limit for pairs in one request to confirm the region lease. */
-  confirmPairsMax: 16_384,
 } as const

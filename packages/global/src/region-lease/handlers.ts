@@ -1,10 +1,8 @@
+import { CONFIRM_RANGES_MAX } from '@meridian/protocol'
 import type { NodeServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import { generation, MeridianError, rangeId } from '@meridian/topology'
 import type { RegionAgent } from './region-agent.ts'
-
-/** Most ranges in one request. A data node asks for no more. */
-const RANGES_MAX = 16_384
 
 export interface ConfirmationParts {
   readonly agent: Pick<RegionAgent, 'confirm'>
@@ -15,8 +13,8 @@ export function confirmationHandlers(
 ): Pick<HandlersOf<typeof NodeServiceDefinition>, 'confirmRanges'> {
   return {
     confirmRanges: (request) => {
-      if (request.ranges.length > RANGES_MAX)
-        throw new MeridianError('REQUEST_TOO_LARGE', `at most ${RANGES_MAX} ranges in one question`)
+      if (request.ranges.length > CONFIRM_RANGES_MAX)
+        throw new MeridianError('REQUEST_TOO_LARGE', `at most ${CONFIRM_RANGES_MAX} ranges in one question`)
       const asked = request.ranges.map((pair) => ({
         rangeId: rangeId(pair.rangeId),
         generation: generation(pair.generation),
