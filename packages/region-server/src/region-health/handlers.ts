@@ -105,7 +105,7 @@ function ownRegion(
       ({ rangeId, generation }) => (regionView.pages.get(rangeId)?.page.generation ?? 0n) < generation,
     ),
     hasController: (controller.controllerAddress ?? '') !== '',
-    nodesUp: regionView.nodes.size - nodesDown - nodesGone,
+    nodesUp: regionView.nodeRecords().length - nodesDown - nodesGone,
     nodesDown,
     missing: missingReplicas(regionView, ranges, progress),
     shardsLeaderless: replicaCounts(regionView, ranges).leaderless,
