@@ -14,6 +14,8 @@ import type { LargeRegion } from './region.ts'
 import { Traffic } from './traffic.ts'
 
 const STEP_MS_MAX = 180_000
+/** About as long as a storm. */
+const FLOOR_MS = 2000
 
 export interface ScaleOptions {
   readonly json?: boolean
@@ -130,6 +132,7 @@ async function* steps(
   const zone = nodes.filter((node) => node.zone === ZONES[0])
   yield await step('a node dies', () => kill(zone.slice(0, 1)))
   const half = nodes.slice(nodes.length / 2)
+  const [, floorMs] = await commitP99During(region.regionalEndpoints, () => systemClock.sleep(FLOOR_MS, signal))
   const [storm, stormMs] = await commitP99During(region.regionalEndpoints, async () => {
     // The start of the probe is not a part of the step.
     await region.figures()
@@ -175,6 +178,6 @@ async function* steps(
   const [, putsMs] = await commitP99During(region.regionalEndpoints, () => Promise.allSettled(half.map(heartbeat)))
   const what = `other commits while ${half.length.toLocaleString('en')} nodes reconnect, p99`
   yield speedLine(what, 'ms', stormMs, { better: 25 }, ['heartbeat as a put', putsMs])
-  yield speedLine(what, 'ms', stormMs, { most: 8 })
+  yield speedLine(what, 'ms', stormMs, { most: 8 }, ['floor, without the storm', floorMs])
   yield speedLine('live nodes that were declared dead', 'nodes', expired, { most: 0 })
 }
