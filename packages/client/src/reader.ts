@@ -1,4 +1,3 @@
-import { backoffMs } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { fromWireToken } from '@meridian/protocol'
 import type { ReadResults, ScanResults } from '@meridian/protocol'
@@ -9,7 +8,7 @@ import type { ClientObserver } from './client-event.ts'
 import { Deadline } from './deadline.ts'
 import { noRoute } from './no-route.ts'
 import type { Reroutes } from './reroutes.ts'
-import { backoffStep, RETRY_BACKOFF, worthRetrying } from './retry.ts'
+import { retryPauseMs, worthRetrying } from './retry.ts'
 import type { Attempt, ShardCalls } from './shard-calls.ts'
 
 /** Rows per scan request. */
@@ -182,10 +181,7 @@ export class Reader {
         if (!worthRetrying(answer.code)) throw new MeridianError(last.code, last.message)
         if (deadline.passed) break
       }
-      const pauseMs = Math.min(
-        backoffMs(RETRY_BACKOFF, backoffStep(last.code, vain), this.#random),
-        deadline.remainingMs,
-      )
+      const pauseMs = retryPauseMs(last.code === 'RANGE_FROZEN', vain, deadline.remainingMs, this.#random)
       // A stale read does not depend on a token, so waiting for a newer token would not help.
       const tried = replicas.length > 0 ? [] : [{ keyspace, key, route: result.ok ? result.route : undefined }]
       const rerouted = await this.#reroutes.pause(tried, pauseMs, deadline.signal)

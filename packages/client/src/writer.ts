@@ -1,4 +1,3 @@
-import { backoffMs } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { fromWireToken } from '@meridian/protocol'
 import type { Item, WriteResults } from '@meridian/protocol'
@@ -9,7 +8,7 @@ import type { ClientObserver } from './client-event.ts'
 import { Deadline } from './deadline.ts'
 import { noRoute } from './no-route.ts'
 import type { Reroutes, Tried } from './reroutes.ts'
-import { answerablePauseMs, backoffStep, RETRY_BACKOFF, worthRetrying } from './retry.ts'
+import { answerablePauseMs, retryPauseMs, worthRetrying } from './retry.ts'
 import { Sessions } from './session.ts'
 import type { WriteIdentity } from './session.ts'
 import type { ShardCalls } from './shard-calls.ts'
@@ -137,10 +136,9 @@ export class Writer {
 
   /** If an outcome is already unknown, only an answer can settle it. So the pauses then do not reserve time. */
   #pauseMs(pending: readonly Pending[], vain: number, remainingMs: number, answerMs: number): number | undefined {
-    const attempt = pending.reduce((least, { code }) => Math.min(least, backoffStep(code, vain)), Infinity)
-    if (pending.every(({ doubtful }) => !doubtful))
-      return answerablePauseMs(attempt, remainingMs, answerMs, this.#random)
-    return Math.min(backoffMs(RETRY_BACKOFF, attempt, this.#random), remainingMs)
+    const isFrozen = pending.every(({ code }) => code === 'RANGE_FROZEN')
+    const pauseMs = retryPauseMs(isFrozen, vain, remainingMs, this.#random)
+    return pending.some(({ doubtful }) => doubtful) ? pauseMs : answerablePauseMs(pauseMs, remainingMs, answerMs)
   }
 
   /**
