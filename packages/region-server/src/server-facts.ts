@@ -1,5 +1,5 @@
 import type { GlobalView } from '@meridian/global'
-import { nodesByStatus, replicaCounts } from '@meridian/region'
+import { nodesByStatus, replicaCounts, replicasUp } from '@meridian/region'
 import type { RegionView, ReplicaCounts } from '@meridian/region'
 import type { StreamReport } from '@meridian/router'
 import type { RttRow } from '@meridian/tax'
@@ -27,7 +27,7 @@ export interface ServerFacts {
   readonly nodes: ReadonlyMap<string, number>
   /** Silent nodes that the controller does not give up yet. 0 if another server is the controller. */
   readonly nodesHeldBack: number
-  readonly replicas: ReplicaCounts
+  readonly replicas: ReplicaCounts & { readonly replicasUp: number }
   readonly operations: readonly OperationCount[]
   readonly feeds: readonly FeedSight[]
   readonly followers: number
@@ -70,7 +70,10 @@ export function serverFacts(server: ServerParts): ServerFacts {
     stores: server.stores(),
     nodes: nodesByStatus(regionView),
     nodesHeldBack: server.controller.health()?.brake?.silent.length ?? 0,
-    replicas: replicaCounts(regionView, { get: (id) => globalView.range(id) }),
+    replicas: {
+      ...replicaCounts(regionView, { get: (id) => globalView.range(id) }),
+      replicasUp: replicasUp(regionView),
+    },
     operations: recentOperations(globalView, regionView, wallMs()),
     feeds: feedSights(server.reports(), followers),
     followers: followers.length,

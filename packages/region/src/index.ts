@@ -19,7 +19,7 @@ export type { ReplicaPositions, ShardPosition } from './replica-move/replica-pos
 export { planPages } from './pages/page-plan.ts'
 export { loadOf } from './pages/page-world.ts'
 export { shardsStopped } from './pages/shards-stopped.ts'
-export { replicaCounts } from './pages/replica-counts.ts'
+export { replicaCounts, replicasUp } from './pages/replica-counts.ts'
 export type { ReplicaCounts } from './pages/replica-counts.ts'
 export { REGION_TIMING } from './region-timing.ts'
 export type { RegionTiming } from './region-timing.ts'

@@ -8,22 +8,23 @@ export interface ReplicaCounts {
   readonly shards: number
   readonly leaderless: number
   readonly replicasWanted: number
-  /** Replicas on nodes that are up. */
-  readonly replicasUp: number
 }
 
-/** Costs one step per page and one per node. */
-export function replicaCounts(
-  view: Pick<RegionView, 'pages' | 'nodeRecords' | 'counts'>,
-  ranges: Pick<OwnedRanges, 'get'>,
-): ReplicaCounts {
-  let [shards, leaderless, wanted, replicasUp] = [0, 0, 0, 0]
+/** Costs one step per page. */
+export function replicaCounts(view: Pick<RegionView, 'pages'>, ranges: Pick<OwnedRanges, 'get'>): ReplicaCounts {
+  let [shards, leaderless, wanted] = [0, 0, 0]
   for (const { page } of view.pages.values()) {
     if (page.role !== 'owner') continue
     shards += shardCount(page)
     wanted += shardCount(page) * replicasWanted(ranges, page)
     leaderless += factsOf(page).leaderless
   }
-  for (const { nodeId, status } of view.nodeRecords()) if (status === 'up') replicasUp += view.counts.owned(nodeId)
-  return { shards, leaderless, replicasWanted: wanted, replicasUp }
+  return { shards, leaderless, replicasWanted: wanted }
+}
+
+/** The replicas of those shards that are on nodes that are up. Costs one step per node. */
+export function replicasUp(view: Pick<RegionView, 'nodeRecords' | 'counts'>): number {
+  let replicas = 0
+  for (const { nodeId, status } of view.nodeRecords()) if (status === 'up') replicas += view.counts.owned(nodeId)
+  return replicas
 }

@@ -11,11 +11,10 @@ interface Counts {
   held: number
   /** Of `held`, those in pages that the region owns. */
   owned: number
-  led: number
   readonly ledByEpoch: Map<bigint, number>
 }
 
-const noCounts = (): Counts => ({ held: 0, owned: 0, led: 0, ledByEpoch: new Map() })
+const noCounts = (): Counts => ({ held: 0, owned: 0, ledByEpoch: new Map() })
 
 /** How many shards each node holds and leads in a set of pages that changes. */
 export class ShardCounts {
@@ -45,8 +44,8 @@ export class ShardCounts {
   }
 
   holdings(node: NodeId): NodeHoldings {
-    const { led = 0, held = 0 } = this.#nodes.get(node) ?? {}
-    return { led, held }
+    const { held, ledByEpoch } = this.#nodes.get(node) ?? noCounts()
+    return { led: ledByEpoch.values().reduce((sum, shards) => sum + shards, 0), held }
   }
 
   /** The replicas of the node in pages that the region owns. */
@@ -62,10 +61,8 @@ export class ShardCounts {
       if (page.role === 'owner') counts.owned += sign * shards
     }
     for (const { nodeId, nodeEpoch, shards } of leaders) {
-      const counts = this.#nodes.getOrInsertComputed(nodeId, noCounts)
-      const led = counts.ledByEpoch
+      const led = this.#nodes.getOrInsertComputed(nodeId, noCounts).ledByEpoch
       const count = (led.get(nodeEpoch) ?? 0) + sign * shards
-      counts.led += sign * shards
       if (count === 0) led.delete(nodeEpoch)
       else led.set(nodeEpoch, count)
     }
