@@ -206,14 +206,17 @@ function shardsOf({ json }: MapSample): ShardObject[] {
 const copied = (records: ReadonlyMap<string, Uint8Array>): ReadonlyMap<string, Uint8Array> =>
   new Map([...records].map(([key, value]) => [key, Uint8Array.from(value)]))
 
-/** Each look-up waits for the answer of the one before it. All queries take their turn. */
+/**
+ * Each look-up waits for the answer of the one before it. The queries are random, and are read in their order in memory: otherwise
+ * each look-up would first wait for its key.
+ */
 function lookupNs({ queries, shards }: MapSample, lookup: (key: Key) => number, count = queries.length): number {
   // Always 0, but the compiler does not know it.
   const share = shards < 0 ? 1 : 0
   const us = tookUs(() => {
     let at = 0
     for (let left = count; left > 0; left -= 1)
-      at = (at + 40_503 + share * lookup(queries[at] ?? EMPTY_KEY)) % queries.length
+      at = (at + 1 + share * lookup(queries[at] ?? EMPTY_KEY)) % queries.length
     return at
   })
   return (us * 1000) / count

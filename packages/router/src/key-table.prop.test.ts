@@ -1,8 +1,9 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { EMPTY_KEY, keyOfBytes, keyOfText } from '@meridian/topology'
+import { EMPTY_KEY, KEY_BYTES_MAX, keyOfBytes, keyOfText } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
-import { KeyTable, want } from './key-table.ts'
+import { KeyTable } from './key-table.ts'
+import { want } from './wanted-key.ts'
 
 const anyKey = fc.uint8Array({ maxLength: 40 }).map(keyOfBytes)
 
@@ -17,6 +18,15 @@ test.each([
   [
     'long keys that differ late',
     fc.tuple(similar(2), similar(3), similar(2)).map((parts) => parts.join('/0123456789/') as Key),
+  ],
+  [
+    'keys that differ by zeros at their end',
+    fc.tuple(similar(2), fc.nat(20)).map(([key, zeros]) => (key + '\0'.repeat(zeros)) as Key),
+  ],
+  ['the longest keys', similar(6).map((key) => ('x'.repeat(KEY_BYTES_MAX - 7) + key) as Key)],
+  [
+    'many keys in few buckets',
+    fc.tuple(fc.constantFrom('\0', 'a', 'a', 'a', '\u00ff'), fc.nat(999)).map((parts) => parts.join('') as Key),
   ],
   ['hashes', fc.uint8Array({ minLength: 8, maxLength: 8 }).map(keyOfBytes)],
 ])('finds the same place as a comparison with every key: %s', (_, anyOf) => {

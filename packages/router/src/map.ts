@@ -103,10 +103,11 @@ export class RouteMap {
   }
 
   #joinedRanges(keyspace: KeyspaceName): JoinedRanges {
-    const ranges = this.global.ranges.list(keyspace)
     const known = this.#joined.get(keyspace)
-    if (known?.ranges === ranges) return known
-    const joined = new JoinedRanges(ranges, this.#regionOf)
+    if (known?.seenIn === this.global.ranges) return known
+    const ranges = this.global.ranges.list(keyspace)
+    const joined = known?.ranges === ranges ? known : new JoinedRanges(ranges, this.#regionOf)
+    joined.seenIn = this.global.ranges
     if (ranges.length === 0) this.#joined.delete(keyspace)
     else this.#joined.set(keyspace, joined)
     return joined
