@@ -53,7 +53,7 @@ export function sightOf(region: RegionId, change: Partial<RegionSight> = {}): Re
     record: { term: 1n, counter: 40n, status: 'live', leaseMs: 9000 },
     verdict: 'renewing',
     stillMs: 700,
-    objection: undefined,
+    provenVerdict: change.verdict ?? 'renewing',
     ...change,
   }
 }

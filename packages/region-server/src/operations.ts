@@ -78,8 +78,8 @@ export function composeOperations(sources: OperationSources): Operations {
   })
   const objection = (target: RegionId): string | undefined => {
     if (view.drained.has(target)) return 'is drained'
-    const sight = authority.regions().find((each) => each.region === target)
-    return sight === undefined || sight.verdict === 'renewing' ? undefined : `has a lease that is ${sight.verdict}`
+    const verdict = authority.regions().find((each) => each.region === target)?.provenVerdict
+    return verdict === undefined || verdict === 'renewing' ? undefined : `has a lease that is ${verdict}`
   }
   const loads = new RangeLoads({
     ranges: () => view.ranges.list(),

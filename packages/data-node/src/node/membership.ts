@@ -1,4 +1,4 @@
-import { backoffMs, LoopScope, tracedFrom, withTimeLimit } from '@meridian/loop'
+import { backoffMs, InterruptibleSleep, LoopScope, tracedFrom, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger, SpanFacts } from '@meridian/loop'
 import { CONFIRM_RANGES_MAX } from '@meridian/protocol'
 import type { ConfirmRangesRequest, ConfirmRangesResponse, WatchAssignmentsResponse } from '@meridian/protocol'
@@ -7,7 +7,6 @@ import type { NodeEpoch, NodeId, NodeLabels, Release, ZoneId } from '@meridian/t
 import type { ClockGuardLoop } from '@meridian/hlc'
 import type { LeaseClock, RangeGeneration, RegionLeases } from '../fence/lease-clock.ts'
 import type { NodeIdentity } from '../storage/node-storage.ts'
-import { InterruptibleSleep } from './interruptible-sleep.ts'
 import type { LagMeter } from './lag-meter.ts'
 import { NODE_LIMITS } from './node-config.ts'
 import { awaitedBy } from './region-api.ts'

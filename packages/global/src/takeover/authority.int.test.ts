@@ -71,10 +71,10 @@ it('on etcd the failover controller takes over from a silent region, not after a
   const candidate = { role: AUTHORITY_ROLE, value: 'a:1', ttlMs: 3000, clock, log, signal, random }
   scope.start('authority', () => coordinate(store, candidate, [(...leading) => authority.lead(...leading)]))
   await until('elected', () => authority.isElected)
-  await until(
-    'every region renews',
-    () => authority.regions().filter(({ objection }) => objection === undefined).length === 3,
-  )
+  const counters = () => authority.regions().map(({ record }) => record.counter)
+  await until('every region has a lease', () => counters().length === 3)
+  const first = counters()
+  await until('every region renews', () => counters().every((counter, at) => counter !== first[at]))
   const owned = (region: string) => view.ranges.list(CITIES).filter(({ owner }) => owner === region).length
   const diagnose = () =>
     JSON.stringify({ regions: authority.regions(), journal: [...view.journal.values()] }, (_, value: unknown) =>

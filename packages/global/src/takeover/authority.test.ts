@@ -219,6 +219,7 @@ describe('the failover controller', () => {
     const caughtUp = authority.catchUp(signal).then(verdicts)
     await w.clock.advance(6000)
     expect(verdicts()).toEqual(['late', 'late', 'late'])
+    expect(authority.regions().map(({ provenVerdict }) => provenVerdict)).toEqual(['renewing', 'renewing', 'renewing'])
     store.faults.heal()
     await w.clock.advance(1000)
     expect(await caughtUp).toEqual(['renewing', 'renewing', 'renewing'])

@@ -1,4 +1,4 @@
-import { aborted, LinkedAbort, LoopScope, unlessAborted } from '@meridian/loop'
+import { aborted, InterruptibleSleep, LoopScope, unlessAborted } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import { guardedTxn } from '@meridian/store'
 import type { Leadership, Operation, Store } from '@meridian/store'
@@ -17,7 +17,7 @@ import type { LeaseLook, RegionVerdict } from './lease-watch.ts'
 import { secondRegion } from './second-region.ts'
 import type { AskAboutSilence } from './second-region.ts'
 import { takeBatches } from './take-batches.ts'
-import { forecastLoss, initialTakeover, objectionTo, step } from './takeover-core.ts'
+import { forecastLoss, initialTakeover, step } from './takeover-core.ts'
 import type {
   LossForecast,
   TakeoverEffect,
@@ -82,8 +82,11 @@ export interface RegionSight {
   readonly verdict: RegionVerdict
   /** Time since its lease last changed or the wait last started over, ms. */
   readonly stillMs: number
-  /** Why it gets no ranges. Undefined: it may get some. */
-  readonly objection: string | undefined
+  /**
+   * The verdict when G last answered. While G elects a leader, nobody can renew, so only this one tells whether the region itself
+   * is silent.
+   */
+  readonly provenVerdict: RegionVerdict
 }
 
 /**
@@ -94,7 +97,9 @@ export class Authority {
   readonly #options: AuthorityOptions
   #state: TakeoverState
   #acting: { readonly leadership: Leadership; readonly scope: LoopScope } | undefined
-  #wake: (() => void) | undefined
+  readonly #pause: InterruptibleSleep
+  /** When G last answered a look. */
+  #lookedMs = 0
   #nextLook = Promise.withResolvers<void>()
   readonly #forcedTerms = new Set<string>()
   readonly #moved = new Map<string, number>()
@@ -102,6 +107,7 @@ export class Authority {
   constructor(options: AuthorityOptions) {
     this.#options = options
     this.#state = initialTakeover(options.timing)
+    this.#pause = new InterruptibleSleep(options.clock)
   }
 
   get isElected(): boolean {
@@ -110,14 +116,13 @@ export class Authority {
 
   /** Every region with a lease, as of the last look. */
   regions(): readonly RegionSight[] {
-    const { clock, view } = this.#options
-    const nowMs = clock.nowMs()
+    const nowMs = this.#options.clock.nowMs()
     return [...this.#state.watches].map(([region, watch]) => ({
       region,
       record: watch.record,
       verdict: verdictOf(watch, nowMs),
       stillMs: Math.floor(nowMs - watch.sinceMs),
-      objection: objectionTo(this.#state, region, view.drained, nowMs),
+      provenVerdict: verdictOf(watch, this.#lookedMs),
     }))
   }
 
@@ -126,7 +131,7 @@ export class Authority {
    * The next look starts the waits over.
    */
   async catchUp(signal: AbortSignal): Promise<void> {
-    this.#wake?.()
+    this.#pause.interrupt()
     await unlessAborted(this.#nextLook.promise, signal)
   }
 
@@ -140,7 +145,7 @@ export class Authority {
     await using scope = new LoopScope(this.#options.log, () => void leadership.resign())
     this.#acting = { leadership, scope }
     this.#dispatch({ kind: 'elected' })
-    this.#wake?.()
+    this.#pause.interrupt()
     await aborted(signal)
     this.#acting = undefined
     this.#dispatch({ kind: 'deposed' })
@@ -153,9 +158,10 @@ export class Authority {
     while (!signal.aborted) {
       try {
         const look = await lookAtLeases(store, signal)
+        this.#lookedMs = clock.nowMs()
         this.#dispatch({
           kind: 'observed',
-          nowMs: clock.nowMs(),
+          nowMs: this.#lookedMs,
           wallMs: wallMs(),
           ...look,
           world: this.#world(look.leases),
@@ -172,7 +178,7 @@ export class Authority {
         this.#dispatch({ kind: 'troubled' })
       }
       // Other servers look only as often as their wait needs.
-      await this.#rest(this.isElected ? lookEveryMs : 2 * lookEveryMs, signal)
+      await this.#pause.wait(this.isElected ? lookEveryMs : 2 * lookEveryMs, signal).catch(() => {})
     }
   }
 
@@ -189,13 +195,6 @@ export class Authority {
       standbyFacts,
       importance,
     }
-  }
-
-  async #rest(ms: number, signal: AbortSignal): Promise<void> {
-    using woken = new LinkedAbort(signal)
-    this.#wake = () => woken.abort()
-    await this.#options.clock.sleep(ms, woken.signal).catch(() => {})
-    this.#wake = undefined
   }
 
   #dispatch(event: TakeoverEvent): void {
@@ -288,7 +287,7 @@ export class Authority {
         }
         log.warn({ region, term, note }, 'authority of a silent region taken')
         this.#committed(effect)
-        this.#wake?.()
+        this.#pause.interrupt()
         return outcome.revision
       }
       case 'take': {
@@ -306,7 +305,7 @@ export class Authority {
         })
         this.#moved.set(takeoverKey(region, term), before + moved)
         log.warn({ region, term, moved, left: effect.left, plan: effect.plan }, 'ranges of a silent region taken')
-        this.#wake?.()
+        this.#pause.interrupt()
         return revision
       }
       case 'tell': {

@@ -348,7 +348,7 @@ function brakeOf({ watches }: TakeoverState, removed: ReadonlySet<RegionId>, now
 }
 
 /** Why a region may not get ranges, or undefined. */
-export function objectionTo(
+function objectionTo(
   state: TakeoverState,
   region: RegionId,
   drained: ReadonlySet<RegionId>,

@@ -1,7 +1,17 @@
 import type { PlanTransfersRequest, TransferRangeRequest } from '@meridian/protocol'
 import { keyOfText, operationId, rangeId } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
-import { AP, call, CITIES, EU, openOperationRig, takeoverEntry, transferEntry, US } from '../../test/operation-rig.ts'
+import {
+  AP,
+  call,
+  CITIES,
+  EU,
+  openOperationRig,
+  sightOf,
+  takeoverEntry,
+  transferEntry,
+  US,
+} from '../../test/operation-rig.ts'
 import { journalHandlers } from '../journal/handlers.ts'
 import { transferHandlers } from './handlers.ts'
 
@@ -88,6 +98,17 @@ describe('the plan of transfers', () => {
         writesPerS: 200,
       },
     ])
+  })
+
+  it.each([
+    ['a late target is an obstacle', 'late', [expect.stringContaining('eu is late')]],
+    ['a time without a leader of G is none', 'renewing', []],
+  ] as const)('%s', async (_, provenVerdict, obstacles) => {
+    await using opened = await rig()
+    await opened.cities('FR')
+    opened.sights.set(EU, sightOf(EU, { verdict: 'late', provenVerdict, stillMs: 6000 }))
+    const asked = query({ keyspace: 'cities', key: Buffer.from('FR/1'), target: 'eu' })
+    expect(await opened.handlers.planTransfers(asked, call)).toMatchObject({ transfers: [{ obstacles }] })
   })
 
   it('lists all ranges of a region, and all ranges that a return would move back', async () => {

@@ -108,7 +108,7 @@ export function planWorldOf(server: PlanParts): PlanWorld {
 
 function illnessOf(sight: RegionSight | undefined): string | undefined {
   if (sight === undefined) return 'has no lease'
-  const { record, verdict, stillMs } = sight
+  const { record, provenVerdict: verdict, stillMs } = sight
   if (record.status !== 'live') return `is ${record.status}`
   if (verdict === 'renewing') return undefined
   return `is ${verdict}: it has not renewed its lease for ${formatMs(stillMs)}`

@@ -1,4 +1,4 @@
-import { aborted, LinkedAbort, LoopScope, withTimeLimit } from '@meridian/loop'
+import { aborted, InterruptibleSleep, LoopScope, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import type { Leadership, Store } from '@meridian/store'
 import { isMeridianError } from '@meridian/topology'
@@ -163,9 +163,8 @@ class Transfer {
   readonly #listen: (bell: () => void) => () => void
   readonly #timing: TransferTiming
   #state: TransferState
-  /** Something changed since the last look. */
-  #changed = false
-  #wake: (() => void) | undefined
+  /** Lasts until something changes, but at most until it is time to ask again. */
+  readonly #pause: InterruptibleSleep
   readonly #askedMs = new Map<string, number>()
   readonly #asking = new Set<string>()
 
@@ -179,6 +178,7 @@ class Transfer {
     this.#operation = entry.operation
     this.#mandate = mandate
     this.#listen = listen
+    this.#pause = new InterruptibleSleep(options.clock)
     this.#timing = options.timing ?? TRANSFER_TIMING
     this.#state = initialTransfer(entry, options.clock.nowMs(), this.#timing)
   }
@@ -189,7 +189,7 @@ class Transfer {
     await using scope = new LoopScope(log)
     const ended = AbortSignal.any([signal, scope.signal])
     using stack = new DisposableStack()
-    stack.defer(this.#listen(() => this.#ring()))
+    stack.defer(this.#listen(() => this.#pause.interrupt()))
     while (!signal.aborted) {
       const stored = storedTransfer(view, this.#operation)
       if (stored === undefined || !covers(stored.entry)) return
@@ -201,12 +201,11 @@ class Transfer {
         target: ports.page(entry.rangeId, entry.target),
         objection: objection(entry.target),
       }
-      this.#changed = false
       const effects = this.#tell({ kind: 'observed', nowMs: clock.nowMs(), facts })
       const command = effects.find((effect) => effect.kind === 'command')
       for (const effect of effects) if (effect.kind !== 'command') this.#ask(effect, scope, ended)
       if (command === undefined || (leadership === undefined && command.command !== 'commit')) {
-        await this.#rest(signal)
+        await this.#pause.wait(this.#everyMs, signal).catch(() => {})
         this.#tell({ kind: 'settled' })
         continue
       }
@@ -262,23 +261,9 @@ class Transfer {
         if (!signal.aborted) log.debug({ err: error, node: effect.node }, 'a node did not answer')
       } finally {
         this.#asking.delete(key)
-        this.#ring()
+        this.#pause.interrupt()
       }
     })
-  }
-
-  #ring(): void {
-    this.#changed = true
-    this.#wake?.()
-  }
-
-  /** Waits until something changes, but at most until it is time to ask again. */
-  async #rest(signal: AbortSignal): Promise<void> {
-    if (this.#changed) return
-    using woken = new LinkedAbort(signal)
-    this.#wake = () => woken.abort()
-    await this.#options.clock.sleep(this.#everyMs, woken.signal).catch(() => {})
-    this.#wake = undefined
   }
 }
 

@@ -1,5 +1,5 @@
-import { LinkedAbort } from '@meridian/loop'
-import type { Clock } from '@meridian/loop'
+import type { Clock } from './clock.ts'
+import { LinkedAbort } from './linked-abort.ts'
 
 /** A sleep that another part of the program can end early. If nobody waits, `interrupt` ends the next sleep. */
 export class InterruptibleSleep {

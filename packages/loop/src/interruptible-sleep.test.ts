@@ -1,6 +1,6 @@
-import { ManualClock } from '@meridian/loop/testing'
 import { describe, expect, it } from 'vitest'
 import { InterruptibleSleep } from './interruptible-sleep.ts'
+import { ManualClock } from './testing.ts'
 
 const never = new AbortController().signal
 
