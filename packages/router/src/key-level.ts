@@ -53,8 +53,7 @@ export function lastAtOrBelow(words: Int32Array, begin: number, size: number, fi
       else at = middle
     }
   }
-  // It counts instead of stopping early: the processor would guess the stop wrong.
-  for (let next = at + ENTRY; next <= last; next += ENTRY) at += ENTRY * Number((words[next] ?? 0) <= first)
+  while (at < last && (words[at + ENTRY] ?? 0) <= first) at += ENTRY
   return at
 }
 
