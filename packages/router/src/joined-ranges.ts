@@ -1,5 +1,5 @@
 import { EMPTY_KEY, lastAtOrBelow } from '@meridian/topology'
-import type { Key, RangeDescriptor, RangeMap, RegionId } from '@meridian/topology'
+import type { Key, RangeDescriptor, RegionId } from '@meridian/topology'
 import { KEYS_MAX } from './key-level.ts'
 import { KeyTable } from './key-table.ts'
 import type { RegionMap } from './region-map.ts'
@@ -9,8 +9,6 @@ import { want } from './wanted-key.ts'
 /** The ranges of a keyspace, each joined with its page at the first look-up that needs it. */
 export class JoinedRanges {
   readonly ranges: readonly RangeDescriptor[]
-  /** The last map that is known to have these ranges. */
-  seenIn: RangeMap | undefined
   readonly #pages: (IndexedPage | undefined)[]
   readonly #regionOf: (region: RegionId) => RegionMap
   #table: KeyTable | undefined

@@ -11,8 +11,8 @@
  *   their end have one entry, that of the last.
  * - The common bytes are those that all keys have between the level above and the depth. The last word ends at the depth.
  * - Only a level with more than a `ROW` has buckets. They divide the span of its first words evenly. From `begin` backwards: the
- *   lowest first word; 32 times the last bucket, plus the bits of a bucket's width; and for each bucket and one more, the place of
- *   the last entry before it.
+ *   lowest first word; `(last bucket << 5) | log2(width of a bucket)`; and for each bucket, the place where its search begins. One
+ *   more place ends the last search.
  */
 import { KEY_BYTES_MAX } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
@@ -79,6 +79,7 @@ export function addLevel(words: number[], { keys, from, to, known, depth }: Grou
   for (const word of buckets.toReversed()) words.push(word)
   const begin = words.length
   for (const word of entries) words.push(word)
+  // The last key of the group is still the wanted one.
   for (let at = known; at < depth; at += WORD) words.push(wordAt(Math.min(at, depth - WORD)))
   while (words.length % ENTRY !== 0) words.push(0)
 

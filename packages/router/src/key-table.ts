@@ -20,7 +20,7 @@ const noLabel = (_index: number): number => 0
  * search reads few places of memory, compares numbers instead of strings, and allocates nothing.
  *
  * It is a trie. Each level sorts its keys by four bytes, and keys with the same four bytes go on in a level below. That level begins
- * where they differ. So the entry of a key has the twelve bytes after the last branch, and the key itself is rarely needed.
+ * where they differ. The entry of a key has twelve bytes from there. The key itself is read only if the wanted key has these bytes too.
  *
  *     keys          ant   order/00042/x   order/00042/y   zoo
  *     level         "ant" 0   "orde" -> 2   "zoo" 3

@@ -17,6 +17,8 @@ export class RouteMap {
   readonly global = new GlobalMap()
   readonly #regions = new Map<RegionId, RegionMap>()
   readonly #joined = new Map<KeyspaceName, JoinedRanges>()
+  /** All of `#joined` have their ranges from this map. */
+  #joinedFrom = this.global.ranges
   readonly #adopted: AdoptedRecords
   readonly #regionOf = (region: RegionId): RegionMap => this.region(region)
 
@@ -103,13 +105,15 @@ export class RouteMap {
   }
 
   #joinedRanges(keyspace: KeyspaceName): JoinedRanges {
+    if (this.#joinedFrom !== this.global.ranges) {
+      this.#joinedFrom = this.global.ranges
+      for (const [name, { ranges }] of this.#joined)
+        if (ranges !== this.#joinedFrom.list(name)) this.#joined.delete(name)
+    }
     const known = this.#joined.get(keyspace)
-    if (known?.seenIn === this.global.ranges) return known
-    const ranges = this.global.ranges.list(keyspace)
-    const joined = known?.ranges === ranges ? known : new JoinedRanges(ranges, this.#regionOf)
-    joined.seenIn = this.global.ranges
-    if (ranges.length === 0) this.#joined.delete(keyspace)
-    else this.#joined.set(keyspace, joined)
+    if (known !== undefined) return known
+    const joined = new JoinedRanges(this.#joinedFrom.list(keyspace), this.#regionOf)
+    if (joined.ranges.length > 0) this.#joined.set(keyspace, joined)
     return joined
   }
 }

@@ -82,10 +82,7 @@ export interface RegionSight {
   readonly verdict: RegionVerdict
   /** Time since its lease last changed or the wait last started over, ms. */
   readonly stillMs: number
-  /**
-   * The verdict when G last answered. While G elects a leader, nobody can renew, so only this one tells whether the region itself
-   * is silent.
-   */
+  /** The verdict when G last answered. It does not count the time in which G elects a leader, and nobody can renew. */
   readonly provenVerdict: RegionVerdict
 }
 
