@@ -62,3 +62,18 @@ catalog:
   knip: 6.56.0
   pg: 8.23.1
   '@types/pg': 8.23.1
+  '@hono/node-server': 2.2.0
+  '@preact/signals': 2.12.0
+  axe-core: 4.14.1
+  hono: 5.0.6
+  openapi-fetch: 0.17.0
+  openapi-typescript: 7.13.0
+  playwright-core: 1.66.1
+  preact: 11.3.0
+  standardwebhooks: 1.4.2
+  uplot: 1.6.32
+
+catalogs:
+  # openapi-typescript writes its output with the compiler's JavaScript API, which version 7 does not have.
+  generators:
+    typescript: 5.9.3

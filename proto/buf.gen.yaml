@@ -1,5 +1,8 @@
 version: v2
 clean: true
+inputs:
+  - directory: .
+    paths: [meridian]
 plugins:
   - local: protoc-gen-ts_proto
     out: ../packages/protocol/src/gen
@@ -17,3 +20,4 @@ plugins:
       - unrecognizedEnum=false
       - useExactTypes=false
       - useDate=false
+      - emitImportedFiles=false

@@ -12,6 +12,13 @@ export function isAddress(text: string): boolean {
 /** The host of a `host:port`. */
 export const hostOf = (address: string): string => address.slice(0, address.lastIndexOf(':'))
 
+/** How far the port of a region server's HTTP API lies above its gRPC port. */
+export const HTTP_PORT_OFFSET = 3000
+
+/** The `host:port` of the HTTP API of the region server whose gRPC API is at `address`. */
+export const httpAddressOf = (address: string): string =>
+  `${hostOf(address)}:${Number(address.slice(address.lastIndexOf(':') + 1)) + HTTP_PORT_OFFSET}`
+
 /** True if only this machine can reach `host`: a name or an IP address, IPv6 with or without brackets. */
 export function isLoopback(host: string): boolean {
   return /^(localhost|\[?::1\]?|127(\.[0-9]{1,3}){3})$/.test(host)

@@ -16,7 +16,15 @@ export { AuditVerifier } from './audit/audit-verify.ts'
 export type { AuditCopy, AuditFinding, AuditReport } from './audit/audit-verify.ts'
 export { auditRecord } from './audit/audit-record.ts'
 export type { AuditChange, AuditedWrite, AuditFields, AuditOrigin, AuditRecord } from './audit/audit-record.ts'
-export { ADDRESS_BYTES_MAX, hostOf, isAddress, isLoopback, isProxied } from './address.ts'
+export {
+  ADDRESS_BYTES_MAX,
+  hostOf,
+  HTTP_PORT_OFFSET,
+  httpAddressOf,
+  isAddress,
+  isLoopback,
+  isProxied,
+} from './address.ts'
 export { certificatesIn, isTrusted } from './certificate-chain.ts'
 export { evenBounds } from './keys/even-bounds.ts'
 export {
