@@ -450,6 +450,9 @@ importers:
       '@meridian/protocol':
         specifier: workspace:*
         version: link:../protocol
+      '@meridian/rpc':
+        specifier: workspace:*
+        version: link:../rpc
       '@meridian/store':
         specifier: workspace:*
         version: link:../store
@@ -502,6 +505,9 @@ importers:
       d3-geo:
         specifier: 'catalog:'
         version: 3.1.2
+      marked:
+        specifier: 'catalog:'
+        version: 18.4.4
       openapi-fetch:
         specifier: 'catalog:'
         version: 0.17.0
@@ -681,6 +687,9 @@ importers:
       '@meridian/feed':
         specifier: workspace:*
         version: link:../feed
+      '@meridian/global':
+        specifier: workspace:*
+        version: link:../global
       '@meridian/loop':
         specifier: workspace:*
         version: link:../loop
@@ -726,6 +735,9 @@ importers:
       jose:
         specifier: 'catalog:'
         version: 6.3.1
+      openid-client:
+        specifier: 'catalog:'
+        version: 6.9.1
     devDependencies:
       '@meridian/testkit':
         specifier: workspace:*

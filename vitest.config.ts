@@ -9,7 +9,7 @@ const PURE =
 const ALONE = [
   'packages/deploy/src/old-keys.test.ts',
   'packages/operations/src/backup/s3-place.test.ts',
-  'packages/server/src/{callers,heap,login,region-server,tls,tracing,watchdog}.test.ts',
+  'packages/server/src/{callers,console-login,heap,login,region-server,tls,tracing,watchdog}.test.ts',
 ]
 /** These start no cluster and do not need the compiled program. `world` is the longest stage, so they run in `int`. */
 const NO_WORLDS = [

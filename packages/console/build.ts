@@ -19,6 +19,7 @@ export async function buildConsole(folder: string): Promise<string[]> {
     cwd: import.meta.dirname,
     input: join(SOURCES, 'main.tsx'),
     platform: 'browser',
+    moduleTypes: { '.md': 'text' },
     onLog(level, log) {
       if (log.code === 'UNRESOLVED_IMPORT') throw new Error(log.message)
       process.stderr.write(`${level}: ${log.message}\n`)

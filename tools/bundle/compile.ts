@@ -3,6 +3,7 @@ import { cp, glob, mkdtemp, rename, rm } from 'node:fs/promises'
 import { dirname, join, relative, resolve } from 'node:path'
 import { rolldown } from 'rolldown'
 import type { Plugin } from 'rolldown'
+import { buildConsole } from '../../packages/console/build.ts'
 
 /** The programs that run as processes: source -> name in `dist`. */
 const PROGRAMS: Readonly<Record<string, string>> = {
@@ -26,7 +27,8 @@ const LAB: Readonly<Record<string, string>> = {
  * and stops a process at its first failed call.
  *
  * @param root the checkout
- * @param home gets the folder `dist` with `main.mjs`, which expects the folder `proto` next to `dist`
+ * @param home gets the folder `dist` with `main.mjs`, which expects the folder `proto` next to `dist`; and the files
+ *   of the console
  * @param options.lab whether the program has the commands that run whole worlds
  * @returns the folders of the packages that are part of the program
  */
@@ -62,7 +64,9 @@ export async function compile(root: string, home: string, { lab }: { readonly la
     const dist = join(home, 'dist')
     if (existsSync(dist)) await rename(dist, old)
     await rename(made, dist)
-    return new Set(output.flatMap((each) => (each.type === 'chunk' ? each.moduleIds.flatMap(packageOf) : [])))
+    const inConsole = await buildConsole(join(home, 'packages/console/dist'))
+    const modules = output.flatMap((each) => (each.type === 'chunk' ? each.moduleIds : []))
+    return new Set([...modules, ...inConsole].flatMap(packageOf))
   } finally {
     for (const folder of [made, old]) await rm(folder, { recursive: true, force: true })
   }

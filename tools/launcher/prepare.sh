@@ -13,6 +13,7 @@ prepare() {
   elif [ "$1" = model ]; then
     hand_over_server spin
   fi
+  if [ "$1" = servers ] || [ "$command" = server ]; then build_console; fi
   # `meridian bundle` and its test use pnpm to install the packages of a program.
   case $command in
     bundle | test) if look_for pnpm; then export MERIDIAN_PNPM="$found_path"; fi ;;

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { addAccess, addWhoami } from './commands/access.ts'
 import { addAudit } from './commands/audit.ts'
 import { addCompletion } from './commands/completion.ts'
+import { addConsole } from './commands/console.ts'
 import { addContext } from './commands/context.ts'
 import { addErrors } from './commands/errors.ts'
 import { addExplain } from './commands/explain.ts'
@@ -38,6 +39,7 @@ export function addClientCommands(program: Command, openBucket?: OpenBucket): vo
   readIntegerKeys(program)
   program.commandsGroup('Talk to a running cluster:')
   addStatus(program)
+  addConsole(program)
   addKeyspace(program)
   addRange(program)
   addShard(program)

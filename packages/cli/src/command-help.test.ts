@@ -31,6 +31,7 @@ test('the help lists these commands', () => {
     'audit verify',
     'complete',
     'completion',
+    'console',
     'context',
     'context add',
     'context list',

@@ -1,7 +1,9 @@
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { discover, reasonOf, scopeOf } from '@meridian/global/relying-party'
+import type { LoginIssuer } from '@meridian/global/relying-party'
 import { FileTooLargeError, readFileUpTo } from '@meridian/loop'
-import { codeOf, isLoopback, MeridianError, messageOf } from '@meridian/topology'
+import { codeOf, MeridianError, messageOf } from '@meridian/topology'
 import type { Configuration, TokenEndpointResponse, TokenEndpointResponseHelpers } from 'openid-client'
 import { lockFile } from './file-lock.ts'
 
@@ -25,20 +27,12 @@ export interface Tokens {
   readonly accessToken: string | undefined
 }
 
-export interface LoginIssuer {
-  readonly url: string
-  readonly clientId: string
-  /** Also requested as a scope, if the issuer has one of that name. */
-  readonly groupsClaim?: string
-}
-
 /** What somebody needs to log in with a browser on any device. */
 export interface DeviceCode {
   readonly address: string
   readonly code: string
 }
 
-const SCOPES = ['openid', 'email', 'profile', 'groups', 'offline_access']
 /** A token that ends earlier is replaced before it is sent. */
 const LEFT_MS_MIN = 30_000
 
@@ -66,17 +60,15 @@ export class Login {
    */
   static async begin(
     path: string,
-    { url: issuer, clientId, groupsClaim }: LoginIssuer,
+    from: LoginIssuer,
     show: (code: DeviceCode) => void,
     signal: AbortSignal,
   ): Promise<Login> {
+    const { url: issuer, clientId } = from
     const { initiateDeviceAuthorization, pollDeviceAuthorizationGrant } = await import('openid-client')
     try {
       const issuing = await discover(issuer, clientId)
-      const { scopes_supported: supported } = issuing.serverMetadata()
-      const scope = [...new Set([...SCOPES, groupsClaim ?? 'groups'])]
-        .filter((each) => supported?.includes(each) ?? each === 'openid')
-        .join(' ')
+      const scope = scopeOf(issuing, from, 'offline_access')
       const device = await initiateDeviceAuthorization(issuing, { scope })
       show({ address: device.verification_uri_complete ?? device.verification_uri, code: device.user_code })
       const answer = await pollDeviceAuthorizationGrant(issuing, device, undefined, { signal })
@@ -140,14 +132,6 @@ export class Login {
   }
 }
 
-async function discover(issuer: string, clientId: string): Promise<Configuration> {
-  const { allowInsecureRequests, discovery, None } = await import('openid-client')
-  const url = new URL(issuer)
-  return discovery(url, clientId, undefined, None(), {
-    execute: isLoopback(url.hostname) ? [allowInsecureRequests] : [],
-  })
-}
-
 function kept(
   issuer: string,
   issuing: Configuration,
@@ -192,10 +176,3 @@ async function readKept(path: string): Promise<Kept | undefined> {
 
 const failed = (issuer: string, error: unknown): MeridianError =>
   new MeridianError('UNAVAILABLE', `${issuer} did not log you in: ${reasonOf(error)}`, { cause: error })
-
-/** openid-client has the reason only in `cause`, or as the error code of OAuth. */
-function reasonOf(error: unknown): string {
-  const { cause, error: code }: { cause?: unknown; error?: unknown } = Object(error)
-  const why = cause instanceof Error ? cause.message : code
-  return typeof why === 'string' ? `${messageOf(error)}: ${why}` : messageOf(error)
-}

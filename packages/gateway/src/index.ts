@@ -1,3 +1,5 @@
+export { consoleFiles } from './console/files.ts'
+export { consoleLogin, loginHeaders } from './console/login.ts'
 export { pageRefusal } from './page-refusal.ts'
 export { mapReaders } from './routes/http-access.ts'
 export { Lookups, hasArrived } from './routes/lookups.ts'

@@ -8,17 +8,22 @@ import { Provider } from 'oidc-provider'
 
 type Accounts = Readonly<Record<string, Readonly<Record<string, unknown>>>>
 
+/** Never called. */
+export const CALLBACK = 'https://console.test/console/callback'
+
 export interface OidcProvider extends AsyncDisposable {
   readonly url: string
   /** Paths of all requests so far. */
   readonly requests: readonly string[]
   /** Does what a person does in the browser. */
   approve(userCode: string, account: string): Promise<void>
+  /** Does what a person does after a redirect to the issuer. @returns where the issuer sends the browser back to */
+  authorize(address: string, account: string): Promise<string | undefined>
   /** Signs with a new key from now on, and publishes only that one. Forgets all grants. */
   rotate(): void
 }
 
-/** The certified issuer `oidc-provider` with its defaults, a public client and the device flow. */
+/** The certified issuer `oidc-provider` with its defaults, a public client and both flows. */
 export async function startOidcProvider(accounts: Accounts): Promise<OidcProvider> {
   const requests: string[] = []
   let answer: RequestListener
@@ -36,9 +41,9 @@ export async function startOidcProvider(accounts: Accounts): Promise<OidcProvide
         {
           client_id: 'meridian',
           token_endpoint_auth_method: 'none',
-          grant_types: ['urn:ietf:params:oauth:grant-type:device_code', 'refresh_token'],
-          response_types: [],
-          redirect_uris: [],
+          grant_types: ['urn:ietf:params:oauth:grant-type:device_code', 'authorization_code', 'refresh_token'],
+          response_types: ['code'],
+          redirect_uris: [CALLBACK],
         },
       ],
       features: { deviceFlow: { enabled: true } },
@@ -51,8 +56,9 @@ export async function startOidcProvider(accounts: Accounts): Promise<OidcProvide
     url,
     requests,
     rotate,
-    approve: (userCode, account) =>
-      submitForms(`${url}/device`, { user_code: userCode, login: account, password: 'any' }),
+    approve: async (userCode, account) =>
+      void (await submitForms(`${url}/device`, { user_code: userCode, login: account, password: 'any' })),
+    authorize: (address, account) => submitForms(address, { login: account, password: 'any' }),
     [Symbol.asyncDispose]: async () => {
       server.closeAllConnections()
       server.close()
@@ -61,8 +67,8 @@ export async function startOidcProvider(accounts: Accounts): Promise<OidcProvide
   }
 }
 
-/** Follows redirects and submits each form, until a page has none. */
-async function submitForms(start: string, entries: Readonly<Record<string, string>>): Promise<void> {
+/** Follows redirects and submits each form, until a page has none. @returns a redirect to the callback */
+async function submitForms(start: string, entries: Readonly<Record<string, string>>): Promise<string | undefined> {
   const cookies = new Map<string, string>()
   let [address, request]: [string, RequestInit] = [start, {}]
   for (let step = 0; step < 20; step += 1) {
@@ -74,7 +80,7 @@ async function submitForms(start: string, entries: Readonly<Record<string, strin
     if (response.status >= 400) throw new Error(`${address} answered ${response.status}: ${page}`)
     const location = response.headers.get('location')
     const next = location ?? /<form[^>]* action="([^"]+)"/.exec(page)?.[1]
-    if (next === undefined) return
+    if (next === undefined || next.startsWith(CALLBACK)) return next
     const hidden = [...page.matchAll(/type="hidden" name="(\w+)" value="([^"]*)"/g)]
     const body = new URLSearchParams({ ...entries, ...Object.fromEntries(hidden.map((found) => found.slice(1))) })
     address = new URL(next, address).href

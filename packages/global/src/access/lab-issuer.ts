@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -9,7 +10,7 @@ import { exportJWK, generateKeyPair, SignJWT } from 'jose'
 /** What a token says about somebody. */
 type Claims = Readonly<Record<string, unknown>>
 
-/** An issuer of OpenID Connect with the device flow, on 127.0.0.1. For the lab and for tests: it believes every name. */
+/** An issuer of OpenID Connect with the device flow and the code flow, on 127.0.0.1. For the lab and for tests: it believes every name. */
 export interface LabIssuer extends AsyncDisposable {
   readonly url: string
   /** The client that its tokens are for. */
@@ -20,10 +21,11 @@ export interface LabIssuer extends AsyncDisposable {
   rotate(): Promise<void>
 }
 
-const LOGIN_PAGE = `<!doctype html>
+const CODE_FIELD = '<p><label>Code <input name="code" required autofocus></label>'
+const loginPage = (field: string): string => `<!doctype html>
 <title>Log in to the lab of Meridian</title>
 <form method="post">
-  <p><label>Code <input name="code" required autofocus></label>
+  ${field}
   <p><label>E-mail <input name="email" value="bob@example.com" required></label>
   <p><label>Groups <input name="groups" placeholder="sre dba"></label>
   <p><button>Log in</button>
@@ -36,6 +38,8 @@ export async function startIssuer({ clientId = 'meridian', lifeS = 600, port = 0
   let key = await newKey()
   /** The claims that somebody approved, by the device code. */
   const devices = new Map<string, { readonly userCode: string; claims?: Claims }>()
+  /** The claims that somebody approved, by the authorization code and the PKCE challenge. */
+  const codes = new Map<string, Claims>()
   const refreshes = new Map<string, Claims>()
 
   const server = createServer((request, response) => void answer(request, response).catch(() => response.destroy()))
@@ -67,11 +71,17 @@ export async function startIssuer({ clientId = 'meridian', lifeS = 600, port = 0
     const { host, origin = url } = request.headers
     if (`http://${host}` !== url || origin !== url) return show(403, `Other web pages are refused. Use ${url}\n`)
     const form = new URLSearchParams(await text(request))
-    switch (request.url) {
+    const { pathname, searchParams: query } = new URL(request.url ?? '', url)
+    const person = (): Claims => {
+      const email = form.get('email') ?? ''
+      return { sub: email, email, groups: form.get('groups')?.match(/[^\s,]+/g) ?? [] }
+    }
+    switch (pathname) {
       case '/.well-known/openid-configuration':
         return send(200, {
           issuer: url,
           jwks_uri: `${url}/keys`,
+          authorization_endpoint: `${url}/authorize`,
           token_endpoint: `${url}/token`,
           device_authorization_endpoint: `${url}/device`,
           id_token_signing_alg_values_supported: ['ES256'],
@@ -91,14 +101,29 @@ export async function startIssuer({ clientId = 'meridian', lifeS = 600, port = 0
         })
       }
       case '/approve': {
-        if (request.method !== 'POST') return show(200, LOGIN_PAGE)
+        if (request.method !== 'POST') return show(200, loginPage(CODE_FIELD))
         const device = [...devices.values()].find(({ userCode }) => userCode === form.get('code')?.trim())
         if (device === undefined) return show(404, 'Nobody waits with this code. Enter the one of: meridian login\n')
-        const email = form.get('email') ?? ''
-        device.claims = { sub: email, email, groups: form.get('groups')?.match(/[^\s,]+/g) ?? [] }
+        device.claims = person()
         return show(200, 'You are logged in. Go back to the terminal.\n')
       }
+      case '/authorize': {
+        const back = URL.parse(query.get('redirect_uri') ?? '')
+        if (back?.pathname !== '/console/callback') return show(400, 'Begin the login in the console.\n')
+        if (request.method !== 'POST') return show(200, loginPage(''))
+        const code = crypto.randomUUID()
+        codes.set(`${code} ${query.get('code_challenge')}`, { ...person(), nonce: query.get('nonce') })
+        back.search = new URLSearchParams({ code, state: query.get('state') ?? '' }).toString()
+        return void response.writeHead(303, { location: back.href }).end()
+      }
       case '/token': {
+        if (form.get('grant_type') === 'authorization_code') {
+          const challenge = createHash('sha256').update(form.get('code_verifier') ?? '')
+          const code = `${form.get('code')} ${challenge.digest('base64url')}`
+          const approved = codes.get(code)
+          codes.delete(code)
+          return approved === undefined ? send(400, { error: 'invalid_grant' }) : send(200, await tokens(approved))
+        }
         const refresh = form.get('refresh_token') ?? ''
         const claims = refreshes.get(refresh) ?? devices.get(form.get('device_code') ?? '')?.claims
         refreshes.delete(refresh)

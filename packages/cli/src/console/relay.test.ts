@@ -1,0 +1,77 @@
+import { once } from 'node:events'
+import { createServer, get } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { HTTP_PORT_OFFSET } from '@meridian/topology'
+import { expect, it } from 'vitest'
+import { startRelay } from './relay.ts'
+import { ApiServer } from './servers.ts'
+
+/** Answers with its name and with what it got. */
+async function startServer(stack, name) {
+  const state = { seen: [], isSilent: false, dropsChanges: false }
+  const answer = async (request, response) => {
+    if (state.isSilent) return
+    if (request.url === '/v1/identity') return void response.end('{}')
+    if (request.url === '/v1/stream') return void response.write('first')
+    state.seen.push({ method: request.method, headers: request.headers, body: await text(request) })
+    if (state.dropsChanges && request.method === 'POST') response.destroy()
+    else response.end(name)
+  }
+  const server = createServer((request, response) => void answer(request, response)).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const stop = () => server.close().closeAllConnections()
+  stack.defer(stop)
+  return Object.assign(state, { stop, api: new ApiServer(`127.0.0.1:${server.address().port - HTTP_PORT_OFFSET}`, {}) })
+}
+
+async function open(stack) {
+  const [a, b] = [await startServer(stack, 'a'), await startServer(stack, 'b')]
+  const links = []
+  const signal = new AbortController().signal
+  // b is silent at first, so that a is chosen however busy the machine is.
+  b.isSilent = true
+  const onLink = (link) => links.push(link)
+  stack.use(await startRelay({ servers: [a.api, b.api], port: 0, signal, onLink, onServer: () => {} }))
+  b.isSilent = false
+  const [cookie] = (await fetch(links[0], { redirect: 'manual' })).headers.get('set-cookie').split(';')
+  const call = (path, init = {}) => fetch(new URL(path, links[0]), { ...init, headers: { cookie, ...init.headers } })
+  return { a, b, links, cookie, call }
+}
+
+it('admits a browser once for each link, and no page of another origin', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { a, links, cookie, call } = await open(stack)
+  expect((await fetch(links[0], { redirect: 'manual' })).status).toBe(401)
+  expect((await fetch(links[1], { redirect: 'manual' })).status).toBe(303)
+  expect((await call('/v1/x', { headers: { cookie: '' } })).status).toBe(401)
+  expect((await call('/v1/x', { method: 'POST', headers: { origin: 'http://127.0.0.1:1' } })).status).toBe(403)
+  expect((await call('/v1/x', { headers: { 'sec-fetch-site': 'same-site' } })).status).toBe(403)
+  const rebound = get(new URL('/v1/x', links[0]), { headers: { cookie, host: 'example.org' } })
+  expect((await once(rebound, 'response'))[0].resume().statusCode).toBe(403)
+  expect(a.seen).toEqual([])
+
+  const headers = { origin: new URL(links[0]).origin, authorization: 'Bearer x', 'meridian-reason': 'why' }
+  await call('/v1/x', { method: 'POST', body: '{}', headers })
+  expect(a.seen).toMatchObject([{ body: '{}', headers: { 'meridian-reason': 'why', host: a.api.address } }])
+  for (const name of ['cookie', 'origin', 'authorization']) expect(a.seen[0].headers).not.toHaveProperty(name)
+})
+
+it('repeats a read at another server, and never a change', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { a, b, call } = await open(stack)
+  a.stop()
+  expect(await (await call('/v1/x')).text()).toBe('b')
+  b.dropsChanges = true
+  const answer = await call('/v1/x', { method: 'POST', body: '{}' })
+  expect((await answer.json()).detail).toContain('may have been made')
+  expect(b.seen.map(({ method }) => method)).toEqual(['GET', 'POST'])
+})
+
+it('ends the stream of a server that has become silent', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { a, call } = await open(stack)
+  const stream = await call('/v1/stream')
+  a.isSilent = true
+  await expect(stream.text()).rejects.toThrow()
+  expect(await (await call('/v1/x')).text()).toBe('b')
+})

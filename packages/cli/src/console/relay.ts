@@ -1,0 +1,164 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { pipeline } from 'node:stream/promises'
+import { isMeridianError, MeridianError, messageOf } from '@meridian/topology'
+import { Admission } from './admission.ts'
+import { answerOf, firstAnswering } from './servers.ts'
+import type { ApiServer } from './servers.ts'
+
+/** How often the server is asked whether it lives, while a request waits for it, ms. */
+const PROBE_EVERY_MS = 3000
+/** A change waits for its server even if that seems silent, ms. */
+const CHANGE_MS_MAX = 90_000
+/** Neither cookies nor a browser's marks reach the server, and no header that names an identity. */
+const SENT =
+  /^(accept|accept-encoding|content-(type|length)|if-(none-)?match|idempotency-key|last-event-id|meridian-(reason|region))$/
+const NOT_RETURNED = /^(connection|keep-alive|transfer-encoding|set-cookie|strict-transport-security)$/
+const NO_SESSION = 'Open the newest link that meridian console has printed. Each link counts once.'
+
+export interface RelayOptions {
+  /** The preferred one first. */
+  readonly servers: readonly ApiServer[]
+  /** 0: any. */
+  readonly port: number
+  readonly signal: AbortSignal
+  /** Called with the first link, and with a new one whenever one was used. */
+  readonly onLink: (link: string) => void
+  /** Called when another server takes over. */
+  readonly onServer: (address: string) => void
+}
+
+/**
+ * Listens on loopback, and passes the requests of an admitted browser to a region server that answers.
+ *
+ * @throws MeridianError PORT_IN_USE; as `firstAnswering`
+ */
+export async function startRelay(options: RelayOptions): Promise<AsyncDisposable> {
+  const upstream = new Upstream(options)
+  await upstream.current()
+  const listener = createServer().listen(options.port, '127.0.0.1')
+  await once(listener, 'listening').catch((cause: unknown) => {
+    throw new MeridianError('PORT_IN_USE', `${messageOf(cause)}: name another port with --port`, { cause })
+  })
+  const admission = new Admission((listener.address() as AddressInfo).port)
+  listener.on('request', (request, response) => {
+    const { headers, method, url = '' } = request
+    const asked = URL.parse(url, 'http://127.0.0.1')
+    if (asked === null || !url.startsWith('/') || !admission.isOwnHost(headers) || !admission.isFromOwnPage(headers))
+      return refuse(request, response, 403, 'Pages of other origins are refused. Enter the address in the browser.')
+    if (asked.pathname === '/open' && method === 'GET') {
+      const cookie = admission.redeem(asked.searchParams.get('secret') ?? '')
+      if (cookie !== undefined) options.onLink(admission.link)
+      else if (!admission.hasSession(headers)) return refuse(request, response, 401, NO_SESSION)
+      return void response.writeHead(303, { location: '/console/', ...(cookie && { 'set-cookie': cookie }) }).end()
+    }
+    if (!admission.hasSession(headers)) return refuse(request, response, 401, NO_SESSION)
+    // The identity is that of the command line.
+    if (asked.pathname === '/console/session')
+      return void response.writeHead(200, JSON_TYPE).end('{"canLogIn":false,"isLoggedIn":false}')
+    upstream.pass(request, response).catch((error: unknown) => {
+      if (response.headersSent) response.destroy()
+      else refuse(request, response, isMeridianError(error, 'FORBIDDEN') ? 401 : 503, messageOf(error))
+    })
+  })
+  const probes = setInterval(() => void upstream.probe(), PROBE_EVERY_MS)
+  options.onLink(admission.link)
+  return {
+    [Symbol.asyncDispose]: async () => {
+      clearInterval(probes)
+      listener.closeAllConnections()
+      await once(listener.close(), 'close')
+    },
+  }
+}
+
+const JSON_TYPE = { 'content-type': 'application/json' }
+
+function refuse({ url = '' }: IncomingMessage, response: ServerResponse, status: number, detail: string): void {
+  const isApi = url.startsWith('/v1/')
+  const type = isApi ? 'application/problem+json' : 'text/plain; charset=utf-8'
+  const [title, code] = status === 503 ? ['No answer', 'UNAVAILABLE'] : ['Refused', 'FORBIDDEN']
+  response.writeHead(status, { 'content-type': type, 'x-content-type-options': 'nosniff' })
+  response.end(isApi ? JSON.stringify({ title, status, code, detail }) : `${detail}\n`)
+}
+
+interface Chosen {
+  readonly server: ApiServer
+  /** Ends the reads that wait for it. */
+  readonly left: AbortController
+}
+
+/** The server in use. */
+class Upstream {
+  readonly #options: RelayOptions
+  #choice: Promise<Chosen> | undefined
+  #last: Chosen | undefined
+  #openCount = 0
+
+  constructor(options: RelayOptions) {
+    this.#options = options
+  }
+
+  current(): Promise<Chosen> {
+    const { servers, signal, onServer } = this.#options
+    return (this.#choice ??= firstAnswering(servers, signal).then(
+      (server) => {
+        if (this.#last !== undefined && this.#last.server !== server) onServer(server.address)
+        return (this.#last = { server, left: new AbortController() })
+      },
+      (error: unknown) => {
+        this.#choice = undefined
+        throw error
+      },
+    ))
+  }
+
+  /** A silent server closes no stream, so the page would go on showing its last news. */
+  async probe(): Promise<void> {
+    const chosen = this.#last
+    if (this.#openCount > 0) await chosen?.server.probe(this.#options.signal).catch(() => this.#leave(chosen))
+  }
+
+  /** A read is tried at a second server. A change is not, because the first may have made it. */
+  async pass(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { method = 'GET', url: path = '/' } = request
+    const isRead = method === 'GET' || method === 'HEAD'
+    const gone = new AbortController()
+    response.on('close', () => response.writableFinished || gone.abort())
+    const headers = only(request.headers, (name) => SENT.test(name) && !(isRead && name.startsWith('content-')))
+    const ask = async (triesLeft: number): Promise<IncomingMessage> => {
+      const chosen = await this.current()
+      const signal = AbortSignal.any([gone.signal, isRead ? chosen.left.signal : AbortSignal.timeout(CHANGE_MS_MAX)])
+      const sent = await chosen.server.request({ method, path, headers, signal })
+      try {
+        return await answerOf(isRead ? sent.end() : request.pipe(sent))
+      } catch (cause) {
+        gone.signal.throwIfAborted()
+        this.#leave(chosen)
+        if (triesLeft > 0) return await ask(triesLeft - 1)
+        const outcome = isRead ? '' : '; the change may have been made, see: meridian ops list'
+        throw new MeridianError('UNAVAILABLE', `${chosen.server.address}: ${messageOf(cause)}${outcome}`, { cause })
+      }
+    }
+    this.#openCount += 1
+    try {
+      const answer = await ask(isRead ? 1 : 0)
+      const returned = only(answer.headers, (name) => !NOT_RETURNED.test(name))
+      response.writeHead(answer.statusCode ?? 502, returned).flushHeaders()
+      await pipeline(answer, response)
+    } finally {
+      this.#openCount -= 1
+    }
+  }
+
+  #leave(chosen: Chosen): void {
+    if (chosen.left.signal.aborted) return
+    this.#choice = undefined
+    chosen.left.abort()
+  }
+}
+
+const only = (headers: IncomingMessage['headers'], isKept: (name: string) => boolean): OutgoingHttpHeaders =>
+  Object.fromEntries(Object.entries(headers).filter(([name]) => isKept(name)))

@@ -1,0 +1,106 @@
+import { request as plainRequest } from 'node:http'
+import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http'
+import { request as secureRequest } from 'node:https'
+import { setTimeout as delay } from 'node:timers/promises'
+import type { PeerCertificate } from 'node:tls'
+import { certificateComplaint } from '@meridian/loop'
+import { ACCESS_TOKEN_HEADER } from '@meridian/rpc'
+import { hasRole, hostOf, httpAddressOf, MeridianError, messageOf } from '@meridian/topology'
+
+import type { Place } from '../place.ts'
+
+/** A server that takes longer to say who calls it is left for another, ms. */
+const ANSWER_MS_MAX = 3000
+/** After this time the next server is asked too, ms. */
+const HEAD_START_MS = 300
+const isServer = hasRole(['server'])
+
+export interface ServerRequest {
+  readonly method: string
+  readonly path: string
+  readonly headers: OutgoingHttpHeaders
+  readonly signal: AbortSignal
+}
+
+/** The HTTP API of one region server, called with the identity of the command line. */
+export class ApiServer {
+  readonly address: string
+  readonly #dialling: Place['dialling']
+
+  /** @param server `host:port` of its gRPC API */
+  constructor(server: string, dialling: Place['dialling']) {
+    this.address = httpAddressOf(server)
+    this.#dialling = dialling
+  }
+
+  /** The caller sends the body. @throws MeridianError FORBIDDEN when the login has ended */
+  async request({ headers, ...rest }: ServerRequest): Promise<ClientRequest> {
+    const { address } = this
+    const { tls, hosts, login } = this.#dialling
+    const name = hostOf(address)
+    const options = {
+      ...rest,
+      host: (hosts?.[name] ?? name).replace(/^\[|\]$/g, ''),
+      port: Number(address.slice(name.length + 1)),
+    }
+    if (tls === undefined) return plainRequest({ ...options, headers: { ...headers, host: address } })
+    const found = await login?.()
+    const tokens = typeof found === 'string' ? { idToken: found, accessToken: undefined } : found
+    return secureRequest({
+      ...options,
+      ...tls.pems,
+      checkServerIdentity: this.#check,
+      headers: {
+        ...headers,
+        host: address,
+        ...(tokens === undefined ? {} : { authorization: `Bearer ${tokens.idToken}` }),
+        ...(tokens?.accessToken === undefined ? {} : { [ACCESS_TOKEN_HEADER]: tokens.accessToken }),
+      },
+    })
+  }
+
+  /** Resolves if it can say who calls it, or refuses to. */
+  async probe(signal: AbortSignal): Promise<void> {
+    const limited = AbortSignal.any([signal, AbortSignal.timeout(ANSWER_MS_MAX)])
+    const sent = await this.request({ method: 'GET', path: '/v1/identity', headers: {}, signal: limited })
+    const { statusCode = 500 } = (await answerOf(sent.end())).resume()
+    if (statusCode >= 500) throw new Error(`it answers with status ${statusCode}`)
+  }
+
+  readonly #check = (_: string, found: PeerCertificate): Error | undefined =>
+    certificateComplaint(this.address, found, isServer)
+}
+
+export const answerOf = (sent: ClientRequest): Promise<IncomingMessage> =>
+  new Promise((resolve, reject) => sent.on('response', resolve).on('error', reject))
+
+/**
+ * The first server that answers; earlier ones get a head start.
+ *
+ * @throws MeridianError UNAVAILABLE; FORBIDDEN when the login has ended
+ */
+export async function firstAnswering(servers: readonly ApiServer[], signal: AbortSignal): Promise<ApiServer> {
+  const found = new AbortController()
+  const either = AbortSignal.any([signal, found.signal])
+  try {
+    return await Promise.any(
+      servers.map(async (server, at) => {
+        await delay(at * HEAD_START_MS, undefined, { signal: either })
+        await server.probe(either)
+        return server
+      }),
+    )
+  } catch (error) {
+    signal.throwIfAborted()
+    const errors: unknown[] = error instanceof AggregateError ? error.errors : []
+    const refusal = errors.find((each) => each instanceof MeridianError)
+    if (refusal !== undefined) throw refusal
+    const tried = errors.slice(0, 3).map((each, at) => `${servers[at]?.address}: ${messageOf(each)}`)
+    throw new MeridianError(
+      'UNAVAILABLE',
+      `no region server answers by HTTP (${tried.join('; ')}); that port is 3000 above the one of gRPC, and must be open`,
+    )
+  } finally {
+    found.abort()
+  }
+}
