@@ -116,7 +116,7 @@ async function checkProto({ root, signal }: StageContext): Promise<StageOutcome>
     if (generate !== 0) return one(false)
     const generated = join('packages', 'protocol', 'src', 'gen')
     const same = await runProgram('diff', ['-r', generated, join(folder, generated)], { cwd: root, signal })
-    if (same === 0) return one(true)
+    if (same === 0) return one((await runProgram('node', ['tools/api/run.ts', '--check'], { cwd: root, signal })) === 0)
     return { ...one(false), complaints: [`${generated} is not what buf generates: run buf generate in proto`] }
   })
 }

@@ -1,4 +1,12 @@
+import type { Identity } from '@meridian/topology'
 import type { MethodDefinition, RequestOf, ResponseOf, ServiceDefinition } from './definition.ts'
+
+/** Of a call that a server passes on. */
+export interface Forwarding {
+  /** Undefined without TLS. */
+  readonly caller: Identity | undefined
+  readonly reason: string | undefined
+}
 
 export interface UnaryOptions {
   /** After this time the outcome is unknown, ms. Required, so no call waits for ever. */
@@ -6,10 +14,12 @@ export interface UnaryOptions {
   readonly signal?: AbortSignal
   /** The caller is under the fault of a drill, so those that are cut off with it answer. */
   readonly isInside?: boolean
+  readonly forwarding?: Forwarding
 }
 
 export interface StreamOptions {
   readonly signal: AbortSignal
+  readonly forwarding?: Forwarding
 }
 
 /**

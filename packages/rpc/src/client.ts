@@ -6,14 +6,15 @@ import type { TlsIdentity } from '@meridian/loop'
 import { servedBy } from '@meridian/protocol'
 import { hasRole, isProxied, MeridianError, ROLES } from '@meridian/topology'
 import type { Role } from '@meridian/topology'
-import type { Channel, StreamOptions, UnaryOptions } from './channel.ts'
+import type { Channel, Forwarding, StreamOptions, UnaryOptions } from './channel.ts'
 import { withAnswerLimits, withConnectLimits } from './connect-limit.ts'
 import { methodPath } from './definition.ts'
 import type { MethodDefinition, RequestOf, ResponseOf, ServiceDefinition } from './definition.ts'
 import { fromServiceError } from './errors.ts'
+import { forwardingFor } from './forwarded.ts'
 import { FLOW_CONTROL_WINDOW_BYTES, KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS, MESSAGE_BYTES_MAX } from './limits.ts'
 import { decodeMessage, encodeMessage } from './stamped-message.ts'
-import { ACCESS_TOKEN_HEADER, INSIDE_HEADER, REASON_HEADER, TRACE_HEADER } from './headers.ts'
+import { ACCESS_TOKEN_HEADER, FORWARDED_HEADER, INSIDE_HEADER, REASON_HEADER, TRACE_HEADER } from './headers.ts'
 import type { LoginTokens, Via } from './transport.ts'
 
 /**
@@ -84,6 +85,7 @@ export class GrpcChannel implements Channel {
     const send = (metadata: Metadata): Promise<ResponseOf<M>> => {
       if (this.#via.reason) metadata.set(REASON_HEADER, Buffer.from(this.#via.reason))
       if (options.isInside === true) metadata.set(INSIDE_HEADER, '1')
+      if (options.forwarding !== undefined) forward(metadata, options.forwarding)
       const trace = currentTrace()
       if (trace === undefined) return this.#unary(service, method, request, options, metadata)
       return tracedFrom(trace, `call ${methodPath(service, method)}`, { to: this.address }, () => {
@@ -136,6 +138,7 @@ export class GrpcChannel implements Channel {
   ): AsyncGenerator<ResponseOf<M>> {
     options.signal.throwIfAborted()
     const metadata = this.#login === undefined ? new Metadata() : await withLogin(this.#login)
+    if (options.forwarding !== undefined) forward(metadata, options.forwarding)
     const call = withConnectLimits(() =>
       this.#clientFor(service).makeServerStreamRequest(
         methodPath(service, method),
@@ -162,6 +165,11 @@ export class GrpcChannel implements Channel {
     for (const { client } of this.#clients) client.close()
     return Promise.resolve()
   }
+}
+
+function forward(metadata: Metadata, { caller, reason }: Forwarding): void {
+  if (caller !== undefined) metadata.set(FORWARDED_HEADER, forwardingFor(caller))
+  if (reason !== undefined) metadata.set(REASON_HEADER, Buffer.from(reason))
 }
 
 async function withLogin(login: NonNullable<Via['login']>): Promise<Metadata> {

@@ -6,3 +6,10 @@ export const REASON_HEADER = 'meridian-reason-bin'
 export const ACCESS_TOKEN_HEADER = 'meridian-access-token'
 /** The caller is under the fault of a drill. */
 export const INSIDE_HEADER = 'meridian-inside'
+/** The person or application for whom a server passes a call on, in JSON. */
+export const FORWARDED_HEADER = 'meridian-for-bin'
+
+/** The metadata of a gRPC call, or what stands for it. */
+export interface CallHeaders {
+  get(name: string): readonly (string | Buffer)[]
+}

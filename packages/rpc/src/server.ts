@@ -1,13 +1,17 @@
 import { setMaxListeners } from 'node:events'
 import type { Http2SecureServer } from 'node:http2'
 import { experimental, Server, ServerCredentials } from '@grpc/grpc-js'
-import type { sendUnaryData, ServerUnaryCall, ServerWritableStream, UntypedServiceImplementation } from '@grpc/grpc-js'
+import type {
+  Metadata,
+  sendUnaryData,
+  ServerUnaryCall,
+  ServerWritableStream,
+  UntypedServiceImplementation,
+} from '@grpc/grpc-js'
 import type { MessageClock } from '@meridian/hlc'
-import { calledBy, isTracing, tracedFrom } from '@meridian/loop'
-import type { Logger } from '@meridian/loop'
-import { ruleOf } from '@meridian/protocol'
-import { hostOf, identityText, isMeridianError, MeridianError } from '@meridian/topology'
-import { AccessControl } from './access-control.ts'
+import { hostOf, MeridianError } from '@meridian/topology'
+import { CallGate } from './call-gate.ts'
+import { certificateInterceptor } from './certificate-interceptor.ts'
 import { CONNECTION_LIMITS, limitConnections } from './connection-limits.ts'
 import { CutShort, cutShort } from './cut-short.ts'
 import { methodPath } from './definition.ts'
@@ -16,20 +20,23 @@ import { toStatus } from './errors.ts'
 import { CONCURRENT_CALLS_MAX, FLOW_CONTROL_WINDOW_BYTES, MESSAGE_BYTES_MAX, SERVER_KEEPALIVE_MS } from './limits.ts'
 import { healthService } from './health.ts'
 import { addReflection } from './reflection.ts'
-import type { AnyHandler, Service } from './service.ts'
+import type { Caller, Service } from './service.ts'
 import { decodeMessage, encodeMessage } from './stamped-message.ts'
-import { INSIDE_HEADER, REASON_HEADER, TRACE_HEADER } from './headers.ts'
 import type { RpcServer, ServeOptions } from './transport.ts'
 
-interface Serving extends ServeOptions {
-  readonly access: AccessControl | undefined
+interface Serving {
+  readonly gate: CallGate
+  readonly callers: WeakMap<Metadata, Caller>
+  readonly hlc: MessageClock | undefined
+  readonly closing: AbortSignal
 }
 
 /** @throws MeridianError PORT_IN_USE when the address cannot be bound */
 export async function serve(options: ServeOptions): Promise<RpcServer> {
-  const access = options.tls && new AccessControl(options.tls, options.services, options.log, options.authorize)
+  const gate = new CallGate(options)
+  const callers = new WeakMap<Metadata, Caller>()
   const server = new Server({
-    ...(access === undefined ? {} : { interceptors: [access.interceptor] }),
+    ...(options.tls === undefined ? {} : { interceptors: [certificateInterceptor(gate, callers)] }),
     'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
     'grpc.max_send_message_length': MESSAGE_BYTES_MAX,
     // Nobody reads these statistics, and each call pays for them.
@@ -43,7 +50,7 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
   // Every running call adds a listener to it.
   setMaxListeners(0, closing.signal)
   for (const service of options.services) {
-    const { definitions, implementation } = bind(service, { ...options, access }, closing.signal)
+    const { definitions, implementation } = bind(service, { gate, callers, hlc: options.hlc, closing: closing.signal })
     server.addService(definitions, implementation)
   }
   const names = options.services.map((service) => service.definition.fullName)
@@ -61,6 +68,7 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
   let closed: Promise<void> | undefined
   return {
     address: `${hostOf(options.listen)}:${port}`,
+    gate,
     setServing: (serving) => health.setServing(serving),
     [Symbol.asyncDispose]: () =>
       (closed ??= drain(server, closing, options.drainMs ?? 2000, () => health.setServing(false))),
@@ -106,27 +114,21 @@ function bindAddress(server: Server, { listen, tls }: ServeOptions): Promise<num
   })
 }
 
-function bind(service: Service, options: Serving, closing: AbortSignal) {
+function bind({ definition }: Service, serving: Serving) {
   const definitions: Record<string, object> = {}
   const implementation: UntypedServiceImplementation = {}
-  for (const [name, method] of Object.entries(service.definition.methods)) {
-    const given = service.handlers[name]
-    if (given === undefined) throw new Error(`${service.definition.fullName} has no handler for ${name}`)
-    const rule = ruleOf(service.definition.fullName, name)
-    const handler: AnyHandler = (request, call) => {
-      if (call.caller !== undefined) options.access?.check(rule, request, call.caller)
-      return given(request, call)
-    }
+  for (const [name, method] of Object.entries(definition.methods)) {
+    const path = methodPath(definition, method)
     definitions[name] = {
-      path: methodPath(service.definition, method),
+      path,
       requestStream: method.requestStream,
       responseStream: method.responseStream,
-      ...serializers(method, options.hlc),
+      ...serializers(method, serving.hlc),
     }
     implementation[name] = method.responseStream
-      ? (call: ServerWritableStream<unknown, unknown>) => void answerStream(call, handler, name, options, closing)
+      ? (call: ServerWritableStream<unknown, unknown>) => void answerStream(call, path, serving)
       : (call: ServerUnaryCall<unknown, unknown>, reply: sendUnaryData<unknown>) =>
-          void answerUnary(call, reply, handler, name, options, closing)
+          void answerUnary(call, reply, path, serving)
   }
   // The definition type of grpc-js, built field by field above.
   return { definitions: definitions as Parameters<Server['addService']>[0], implementation }
@@ -144,46 +146,29 @@ function serializers({ requestType, responseType }: MethodDefinition, hlc: Messa
 async function answerUnary(
   call: ServerUnaryCall<unknown, unknown>,
   reply: sendUnaryData<unknown>,
-  handler: AnyHandler,
-  name: string,
-  { log, hlc, access }: Serving,
-  closing: AbortSignal,
+  path: string,
+  { gate, callers, hlc, closing }: Serving,
 ): Promise<void> {
   using cut = new CutShort(call, closing)
+  const { metadata: headers } = call
   try {
-    const caller = access?.callerOf(call.metadata)
-    const [reason] = call.metadata.get(REASON_HEADER)
-    const origin = {
-      by: caller === undefined ? call.getPeer() : identityText(caller),
-      ...(caller?.actsAs === undefined ? {} : { role: caller.actsAs.join(', ') }),
-      call: name,
-      ...(reason === undefined ? {} : { why: String(reason) }),
-    }
-    const isInside = (): boolean => call.metadata.get(INSIDE_HEADER).length > 0
-    const answer = () => calledBy(origin, () => handler(call.request, { signal: cut.signal, caller, isInside }))
-    const trace = isTracing() ? String(call.metadata.get(TRACE_HEADER)[0] ?? '') : ''
-    const response = await tracedFrom(trace, `answer ${call.getPath()}`, {}, answer)
-    reply(null, response)
+    const admitted = { caller: callers.get(headers), headers, peer: call.getPeer(), signal: cut.signal }
+    reply(null, await gate.unary(path, call.request, admitted))
   } catch (error) {
-    note(error, name, log)
     reply(toStatus(error, hlc))
   }
 }
 
 async function answerStream(
   call: ServerWritableStream<unknown, unknown>,
-  handler: AnyHandler,
-  name: string,
-  { log, hlc, access }: Serving,
-  closing: AbortSignal,
+  path: string,
+  { gate, callers, hlc, closing }: Serving,
 ): Promise<void> {
   using cut = new CutShort(call, closing)
-  const { signal } = cut
+  const [{ signal }, headers] = [cut, call.metadata]
   try {
-    const responses = handler(call.request, { signal, caller: access?.callerOf(call.metadata) })
-    if (!(Symbol.asyncIterator in responses))
-      throw new Error(`${name} is a streaming method, but its handler returned no stream`)
-    for await (const response of responses) {
+    const admitted = { caller: callers.get(headers), headers, peer: call.getPeer(), signal }
+    for await (const response of gate.stream(path, call.request, admitted)) {
       if (signal.aborted) break
       if (!call.write(response)) await drained(call, signal)
     }
@@ -193,7 +178,6 @@ async function answerStream(
       call.end()
       return
     }
-    note(error, name, log)
     const status = toStatus(error, hlc)
     call.emit('error', Object.assign(new Error(status.details), status))
   }
@@ -209,9 +193,4 @@ function drained(call: ServerWritableStream<unknown, unknown>, signal: AbortSign
     call.once('drain', done)
     signal.addEventListener('abort', done, { once: true })
   })
-}
-
-function note(error: unknown, method: string, log: Logger): void {
-  if (isMeridianError(error)) log.debug({ method, code: error.code, text: error.message }, 'call refused')
-  else log.error({ method, err: error }, 'call failed')
 }

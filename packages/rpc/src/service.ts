@@ -7,6 +7,8 @@ export interface Caller extends Identity {
   readonly actsAs?: readonly string[]
   /** The regions that these roles are for. Absent: all. */
   readonly onlyIn?: readonly string[]
+  /** The other region whose server says who calls. Absent: the caller has shown it, or a server of this region says so. */
+  readonly forwardedFrom?: string
 }
 
 export interface Call {

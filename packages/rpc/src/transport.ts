@@ -1,8 +1,10 @@
 import type { MessageClock } from '@meridian/hlc'
 import type { Logger, TlsIdentity } from '@meridian/loop'
 import type { Authorize } from './access-control.ts'
+import type { CallGate } from './call-gate.ts'
 import type { Channel } from './channel.ts'
 import type { ConnectionLimits } from './connection-limits.ts'
+import type { RefusalLog } from './refusal-log.ts'
 import type { Service } from './service.ts'
 
 export interface ServeOptions {
@@ -22,11 +24,15 @@ export interface ServeOptions {
   readonly authorize?: Authorize
   /** Used only with TLS. Default: `CONNECTION_LIMITS`. */
   readonly limits?: Partial<ConnectionLimits>
+  /** Default: one that only the log shows. */
+  readonly refusals?: RefusalLog
 }
 
 export interface RpcServer extends AsyncDisposable {
   /** `host:port` that it listens on, with the real port. */
   readonly address: string
+  /** For other listeners of this process. Absent in a simulation. */
+  readonly gate?: CallGate
   /** Health reports SERVING only while this is true. It means that the process is ready, not only alive. */
   setServing(serving: boolean): void
 }

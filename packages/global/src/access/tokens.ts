@@ -97,4 +97,6 @@ function claimOf(claims: Claims, name: string): unknown {
 }
 
 const refused = (why: string): MeridianError =>
-  new MeridianError('FORBIDDEN', `your login does not count: ${why}; log in again with: meridian login`)
+  new MeridianError('FORBIDDEN', `your login does not count: ${why}; log in again with: meridian login`, {
+    details: { identity: 'unknown' },
+  })

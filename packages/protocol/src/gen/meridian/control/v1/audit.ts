@@ -196,7 +196,13 @@ export const AuditServiceDefinition = {
       requestStream: false,
       responseType: ReadAuditResponse as typeof ReadAuditResponse,
       responseStream: true,
-      options: {},
+      options: {
+        _unknownFields: {
+          578365826: [
+            Buffer.from([17, 18, 15, 47, 118, 49, 47, 97, 117, 100, 105, 116, 47, 108, 105, 110, 101, 115]) as Buffer,
+          ],
+        },
+      },
     },
   },
 } as const;

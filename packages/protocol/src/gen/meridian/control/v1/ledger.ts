@@ -324,13 +324,18 @@ export const LedgerServiceDefinition = {
   name: "LedgerService",
   fullName: "meridian.control.v1.LedgerService",
   methods: {
+    /** Which routers and nodes of the region have applied a change. */
     getConsumers: {
       name: "GetConsumers",
       requestType: GetConsumersRequest as typeof GetConsumersRequest,
       requestStream: false,
       responseType: GetConsumersResponse as typeof GetConsumersResponse,
       responseStream: false,
-      options: {},
+      options: {
+        _unknownFields: {
+          578365826: [Buffer.from([15, 18, 13, 47, 118, 49, 47, 99, 111, 110, 115, 117, 109, 101, 114, 115]) as Buffer],
+        },
+      },
     },
   },
 } as const;

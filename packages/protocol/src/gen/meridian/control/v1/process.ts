@@ -209,13 +209,18 @@ export const ProcessServiceDefinition = {
   name: "ProcessService",
   fullName: "meridian.control.v1.ProcessService",
   methods: {
+    /** Which run of which process answers. */
     getProcess: {
       name: "GetProcess",
       requestType: GetProcessRequest as typeof GetProcessRequest,
       requestStream: false,
       responseType: GetProcessResponse as typeof GetProcessResponse,
       responseStream: false,
-      options: {},
+      options: {
+        _unknownFields: {
+          578365826: [Buffer.from([13, 18, 11, 47, 118, 49, 47, 112, 114, 111, 99, 101, 115, 115]) as Buffer],
+        },
+      },
     },
     /** The process hands over what it leads and ends with exit code 0. What runs it starts it again. */
     endProcess: {
@@ -224,7 +229,35 @@ export const ProcessServiceDefinition = {
       requestStream: false,
       responseType: EndProcessResponse as typeof EndProcessResponse,
       responseStream: false,
-      options: {},
+      options: {
+        _unknownFields: {
+          578365826: [
+            Buffer.from([
+              20,
+              58,
+              1,
+              42,
+              34,
+              15,
+              47,
+              118,
+              49,
+              47,
+              112,
+              114,
+              111,
+              99,
+              101,
+              115,
+              115,
+              58,
+              101,
+              110,
+              100,
+            ]) as Buffer,
+          ],
+        },
+      },
     },
   },
 } as const;

@@ -467,22 +467,33 @@ export const SettingsServiceDefinition = {
   name: "SettingsService",
   fullName: "meridian.control.v1.SettingsService",
   methods: {
+    /** The settings, and those before them. */
     getSettings: {
       name: "GetSettings",
       requestType: GetSettingsRequest as typeof GetSettingsRequest,
       requestStream: false,
       responseType: GetSettingsResponse as typeof GetSettingsResponse,
       responseStream: false,
-      options: {},
+      options: {
+        _unknownFields: {
+          578365826: [Buffer.from([14, 18, 12, 47, 118, 49, 47, 115, 101, 116, 116, 105, 110, 103, 115]) as Buffer],
+        },
+      },
     },
-    /** One commit. Refused unless the settings still have the revision that the caller saw. */
+    /** Changes settings in one commit. Refused unless the settings still have the revision that the caller saw. */
     changeSettings: {
       name: "ChangeSettings",
       requestType: ChangeSettingsRequest as typeof ChangeSettingsRequest,
       requestStream: false,
       responseType: ChangeSettingsResponse as typeof ChangeSettingsResponse,
       responseStream: false,
-      options: {},
+      options: {
+        _unknownFields: {
+          578365826: [
+            Buffer.from([17, 58, 1, 42, 50, 12, 47, 118, 49, 47, 115, 101, 116, 116, 105, 110, 103, 115]) as Buffer,
+          ],
+        },
+      },
     },
   },
 } as const;

@@ -340,22 +340,60 @@ export const UpgradeServiceDefinition = {
   name: "UpgradeService",
   fullName: "meridian.control.v1.UpgradeService",
   methods: {
+    /** The cluster version, and what each process runs. */
     getUpgrade: {
       name: "GetUpgrade",
       requestType: GetUpgradeRequest as typeof GetUpgradeRequest,
       requestStream: false,
       responseType: GetUpgradeResponse as typeof GetUpgradeResponse,
       responseStream: false,
-      options: {},
+      options: {
+        _unknownFields: {
+          578365826: [Buffer.from([13, 18, 11, 47, 118, 49, 47, 117, 112, 103, 114, 97, 100, 101]) as Buffer],
+        },
+      },
     },
-    /** Raises it as far as every process allows, in one commit. Refused while a process holds it back. */
+    /** Raises the cluster version as far as every process allows, in one commit. Refused while a process holds it back. */
     finalizeUpgrade: {
       name: "FinalizeUpgrade",
       requestType: FinalizeUpgradeRequest as typeof FinalizeUpgradeRequest,
       requestStream: false,
       responseType: FinalizeUpgradeResponse as typeof FinalizeUpgradeResponse,
       responseStream: false,
-      options: {},
+      options: {
+        _unknownFields: {
+          578365826: [
+            Buffer.from([
+              25,
+              58,
+              1,
+              42,
+              34,
+              20,
+              47,
+              118,
+              49,
+              47,
+              117,
+              112,
+              103,
+              114,
+              97,
+              100,
+              101,
+              58,
+              102,
+              105,
+              110,
+              97,
+              108,
+              105,
+              122,
+              101,
+            ]) as Buffer,
+          ],
+        },
+      },
     },
   },
 } as const;

@@ -1276,21 +1276,25 @@ export const TaxServiceDefinition = {
   name: "TaxService",
   fullName: "meridian.tax.v1.TaxService",
   methods: {
+    /** The measured round trips between regions. */
     getRtt: {
       name: "GetRtt",
       requestType: GetRttRequest as typeof GetRttRequest,
       requestStream: false,
       responseType: GetRttResponse as typeof GetRttResponse,
       responseStream: false,
-      options: {},
+      options: {
+        _unknownFields: { 578365826: [Buffer.from([10, 18, 8, 47, 118, 49, 47, 114, 116, 116, 115]) as Buffer] },
+      },
     },
+    /** What control operations have cost at this server, against their floors. */
     getTax: {
       name: "GetTax",
       requestType: GetTaxRequest as typeof GetTaxRequest,
       requestStream: false,
       responseType: GetTaxResponse as typeof GetTaxResponse,
       responseStream: false,
-      options: {},
+      options: { _unknownFields: { 578365826: [Buffer.from([9, 18, 7, 47, 118, 49, 47, 116, 97, 120]) as Buffer] } },
     },
     /** Why the leader of the global tier is where it is. */
     explainLeader: {
@@ -1299,7 +1303,11 @@ export const TaxServiceDefinition = {
       requestStream: false,
       responseType: ExplainLeaderResponse as typeof ExplainLeaderResponse,
       responseStream: false,
-      options: {},
+      options: {
+        _unknownFields: {
+          578365826: [Buffer.from([12, 18, 10, 47, 118, 49, 47, 108, 101, 97, 100, 101, 114]) as Buffer],
+        },
+      },
     },
     /** States, or with an empty region withdraws, a fixed preference for the place of the leader. */
     preferLeader: {
@@ -1308,7 +1316,37 @@ export const TaxServiceDefinition = {
       requestStream: false,
       responseType: PreferLeaderResponse as typeof PreferLeaderResponse,
       responseStream: false,
-      options: {},
+      options: {
+        _unknownFields: {
+          578365826: [
+            Buffer.from([
+              22,
+              58,
+              1,
+              42,
+              34,
+              17,
+              47,
+              118,
+              49,
+              47,
+              108,
+              101,
+              97,
+              100,
+              101,
+              114,
+              58,
+              112,
+              114,
+              101,
+              102,
+              101,
+              114,
+            ]) as Buffer,
+          ],
+        },
+      },
     },
   },
 } as const;
