@@ -1,5 +1,7 @@
 export { consoleFiles } from './console/files.ts'
 export { consoleLogin, loginHeaders } from './console/login.ts'
+export type { ApiHost } from './api/api-host.ts'
+export { listenApi } from './api/listener.ts'
 export { pageRefusal } from './page-refusal.ts'
 export { mapReaders } from './routes/http-access.ts'
 export { Lookups, hasArrived } from './routes/lookups.ts'

@@ -6,6 +6,7 @@ import type { Transport } from '@meridian/rpc'
 import type { Store, StoreUsers } from '@meridian/store'
 import type { TaxRecord } from '@meridian/tax'
 import type { Signer } from '@meridian/topology'
+import type { ApiSources, OpenedApi } from './api-sources.ts'
 import type { AuditFile } from './audit/audit-archive.ts'
 import type { Readiness } from './region-health/region-health.ts'
 import type { ServerFacts } from './server-facts.ts'
@@ -49,6 +50,8 @@ export interface RegionServerPorts {
   readonly fetchIssuerKeys: FetchIssuerKeys
   /** Opened before anything else, and closed last by the server. @throws MeridianError PORT_IN_USE */
   openMetrics(sources: MetricSources): Promise<OperationMetrics>
+  /** The HTTP API. The server closes it. Absent in a simulation. */
+  readonly openApi?: (sources: ApiSources) => Promise<OpenedApi>
 }
 
 export interface AuditPorts {

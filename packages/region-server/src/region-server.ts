@@ -20,6 +20,8 @@ import { coordinate } from '@meridian/store'
 import type { Duty } from '@meridian/store'
 import { MeridianError } from '@meridian/topology'
 import type { Release } from '@meridian/topology'
+import { apiSources } from './api-sources.ts'
+import type { OpenedApi } from './api-sources.ts'
 import { openAudit } from './audit/open-audit.ts'
 import { RegionFaults } from './faults/region-faults.ts'
 import { loadPorts } from './nodes/load-ports.ts'
@@ -83,6 +85,7 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
   // Streams of assignments never end by themselves, so the server ends them when it stops.
   const closing = new AbortController()
   let parts: ServerParts | undefined
+  let api: OpenedApi | undefined
   let waitingFor = 'the global tier'
   const startingWords = (): string => `the server is starting: it waits for ${waitingFor}`
   const metrics = started.use(
@@ -91,7 +94,7 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
         if (closing.signal.aborted) return { isReady: false, notes: ['the server is shutting down'] }
         if (parts === undefined) return { isReady: false, notes: [startingWords()] }
         const { isReady, notes } = readiness(parts)
-        return { isReady, notes: [...notes, ...parts.sideDuties.notes(), ...gate.notes()] }
+        return { isReady, notes: [...notes, ...parts.sideDuties.notes(), ...gate.notes(), ...(api?.notes() ?? [])] }
       },
       facts: () => (parts === undefined ? undefined : serverFacts(parts)),
     }),
@@ -117,6 +120,10 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
       ),
     }),
   )
+  if (server.gate !== undefined && ports.openApi !== undefined) {
+    const pool = started.use(new ChannelPool({ hosts: config.hosts, transport: ports.transport, hlc: clocks.hlc }))
+    api = started.use(await ports.openApi(apiSources(server.gate, pool, present)))
+  }
   started.defer(() => closing.abort(new MeridianError('UNAVAILABLE', 'the server is shutting down')))
   const elections = started.use(new LoopScope(log, options.onFailure))
   server.setServing(false)

@@ -3,6 +3,7 @@ import { askCalledListeners, fsyncProbe } from '@meridian/deploy'
 import type { ProcessConfig, ProcessPlace } from '@meridian/deploy'
 import { FeedSignatures } from '@meridian/feed'
 import { openNatsBus } from '@meridian/feed/nats'
+import { listenApi } from '@meridian/gateway'
 import { fileCeiling, procUptimeClock, systemPhysicalClock } from '@meridian/hlc'
 import { systemClock } from '@meridian/loop'
 import type { Logger, TlsIdentity } from '@meridian/loop'
@@ -72,6 +73,7 @@ export function systemPorts({ config, place, dataDir, log, tls }: ServerProcessO
     crash,
     fetchIssuerKeys,
     openMetrics: (sources) => metrics.open(sources),
+    openApi: (sources) => listenApi({ ...sources, ...place, region: config.region, tls, log }),
   }
 }
 
