@@ -20,6 +20,7 @@ import type {
   OperationId,
   RangeDescriptor,
   RegionId,
+  Residency,
   ReplicationPolicy,
   Revision,
   ShardId,
@@ -63,19 +64,26 @@ export class Control {
     keyspace: KeyspaceName,
     owner: RegionId,
     standbys: readonly RegionId[],
-    { pool, ...options }: CallOptions & InPool = {},
+    { pool, residency, ...options }: CallOptions & InPool & Pick<Residency, 'residency'> = {},
   ) {
-    // A server that knows no pools would create the keyspace in the default pool, for good.
-    const upgrade = pool && (await this.#calls.of(UpgradeServiceDefinition, options).getUpgrade({}))
+    // A server that knows no pools would create the keyspace in the default pool, for good. It would ignore a rule too.
+    const upgrade = (pool ?? residency) && (await this.#calls.of(UpgradeServiceDefinition, options).getUpgrade({}))
     if (upgrade && upgrade.clusterVersion < POOLS_VERSION)
       throw new MeridianError(
         'VERSION_MISMATCH',
-        'pools can be used once every process runs this release and the upgrade is finalized: meridian upgrade status',
+        `${pool ? 'pools' : 'residency'} can be used once every process runs this release and the upgrade is finalized: meridian upgrade status`,
       )
     return mutated(
       await this.#calls
         .of(OwnershipServiceDefinition, options)
-        .createKeyspace({ operation, keyspace, owner, standbys: [...standbys], pool }),
+        .createKeyspace({
+          operation,
+          keyspace,
+          owner,
+          standbys: [...standbys],
+          pool,
+          residency: residency && { regions: [...residency] },
+        }),
     )
   }
 

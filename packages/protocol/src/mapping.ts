@@ -1,5 +1,6 @@
 import { formatTimestamp, parseTimestamp } from '@meridian/hlc'
 import {
+  allowedRegions,
   FAILOVER_POLICIES,
   generation,
   incarnation,
@@ -47,6 +48,8 @@ export function toWireRecord(key: string, value: Uint8Array | undefined): WireRe
 }
 
 export function toWireRange(range: RangeDescriptor): WireRange {
+  const allowed = allowedRegions(range)
+  const { residency: ofRange = [], keyspaceResidency: ofKeyspace = [] } = range
   return {
     rangeId: range.rangeId,
     keyspace: range.keyspace,
@@ -66,6 +69,7 @@ export function toWireRange(range: RangeDescriptor): WireRange {
     ...(range.pool !== undefined && { pool: range.pool }),
     ...(range.maxLagMs !== undefined && { maxLagMs: range.maxLagMs }),
     ...(range.integerKeys === true && { integerKeys: true }),
+    ...(allowed && { residency: { allowed: [...allowed], ofRange: [...ofRange], ofKeyspace: [...ofKeyspace] } }),
     operation: range.operation,
     stamp: formatTimestamp(range.stamp),
   }
@@ -79,6 +83,7 @@ export function fromWireRange(wire: WireRange): RangeDescriptor {
   const failover = FAILOVER_POLICIES.find((known) => known === wire.failover)
   if (failover === undefined)
     throw new MeridianError('INVALID_ARGUMENT', `unknown failover policy ${JSON.stringify(wire.failover)}`)
+  const { ofRange = [], ofKeyspace = [] } = wire.residency ?? {}
   return {
     rangeId: rangeId(wire.rangeId),
     keyspace: keyspaceName(wire.keyspace),
@@ -98,6 +103,8 @@ export function fromWireRange(wire: WireRange): RangeDescriptor {
     ...(wire.pool !== undefined && { pool: poolName(wire.pool) }),
     ...(wire.maxLagMs !== undefined && { maxLagMs: wire.maxLagMs }),
     ...(wire.integerKeys === true && { integerKeys: true }),
+    ...(ofRange.length > 0 && { residency: ofRange.map(regionId) }),
+    ...(ofKeyspace.length > 0 && { keyspaceResidency: ofKeyspace.map(regionId) }),
     operation: operationId(wire.operation),
     stamp: parseTimestamp(wire.stamp),
   }

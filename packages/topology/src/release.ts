@@ -22,7 +22,8 @@ export interface Release {
  * - Format 1: 0.1.0, which refuses a record with a field that it does not know.
  * - Format 2: records may have such fields.
  * - Format 3: a page may say out of which shard another one was cut, and shards may be merged.
- * - Format 4: a keyspace may have a tombstone; nodes and ranges may name a pool; a range may limit the lag of its successor.
+ * - Format 4: a keyspace may have a tombstone; nodes and ranges may name a pool; a range may limit the lag of its successor,
+ *   and name the regions that may hold it.
  */
 export const RELEASE: Release = { version: '0.4.0', format: 4, oldestFormat: 1 }
 
@@ -34,6 +35,9 @@ export const POOLS_VERSION = 4
 
 /** The cluster version from which on a keyspace can be deleted. Older servers would ignore its tombstone. */
 export const DELETE_KEYSPACE_VERSION = 4
+
+/** The cluster version from which on residency rules exist. Older servers would place copies without regard to them. */
+export const RESIDENCY_VERSION = 4
 
 /** The first version that writes each format, from format 1 on. */
 const WRITTEN_SINCE = ['0.1.0', '0.2.0', '0.3.0', '0.4.0']

@@ -107,6 +107,7 @@ export class OwnershipTwin {
       case 'merge-shards':
       case 'set-replication':
       case 'set-policy':
+      case 'set-residency':
         throw new Error(`no ${command.kind} is among the random commands`)
       default:
         return this.#transfer(command)

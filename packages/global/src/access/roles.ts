@@ -6,7 +6,8 @@ import type { AccessRecord, Grant, Pattern, Subject, WorldRole } from './access-
 const VIEWS: readonly Permission[] = ['status:read', 'map:read']
 
 /**
- * The roles that every world has. A security officer gives roles but operates nothing, and an operator gives no roles.
+ * The roles that every world has. A security officer gives roles and sets residency rules, but operates nothing. An operator
+ * does neither.
  */
 export const BUILT_IN_ROLES: readonly WorldRole[] = [
   { name: 'viewer', permissions: VIEWS },
@@ -46,7 +47,7 @@ export const BUILT_IN_ROLES: readonly WorldRole[] = [
       'drill:*',
     ],
   },
-  { name: 'security-officer', permissions: [...VIEWS, 'access:*', 'audit:*'] },
+  { name: 'security-officer', permissions: [...VIEWS, 'access:*', 'audit:*', 'residency:*'] },
   // The map says which servers have logs.
   { name: 'auditor', permissions: ['map:read', 'access:read', 'audit:read'] },
 ]

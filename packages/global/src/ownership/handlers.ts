@@ -37,6 +37,7 @@ import type {
 import type { GlobalView } from '../global-view.ts'
 import { decodeRegionLease } from '../region-lease/region-lease.ts'
 import { bounded, knownRegion } from '../request-checks.ts'
+import { checkedRule } from '../residency/handlers.ts'
 import { keepOpening } from './openings.ts'
 import type { Company, OwnershipService } from './ownership-service.ts'
 import { checkPoolIn, checkPoolsVersion, checkRangeCan, rangeCan } from './pool-checks.ts'
@@ -76,15 +77,17 @@ export function ownershipHandlers(
       const standbys = request.standbys.map((standby) => knownRegion(parts(), standby))
       const command = { kind: 'create-keyspace', keyspace: keyspaceName(request.keyspace), owner, standbys } as const
       const { globalView, nodesOf } = parts()
+      const rule = request.residency && { keyspaceResidency: checkedRule(parts(), request.residency.regions) }
       if (request.pool === undefined) {
         checkPoolIn(nodesOf, {}, [owner, ...standbys])
-        return mutate(call, request.operation, command)
+        return mutate(call, request.operation, { ...command, ...(rule && { placement: rule }) })
       }
       const pool = poolName(request.pool)
       checkPoolsVersion(globalView.clusterVersion, 'pools')
       checkPoolIn(nodesOf, { pool }, [owner, ...standbys])
       const placed = { ...command, pool }
       const placement = {
+        ...rule,
         pool,
         ...(!rangeCan(nodesOf, placed, 'replicas') && { replicas: 1 }),
         ...(rangeCan(nodesOf, placed, 'integer-keys') && { integerKeys: true }),

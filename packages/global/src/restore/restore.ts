@@ -2,6 +2,7 @@ import type { HybridClock } from '@meridian/hlc'
 import { StampedWriter, stampedTxn, TXN_OPERATIONS_MAX } from '@meridian/store'
 import type { Guard, Operation, Store, StoreRecord } from '@meridian/store'
 import {
+  checkResidency,
   decodeIncarnation,
   decodeRange,
   decodeRegionStore,
@@ -136,6 +137,7 @@ export async function restoreRanges(
   ranges: readonly RestoredRange[],
   signal: AbortSignal,
 ): Promise<void> {
+  for (const { range } of ranges) checkResidency(range)
   for (const owner of new Set(ranges.map(({ range }) => range.owner))) {
     const known = await store.get(regionStoreKey(owner), { signal })
     if (known !== undefined && decodeRegionStore(known.value).state === 'beginning')

@@ -1,4 +1,4 @@
-import { OWNERSHIP_BATCH_MAX } from '@meridian/topology'
+import { mayHold, OWNERSHIP_BATCH_MAX } from '@meridian/topology'
 import type { Assignment, KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
 
 export interface SpareWorld {
@@ -30,7 +30,12 @@ export function nextReplacement({ ranges, isLost, isFit, hasPool = () => true }:
     // A transfer keeps its range, and a takeover comes first.
     if (status === 'moving' || status === 'frozen' || !isFit(owner)) continue
     const free = spares.filter(
-      (region) => region !== owner && !standbys.includes(region) && isFit(region) && hasPool(region, range),
+      (region) =>
+        region !== owner &&
+        !standbys.includes(region) &&
+        mayHold(range, region) &&
+        isFit(region) &&
+        hasPool(region, range),
     )
     const next = standbys.map((standby) => (isLost(standby) ? (free.shift() ?? standby) : standby))
     if (next.join() !== standbys.join()) found.push({ range, standbys: next })

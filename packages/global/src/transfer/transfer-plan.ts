@@ -1,4 +1,4 @@
-import { regionId, STANDBYS_MAX } from '@meridian/topology'
+import { regionId, residencyObjection, STANDBYS_MAX } from '@meridian/topology'
 import type { RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
 import type { StandbyFacts } from '../takeover/takeover-plan.ts'
 
@@ -85,6 +85,8 @@ function obstaclesOf(range: RangeDescriptor, target: RegionId | undefined, world
     add(true, `${target} owns it already`)
     return found
   }
+  const forbidden = residencyObjection(range, target)
+  if (forbidden !== undefined) return [...found, { text: `${target} ${forbidden}`, blocks: true }]
   const weakness = range.status === 'vacant' ? undefined : world.illness(range.owner)
   if (weakness !== undefined) add(true, `${range.owner} ${weakness}, and a transfer needs it`)
   if (!range.standbys.includes(target) && range.standbys.length >= STANDBYS_MAX) {

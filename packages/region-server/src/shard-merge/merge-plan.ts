@@ -1,6 +1,6 @@
 import { ownPage } from '@meridian/global'
 import type { BoundsParts } from '@meridian/global'
-import { EMPTY_KEY, MeridianError, sameReplication, shardEnd, shardIndexOf } from '@meridian/topology'
+import { EMPTY_KEY, MeridianError, sameReplication, sameResidency, shardEnd, shardIndexOf } from '@meridian/topology'
 import type { Key, KeyspaceName, OwnershipCommand, RangeDescriptor, Shard } from '@meridian/topology'
 
 /** A shard in its range. */
@@ -59,6 +59,8 @@ function checkAlike(a: RangeDescriptor, b: RangeDescriptor): void {
   const both = `ranges ${a.rangeId} and ${b.rangeId}`
   if (a.owner !== b.owner)
     throw new MeridianError('OWNERS_DIFFER', `${both} belong to ${a.owner} and ${b.owner}; transfer one of them first`)
+  if (!sameResidency(a, b))
+    throw new MeridianError('RESIDENCY_VIOLATION', `${both} have different residency rules; make them equal first`)
   const refuse = (what: string): never => {
     throw new MeridianError('INVALID_ARGUMENT', `${both} have different ${what}; make them equal first`)
   }

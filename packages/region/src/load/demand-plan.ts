@@ -1,4 +1,4 @@
-import { formatMs, loadPolicyOf } from '@meridian/topology'
+import { allowedRegions, formatMs, loadPolicyOf, mayHold } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
 import { sum } from './shard-load.ts'
 
@@ -60,6 +60,7 @@ export function placementAfter(
   const nowMs = tripMs(range.owner)
   if (nowMs === Infinity) return stays('the round trips to its writers are not known')
   const better = world.regions
+    .filter((region) => mayHold(range, region))
     .filter((region) => nowMs - tripMs(region) >= Math.max(SAVED_MS_MIN, SAVED_SHARE_MIN * nowMs))
     .toSorted((a, b) => tripMs(a) - tripMs(b))
   const { demandRegions } = loadPolicyOf(range)
@@ -67,7 +68,8 @@ export function placementAfter(
   const choice = allowed.length > 0 ? allowed : better
   // Two regions that are nearly equal must not take turns, or neither would be proposed for long enough.
   const proposed = choice.find((region) => region === before?.proposed) ?? choice[0]
-  if (proposed === undefined) return stays(`a write travels ${formatMs(nowMs)}, and no region is much better`)
+  const kind = allowedRegions(range) === undefined ? 'region' : 'region within its residency'
+  if (proposed === undefined) return stays(`a write travels ${formatMs(nowMs)}, and no ${kind} is much better`)
   const streak = before?.proposed === proposed ? before.streak + 1 : 1
   const waits = (): string | undefined => {
     if (allowed.length === 0) return 'its policy does not let it move there by itself'

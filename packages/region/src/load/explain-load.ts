@@ -1,4 +1,4 @@
-import { counted, formatByteSize, formatKeyRange, formatMs, loadPolicyOf } from '@meridian/topology'
+import { allowedRegions, counted, formatByteSize, formatKeyRange, formatMs, loadPolicyOf } from '@meridian/topology'
 import type { NodeId, RangeDescriptor } from '@meridian/topology'
 import type { Finding } from '../explain/explain.ts'
 import type { RangeFigures } from './load-keeper.ts'
@@ -52,6 +52,19 @@ export function explainNodeLoad(id: NodeId, { nodes, slow }: Pick<LoadSurvey, 'n
   return findings
 }
 
+function explainResidency(range: RangeDescriptor): Finding[] {
+  const allowed = allowedRegions(range)
+  if (allowed === undefined) return []
+  const { owner, standbys, spares = [], demandRegions = [] } = range
+  const passed = [...new Set([...spares, ...demandRegions])].filter((region) => !allowed.includes(region))
+  const says = [
+    `only ${allowed.join(', ')}`,
+    ...(standbys.length === 0 ? [`it has no standby there, so it stays unavailable while ${owner} is lost`] : []),
+    ...(passed.length === 0 ? [] : [`its policy names ${passed.join(', ')}, where it never goes`]),
+  ]
+  return [{ about: 'residency', says: says.join('; ') }]
+}
+
 /** @param held why nothing may change by itself now */
 export function explainRange(
   range: RangeDescriptor,
@@ -67,6 +80,7 @@ export function explainRange(
     { about: 'range', says: `${range.rangeId} of ${range.keyspace}, ${formatKeyRange(range)}` },
     { about: 'owner', says: `${owner}, ${status}, generation ${generation}; last changed by ${operation}` },
     { about: 'standbys', says: standbys.join(', ') || 'none' },
+    ...explainResidency(range),
     figures === undefined ? (status === 'vacant' ? VACANT : UNMEASURED) : loadOf(figures.requestsPerS, figures.bytes),
     { about: 'split', says: limits.length === 0 ? 'never by itself' : `shards above ${limits.join(' or ')}` },
     { about: 'merge', says: mergeRule(range) },

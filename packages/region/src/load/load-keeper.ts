@@ -7,6 +7,7 @@ import {
   packedOf,
   poolCan,
   sameReplication,
+  sameResidency,
   shardAt,
   shardCount,
   shardEnd,
@@ -204,7 +205,7 @@ export class LoadKeeper {
   #pageAfter(range: RangeDescriptor): Page | undefined {
     const { ranges, view } = this.#options
     const next = range.end === '' ? undefined : ranges.find(range.keyspace, range.end)
-    if (next === undefined || !sameReplication(range, next)) return undefined
+    if (next === undefined || !sameReplication(range, next) || !sameResidency(range, next)) return undefined
     const declared = ({
       owner,
       status,

@@ -30,6 +30,9 @@ import type { OnKeyspace, OnRanges, OwnershipChange, OwnershipContext, Ownership
 import { sameReplication } from './range-descriptor.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
 import type { RangeMap } from './range-map.ts'
+import { keepingResidency, setResidency } from './residency-changes.ts'
+import type { SetResidencyCommand } from './residency-changes.ts'
+import { sameResidency } from './residency.ts'
 import { checkMergeFinished, isMerging, mergeShards } from '../pages/shard-merge.ts'
 import type { MergeShardsCommand } from '../pages/shard-merge.ts'
 import { generation } from '../token.ts'
@@ -48,7 +51,7 @@ export interface CreateKeyspaceCommand extends OnKeyspace {
   readonly owner: RegionId
   readonly standbys: readonly RegionId[]
   /** All ranges of the keyspace inherit it. The pool never changes. */
-  readonly placement?: Pick<RangeDescriptor, 'pool' | 'replicas' | 'integerKeys'>
+  readonly placement?: Pick<RangeDescriptor, 'pool' | 'replicas' | 'integerKeys' | 'keyspaceResidency'>
 }
 
 /** Each point becomes the start of a range; several may fall into the same range. */
@@ -84,11 +87,12 @@ export type OwnershipCommand =
   | TakeOverCommand
   | SetPolicyCommand
   | SetReplicationCommand
+  | SetResidencyCommand
   | MarkLostCommand
   | MergeShardsCommand
 
 /**
- * Computes how `command` changes `map`. Depends only on its arguments and keeps T1 and T2 of SPEC.md. Two things the caller must
+ * Computes how `command` changes `map`. Depends only on its arguments and keeps T1, T2 and T13 of SPEC.md. Two things the caller must
  * check, because they are not known here: that a new owner region exists, and that a split of an active range is at a shard bound.
  */
 export function decideOwnership(
@@ -97,7 +101,7 @@ export function decideOwnership(
   context: OwnershipContext,
 ): OwnershipDecision {
   try {
-    return decide(map, command, context)
+    return keepingResidency(decide(map, command, context), context)
   } catch (error) {
     if (error instanceof MeridianError) return { ok: false, error }
     throw error
@@ -140,6 +144,8 @@ function decideOnRanges(
       return setPolicy(map, command, context)
     case 'set-replication':
       return setReplication(map, command, context)
+    case 'set-residency':
+      return setResidency(map, command, context)
     case 'mark-lost':
       return markLost(map, command, context)
   }
@@ -249,6 +255,10 @@ function merge(map: RangeMap, command: MergeCommand, context: OwnershipContext):
   }
   if (!sameReplication(left, right)) {
     refuse('RANGE_BUSY', `${named(left)} and ${named(right)} have different replication policies`, { keyspace })
+  }
+  if (!sameResidency(left, right)) {
+    const message = `${named(left)} and ${named(right)} have different residency rules; make them equal first`
+    refuse('RESIDENCY_VIOLATION', message, { keyspace })
   }
   // Above both: with "left + 1", a token of the right half could look newer than a token of the merged range.
   const above = left.generation > right.generation ? left.generation : right.generation

@@ -8,6 +8,7 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId, ShardId, Zon
 import { loadPolicyComplaint, sameLoadPolicy } from './load-policy.ts'
 import type { LoadPolicy } from './load-policy.ts'
 import { REPLICAS_MAX } from '../pages/page.ts'
+import type { FormerRegion, Residency } from './residency.ts'
 import type { Generation } from '../token.ts'
 
 /**
@@ -59,7 +60,7 @@ export interface MergedShards {
 }
 
 /** The record of a range in the global tier. It says which region orders the writes of these keys. */
-export interface RangeDescriptor extends KeyRange, ReplicationPolicy, InPool {
+export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency, InPool {
   readonly rangeId: RangeId
   readonly keyspace: KeyspaceName
   readonly owner: RegionId
@@ -92,6 +93,8 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, InPool {
    */
   readonly losslessFrom?: Generation
   readonly losslessTo?: Generation
+  /** Where its data has been. Servers before 0.4.0 add nothing to it. */
+  readonly formerRegions?: readonly FormerRegion[]
   /** When it was decided; rises with the revision of the global tier. */
   readonly stamp: Timestamp
 }

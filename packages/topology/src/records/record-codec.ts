@@ -9,6 +9,7 @@ import { NODE_DUTIES, NODE_STATUSES, nodeComplaint, regionComplaint } from '../n
 import type { NodeRecord, RegionRecord, ServerRelease } from '../nodes/node-record.ts'
 import { FAILOVER_POLICIES, RANGE_STATUSES, rangeComplaint } from '../ranges/range-descriptor.ts'
 import type { MergedShards, RangeDescriptor } from '../ranges/range-descriptor.ts'
+import type { FormerRegion } from '../ranges/residency.ts'
 import { generation, nodeEpoch } from '../token.ts'
 
 /** A key, stored in lower-case hex. */
@@ -70,6 +71,9 @@ const ranges = new RecordCodec<RangeDescriptor>(
     ),
     losslessFrom: optional(counter(generation)),
     losslessTo: optional(counter(generation)),
+    residency: optional(list(text(regionId))),
+    keyspaceResidency: optional(list(text(regionId))),
+    formerRegions: optional(list(object<FormerRegion>({ region: text(regionId), untilMs: integer() }))),
     stamp: stampField,
   },
   rangeComplaint,

@@ -67,7 +67,21 @@ export interface Range {
     | number
     | undefined;
   /** Its keys are integers, as 19 digits with leading zeros. */
-  integerKeys?: boolean | undefined;
+  integerKeys?:
+    | boolean
+    | undefined;
+  /** Absent: every region may hold its data. */
+  residency?: Residency | undefined;
+}
+
+/** The only regions that may hold the data of a range. */
+export interface Residency {
+  /** Those that both rules allow. */
+  allowed: string[];
+  /** The rule of this range. None: it has no rule of its own. */
+  ofRange: string[];
+  /** The rule of its keyspace. None: the keyspace has no rule. */
+  ofKeyspace: string[];
 }
 
 /** What a range lets its region do about its load. A field that is absent has its default, or stays as it is. */
@@ -348,6 +362,7 @@ function createBaseRange(): Range {
     pool: undefined,
     maxLagMs: undefined,
     integerKeys: undefined,
+    residency: undefined,
   };
 }
 
@@ -418,6 +433,9 @@ export const Range: MessageFns<Range> = {
     }
     if (message.integerKeys !== undefined) {
       writer.uint32(152).bool(message.integerKeys);
+    }
+    if (message.residency !== undefined) {
+      Residency.encode(message.residency, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -593,6 +611,82 @@ export const Range: MessageFns<Range> = {
             }
 
             message.integerKeys = reader.bool();
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.residency = Residency.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseResidency(): Residency {
+  return { allowed: [], ofRange: [], ofKeyspace: [] };
+}
+
+export const Residency: MessageFns<Residency> = {
+  encode(message: Residency, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.allowed) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.ofRange) {
+      writer.uint32(18).string(v!);
+    }
+    for (const v of message.ofKeyspace) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Residency {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseResidency();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.allowed.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.ofRange.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.ofKeyspace.push(reader.string());
             continue;
           }
         }
