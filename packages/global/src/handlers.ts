@@ -19,6 +19,8 @@ import type { OwnershipParts } from './ownership/handlers.ts'
 import { policyHandlers } from './ownership/policy-handlers.ts'
 import { confirmationHandlers } from './region-lease/handlers.ts'
 import type { ConfirmationParts } from './region-lease/handlers.ts'
+import { residencyHandlers } from './residency/handlers.ts'
+import type { ResidencyParts } from './residency/handlers.ts'
 import { settingsHandlers } from './settings/handlers.ts'
 import type { SettingsParts } from './settings/handlers.ts'
 import { takeoverHandlers } from './takeover/handlers.ts'
@@ -38,6 +40,7 @@ export type GlobalParts = AccessParts &
   MoratoriumParts &
   OwnershipParts &
   PlacementParts &
+  ResidencyParts &
   SettingsParts &
   TakeoverParts &
   TransferParts &
@@ -60,6 +63,7 @@ export function globalHandlers(parts: () => GlobalParts) {
       ...policyHandlers(parts),
     },
     drill: drillHandlers(parts),
+    residency: residencyHandlers(parts),
     settings: settingsHandlers(parts),
     upgrade: upgradeHandlers(parts),
     moratorium: moratoriumHandlers(parts),

@@ -16,6 +16,7 @@ export const PERMISSIONS = [
   'range:change',
   'range:transfer',
   'range:discard',
+  'residency:change',
   'shard:move',
   'node:drain',
   'process:restart',
@@ -100,6 +101,10 @@ export const ACCESS: AccessTable = {
     markRangeLost: { permission: 'range:discard' },
     lookupRange: { permission: 'map:read' },
     listRanges: { permission: 'map:read' },
+  },
+  ResidencyService: {
+    setResidency: { permission: 'residency:change' },
+    clearResidency: { permission: 'residency:change' },
   },
   LeadershipService: {
     handOverShard: inOwnRegion('shard:move'),

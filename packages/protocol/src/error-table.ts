@@ -166,6 +166,12 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
     conflict,
     'The region is still needed, or something of it still runs; the message says what to do first.',
   ),
+  RESIDENCY_VIOLATION: row(
+    GRPC.failedPrecondition,
+    'give-up',
+    conflict,
+    'A residency rule forbids a region that would hold the data, or that holds it now.',
+  ),
   FORBIDDEN: row(
     GRPC.permissionDenied,
     'give-up',

@@ -39,6 +39,7 @@ export const ERROR_CODES = [
   'NODE_DECOMMISSIONED',
   'NODE_BUSY',
   'REGION_BUSY',
+  'RESIDENCY_VIOLATION',
   // the caller or the server has no right to do it
   'FORBIDDEN',
   'TOKEN_MISMATCH',

@@ -257,6 +257,18 @@ export { RangeMap } from './ranges/range-map.ts'
 export type { RangePlace } from './ranges/range-map.ts'
 export { decodeOpening, encodeOpening } from './ranges/opening.ts'
 export type { Opening, OpeningBounds } from './ranges/opening.ts'
+export {
+  allowedRegions,
+  checkResidency,
+  forbiddenRegions,
+  mayHold,
+  residencyObjection,
+  residencyRule,
+  sameResidency,
+} from './ranges/residency.ts'
+export type { Residency } from './ranges/residency.ts'
+export { withResidency } from './ranges/residency-changes.ts'
+export type { SetResidencyCommand } from './ranges/residency-changes.ts'
 export { decideOwnership } from './ranges/ownership.ts'
 export type {
   ActivateCommand,
@@ -317,6 +329,7 @@ export {
   CUT_SHARDS_VERSION,
   FIRST_CLUSTER_VERSION,
   POOLS_VERSION,
+  RESIDENCY_VERSION,
   RELEASE,
   reportedRelease,
 } from './release.ts'
