@@ -31,6 +31,7 @@ import { NetRecording } from './record/net-recording.ts'
 import { recordOffer, recordRoutes } from './record/route-recording.ts'
 import { SimRecorder } from './record/sim-recorder.ts'
 import { StoreRecording } from './record/store-recording.ts'
+import { valueRecording } from './record/value-recording.ts'
 import { SimWitnesses } from './record/witnesses.ts'
 import { runReplicas } from './replicas/run-replicas.ts'
 import type { SimEtcd } from './store/sim-etcd.ts'
@@ -39,6 +40,7 @@ import { DataWorkers } from './workload/data-worker.ts'
 import type { WorkCounts } from './workload/data-worker.ts'
 import { Operator } from './workload/operator.ts'
 import type { UnansweredOperations } from './workload/operator.ts'
+import { RuleSetter } from './workload/rule-setter.ts'
 import { KEYSPACE, keysOf, PROFILES } from './cluster/plan.ts'
 import type { Profile } from './cluster/plan.ts'
 import { NEXT_RELEASE } from './cluster/next-release.ts'
@@ -204,6 +206,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
     },
   }
   const disks = profile.upkeep ? new DiskRecording(sim, recorder) : undefined
+  const recordValues = profile.residency ? valueRecording(sim, recorder) : undefined
   processes.tap = {
     begun: (life) => recorder.begin(life),
     gaveUp: (life) => recorder.end(life),
@@ -212,6 +215,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
     synced: (life, shard, before, promised, lastIndex) => {
       net.synced(life, shard, before, promised, lastIndex)
       disks?.synced(life.process.name, shard, lastIndex)
+      recordValues?.(life.process.name, shard)
     },
   }
   recordLeaders(sim.store(GLOBAL_TIER), recorder)
@@ -238,6 +242,8 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
   if (first === undefined) throw new Error('assertion: a cluster without clients')
   const heir = clients[1]
   const aftermath = profile.aftermaths && heir && new Aftermath(heir.client, heir.life, sim.plans)
+  const rules =
+    profile.residency && heir ? new RuleSetter(heir.client, heir.life, sim.plans, sim.random('rules')) : undefined
 
   const nemesis = new Nemesis(sim, processes, recorder)
   let aim: ReturnType<typeof aimedFaults> | undefined
@@ -262,9 +268,11 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
       for (const operator of operators) operator.start()
       nemesis.begin(faults)
       void aftermath?.run(sim.random('aftermath').pick(profile.aftermaths ?? []))
+      void rules?.run()
       if (isAimed) aim = aimedFaults(sim)
       await sim.scheduler.run(sim.nowMs + profile.faultyMs + 1)
       nemesis.healAll()
+      rules?.stop()
       if (profile.upkeep) for (const operator of operators) operator.stop()
       const isUpgraded = sim.plans.every(({ region }) => processes.releases.get(region) === NEXT_RELEASE)
       if (isUpgraded) void first.finalizeUpgrade().then((version) => (finalized = version))
@@ -314,6 +322,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
     cuts: operators.reduce((sum, { counts: { cuts } }) => sum + cuts, 0),
     ...merges.counts,
     ...aftermath?.counts,
+    ...rules?.counts,
     served: net.counts.served,
     refusals: net.counts.refused,
     leaseReads: net.counts.leaseReads,

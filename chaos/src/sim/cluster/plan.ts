@@ -43,6 +43,8 @@ export interface Profile {
   readonly lowLimits?: boolean
   /** The first region is lost (`faults/losses.ts`), and the seed picks one of these for its range. */
   readonly aftermaths?: readonly (readonly AftermathStep[])[]
+  /** An operator sets residency rules and changes standbys (`workload/rule-setter.ts`), and the values on disks are recorded. */
+  readonly residency?: boolean
   /** How long faults occur after the start of the cluster. */
   readonly faultyMs: number
   /** Instead of the defaults. */
@@ -72,7 +74,10 @@ const SMALL: Profile = {
 }
 
 export const PROFILES: Readonly<
-  Record<'small' | 'large' | 'cuts' | 'merges' | 'load' | 'upkeep' | 'losses' | 'limits' | 'replicas', Profile>
+  Record<
+    'small' | 'large' | 'cuts' | 'merges' | 'load' | 'upkeep' | 'losses' | 'limits' | 'residency' | 'replicas',
+    Profile
+  >
 > = {
   small: SMALL,
   large: {
@@ -145,6 +150,8 @@ export const PROFILES: Readonly<
     replicaCounts: [4, 3],
     timing: { ...BALANCED_SOON, replaceAfterMs: 4000 },
   },
+  /** Like `merges`, with residency rules. */
+  residency: { ...SMALL, name: 'residency', residency: true, cutShare: 0.2, mergeShare: 0.1, transferShare: 0.3 },
   /** Only the replicas of one shard. Their number and the length of a run are set in `replicas/`. */
   replicas: { ...SMALL, name: 'replicas' },
 }

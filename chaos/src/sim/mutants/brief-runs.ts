@@ -25,6 +25,7 @@ const FAULTY_MS: Readonly<Record<string, number>> = {
   'quarantine-truncated': 32_000,
   'ranges-not-compared': 6000,
   'reads-of-the-past': 10_000,
+  'residency-not-compared': 6000,
   'silence-through-an-outage': 22_000,
   'stamp-not-compared': 6000,
   'stamps-not-merged': 4000,

@@ -6,6 +6,7 @@ import { MOVE_MUTANTS } from './move-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { REGION_MUTANTS } from './region-mutants.ts'
 import { REPLICA_MUTANTS } from './replica-mutants.ts'
+import { RESIDENCY_MUTANTS } from './residency-mutants.ts'
 import { SHARD_MUTANTS } from './shard-mutants.ts'
 import { TIER_MUTANTS } from './tier-mutants.ts'
 import { UPKEEP_MUTANTS } from './upkeep-mutants.ts'
@@ -21,6 +22,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...UPKEEP_MUTANTS,
   ...MERGE_MUTANTS,
   ...MAP_MUTANTS,
+  ...RESIDENCY_MUTANTS,
 ]
 
 /** @throws MeridianError INVALID_ARGUMENT */

@@ -160,6 +160,11 @@ export const ROWS: readonly Row[] = [
   },
   { mistake: 'dead node not replaced', caughtBy: ['J18'], mutants: ['dead-never-replaced'] },
   { mistake: 'deletion by guess; none', caughtBy: ['I46', 'J19'], mutants: ['deleted-by-guess', 'never-deleted'] },
+  {
+    mistake: 'residency not compared; broken by the log of a neighbour',
+    caughtBy: ['I47'],
+    mutants: ['residency-not-compared', 'log-of-neighbour-copied'],
+  },
   { mistake: 'new node not filled', caughtBy: ['J20'], mutants: ['new-node-stays-empty'] },
   { mistake: 'quarantine truncated', caughtBy: ['I22'], mutants: ['quarantine-truncated'] },
   { mistake: 'an old version drops what a new one wrote', caughtBy: [], mutants: ['unknown-fields-dropped'] },

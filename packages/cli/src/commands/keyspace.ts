@@ -13,10 +13,12 @@ import type { StandbyOptions } from '../standby-options.ts'
 import { addKeyspaceDelete } from './keyspace-delete.ts'
 import { callOptions, changeRanges } from './range-results.ts'
 import type { Wish } from './range-results.ts'
+import { allowedList } from './residency.ts'
 
 interface CreateOptions extends MutationOptions, StandbyOptions {
   readonly owner: RegionId
   readonly pool?: PoolName
+  readonly residency?: readonly RegionId[]
 }
 
 export function addKeyspace(program: Command): void {
@@ -36,22 +38,31 @@ export function addKeyspace(program: Command): void {
         'nodes that store it, such as PostgreSQL agents; default: the reference nodes',
       ).argParser(poolName),
     )
+    .addOption(new Option('--residency <region,...>', 'the only regions that may hold its data').argParser(allowedList))
     .addOption(operationOption())
     .action((keyspace: KeyspaceName, options: CreateOptions, self: Command) => {
-      const { owner, pool, standbys = options.standby ?? [] } = options
+      const { owner, pool, residency, standbys = options.standby ?? [] } = options
       const wish: Wish = {
         keyspace,
         refusal: 'KEYSPACE_EXISTS',
         metBy: (ranges) => {
           const same = ranges.every(
-            (range) => range.owner === owner && range.pool === pool && range.standbys.join() === standbys.join(),
+            (range) =>
+              range.owner === owner &&
+              range.pool === pool &&
+              range.keyspaceResidency?.join() === residency?.join() &&
+              range.standbys.join() === standbys.join(),
           )
           return same && ranges.length > 0 ? ranges : undefined
         },
         text: `keyspace ${keyspace} exists already, with this owner and these standbys`,
       }
       return changeRanges(self, options, wish, (control, operation, call) =>
-        control.createKeyspace(operation, keyspace, owner, standbys, { ...call, ...(pool && { pool }) }),
+        control.createKeyspace(operation, keyspace, owner, standbys, {
+          ...call,
+          ...(pool && { pool }),
+          ...(residency && { residency }),
+        }),
       )
     })
   withExamples(

@@ -49,7 +49,8 @@ interface Place {
   readonly key?: Key
 }
 
-const parsePlace = (text: string): Place => (text.includes('/') ? parseKeyPath(text) : { keyspace: keyspaceName(text) })
+export const parsePlace = (text: string): Place =>
+  text.includes('/') ? parseKeyPath(text) : { keyspace: keyspaceName(text) }
 
 const isIn = ({ keyspace, key }: Place, range: RangeDescriptor): boolean =>
   range.keyspace === keyspace && (key === undefined || rangeContains(range, key))

@@ -1,5 +1,6 @@
 import { formatTimestamp } from '@meridian/hlc'
 import {
+  allowedRegions,
   counted,
   EMPTY_KEY,
   formatKey,
@@ -17,6 +18,13 @@ import type { Layout } from './table.ts'
 export const endText = (end: Key): string => (end === EMPTY_KEY ? '∞' : formatKey(end))
 export const endJson = (end: Key): string | null => (end === EMPTY_KEY ? null : formatKey(end))
 
+/** Null stands for no rule. */
+export const residencyJson = (range: RangeDescriptor) => ({
+  allowed: allowedRegions(range) ?? null,
+  ofRange: range.residency ?? null,
+  ofKeyspace: range.keyspaceResidency ?? null,
+})
+
 export function rangeJson(range: RangeDescriptor) {
   const { rangeId, keyspace, owner, standbys, generation, status, failover, budgetMs, operation, stamp } = range
   return {
@@ -33,6 +41,7 @@ export function rangeJson(range: RangeDescriptor) {
     ...(range.maxLagMs !== undefined && { maxLagMs: range.maxLagMs }),
     ...(range.pool !== undefined && { pool: range.pool }),
     ...(range.integerKeys === true && { integerKeys: true }),
+    ...(allowedRegions(range) && { residency: residencyJson(range) }),
     replicas: replicasOf(range),
     spread: spreadOf(range),
     leaderZones: range.leaderZones ?? [],

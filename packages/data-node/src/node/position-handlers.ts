@@ -19,6 +19,7 @@ import type { ShardId } from '@meridian/topology'
 import { entryBytes } from '../replica/log-entry.ts'
 import type { NodeStorage, QuarantinePlace } from '../storage/node-storage.ts'
 import { fromWireIndex, toWireEntry, toWireKey } from '../wire.ts'
+import { holdingsOf } from './holdings.ts'
 import { NODE_LIMITS } from './node-config.ts'
 import type { ShardHost } from './shard-host.ts'
 
@@ -47,6 +48,10 @@ export function positionHandlers({ hosts, withheld, isUnchecked, storage }: Posi
   }
   return {
     getPositions: async (request: GetPositionsRequest): Promise<GetPositionsResponse> => {
+      if (request.holdings === true) {
+        const items = [...hosts().values(), ...withheld()].flatMap(holdingsOf)
+        return { positions: [], withheld: [], holdings: { items } }
+      }
       const reported = (host: ShardHost): ShardPosition => ({
         ...positionOf(host),
         losses: lossReportOf(host, isUnchecked(host)),

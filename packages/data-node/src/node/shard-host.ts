@@ -15,6 +15,7 @@ import type { Key, KeyRange, NodeEpoch, NodeId, OperationId, ShardId, Token } fr
 import { mergePieces } from '../replica/absorb.ts'
 import type { ReplicaBounds } from '../replica/bounds.ts'
 import type { ConfirmedIndex } from '../replica/freshness.ts'
+import { foreignSpans } from '../replica/foreign-writes.ts'
 import { historiesOf } from '../replica/key-history.ts'
 import type { KeyHistory } from '../replica/key-history.ts'
 import { samePosition } from '../replica/lineage.ts'
@@ -113,13 +114,14 @@ export class ShardHost {
     this.shardId = options.shardId
     this.#options = options
     const { bounds, rules } = options
+    this.#storedKeys = options.storage.keysOf(options.shardId)
     this.#state = openReplica(options.self, options.storage.load(options.shardId), {
+      ...(this.#storedKeys && { keys: this.#storedKeys }),
       ...(bounds && { bounds }),
       ...(rules && { rules }),
     })
     this.#quarantined = options.storage.quarantined(options.shardId)
     this.#unusedSinceMs = options.clock.nowMs()
-    this.#storedKeys = options.storage.keysOf(options.shardId)
     this.#sync = new SyncMeter(this.#state)
     this.#staleReads = new StaleReads({
       clock: options.clock,
@@ -381,6 +383,16 @@ export class ShardHost {
   get hasRemains(): boolean {
     const { log, installs } = this.#state
     return this.#unusedSinceMs !== undefined && (log.lastIndex > 0 || installs > 0 || this.#quarantined > 0)
+  }
+
+  /** Whether a log or a part of a copy is stored. */
+  get hasData(): boolean {
+    return this.#state.log.lastIndex > 0 || this.#state.installs > 0
+  }
+
+  /** See `foreignSpans`. */
+  get foreignSpans(): readonly KeyRange[] {
+    return this.keys === undefined ? [] : foreignSpans(this.#state.log, this.keys)
   }
 
   /** Undefined if the region has never told them. */

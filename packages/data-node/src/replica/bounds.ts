@@ -39,6 +39,8 @@ export interface ReplicaBounds {
   readonly silentMs: number
   /** Entries kept below the trim point, so that a replica that is slightly behind can still compare its log. */
   readonly logEntriesKept: number
+  /** After so long as leader, it trims the writes to keys of other shards that its log has from before a cut. */
+  readonly foreignKeptMs: number
   /**
    * Limit for one part of an installed state, in bytes of keys, values and sessions. A single larger item is sent
    * alone.
@@ -73,6 +75,7 @@ export const REPLICA_BOUNDS: ReplicaBounds = {
   logBytesHeld: 256 * 1024 * 1024,
   silentMs: 30_000,
   logEntriesKept: 16,
+  foreignKeptMs: 600_000,
   installBytesMax: 1024 * 1024,
   installRetryMs: 6_000,
   offerMs: 30_000,

@@ -18,7 +18,7 @@ export function commitTo(state: ReplicaState, turn: Turn, index: number): void {
     const entry = state.log.entryAt(state.shard.appliedIndex + 1)
     if (entry === undefined)
       throw new Error(`entry ${state.shard.appliedIndex + 1} has been trimmed before it was applied`)
-    const outcomes = state.shard.apply(entry)
+    const outcomes = state.shard.apply(entry, state.keys)
     if (role.kind === 'leading') answer(turn, role, entry, outcomes)
     // A backup replays only writes on top of the offered state.
     if (isMergePiece(entry)) state.offer = undefined

@@ -1,5 +1,6 @@
 import type { NodeId } from '@meridian/topology'
 import { advanceCommit } from './commit.ts'
+import { foreignThrough } from './foreign-writes.ts'
 import { lastPossible } from './lineage.ts'
 import { voters } from './members.ts'
 import type { AppendRequest, ReplicaResponse } from './replica-message.ts'
@@ -38,10 +39,16 @@ export function sendAppends(state: ReplicaState, turn: Turn, role: Leading, also
 
 function sendAppend(state: ReplicaState, turn: Turn, role: Leading, replica: NodeId, progress: Progress): void {
   const { log } = state
-  const trimmed = progress.next <= log.base.index
+  // A new copy may be in a region that is forbidden for the other parts of a cut. So it gets none of their writes (L12).
+  const isNew = progress.next <= Math.max(1, log.base.index) && role.learners.includes(replica)
+  const foreign = isNew && !state.rules.sendsForeignWrites ? foreignThrough(state, role) : 0
+  if (foreign > state.commitIndex) return
+  if (state.offer !== undefined && state.offer.base.index < foreign) state.offer = undefined
+  const floor = Math.max(log.base.index, foreign)
+  const trimmed = progress.next <= floor
   // If a replica must fetch the state, only ask if it has it by now.
   const asks = trimmed || progress.installing
-  const previous = asks ? log.base.index : progress.next - 1
+  const previous = asks ? floor : progress.next - 1
   const token = log.tokenAt(previous)
   if (token === undefined) throw new Error(`nothing at ${previous} to join an append to`)
   const entries = asks

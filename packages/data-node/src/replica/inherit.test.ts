@@ -1,7 +1,9 @@
 import { EMPTY_KEY, EVERY_KEY, keyOfText, parseShardId, token } from '@meridian/topology'
 import type { KeyRange, NodeId } from '@meridian/topology'
 import { expect, it } from 'vitest'
-import { A, ALL, assigned, B, C, roleOf, Trio } from '../../test/test-trio.ts'
+import { A, ALL, assigned, B, C, D, roleOf, Trio } from '../../test/test-trio.ts'
+import { REPLICA_BOUNDS } from './bounds.ts'
+import { foreignSpans } from './foreign-writes.ts'
 
 /** The replicas of a shard that is cut out of that of `origin`. Those of `nodes` heard of it already. */
 function partOf(origin: Trio, keys: KeyRange, nodes: readonly NodeId[] = ALL): Trio {
@@ -94,4 +96,33 @@ it('the first checkpoint of a part has what the old shard had not stored yet', (
   const delta = partOf(trio, EVERY_KEY).state(A).shard.takeDirty()
   expect([delta.values.length, delta.sessions.length]).toEqual([1, 1])
   expect(delta).toEqual(trio.state(A).shard.takeDirty())
+})
+
+/** A part without `k`. B leads it, and applies the last write to `k` only after the cut. */
+function neighbour(learners: readonly NodeId[]): Trio {
+  const part = partOf(written(), { start: keyOfText('m'), end: EMPTY_KEY })
+  part.lead(B, token(2, 1), { learners })
+  for (let round = 0; round < 4; round++) {
+    part.run()
+    part.tick(1000)
+  }
+  return part
+}
+
+it('L12: a new learner of a part gets no write to the other keys', () => {
+  const part = neighbour([D])
+  const { log, shard } = part.state(D)
+  expect([part.log(D), shard.size, log.lastIndex]).toEqual(['', 0, part.state(B).log.lastIndex])
+})
+
+it('L12: the replicas of a quiet part drop the writes to the other keys', () => {
+  const part = neighbour([])
+  const foreign = () => ALL.map((node) => foreignSpans(part.state(node).log, { start: keyOfText('m'), end: EMPTY_KEY }))
+  expect(foreign()).toEqual(ALL.map(() => [{ start: 'k', end: 'k\0' }]))
+  for (const ms of [REPLICA_BOUNDS.foreignKeptMs, 1000, 1000]) {
+    part.tick(ms)
+    part.run()
+  }
+  expect(foreign()).toEqual([[], [], []])
+  expect(ALL.map((node) => part.log(node))).toEqual(ALL.map(() => '2/1 2/1'))
 })

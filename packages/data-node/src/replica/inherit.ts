@@ -13,6 +13,7 @@ export function onInherit(
   { origin, originId, keys }: ReplicaEvent & { kind: 'inherit' },
 ): void {
   if (state.log.lastIndex > 0 || origin.log.lastIndex === 0) return
+  state.keys = keys
   state.log = origin.log.copy()
   state.shard = origin.shard.part(state.bounds, keys)
   state.commitIndex = origin.commitIndex

@@ -103,6 +103,9 @@ export interface Leading extends Mandate {
   rounds: number
   /** Index of this leader's latest trim mark. There is one at a time. */
   markIndex: number
+  readonly sinceMs: number
+  /** See `foreignThrough`. Undefined until it is needed. */
+  foreignThrough?: number
 }
 
 export type Role = Follower | Sealing | Fetching | Leading
@@ -179,6 +182,8 @@ export interface ReplicaState {
   told: Token | undefined
   /** A token at or below this one belongs to an earlier epoch of the node. So the node never leads under it. */
   readonly promisedAtStart: Token
+  /** The keys of the shard. Known whenever the log was inherited, and so may have writes to other keys. */
+  keys: KeyRange | undefined
   log: ReplicaLog
   /** Log entries up to here are on this node's disk. */
   durableIndex: number
@@ -250,7 +255,7 @@ export type Effect =
 export function openReplica(
   self: NodeId,
   durable: DurableShard = EMPTY_SHARD,
-  options: { readonly bounds?: ReplicaBounds; readonly rules?: Rules } = {},
+  options: { readonly bounds?: ReplicaBounds; readonly rules?: Rules; readonly keys?: KeyRange } = {},
 ): ReplicaState {
   const bounds = options.bounds ?? REPLICA_BOUNDS
   const log = new ReplicaLog(durable.base, durable.entries)
@@ -264,7 +269,7 @@ export function openReplica(
     const entry = log.entryAt(shard.appliedIndex + 1)
     if (entry === undefined)
       throw new Error(`entry ${shard.appliedIndex + 1} is neither in the checkpoint nor in the log`)
-    shard.apply(entry)
+    shard.apply(entry, options.keys)
   }
   return {
     self,
@@ -273,6 +278,7 @@ export function openReplica(
     promised: durable.promised,
     told: undefined,
     promisedAtStart: durable.promised,
+    keys: options.keys,
     log,
     durableIndex: log.lastIndex,
     commitIndex,

@@ -34,6 +34,8 @@ export interface Rules {
   /** L8: whether a frozen leader still accepts writes. */
   readonly takesFrozenWrites: boolean
   readonly answersFrozenReads: boolean
+  /** L12: whether a new learner gets the entries that have keys of other shards. */
+  readonly sendsForeignWrites: boolean
 }
 
 const majority = (replicas: number): number => Math.floor(replicas / 2) + 1
@@ -51,4 +53,5 @@ export const RULES: Rules = {
   quarantined: (lost) => lost,
   takesFrozenWrites: false,
   answersFrozenReads: false,
+  sendsForeignWrites: false,
 }

@@ -1,4 +1,4 @@
-import { EMPTY_KEY, EVERY_KEY } from '@meridian/topology'
+import { EMPTY_KEY, EVERY_KEY, rangeContains } from '@meridian/topology'
 import type { ErrorCode, Key, KeyRange, Token } from '@meridian/topology'
 import type { ReplicaBounds } from './bounds.ts'
 import type { LogEntry, WriteItem } from './log-entry.ts'
@@ -134,7 +134,7 @@ export class ShardState {
   /**
    * Applies the next committed entry. Returns one outcome per item of a write, and none for barriers and trim marks.
    */
-  apply(entry: LogEntry): ItemOutcome[] {
+  apply(entry: LogEntry, keys: KeyRange = EVERY_KEY): ItemOutcome[] {
     if (entry.index !== this.#appliedIndex + 1)
       throw new Error(`entry ${entry.index} applied after ${this.#appliedIndex}`)
     this.#appliedIndex = entry.index
@@ -149,7 +149,8 @@ export class ShardState {
         continue
       }
       this.#sessions.add(entry.session, item.sequence, entry.index)
-      this.#store(item.key, item.value, entry.index)
+      // An inherited entry may be for another part of the shard that was cut.
+      if (rangeContains(keys, item.key)) this.#store(item.key, item.value, entry.index)
       outcomes.push({ sequence: item.sequence, index: entry.index, duplicate: false, refusal: undefined })
     }
     return outcomes

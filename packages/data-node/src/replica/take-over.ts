@@ -140,6 +140,7 @@ function startLeading(state: ReplicaState, turn: Turn, from: Sealing | Fetching)
     round: undefined,
     rounds: 0,
     markIndex: 0,
+    sinceMs: turn.nowMs,
   }
   feedAll(state, role)
   appendEntry(state, turn, barrier)

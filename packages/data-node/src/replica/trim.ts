@@ -1,3 +1,4 @@
+import { foreignThrough } from './foreign-writes.ts'
 import { appendOwn } from './lead.ts'
 import { trimMarkItems } from './log-entry.ts'
 import type { Leading, Progress, ReplicaState } from './replica-state.ts'
@@ -13,14 +14,17 @@ export function markTrim(state: ReplicaState, turn: Turn, role: Leading): void {
   const { bounds, log } = state
   // The log of a frozen leader ends at the reported barrier, and the target needs all of it.
   if (!role.serving || role.freeze !== undefined || role.markIndex > state.commitIndex) return
-  if (log.length <= bounds.logEntriesMax && log.bytes <= bounds.logBytesMax) return
+  const foreign = turn.nowMs - role.sinceMs >= bounds.foreignKeptMs ? foreignThrough(state, role) : 0
+  const hasForeign = foreign > log.base.index
+  if (!hasForeign && log.length <= bounds.logEntriesMax && log.bytes <= bounds.logBytesMax) return
   const full = log.length > bounds.logEntriesHeld || log.bytes > bounds.logBytesHeld
   let held = Math.min(state.commitIndex, state.durableIndex)
   for (const progress of role.progress.values()) {
     if (!full && !isSilent(progress, turn.nowMs, bounds.silentMs)) held = Math.min(held, needed(state, progress))
   }
-  // Trim many entries at once, because each mark is an entry too.
-  if (held - bounds.logEntriesKept - log.base.index < TRIM_ENTRIES_MIN) return
+  // Trim many entries at once, because each mark is an entry too. But a quiet log must lose the writes of other shards (L12).
+  if (hasForeign && held >= foreign) held = Math.max(held, foreign + bounds.logEntriesKept)
+  else if (held - bounds.logEntriesKept - log.base.index < TRIM_ENTRIES_MIN) return
   role.markIndex = log.lastIndex + 1
   appendOwn(state, turn, role, { index: role.markIndex, token: role.token, session: '', items: trimMarkItems(held) })
 }

@@ -4,6 +4,7 @@ import { checkCausality } from './causality.ts'
 import type { Checker } from './checker.ts'
 import { checkClockSanity } from './clock-sanity.ts'
 import { checkDeletions } from './deletions.ts'
+import { checkResidency } from './residency.ts'
 import { checkReplicaPolicy } from './replica-policy.ts'
 
 /** Checkers for hybrid clocks and planned moves. */
@@ -49,5 +50,12 @@ export const CLOCK_AND_MOVE_CHECKERS: readonly Checker[] = [
     says: 'no replica deletes its log',
     needs: [['e.commit'], ['disk.log'], ['node.final']],
     check: checkDeletions,
+  },
+  {
+    invariant: 'I47',
+    name: 'residency',
+    says: 'no commit and no disk has a range in a region that its rules forbid',
+    needs: [['g.commit'], ['disk.value']],
+    check: checkResidency,
   },
 ]

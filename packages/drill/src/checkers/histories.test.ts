@@ -85,7 +85,18 @@ describe('judging by all checkers', () => {
   it('has a checker for each invariant that histories can show', () => {
     const invariants = new Set(ALL_CHECKERS.flatMap(({ invariant }) => invariant.split(', ')))
     const due = [...Array(34).keys()].map((i) => `I${i + 1}`)
-    due.push('I40', 'I46', 'J15', 'J16', 'J17', 'J18', 'J19', 'J20', ...[...Array(8).keys()].map((i) => `J${i + 1}`))
+    due.push(
+      'I40',
+      'I46',
+      'I47',
+      'J15',
+      'J16',
+      'J17',
+      'J18',
+      'J19',
+      'J20',
+      ...[...Array(8).keys()].map((i) => `J${i + 1}`),
+    )
     expect([...invariants].filter((each) => each !== '').toSorted()).toEqual(due.toSorted())
     expect(new Set(ALL_CHECKERS.map(({ name }) => name)).size).toBe(ALL_CHECKERS.length)
   })

@@ -59,6 +59,7 @@ const KINDS: Readonly<Record<EventKind, true>> = {
   'log.entry': true,
   'log.end': true,
   'disk.log': true,
+  'disk.value': true,
   'node.final': true,
   'move.prepare': true,
   'move.follow': true,

@@ -12,6 +12,7 @@ export type ShardEvent =
   | LogEntryEvent
   | LogEndEvent
   | DiskLogEvent
+  | DiskValueEvent
   | NodeFinalEvent
 
 /** `write-q`: the write quorum spans regions. `write-l`: it is inside one region, and the region lease must be valid. */
@@ -127,6 +128,16 @@ export interface DiskLogEvent {
   readonly replica: string
   readonly shard: string
   readonly last: string
+}
+
+/** A value is on a disk of this region for the first time. `key` has the form of `formatKey`, and `value` is a mark. */
+export interface DiskValueEvent {
+  readonly kind: 'disk.value'
+  readonly replica: string
+  readonly region: string
+  readonly keyspace: string
+  readonly key: string
+  readonly value: string
 }
 
 /** A node after the run. */

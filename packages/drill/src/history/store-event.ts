@@ -90,6 +90,8 @@ export interface GCommitEvent {
   readonly role?: string
   /** In order of preference. Absent if not recorded. */
   readonly standbys?: readonly string[]
+  /** Residency: the regions that each rule of the range allows. Absent: it has none. */
+  readonly rules?: readonly (readonly string[])[]
   /** Replicas that each shard is to have. Absent: 3. */
   readonly replicas?: number
   /** `shard` continues the log of `origin`, and has the keys of `ended` too. Absent: no merge waits to be finished. */

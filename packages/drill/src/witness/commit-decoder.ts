@@ -151,6 +151,9 @@ function gCommitOf(range: RangeDescriptor, { inc, rev }: Instant): GCommitEvent 
     stamp: formatTimestamp(range.stamp),
     standbys: range.standbys,
     failover: range.failover,
+    ...((range.residency ?? range.keyspaceResidency) && {
+      rules: [range.residency, range.keyspaceResidency].filter((rule) => rule !== undefined),
+    }),
     ...(range.merged && { merged: range.merged }),
     ...(range.replicas !== undefined && { replicas: range.replicas }),
   }

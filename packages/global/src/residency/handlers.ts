@@ -17,7 +17,7 @@ import {
 import type { OperationId, RangeDescriptor, RegionId, SetResidencyCommand } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
-import { checkedReason, knownRegion } from '../request-checks.ts'
+import { knownRegion } from '../request-checks.ts'
 
 export interface ResidencyParts {
   readonly ownership: Pick<OwnershipService, 'mutate' | 'lookupLocal' | 'catchUp'>
@@ -56,7 +56,6 @@ async function change(
   const keyspace = keyspaceName(request.keyspace)
   const key = request.key && keyOfBytes(request.key)
   const { expectedGeneration } = request
-  checkedReason(request.reason)
   if (key === undefined && expectedGeneration !== undefined)
     throw new MeridianError('INVALID_ARGUMENT', 'expectedGeneration: only a range has a generation; give its key')
   await ownership.catchUp(signal)

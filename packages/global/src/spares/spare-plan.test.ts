@@ -46,3 +46,8 @@ test('one step changes one batch of one keyspace', () => {
   expect(replaced([other, ...many], 'eu')?.ranges).toEqual([other])
   expect(replaced([...many, other], 'eu')?.ranges).toHaveLength(OWNERSHIP_BATCH_MAX)
 })
+
+test('a spare outside the residency of the range is passed over', () => {
+  const confined = range('us: eu / sa af', { residency: regions('af eu us') })
+  expect(replaced([confined], 'eu')?.assignments[0]?.standbys).toEqual(['af'])
+})

@@ -3,6 +3,7 @@ import { pollUntil } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { BackupServiceDefinition, UpgradeServiceDefinition } from '@meridian/protocol'
 import {
+  allowedRegions,
   encodeRange,
   formatKey,
   generation,
@@ -24,6 +25,7 @@ import { BackupWorld } from './backup-world.ts'
 import { checksumOf, idOfStamp } from './manifest.ts'
 import type { Manifest } from './manifest.ts'
 import type { BackupFiles, Part } from './part.ts'
+import { underPresentRules } from './restore-residency.ts'
 import { writeRange } from './shard-writer.ts'
 
 /** Beside the backups: the incarnation of the last restore. */
@@ -76,8 +78,10 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoredWo
   const world = await BackupWorld.read(files, manifest)
   await regionsOf(options, world)
   await checkPools(options, world)
+  // A refusal must come before anything is written.
+  plan(world, options, incarnation(1))
   const next = await nextIncarnation(options)
-  const planned = plan(world, manifest, without, next)
+  const planned = plan(world, options, next)
   const { leases, settings } = await client.operations.settings({ timeoutMs: options.timeoutMs, signal })
   const waitMs = waitMsOf(Math.max(settings.regionLeaseMs, ...leases.map(({ leaseMs }) => leaseMs)))
   const calls = client.calls.of(BackupServiceDefinition, { timeoutMs: options.timeoutMs, signal })
@@ -105,11 +109,11 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoredWo
  * @throws MeridianError REGION_UNKNOWN, as `restoreBackup`
  */
 export async function planRestore(options: RestoreOptions): Promise<RestorePlan> {
-  const { files, manifest, without } = options
+  const { files, manifest } = options
   const world = await BackupWorld.read(files, manifest)
   await regionsOf(options, world)
   await checkPools(options, world)
-  return outcomeOf(world, manifest, plan(world, manifest, without, incarnation(1)))
+  return outcomeOf(world, manifest, plan(world, options, incarnation(1)))
 }
 
 const outcomeOf = (world: BackupWorld, manifest: Manifest, planned: readonly Planned[]): RestorePlan => ({
@@ -117,14 +121,14 @@ const outcomeOf = (world: BackupWorld, manifest: Manifest, planned: readonly Pla
   withoutData: world.ranges.filter((range) => manifest.lost.includes(range.rangeId) || world.isLeftOut(range)),
 })
 
-/** @throws MeridianError VERSION_MISMATCH if a server may run that would give a range of a pool to any node */
+/** @throws MeridianError VERSION_MISMATCH if a server may run that would give a range of a pool to any node, or ignore a rule */
 async function checkPools({ client, timeoutMs, signal }: RestoreOptions, world: BackupWorld): Promise<void> {
-  if (world.ranges.every(({ pool }) => pool === undefined)) return
+  if (world.ranges.every((range) => (range.pool ?? allowedRegions(range)) === undefined)) return
   const { clusterVersion } = await client.calls.of(UpgradeServiceDefinition, { timeoutMs, signal }).getUpgrade({})
   if (clusterVersion < POOLS_VERSION)
     throw new MeridianError(
       'VERSION_MISMATCH',
-      'The backup has pools. Finalize the upgrade of this cluster first: meridian upgrade status',
+      'The backup has pools or residency rules. Finalize the upgrade of this cluster first: meridian upgrade status',
     )
 }
 
@@ -171,8 +175,7 @@ async function regionsOf(
  */
 function plan(
   world: BackupWorld,
-  manifest: Manifest,
-  without: readonly RegionId[],
+  { client, manifest, without }: RestoreOptions,
   next: Incarnation,
 ): readonly Planned[] {
   const floor = restoreFloor(next)
@@ -184,9 +187,7 @@ function plan(
     )
     return {
       range: {
-        ...withoutMerge(range),
-        owner,
-        standbys,
+        ...underPresentRules({ ...withoutMerge(range), owner, standbys }, client.router.map.global.ranges),
         rangeId: rangeId(Number(floor) + at + 1),
         generation: generation(floor + 1n),
         status: isOpen ? 'active' : 'vacant',

@@ -3,6 +3,7 @@ import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
 import { isMeridianError, MeridianError, messageOf, operationId, parseShardId } from '@meridian/topology'
 import type { AgentRun } from './agent-run.ts'
+import { holdingsOf } from './holdings.ts'
 import { dropQuarantine, listQuarantine } from './lost/quarantine.ts'
 import { barriersOf, positionsOf } from './positions.ts'
 
@@ -20,8 +21,9 @@ export function shardService(current: () => AgentRun): Service {
     }
   }
   return implement(ShardServiceDefinition, {
-    getPositions: ({ shardIds }) =>
+    getPositions: ({ shardIds, holdings }) =>
       answer(async (run) => {
+        if (holdings === true) return { positions: [], withheld: [], holdings: { items: await holdingsOf(run) } }
         const isAsked = among(shardIds)
         const isWhole = shardIds.length === 0
         const positions = positionsOf(await run.read(isWhole)).filter(isAsked)

@@ -5,6 +5,7 @@ import {
   EMPTY_KEY,
   factsOf,
   getOrInsert,
+  mayHold,
   nodesOfShard,
   packedOf,
   placesOn,
@@ -247,8 +248,14 @@ export class AssignmentBook {
     return ranges.get(page.rangeId)?.generation === page.generation && view.pagesOver(page).length === 1
   }
 
+  /** A former standby keeps its page until its own controller works. A forbidden region must not be fed for that long (I47). */
+  #fedPages(id: RangeId): readonly StandbyPage[] {
+    const { ranges, others } = this.#sources
+    return others.standbyPages(id).filter(({ region }) => mayHold(ranges.get(id) ?? {}, region))
+  }
+
   #learnersOf(id: RangeId): Learners {
-    const standbys = this.#sources.others.standbyPages(id)
+    const standbys = this.#fedPages(id)
     return {
       pages: standbys.map(({ page }) => page),
       addresses: standbys
@@ -286,7 +293,7 @@ export class AssignmentBook {
   }
 
   #recordOf(page: Page, index: number): ShardRecord {
-    const { view, region, ranges, others } = this.#sources
+    const { view, region, ranges } = this.#sources
     const record = shardRecordOf(page, index, region, { get: (id) => view.nodes.get(id)?.node })
     if (page.role === 'standby') {
       const theirs = sameShardOf(page, index, this.#followOwner(page))
@@ -294,7 +301,7 @@ export class AssignmentBook {
       return { ...record, ownerToken: { generation: page.generation, epoch: theirs?.epoch ?? 0n }, ownerLeader }
     }
     this.#followLearners(page)
-    const away = others.standbyPages(page.rangeId).flatMap((standby) => learnersOf(page, index, standby))
+    const away = this.#fedPages(page.rangeId).flatMap((standby) => learnersOf(page, index, standby))
     if (!takenAway(ranges, region, page, index))
       return away.length === 0 ? record : { ...record, learners: [...record.learners, ...away] }
     // G has given the shard to another region, so no node here leads it, although the page still names a leader (R12).

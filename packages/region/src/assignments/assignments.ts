@@ -192,6 +192,8 @@ export class Assignments {
       }),
       ranges.subscribe((ids) => {
         book.rangesChanged(ids)
+        // A residency rule may exclude a region that still has its page.
+        book.othersChanged(ids)
         wake()
       }),
       others.subscribe((ids) => {

@@ -368,6 +368,19 @@ describe('slots', () => {
     expect(steps.flatMap((step) => (step.kind === 'drop-slot' ? [step.name] : []))).toEqual(dropped)
     expect(steps.find((step) => step.kind === 'advance-spare')?.lsn).toBe(lsn)
   })
+
+  it('ends a stream that still carries keys to a database that follows only a part of them', () => {
+    const duties = [duty('leader', 2, LEFT), duty('leader', 2, { start: LEFT.end, learners: [EU] })]
+    const steps = planned(
+      US,
+      duties,
+      leading(split, { slots: [slot(STREAM, { active: true })] }),
+      following('following'),
+    )
+    expect(steps.filter(({ kind }) => kind === 'drop-slot')).toMatchObject([
+      { name: STREAM, afterMs: AGENT_LIMITS.deleteAfterMs },
+    ])
+  })
 })
 
 describe('the synchronous mode', () => {
@@ -394,7 +407,9 @@ describe('the synchronous mode', () => {
     ['waits for the stream during a freeze', frozen, awaited(), [{ kind: 'freeze' }]],
     ['but not after the barrier', frozen, awaited({ marks: [mark({ barrier: 'x', epoch: 2 })] }), [{ names: '' }]],
   ])('%s', (_, more, local, expected) => {
-    const steps = planned(US, [duty('leader', 1, more)], local, following('following'), { synchronousStandby: EU })
+    const steps = planned(US, [duty('leader', 1, { learners: [EU], ...more })], local, following('following'), {
+      synchronousStandby: EU,
+    })
     expect(steps.filter(({ kind }) => kind !== 'advance-spare' && kind !== 'unpublish')).toMatchObject(expected)
   })
 })

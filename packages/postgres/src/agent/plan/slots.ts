@@ -1,5 +1,5 @@
 import { parseCopySlotName, parseStreamName, streamName, tagOf } from '../names.ts'
-import { chainOf, overlapping, spareReaches, usableSlot } from '../state.ts'
+import { chainOf, overlapping, spareReaches, termOf, usableSlot } from '../state.ts'
 import type { Slot, Term } from '../state.ts'
 import { reachable } from './step.ts'
 import type { Facts, Step } from './step.ts'
@@ -50,9 +50,22 @@ function planSlot(facts: Facts, slot: Slot, needs: Needs): Step[] {
   if (slot.retainedBytes > slotBytesMax && (copied === undefined || !slot.active))
     return [drop(slot, `it holds ${slot.retainedBytes} bytes of WAL, and the limit is ${slotBytesMax}`, true)]
   if (slot.lost && copied === undefined) return [drop(slot, 'PostgreSQL has removed its WAL', true)]
+  // Its agent ends the stream of a former standby. Without this, a database whose agent is down would go on getting rows.
+  if (slot.active && isDismissed(facts, slot))
+    return [{ ...drop(slot, 'its reader is no standby of these keys any more'), afterMs: facts.limits.deleteAfterMs }]
   const isUnused = copied === undefined ? !needs.slots.has(slot.name) : isOrphan(facts, copied)
   // A standby may still read up to the barrier.
   return isUnused && !slot.active ? [{ ...drop(slot, 'nobody will read it'), afterMs: idleMs }] : []
+}
+
+/** Whether the stream carries keys that this node leads, and that its reader does not follow. */
+function isDismissed({ local, duties }: Facts, slot: Slot): boolean {
+  const stream = parseStreamName(slot.name)
+  const term = stream && termOf(local, stream.term)
+  if (stream === undefined || term === undefined) return false
+  return overlapping(duties, term).some(
+    ({ role, learners }) => role === 'leader' && !learners.some((learner) => tagOf(learner) === stream.tag),
+  )
 }
 
 /** Whether the slot of a first copy is from a standby of the pool that has dropped its subscription. */

@@ -19,8 +19,6 @@ export interface SetResidencyRequest {
   regions: string[];
   /** Only checks, and answers what would change. */
   validateOnly: boolean;
-  /** Why, for the audit log. */
-  reason: string;
   /** With `key`: refuse unless the range has this generation, and so the bounds that the caller has seen. */
   expectedGeneration?: bigint | undefined;
 }
@@ -42,8 +40,6 @@ export interface ClearResidencyRequest {
     | undefined;
   /** Only checks, and answers what would change. */
   validateOnly: boolean;
-  /** Why, for the audit log. */
-  reason: string;
   /** With `key`: refuse unless the range has this generation. */
   expectedGeneration?: bigint | undefined;
 }
@@ -56,6 +52,97 @@ export interface ClearResidencyResponse {
   revision: bigint;
 }
 
+export interface ReportResidencyRequest {
+  /** Empty: all keyspaces. */
+  keyspace: string;
+  /** Only ranges that have a rule. */
+  confinedOnly: boolean;
+  /** Ranges in the answer. 0 or more than 1,000: 1,000. */
+  pageSize: number;
+  /** `next_page_token` of the page before. Empty: the first page. */
+  pageToken: string;
+}
+
+export interface ReportResidencyResponse {
+  /** In order of keyspace and start. */
+  ranges: RangeResidency[];
+  /** What could not be asked. Copies there are missing in `ranges`. */
+  unasked: UnaskedPlace[];
+  /** What no rule confines, and what the report cannot see. */
+  notConfined: string[];
+  /** Empty: this is the last page. */
+  nextPageToken: string;
+}
+
+export interface RangeResidency {
+  range:
+    | Range
+    | undefined;
+  /**
+   * "unconfined": it has no rule. "violated": a forbidden region has data of it. "unknown": none was found, but a place in
+   * a forbidden region could not be asked. "met": all such places were asked.
+   */
+  state: string;
+  copies: DataCopy[];
+  /** Regions that were its owner or standby, and are neither now. */
+  formerRegions: FormerRegion[];
+}
+
+/** Data of a range in one region. */
+export interface DataCopy {
+  region: string;
+  /** "owner", "standby", "leftover", "log" (writes from before a split, in the log of a neighbour), "quarantine" or "backup". */
+  kind: string;
+  /** The first ten of the nodes that have it, or of the backups. */
+  holders: string[];
+  /** Number of all of them. */
+  holderCount: number;
+  /** The residency of the range forbids the region. */
+  forbidden: boolean;
+}
+
+export interface FormerRegion {
+  region: string;
+  /** When it ceased to be owner or standby, ms since 1970. */
+  untilWallMs: number;
+}
+
+export interface UnaskedPlace {
+  /** Empty for the global tier: the rules may be old. */
+  region: string;
+  /** A node or a backup place. Empty: the whole region. */
+  name: string;
+  reason: string;
+  /** Of a node; empty for the default pool. It can have data only of ranges in that pool. */
+  pool?: string | undefined;
+}
+
+export interface FindCopiesRequest {
+  /** At most 1,000, in order of keyspace and start, without overlaps. */
+  spans: KeySpan[];
+}
+
+export interface KeySpan {
+  keyspace: string;
+  start: Buffer;
+  end: Buffer;
+}
+
+export interface FindCopiesResponse {
+  copies: FoundCopy[];
+  unasked: UnaskedPlace[];
+}
+
+export interface FoundCopy {
+  /** Index in `spans`. */
+  span: number;
+  /** As in `Holding`, or "backup". */
+  kind: string;
+  /** As in `DataCopy`. */
+  holders: string[];
+  holderCount: number;
+}
+
 function createBaseSetResidencyRequest(): SetResidencyRequest {
   return {
     operation: "",
@@ -63,7 +150,6 @@ function createBaseSetResidencyRequest(): SetResidencyRequest {
     key: undefined,
     regions: [],
     validateOnly: false,
-    reason: "",
     expectedGeneration: undefined,
   };
 }
@@ -85,14 +171,11 @@ export const SetResidencyRequest: MessageFns<SetResidencyRequest> = {
     if (message.validateOnly !== false) {
       writer.uint32(40).bool(message.validateOnly);
     }
-    if (message.reason !== "") {
-      writer.uint32(50).string(message.reason);
-    }
     if (message.expectedGeneration !== undefined) {
       if (BigInt.asUintN(64, message.expectedGeneration) !== message.expectedGeneration) {
         throw new globalThis.Error("value provided for field message.expectedGeneration of type uint64 too large");
       }
-      writer.uint32(56).uint64(message.expectedGeneration);
+      writer.uint32(48).uint64(message.expectedGeneration);
     }
     return writer;
   },
@@ -151,15 +234,7 @@ export const SetResidencyRequest: MessageFns<SetResidencyRequest> = {
             continue;
           }
           case 6: {
-            if (tag !== 50) {
-              break;
-            }
-
-            message.reason = reader.string();
-            continue;
-          }
-          case 7: {
-            if (tag !== 56) {
+            if (tag !== 48) {
               break;
             }
 
@@ -251,14 +326,7 @@ export const SetResidencyResponse: MessageFns<SetResidencyResponse> = {
 };
 
 function createBaseClearResidencyRequest(): ClearResidencyRequest {
-  return {
-    operation: "",
-    keyspace: "",
-    key: undefined,
-    validateOnly: false,
-    reason: "",
-    expectedGeneration: undefined,
-  };
+  return { operation: "", keyspace: "", key: undefined, validateOnly: false, expectedGeneration: undefined };
 }
 
 export const ClearResidencyRequest: MessageFns<ClearResidencyRequest> = {
@@ -275,14 +343,11 @@ export const ClearResidencyRequest: MessageFns<ClearResidencyRequest> = {
     if (message.validateOnly !== false) {
       writer.uint32(32).bool(message.validateOnly);
     }
-    if (message.reason !== "") {
-      writer.uint32(42).string(message.reason);
-    }
     if (message.expectedGeneration !== undefined) {
       if (BigInt.asUintN(64, message.expectedGeneration) !== message.expectedGeneration) {
         throw new globalThis.Error("value provided for field message.expectedGeneration of type uint64 too large");
       }
-      writer.uint32(48).uint64(message.expectedGeneration);
+      writer.uint32(40).uint64(message.expectedGeneration);
     }
     return writer;
   },
@@ -333,15 +398,7 @@ export const ClearResidencyRequest: MessageFns<ClearResidencyRequest> = {
             continue;
           }
           case 5: {
-            if (tag !== 42) {
-              break;
-            }
-
-            message.reason = reader.string();
-            continue;
-          }
-          case 6: {
-            if (tag !== 48) {
+            if (tag !== 40) {
               break;
             }
 
@@ -417,6 +474,719 @@ export const ClearResidencyResponse: MessageFns<ClearResidencyResponse> = {
             }
 
             message.revision = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReportResidencyRequest(): ReportResidencyRequest {
+  return { keyspace: "", confinedOnly: false, pageSize: 0, pageToken: "" };
+}
+
+export const ReportResidencyRequest: MessageFns<ReportResidencyRequest> = {
+  encode(message: ReportResidencyRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    if (message.confinedOnly !== false) {
+      writer.uint32(16).bool(message.confinedOnly);
+    }
+    if (message.pageSize !== 0) {
+      writer.uint32(24).uint32(message.pageSize);
+    }
+    if (message.pageToken !== "") {
+      writer.uint32(34).string(message.pageToken);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReportResidencyRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReportResidencyRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.confinedOnly = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.pageSize = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.pageToken = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReportResidencyResponse(): ReportResidencyResponse {
+  return { ranges: [], unasked: [], notConfined: [], nextPageToken: "" };
+}
+
+export const ReportResidencyResponse: MessageFns<ReportResidencyResponse> = {
+  encode(message: ReportResidencyResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.ranges) {
+      RangeResidency.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.unasked) {
+      UnaskedPlace.encode(v!, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.notConfined) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.nextPageToken !== "") {
+      writer.uint32(34).string(message.nextPageToken);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReportResidencyResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReportResidencyResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.ranges.push(RangeResidency.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.unasked.push(UnaskedPlace.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.notConfined.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.nextPageToken = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRangeResidency(): RangeResidency {
+  return { range: undefined, state: "", copies: [], formerRegions: [] };
+}
+
+export const RangeResidency: MessageFns<RangeResidency> = {
+  encode(message: RangeResidency, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.range !== undefined) {
+      Range.encode(message.range, writer.uint32(10).fork()).join();
+    }
+    if (message.state !== "") {
+      writer.uint32(18).string(message.state);
+    }
+    for (const v of message.copies) {
+      DataCopy.encode(v!, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.formerRegions) {
+      FormerRegion.encode(v!, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RangeResidency {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRangeResidency();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.range = Range.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.copies.push(DataCopy.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.formerRegions.push(FormerRegion.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDataCopy(): DataCopy {
+  return { region: "", kind: "", holders: [], holderCount: 0, forbidden: false };
+}
+
+export const DataCopy: MessageFns<DataCopy> = {
+  encode(message: DataCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.region !== "") {
+      writer.uint32(10).string(message.region);
+    }
+    if (message.kind !== "") {
+      writer.uint32(18).string(message.kind);
+    }
+    for (const v of message.holders) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.holderCount !== 0) {
+      writer.uint32(32).uint32(message.holderCount);
+    }
+    if (message.forbidden !== false) {
+      writer.uint32(40).bool(message.forbidden);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DataCopy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDataCopy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.region = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.holders.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.holderCount = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.forbidden = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFormerRegion(): FormerRegion {
+  return { region: "", untilWallMs: 0 };
+}
+
+export const FormerRegion: MessageFns<FormerRegion> = {
+  encode(message: FormerRegion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.region !== "") {
+      writer.uint32(10).string(message.region);
+    }
+    if (message.untilWallMs !== 0) {
+      writer.uint32(17).double(message.untilWallMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FormerRegion {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFormerRegion();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.region = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.untilWallMs = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseUnaskedPlace(): UnaskedPlace {
+  return { region: "", name: "", reason: "", pool: undefined };
+}
+
+export const UnaskedPlace: MessageFns<UnaskedPlace> = {
+  encode(message: UnaskedPlace, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.region !== "") {
+      writer.uint32(10).string(message.region);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.reason !== "") {
+      writer.uint32(26).string(message.reason);
+    }
+    if (message.pool !== undefined) {
+      writer.uint32(34).string(message.pool);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UnaskedPlace {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUnaskedPlace();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.region = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.pool = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFindCopiesRequest(): FindCopiesRequest {
+  return { spans: [] };
+}
+
+export const FindCopiesRequest: MessageFns<FindCopiesRequest> = {
+  encode(message: FindCopiesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.spans) {
+      KeySpan.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FindCopiesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFindCopiesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.spans.push(KeySpan.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseKeySpan(): KeySpan {
+  return { keyspace: "", start: Buffer.alloc(0), end: Buffer.alloc(0) };
+}
+
+export const KeySpan: MessageFns<KeySpan> = {
+  encode(message: KeySpan, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    if (message.start.length !== 0) {
+      writer.uint32(18).bytes(message.start);
+    }
+    if (message.end.length !== 0) {
+      writer.uint32(26).bytes(message.end);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KeySpan {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKeySpan();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.start = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.end = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFindCopiesResponse(): FindCopiesResponse {
+  return { copies: [], unasked: [] };
+}
+
+export const FindCopiesResponse: MessageFns<FindCopiesResponse> = {
+  encode(message: FindCopiesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.copies) {
+      FoundCopy.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.unasked) {
+      UnaskedPlace.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FindCopiesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFindCopiesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.copies.push(FoundCopy.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.unasked.push(UnaskedPlace.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFoundCopy(): FoundCopy {
+  return { span: 0, kind: "", holders: [], holderCount: 0 };
+}
+
+export const FoundCopy: MessageFns<FoundCopy> = {
+  encode(message: FoundCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.span !== 0) {
+      writer.uint32(8).uint32(message.span);
+    }
+    if (message.kind !== "") {
+      writer.uint32(18).string(message.kind);
+    }
+    for (const v of message.holders) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.holderCount !== 0) {
+      writer.uint32(32).uint32(message.holderCount);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FoundCopy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFoundCopy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.span = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.holders.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.holderCount = reader.uint32();
             continue;
           }
         }
@@ -560,6 +1330,63 @@ export const ResidencyServiceDefinition = {
           ],
         },
       },
+    },
+    /** Says for each range where its data is and where it has been. Every region asks its nodes for each page. */
+    reportResidency: {
+      name: "ReportResidency",
+      requestType: ReportResidencyRequest as typeof ReportResidencyRequest,
+      requestStream: false,
+      responseType: ReportResidencyResponse as typeof ReportResidencyResponse,
+      responseStream: false,
+      options: {
+        _unknownFields: {
+          578365826: [
+            Buffer.from([
+              22,
+              18,
+              20,
+              47,
+              118,
+              49,
+              47,
+              114,
+              101,
+              115,
+              105,
+              100,
+              101,
+              110,
+              99,
+              121,
+              58,
+              114,
+              101,
+              112,
+              111,
+              114,
+              116,
+            ]) as Buffer,
+          ],
+        },
+      },
+    },
+  },
+} as const;
+
+/** Between region servers, for a residency report. */
+export type HoldingServiceDefinition = typeof HoldingServiceDefinition;
+export const HoldingServiceDefinition = {
+  name: "HoldingService",
+  fullName: "meridian.control.v1.HoldingService",
+  methods: {
+    /** What the nodes and backup places of this region have of these keys. */
+    findCopies: {
+      name: "FindCopies",
+      requestType: FindCopiesRequest as typeof FindCopiesRequest,
+      requestStream: false,
+      responseType: FindCopiesResponse as typeof FindCopiesResponse,
+      responseStream: false,
+      options: {},
     },
   },
 } as const;

@@ -332,12 +332,34 @@ export interface LogEnd {
 
 export interface GetPositionsRequest {
   shardIds: string[];
+  /** Asks for `holdings` instead of positions. */
+  holdings?: boolean | undefined;
 }
 
 export interface GetPositionsResponse {
   positions: ShardPosition[];
   /** Only if no shards were named: logs that the node may be deleting. Nothing may count on them but a report. */
   withheld: ShardPosition[];
+  /** Only if asked for. Absent then: the node cannot tell, and a residency report says so. */
+  holdings?: Holdings | undefined;
+}
+
+/** All keys of which a node stores data, for whatever reason. */
+export interface Holdings {
+  items: Holding[];
+}
+
+export interface Holding {
+  /** Empty: the node does not know the keys of some data. */
+  keyspace: string;
+  start: Buffer;
+  /** Empty means unbounded. */
+  end: Buffer;
+  /**
+   * "replica": the node is given these keys. "leftover": it was. "log": the log of a neighbour has writes to them from
+   * before a split. "quarantine": writes that a takeover left behind.
+   */
+  kind: string;
 }
 
 /** One replica's log as its disk holds it. */
@@ -3439,13 +3461,16 @@ export const LogEnd: MessageFns<LogEnd> = {
 };
 
 function createBaseGetPositionsRequest(): GetPositionsRequest {
-  return { shardIds: [] };
+  return { shardIds: [], holdings: undefined };
 }
 
 export const GetPositionsRequest: MessageFns<GetPositionsRequest> = {
   encode(message: GetPositionsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.shardIds) {
       writer.uint32(10).string(v!);
+    }
+    if (message.holdings !== undefined) {
+      writer.uint32(16).bool(message.holdings);
     }
     return writer;
   },
@@ -3471,6 +3496,14 @@ export const GetPositionsRequest: MessageFns<GetPositionsRequest> = {
             message.shardIds.push(reader.string());
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.holdings = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3485,7 +3518,7 @@ export const GetPositionsRequest: MessageFns<GetPositionsRequest> = {
 };
 
 function createBaseGetPositionsResponse(): GetPositionsResponse {
-  return { positions: [], withheld: [] };
+  return { positions: [], withheld: [], holdings: undefined };
 }
 
 export const GetPositionsResponse: MessageFns<GetPositionsResponse> = {
@@ -3495,6 +3528,9 @@ export const GetPositionsResponse: MessageFns<GetPositionsResponse> = {
     }
     for (const v of message.withheld) {
       ShardPosition.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.holdings !== undefined) {
+      Holdings.encode(message.holdings, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -3526,6 +3562,139 @@ export const GetPositionsResponse: MessageFns<GetPositionsResponse> = {
             }
 
             message.withheld.push(ShardPosition.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.holdings = Holdings.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseHoldings(): Holdings {
+  return { items: [] };
+}
+
+export const Holdings: MessageFns<Holdings> = {
+  encode(message: Holdings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.items) {
+      Holding.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Holdings {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHoldings();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.items.push(Holding.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseHolding(): Holding {
+  return { keyspace: "", start: Buffer.alloc(0), end: Buffer.alloc(0), kind: "" };
+}
+
+export const Holding: MessageFns<Holding> = {
+  encode(message: Holding, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    if (message.start.length !== 0) {
+      writer.uint32(18).bytes(message.start);
+    }
+    if (message.end.length !== 0) {
+      writer.uint32(26).bytes(message.end);
+    }
+    if (message.kind !== "") {
+      writer.uint32(34).string(message.kind);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Holding {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHolding();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.start = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.end = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.kind = reader.string();
             continue;
           }
         }

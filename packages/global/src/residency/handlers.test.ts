@@ -1,0 +1,60 @@
+import { expect, it } from 'vitest'
+import { call, CITIES, openOperationRig } from '../../test/operation-rig.ts'
+import { globalHandlers } from '../handlers.ts'
+
+const ALL = ['us', 'eu', 'ap']
+
+async function open(clusterVersion = 4) {
+  const rig = await openOperationRig()
+  const globalView = new Proxy(rig.globalView, {
+    get: (view, name) => (name === 'clusterVersion' ? clusterVersion : Reflect.get(view, name, view)),
+  })
+  const handlers = globalHandlers(() => ({ ...rig.parts(), globalView }))
+  const set = (more) =>
+    handlers.residency.setResidency({ operation: 'rule', keyspace: CITIES, regions: ALL, ...more }, call)
+  const rules = async () => {
+    await rig.ownership.catchUp(call.signal)
+    return rig.globalView.ranges.list().map(({ keyspaceResidency }) => keyspaceResidency?.join())
+  }
+  return { ...rig, handlers, set, rules }
+}
+
+it('the rule of a keyspace reaches all its ranges, and a repeated call does not bring it back', async () => {
+  await using rig = await open()
+  await rig.cities(...Array.from({ length: 39 }, (_, at) => `k${at}`))
+  await rig.ownership.mutate('more', { kind: 'split', keyspace: CITIES, at: ['x', 'y'] }, call.signal)
+  expect(await rig.set({ validateOnly: true })).toMatchObject({ changed: 42 })
+  expect(new Set(await rig.rules())).toEqual(new Set([undefined]))
+  expect(await rig.set({})).toMatchObject({ changed: 42 })
+  expect(new Set(await rig.rules())).toEqual(new Set(['ap,eu,us']))
+  await rig.handlers.residency.clearResidency({ operation: 'clear', keyspace: CITIES }, call)
+  expect(await rig.set({})).toMatchObject({ changed: 42 })
+  expect(new Set(await rig.rules())).toEqual(new Set([undefined]))
+})
+
+it.each([
+  ['VERSION_MISMATCH', 3, {}],
+  ['REGION_UNKNOWN', 4, { regions: ['mars'] }],
+  ['INVALID_ARGUMENT', 4, { regions: [] }],
+  ['KEYSPACE_UNKNOWN', 4, { keyspace: 'other' }],
+  ['RESIDENCY_VIOLATION', 4, { regions: ['eu'] }],
+  ['GENERATION_MISMATCH', 4, { key: Buffer.from('k'), expectedGeneration: 9n }],
+])('a rule is refused with %s, in a dry run too', async (code, clusterVersion, request) => {
+  await using rig = await open(clusterVersion)
+  await rig.cities()
+  for (const validateOnly of [true, false])
+    await expect(rig.set({ ...request, validateOnly })).rejects.toMatchObject({ code })
+})
+
+it('of a rule and a transfer against it that are sent at once, exactly one commits', async () => {
+  await using rig = await open()
+  await rig.cities()
+  const assignments = [{ start: '', owner: 'us', standbys: [] }]
+  await rig.ownership.mutate('alone', { kind: 'assign', keyspace: CITIES, assignments }, call.signal)
+  const transfer = { operation: 'move', keyspace: CITIES, key: '', target: 'eu', reason: '' }
+  const outcomes = await Promise.allSettled([
+    rig.set({ regions: ['us'] }),
+    rig.parts().transfers.begin(transfer, call.signal),
+  ])
+  expect(outcomes.map(({ reason }) => reason?.code).toSorted()).toEqual(['RESIDENCY_VIOLATION', undefined])
+})

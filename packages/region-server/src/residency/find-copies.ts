@@ -1,0 +1,68 @@
+import type { FindCopiesResponse, Holding, KeySpan, UnaskedPlace } from '@meridian/protocol'
+import { getOrInsert, messageOf } from '@meridian/topology'
+import type { RegionId } from '@meridian/topology'
+
+/** Something of a region that stores data: a node or a backup place. */
+export interface Holder {
+  readonly name: string
+  /** See `UnaskedPlace`. */
+  readonly pool?: string
+  /** @returns what it has; `name` tells its parts apart @throws why it cannot tell */
+  readonly ask: () => Promise<readonly (Holding & { readonly name?: string })[]>
+}
+
+/** Holders that are asked at once. */
+const LANES = 64
+const NAMES_MAX = 10
+
+/** Asks all holders of a region which of these keys they have. @param spans in order, without overlaps */
+export async function findCopies(
+  region: RegionId,
+  holders: readonly Holder[],
+  spans: readonly KeySpan[],
+): Promise<FindCopiesResponse> {
+  const ofKeyspace = Map.groupBy(
+    spans.map((span, at) => ({ ...span, at })),
+    ({ keyspace }) => keyspace,
+  )
+  const found = spans.map(() => new Map<string, Set<string>>())
+  const unasked: UnaskedPlace[] = []
+  const waiting = holders.values()
+  const lane = async (): Promise<void> => {
+    for (const { name, pool, ask } of waiting) {
+      try {
+        const holdings = await ask()
+        for (const holding of holdings) {
+          for (const { at } of overlapping(ofKeyspace.get(holding.keyspace) ?? [], holding))
+            getOrInsert(found[at] ?? new Map<string, Set<string>>(), holding.kind, () => new Set<string>()).add(
+              holding.name ?? name,
+            )
+        }
+        if (holdings.some(({ keyspace }) => keyspace === ''))
+          unasked.push({ region, name, pool, reason: 'it has data whose keys it does not know' })
+      } catch (error) {
+        unasked.push({ region, name, pool, reason: messageOf(error) })
+      }
+    }
+  }
+  await Promise.all(Array.from({ length: LANES }, lane))
+  const copies = found.flatMap((kinds, span) =>
+    [...kinds.keys()].toSorted().map((kind) => {
+      const names = [...(kinds.get(kind) ?? [])].toSorted()
+      return { span, kind, holders: names.slice(0, NAMES_MAX), holderCount: names.length }
+    }),
+  )
+  return { copies, unasked: unasked.toSorted((a, b) => a.name.localeCompare(b.name)) }
+}
+
+const endsAbove = ({ end }: KeySpan, key: Buffer): boolean => end.length === 0 || Buffer.compare(end, key) > 0
+
+function* overlapping<Span extends KeySpan>(spans: readonly Span[], held: KeySpan): Generator<Span> {
+  let [low, high] = [0, spans.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (endsAbove(spans[middle] as Span, held.start)) high = middle
+    else low = middle + 1
+  }
+  for (let span = spans[low]; span !== undefined && endsAbove(held, span.start); span = spans[++low]) yield span
+}

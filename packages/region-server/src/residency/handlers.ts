@@ -1,0 +1,148 @@
+import type { GlobalView, OwnershipService } from '@meridian/global'
+import { withTimeLimit } from '@meridian/loop'
+import type { Clock } from '@meridian/loop'
+import { HoldingServiceDefinition } from '@meridian/protocol'
+import type { FindCopiesResponse, KeySpan, ResidencyServiceDefinition, UnaskedPlace } from '@meridian/protocol'
+import type { RegionView } from '@meridian/region'
+import { clientOf, shardClient } from '@meridian/rpc'
+import type { ChannelPool, HandlersOf } from '@meridian/rpc'
+import { allowedRegions, keyBytes, keyspaceName, MeridianError, messageOf } from '@meridian/topology'
+import type { NodeRecord, RangeDescriptor, RegionId } from '@meridian/topology'
+import { findCopies } from './find-copies.ts'
+import type { Holder } from './find-copies.ts'
+import { judgeResidency, NOT_CONFINED } from './report.ts'
+
+export interface ReportParts {
+  readonly region: RegionId
+  readonly globalView: Pick<GlobalView, 'ranges' | 'regions'>
+  readonly regionView: Pick<RegionView, 'nodeRecords'>
+  readonly ownership: Pick<OwnershipService, 'catchUp'>
+  readonly pool: Pick<ChannelPool, 'channel'>
+  readonly clock: Clock
+}
+
+const PAGE_MAX = 1000
+/** Time limits, ms. Together they stay below the usual limit of a call, so that a silent place costs only its own answer. */
+const WAIT_MS = { global: 2000, holders: 4000, region: 6000 }
+
+export function reportHandlers(
+  parts: () => ReportParts,
+): Pick<HandlersOf<typeof ResidencyServiceDefinition>, 'reportResidency'> {
+  return {
+    reportResidency: async ({ keyspace, confinedOnly, pageSize, pageToken }, { signal }) => {
+      const server = parts()
+      const { globalView, ownership, clock } = server
+      const name = keyspace === '' ? undefined : keyspaceName(keyspace)
+      const after = placeIn(pageToken)
+      const unasked: UnaskedPlace[] = []
+      await withTimeLimit(clock, WAIT_MS.global, (late) => ownership.catchUp(late), signal).catch((error: unknown) =>
+        unasked.push({ region: '', name: '', reason: `the rules may be old: ${messageOf(error)}` }),
+      )
+      const all = globalView.ranges.list(name)
+      if (name !== undefined && all.length === 0)
+        throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${name}`)
+      const rest = all.filter((range) => isBehind(range, after) && !(confinedOnly && !allowedRegions(range)))
+      const ranges = rest.slice(0, Math.min(pageSize || PAGE_MAX, PAGE_MAX))
+      const spans = ranges.map(spanOf)
+      // A witness has no servers, and no data.
+      const regions = [...globalView.regions.values()].filter(({ servers }) => servers.length > 0 && spans.length > 0)
+      const asked = regions
+        .map(({ region }) => region)
+        .toSorted()
+        .map(async (region) => [region, await askRegion(server, region, spans, signal)] as const)
+      const answers = new Map(await Promise.all(asked))
+      unasked.push(...[...answers.values()].flatMap((answer) => answer.unasked))
+      const last = ranges.at(-1)
+      return {
+        ranges: judgeResidency(ranges, answers, unasked),
+        unasked,
+        notConfined: NOT_CONFINED,
+        nextPageToken: last === undefined || rest.length === ranges.length ? '' : tokenOf(last),
+      }
+    },
+  }
+}
+
+export function holdingHandlers(parts: () => ReportParts): HandlersOf<typeof HoldingServiceDefinition> {
+  return {
+    findCopies: async ({ spans }, { signal }) => {
+      if (spans.length > PAGE_MAX) throw new MeridianError('REQUEST_TOO_LARGE', `spans: at most ${PAGE_MAX}`)
+      return askHere(parts(), spans, signal)
+    },
+  }
+}
+
+async function askRegion(
+  server: ReportParts,
+  region: RegionId,
+  spans: KeySpan[],
+  signal: AbortSignal,
+): Promise<FindCopiesResponse> {
+  if (region === server.region) return askHere(server, spans, signal)
+  const { globalView, pool, clock } = server
+  const untilMs = clock.nowMs() + WAIT_MS.region
+  let reason = ''
+  // One after the other, because each of them would ask all nodes.
+  for (const address of globalView.regions.get(region)?.servers ?? []) {
+    const timeoutMs = untilMs - clock.nowMs()
+    if (timeoutMs <= 0) break
+    try {
+      return await clientOf(HoldingServiceDefinition, pool.channel(address)).findCopies(
+        { spans },
+        { timeoutMs, signal },
+      )
+    } catch (error) {
+      reason = messageOf(error)
+    }
+  }
+  return { copies: [], unasked: [{ region, name: '', reason }] }
+}
+
+function askHere(server: ReportParts, spans: readonly KeySpan[], signal: AbortSignal): Promise<FindCopiesResponse> {
+  const untilMs = server.clock.nowMs() + WAIT_MS.holders
+  const nodes = server.regionView.nodeRecords().filter(({ duty }) => duty !== 'decommissioned')
+  return findCopies(
+    server.region,
+    nodes.map((node) => nodeHolder(server, node, untilMs, signal)),
+    spans,
+  )
+}
+
+const nodeHolder = ({ pool, clock }: ReportParts, node: NodeRecord, untilMs: number, signal: AbortSignal): Holder => ({
+  name: node.nodeId,
+  pool: node.pool ?? '',
+  ask: async () => {
+    const timeoutMs = untilMs - clock.nowMs()
+    if (node.status === 'down') throw new Error('it is down')
+    if (timeoutMs <= 0) throw new Error('other nodes took all the time')
+    const client = shardClient(pool.channel(node.address))
+    const { holdings } = await client.getPositions({ shardIds: [], holdings: true }, { timeoutMs, signal })
+    if (holdings === undefined) throw new Error('its version does not tell what it stores')
+    return holdings.items
+  },
+})
+
+const spanOf = ({ keyspace, start, end }: Pick<RangeDescriptor, 'keyspace' | 'start' | 'end'>): KeySpan => ({
+  keyspace,
+  start: Buffer.from(keyBytes(start)),
+  end: Buffer.from(keyBytes(end)),
+})
+
+/** Where the page before has ended. */
+interface Place {
+  readonly keyspace: string
+  readonly start: string
+}
+
+const tokenOf = ({ keyspace, start }: Place): string => `${Buffer.from(start, 'latin1').toString('hex')}.${keyspace}`
+
+function placeIn(token: string): Place | undefined {
+  if (token === '') return undefined
+  const [, hex, keyspace] = /^((?:[0-9a-f]{2})*)\.(.+)$/.exec(token) ?? []
+  if (hex === undefined || keyspace === undefined)
+    throw new MeridianError('INVALID_ARGUMENT', 'pageToken: give the nextPageToken of the page before')
+  return { keyspace, start: Buffer.from(hex, 'hex').toString('latin1') }
+}
+
+const isBehind = ({ keyspace, start }: RangeDescriptor, after: Place | undefined): boolean =>
+  after === undefined || keyspace > after.keyspace || (keyspace === after.keyspace && start > after.start)

@@ -1,0 +1,50 @@
+import { toWireRange } from '@meridian/protocol'
+import type { DataCopy, FindCopiesResponse, RangeResidency, UnaskedPlace } from '@meridian/protocol'
+import { allowedRegions, mayHold, regionId } from '@meridian/topology'
+import type { RangeDescriptor, RegionId } from '@meridian/topology'
+
+export const NOT_CONFINED = [
+  'The bounds of ranges and shards are keys. They are in all regions and routers.',
+  'Audit records, logs, metrics and traces may name such bounds. They are in all regions.',
+  'What a client reads is wherever that client is. So are backups and exports that a command writes on its own machine.',
+  'The report does not see disks of removed nodes and regions, free space in files, or WAL archives and backups of PostgreSQL.',
+]
+
+/** Compares what the regions have found with the rules. Pure. @param answers for the spans of `ranges`, in their order */
+export function judgeResidency(
+  ranges: readonly RangeDescriptor[],
+  answers: ReadonlyMap<RegionId, FindCopiesResponse>,
+  unasked: readonly UnaskedPlace[],
+): RangeResidency[] {
+  const found = Map.groupBy(
+    [...answers].flatMap(([region, { copies }]) => copies.map((copy) => ({ ...copy, region }))),
+    ({ span }) => span,
+  )
+  return ranges.map((range, at) => {
+    const copies = (found.get(at) ?? []).map(({ region, kind, holders, holderCount }): DataCopy => ({
+      region,
+      kind: kind === 'replica' ? roleOf(range, region) : kind,
+      holders,
+      holderCount,
+      forbidden: !mayHold(range, region),
+    }))
+    return {
+      range: toWireRange(range),
+      state: stateOf(range, copies, unasked),
+      copies,
+      formerRegions: (range.formerRegions ?? []).map(({ region, untilMs }) => ({ region, untilWallMs: untilMs })),
+    }
+  })
+}
+
+/** A region learns a moment later that it has lost a range. */
+const roleOf = ({ owner, standbys }: RangeDescriptor, region: RegionId): string =>
+  region === owner ? 'owner' : standbys.includes(region) ? 'standby' : 'leftover'
+
+function stateOf(range: RangeDescriptor, copies: readonly DataCopy[], unasked: readonly UnaskedPlace[]): string {
+  if (allowedRegions(range) === undefined) return 'unconfined'
+  if (copies.some(({ forbidden }) => forbidden)) return 'violated'
+  const mayHide = ({ region, pool }: UnaskedPlace): boolean =>
+    region === '' || (!mayHold(range, regionId(region)) && (pool === undefined || pool === (range.pool ?? '')))
+  return unasked.some(mayHide) ? 'unknown' : 'met'
+}
