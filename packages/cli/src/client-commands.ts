@@ -20,6 +20,7 @@ import { addRange } from './commands/range.ts'
 import { addRebalance } from './commands/rebalance.ts'
 import { addRegion } from './commands/region.ts'
 import { addReplication } from './commands/replication.ts'
+import { addResidency } from './commands/residency.ts'
 import { addRoute } from './commands/route.ts'
 import { addRtt } from './commands/rtt.ts'
 import { addScan } from './commands/scan.ts'
@@ -47,6 +48,7 @@ export function addClientCommands(program: Command, openBucket?: OpenBucket): vo
   addRegion(program)
   addNode(program)
   addReplication(program)
+  addResidency(program)
   addRebalance(program)
   addPlacement(program)
   addExplain(program)

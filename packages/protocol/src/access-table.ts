@@ -105,6 +105,10 @@ export const ACCESS: AccessTable = {
   ResidencyService: {
     setResidency: { permission: 'residency:change' },
     clearResidency: { permission: 'residency:change' },
+    reportResidency: { permission: 'status:read' },
+  },
+  HoldingService: {
+    findCopies: { processes: servers },
   },
   LeadershipService: {
     handOverShard: inOwnRegion('shard:move'),

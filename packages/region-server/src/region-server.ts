@@ -358,6 +358,7 @@ async function open(
     agent,
     ownership,
     merger,
+    pool,
     faults: new RegionFaults({ ...tiers, config, address, sightOf, pool, clock }),
     audit,
     sideDuties,

@@ -6,6 +6,7 @@ import {
   BackupServiceDefinition,
   DrillServiceDefinition,
   FaultServiceDefinition,
+  HoldingServiceDefinition,
   LeadershipServiceDefinition,
   LedgerServiceDefinition,
   MapServiceDefinition,
@@ -40,6 +41,8 @@ import { mapHandlers } from './map/handlers.ts'
 import type { MapParts } from './map/handlers.ts'
 import { healthHandlers } from './region-health/handlers.ts'
 import type { HealthParts } from './region-health/handlers.ts'
+import { holdingHandlers, reportHandlers } from './residency/handlers.ts'
+import type { ReportParts } from './residency/handlers.ts'
 import { mergeHandlers } from './shard-merge/handlers.ts'
 import type { MergeParts } from './shard-merge/handlers.ts'
 import { statusHandlers } from './status/handlers.ts'
@@ -66,6 +69,7 @@ export type ServerParts = GlobalParts &
   MapParts &
   MergeParts &
   ProbeParts &
+  ReportParts &
   SightParts &
   StatusParts &
   TaxParts
@@ -88,7 +92,8 @@ export function servicesOf(parts: () => ServerParts, probed: () => ProbeParts = 
       ...regionCallsOfTwo(parts, global.region),
     }),
     implement(AccessServiceDefinition, global.access),
-    implement(ResidencyServiceDefinition, global.residency),
+    implement(ResidencyServiceDefinition, { ...global.residency, ...reportHandlers(parts) }),
+    implement(HoldingServiceDefinition, holdingHandlers(parts)),
     implement(SettingsServiceDefinition, global.settings),
     implement(DrillServiceDefinition, { ...global.drill, ...drillOfTwo(parts, global.drill) }),
     implement(UpgradeServiceDefinition, global.upgrade),
