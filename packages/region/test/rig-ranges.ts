@@ -100,7 +100,10 @@ export class RigRanges implements OwnedRanges {
   }
 
   /** Sets what a range wants of its replicas. */
-  want(id: RangeId, policy: ReplicationPolicy & Pick<RangeDescriptor, 'losslessFrom' | 'losslessTo'>): void {
+  want(
+    id: RangeId,
+    policy: ReplicationPolicy & Pick<RangeDescriptor, 'losslessFrom' | 'losslessTo' | 'residency'>,
+  ): void {
     this.#change([...this.#ranges.values()].map((each) => (each.rangeId === id ? { ...each, ...policy } : each)))
   }
 

@@ -87,7 +87,7 @@ export function addResidency(program: Command): void {
       .command('report')
       .summary('Ask all nodes where the data is.')
       .description(
-        'Asks the nodes and backup places of all regions what they have of each range, and compares that with the rules. ' +
+        'Asks the nodes of all regions what they have of each range, and compares that with the rules. ' +
           `Exits with ${EXIT_CODES.findings} if a forbidden region has data, or could not be asked.`,
       )
       .argument('[keyspace]', 'only this keyspace', keyspaceName)

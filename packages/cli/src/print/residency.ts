@@ -67,7 +67,6 @@ const REMEDIES: Readonly<Record<string, string>> = {
   leftover: 'a node deletes it 10 minutes after its last use, while the range is served elsewhere',
   log: 'the neighbouring shard drops these writes when it has had one leader for 10 minutes',
   quarantine: 'save what you need, then: meridian quarantine drop',
-  backup: 'delete these backups, or wait until their retention ends',
 }
 
 export function reportLines(report: ResidencyReport, layout: Layout): string[] {

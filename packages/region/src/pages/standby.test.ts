@@ -155,6 +155,17 @@ describe('a range with standby regions', () => {
     expect(told.flatMap(({ shards }) => shards).at(-1)).toMatchObject({ shardId: '1.1', learners: [] })
   })
 
+  it('stops feeding a region that a residency rule forbids, although that region keeps its page', async () => {
+    const { rig, server, told } = await opened()
+    await using _ = rig
+    rig.others.put('us', followedBy(pageOf(server), 'xyz'))
+    await rig.clock.advance(0)
+    told.length = 0
+    rig.ranges.want(rangeId(1), { residency: ['eu'] })
+    await rig.clock.advance(0)
+    expect(told.flatMap(({ shards }) => shards)).toMatchObject([{ learners: [] }, { learners: [] }])
+  })
+
   it('sends nothing to nodes for which nothing changed', async () => {
     const { rig, server, told } = await opened()
     await using _ = rig

@@ -41,7 +41,7 @@ export function withResidency(map: RangeMap, { keyspace, key, regions }: SetResi
   const forbidden = [...new Set(broken.flatMap(forbiddenRegions))].toSorted()
   return refuse(
     'RESIDENCY_VIOLATION',
-    `the rule forbids ${forbidden.join(', ')}, with copies of ${counted(broken.length, 'range')}. First: ${steps.join('; ')}${more}`,
+    `the rule forbids ${forbidden.join(', ')}, with copies of ${counted(broken.length, 'range')}. First: ${steps.join('; then: ')}${more}`,
     { keyspace, ranges: String(broken.length), forbidden: forbidden.join() },
   )
 }

@@ -53,7 +53,7 @@ describe('T13: a range stays within its rules', () => {
 describe('a new rule', () => {
   it.each([
     [{ standbys: ['us', 'uk'] }, `First: meridian replication set ${keyspace}/ --standbys uk`],
-    [{ owner: 'us' }, `--to uk; meridian replication set ${keyspace}/ --standbys none`],
+    [{ owner: 'us' }, `--to uk; then: meridian replication set ${keyspace}/ --standbys none`],
     [{ owner: 'us', status: 'vacant' }, `First: meridian range assign ${keyspace}/ --to uk --standbys none`],
     [{ standbys: ['us'], status: 'moving', operation: 'move' }, 'First: meridian ops wait move; '],
   ])('says what to move first for %o', (range, advice) => {
