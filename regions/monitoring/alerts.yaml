@@ -37,6 +37,12 @@ groups:
         annotations:
           summary: A region fell silent within the last hour, and others took its ranges.
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianregiontaken'
+      - alert: MeridianTakeoversPaused
+        expr: max(meridian_takeovers_paused) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: Automatic takeovers are paused. The ranges of a lost region would take no writes.
+          runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridiantakeoverspaused'
       - alert: MeridianProcessDown
         expr: up{job="meridian"} == 0
         for: 2m

@@ -48,6 +48,7 @@ import type { JobRecord } from './job/job-record.ts'
 import { decodeJournal } from './journal/journal.ts'
 import type { JournalEntry } from './journal/journal.ts'
 import { decodeRegionLease, REGION_LEASE_PREFIX } from './region-lease/region-lease.ts'
+import { PAUSE_KEY } from './takeover-pause/pause-record.ts'
 
 /** Prefixes that a mirror of G must follow for this view and for region leases. */
 export const GLOBAL_MIRROR_PREFIXES = [
@@ -67,6 +68,7 @@ export const GLOBAL_MIRROR_PREFIXES = [
   RESTORE_KEY,
   ACCESS_KEY,
   DRILLS_KEY,
+  PAUSE_KEY,
   AUDIT_KEY,
 ] as const
 

@@ -1,4 +1,4 @@
-import { drillsOf, lastDrillOf } from '@meridian/global'
+import { drillsOf, lastDrillOf, pauseOf } from '@meridian/global'
 import type { DrillResult, GlobalView } from '@meridian/global'
 import type { FailingDuty } from '@meridian/loop'
 import { nodesByStatus, replicaCounts, replicasUp } from '@meridian/region'
@@ -40,6 +40,7 @@ export interface ServerFacts {
   /** Records of both tiers that this version cannot read. */
   readonly unreadable: number
   readonly failingDuties?: readonly FailingDuty[]
+  readonly takeoversPaused?: boolean
   readonly drillsAllowed?: boolean
   /** Of this region. */
   readonly lastDrill?: DrillResult | undefined
@@ -87,6 +88,7 @@ export function serverFacts(server: ServerParts): ServerFacts {
     auditLate: Object.values(server.audit ?? {}).map(({ name: store, lateMs }) => ({ store, lateMs })),
     unreadable: globalView.unreadable.size + regionView.unreadable.size,
     failingDuties: server.sideDuties.failing(),
+    takeoversPaused: pauseOf(globalView) !== undefined,
     drillsAllowed: drillsOf(globalView).allowed,
     lastDrill: lastDrillOf(globalView, region),
   }

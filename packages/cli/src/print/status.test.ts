@@ -152,6 +152,7 @@ describe('the status reports a problem', () => {
       '  no answer, UNAVAILABLE: eu-west.wan.test:24110: No connection established',
     ])
     expect(statusJson({ regions: [silent], operations: [] })).toEqual({
+      takeoverPause: null,
       regions: [
         {
           region: 'eu-west',

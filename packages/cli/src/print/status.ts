@@ -6,6 +6,7 @@ import { continuesText, healthFacts } from './regions.ts'
 import { releaseLines } from './releases.ts'
 import { rowsShown, tableLines, wrapText } from './table.ts'
 import type { Cell, Layout } from './table.ts'
+import { pauseJson, pauseLines } from './takeover-pause.ts'
 
 /** The answer of a region, or why there is none. */
 export interface RegionStatus {
@@ -34,7 +35,19 @@ export interface WorldStatus {
 }
 
 export function statusJson({ regions, operations }: WorldStatus) {
-  return { regions: regions.map(regionJson), operations: operations?.map(operationJson) ?? null }
+  return {
+    regions: regions.map(regionJson),
+    operations: operations?.map(operationJson) ?? null,
+    takeoverPause: pauseJson(pauseIn(regions)),
+  }
+}
+
+/** A region that is cut off knows only an earlier state, so the one with the latest revision of G counts. */
+function pauseIn(regions: readonly RegionStatus[]): GetStatusResponse['takeoverPause'] {
+  const revisionOf = ({ positions }: GetStatusResponse): bigint =>
+    positions.find(({ stream }) => stream === GLOBAL_STREAM)?.position?.revision ?? 0n
+  const answers = regions.flatMap(({ answer }) => (answer.ok ? [answer.status] : []))
+  return answers.toSorted((a, b) => Number(revisionOf(b) - revisionOf(a)))[0]?.takeoverPause
 }
 
 function regionJson({ region, displayName, answer }: RegionStatus) {
@@ -86,6 +99,8 @@ export function statusLines({ regions, operations = [] }: WorldStatus, wallMs: n
     layout,
   )
   if (releases.length > 0) lines.push('', layout.paint('title', 'versions differ'), ...releases)
+  const pause = pauseIn(regions)
+  if (pause !== undefined) lines.push('', ...pauseLines(pause, layout))
   if (operations.length === 0) return lines
   return [...lines, '', layout.paint('title', 'operations'), ...operationLines(operations, wallMs, layout)]
 }

@@ -12,6 +12,7 @@ import type { Jobs } from '../job/jobs.ts'
 import { asApplied } from '../ownership/ownership-service.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
 import { checkedReason, knownRegion } from '../request-checks.ts'
+import { pauseOf, pauseText } from '../takeover-pause/pause-record.ts'
 import { endStep } from './drill-job.ts'
 import { checkedOrder, DRILL, drillJob, RUN, storedOrder } from './drill-order.ts'
 import { DRILLS_KEY, drillsCodec, drillsOf } from './drill-records.ts'
@@ -137,6 +138,8 @@ function checkCanBegin(view: GlobalView, caller: Identity | undefined): void {
         'upgrade every process, then run meridian upgrade finalize',
     )
   if (caller !== undefined) checkPermissions(view, caller)
+  const pause = pauseOf(view)
+  if (pause !== undefined) throw new MeridianError('REGION_BUSY', `no drill begins while ${pauseText(pause)}`)
   const other = drillJob(view)
   if (other === undefined) return
   const { operation, subject, requester, phase, note } = other

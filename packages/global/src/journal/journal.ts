@@ -80,7 +80,7 @@ export interface TransferEntry {
  * - `taking`: the region's authority was taken, and its ranges are going to standbys.
  * - `done`: all ranges that may be taken were taken.
  * - `stopped`: the region came back first and keeps the ranges that were not taken.
- * - `braked`: the region is overdue but nothing is taken, because a takeover would do more harm.
+ * - `braked`: the region is overdue but nothing is taken, because a takeover would do more harm, or takeovers are paused.
  */
 export const TAKEOVER_PHASES = ['taking', 'done', 'stopped', 'braked'] as const
 export type TakeoverPhase = (typeof TAKEOVER_PHASES)[number]

@@ -12,6 +12,7 @@ import type { OwnershipService } from '../ownership/ownership-service.ts'
 import { encodeRegionLease } from '../region-lease/region-lease.ts'
 import type { RegionLeaseRecord } from '../region-lease/region-lease.ts'
 import { removedIn, wasRemoved } from '../region-lease/region-registry.ts'
+import { NOT_PAUSED, pauseOf, pauseText } from '../takeover-pause/pause-record.ts'
 import { lookAtLeases, verdictOf } from './lease-watch.ts'
 import type { LeaseLook, RegionVerdict } from './lease-watch.ts'
 import { secondRegion } from './second-region.ts'
@@ -88,7 +89,7 @@ export interface RegionSight {
 
 /**
  * Takes the ranges of silent regions. Every server watches the leases (`watch`); only the leader acts (`lead`). Safety does
- * not rest on the election: each transaction compares the election key, the lease and every range that it changes.
+ * not rest on the election: each transaction compares the election key, the lease, the pause and every range that it changes.
  */
 export class Authority {
   readonly #options: AuthorityOptions
@@ -181,6 +182,7 @@ export class Authority {
 
   #world(leases: LeaseLook['leases']): TakeoverWorld {
     const { view, standbyFacts, importance = () => 0 } = this.#options
+    const pause = pauseOf(view)
     return {
       viewRevision: view.revision,
       ranges: view.ranges.list(),
@@ -189,6 +191,7 @@ export class Authority {
       holds: view.budgetHolds,
       unreadableHolds: [...view.unreadable.keys()].filter((name) => name.startsWith(BUDGET_HOLD_PREFIX)),
       journal: view.journal,
+      pause: pause && pauseText(pause),
       standbyFacts,
       importance,
     }
@@ -270,7 +273,7 @@ export class Authority {
       }
     }
     const key = regionLeaseKey(region)
-    const guards = [{ kind: 'mod-revision', key, equals: modRevision } as const, isMember]
+    const guards = [{ kind: 'mod-revision', key, equals: modRevision } as const, isMember, NOT_PAUSED]
     switch (effect.kind) {
       case 'declare': {
         const operations: Operation[] = [
@@ -279,7 +282,7 @@ export class Authority {
         ]
         const outcome = await guardedTxn(store, leadership, { guards, operations }, signal)
         if (!outcome.committed) {
-          log.info({ region, note }, 'the region renewed its lease just in time')
+          log.info({ region, note }, 'the region renewed its lease just in time, or takeovers were paused')
           return undefined
         }
         log.warn({ region, term, note }, 'authority of a silent region taken')

@@ -4,6 +4,7 @@ import type { Leadership, Operation } from '@meridian/store'
 import { isMeridianError, MeridianError, operationId, regionLeaseKey } from '@meridian/topology'
 import type { OperationId, RegionId, Revision } from '@meridian/topology'
 import type { OwnershipService, RevisionGuard } from '../ownership/ownership-service.ts'
+import { NOT_PAUSED } from '../takeover-pause/pause-record.ts'
 import type { Batch } from './takeover-plan.ts'
 
 /**
@@ -18,6 +19,8 @@ export interface TakeOrder {
   /** Revision of the region's lease after its loss of authority. */
   readonly modRevision: Revision
   readonly batches: readonly Batch[]
+  /** An operator took the authority. A pause of takeovers does not apply then. */
+  readonly forced: boolean
 }
 
 export interface TakeMeans {
@@ -33,11 +36,11 @@ export interface TakeMeans {
 
 /**
  * Takes the ranges batch by batch. Each batch is one transaction, which compares the election, the region's lease and
- * every range. Ends early if the election or the lease has changed. If ranges of a batch have changed, the next look
+ * every range. Ends early if the election or the lease has changed, or a pause has begun. If ranges of a batch have changed, the next look
  * decides about that batch.
  */
 export async function takeBatches(
-  { region, term, modRevision, batches }: TakeOrder,
+  { region, term, modRevision, batches, forced }: TakeOrder,
   { ownership, leadership, isMember, journal, log, signal }: TakeMeans,
 ): Promise<{ readonly revision: Revision | undefined; readonly moved: number }> {
   const lease: RevisionGuard = { kind: 'mod-revision', key: regionLeaseKey(region), equals: modRevision }
@@ -66,12 +69,17 @@ export async function takeBatches(
           },
           signal,
           {
-            guards: [election, lease, isMember],
+            guards: [election, lease, isMember, ...(forced ? [] : [NOT_PAUSED])],
             operations: () => [journal(done, total - done)],
             refusal: (key) =>
               key === election.key
                 ? new MeridianError('LEADERSHIP_LOST', 'This process no longer leads authority.')
-                : new MeridianError('TRANSFER_ENDED', `${region} renewed its lease or lost another term`),
+                : new MeridianError(
+                    'TRANSFER_ENDED',
+                    key === NOT_PAUSED.key
+                      ? 'takeovers were paused'
+                      : `${region} renewed its lease or lost another term`,
+                  ),
           },
         )
         moved += size

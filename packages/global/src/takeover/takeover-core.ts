@@ -31,6 +31,8 @@ export interface TakeoverWorld {
   /** Keys of budget holds that cannot be read. Each may allow some owner to go on writing. */
   readonly unreadableHolds: readonly string[]
   readonly journal: ReadonlyMap<OperationId, JournalEntry>
+  /** Present while automatic takeovers are paused; for people. */
+  readonly pause?: string | undefined
   readonly standbyFacts: (range: RangeId, region: RegionId) => StandbyFacts
   readonly importance: (range: RangeId) => number
 }
@@ -212,7 +214,7 @@ function decide(state: TakeoverState, region: RegionId, event: Observed): Region
       return { ...on, kind: 'tell', term, phase: 'taking', left: owned(), note: known.note, plan }
     }
     case 'overdue': {
-      const brake = brakeOf(state, world.removed, nowMs)
+      const brake = world.pause ?? brakeOf(state, world.removed, nowMs)
       if (brake !== undefined) {
         return { ...on, kind: 'tell', term: term + 1n, phase: 'braked', left: owned(), note: brake }
       }
@@ -239,6 +241,9 @@ function decide(state: TakeoverState, region: RegionId, event: Observed): Region
       const known = entry(term)
       const note = known?.note ?? (on.forced ? 'its authority was taken by hand' : '')
       if (plan.batches.length > 0) {
+        if (world.pause !== undefined && !on.forced) {
+          return { ...on, kind: 'tell', term, phase: 'braked', left: owned(), note, plan: world.pause }
+        }
         return { ...on, kind: 'take', term, batches: plan.batches, left: plan.left, note, plan: plan.note }
       }
       const phase = plan.settled ? 'done' : 'taking'
@@ -309,7 +314,7 @@ export function forecastLoss(
   const takes = takeWorldOf(state, world, nowMs)
   return {
     waitMs: record.status === 'silent' || right.poweredOff ? 0 : Math.max(0, waitMs - right.goneMs),
-    brake: brake ?? unreadableHold(right, world),
+    brake: (right.forced ? undefined : world.pause) ?? brake ?? unreadableHold(right, world),
     plan: planTakes(right, takes),
     byHand: planTakes({ ...right, forced: true, poweredOff: true }, takes),
   }

@@ -1,4 +1,4 @@
-import { processesOf } from '@meridian/global'
+import { presentPause, processesOf } from '@meridian/global'
 import { toWirePosition } from '@meridian/protocol'
 import { toWireReport } from '@meridian/client'
 import type { StatusServiceDefinition, TierStatus, UnreadableRecord } from '@meridian/protocol'
@@ -18,9 +18,10 @@ export interface StatusParts {
   readonly region: RegionId
   readonly server: string
   readonly clock: Clock
+  readonly wallMs: () => number
   readonly globalStore: Pick<Store, 'status' | 'members'>
   readonly regionStore: Pick<Store, 'status' | 'members'>
-  readonly globalView: Pick<GlobalView, 'range' | 'ranges' | 'regions' | 'unreadable'>
+  readonly globalView: Pick<GlobalView, 'range' | 'ranges' | 'record' | 'regions' | 'unreadable'>
   readonly regionView: RegionView
   readonly agent: Pick<RegionAgent, 'record' | 'remainingMs'>
   readonly controller: Pick<RegionController, 'controllerAddress'>
@@ -70,6 +71,7 @@ export function statusHandlers(parts: () => StatusParts): HandlersOf<typeof Stat
           silentMs: BigInt(Math.round(nowMs - follower.heardMs)),
         })),
         ...shardStatus(server),
+        takeoverPause: presentPause(server),
         processes: own === undefined ? [] : [...processesOf(own, server.regionView.nodeRecords())],
         unreadable: [
           ...unreadableOf('G', server.globalView.unreadable),

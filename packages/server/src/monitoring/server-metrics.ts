@@ -133,6 +133,11 @@ export const SERVER_GAUGES: readonly GaugeRow<ServerFacts>[] = [
     read: ({ unreadable }) => unreadable,
   },
   {
+    name: 'meridian_takeovers_paused',
+    help: '1 while automatic takeovers of regions are paused.',
+    read: ({ takeoversPaused }) => (takeoversPaused === true ? 1 : 0),
+  },
+  {
     name: 'meridian_drills_allowed',
     help: '1 if the cluster allows drills.',
     read: ({ drillsAllowed }) => (drillsAllowed === true ? 1 : 0),

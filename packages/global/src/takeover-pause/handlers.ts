@@ -1,0 +1,123 @@
+import type { HybridClock } from '@meridian/hlc'
+import type { PauseTakeoversRequest, TakeoverPause, TakeoverServiceDefinition } from '@meridian/protocol'
+import type { HandlersOf } from '@meridian/rpc'
+import { StampedWriter } from '@meridian/store'
+import type { Operation, Store, TxnOutcome } from '@meridian/store'
+import { identityText, MeridianError, operationId, quoted } from '@meridian/topology'
+import type { GlobalView } from '../global-view.ts'
+import { asApplied } from '../ownership/ownership-service.ts'
+import type { OwnershipService } from '../ownership/ownership-service.ts'
+import { checkedReason } from '../request-checks.ts'
+import {
+  PAUSE_KEY,
+  PAUSE_MS_MAX,
+  PAUSE_MS_MIN,
+  PAUSE_VERSION,
+  pauseCodec,
+  pauseOf,
+  toWirePause,
+} from './pause-record.ts'
+import type { PauseRecord } from './pause-record.ts'
+
+export interface PauseParts {
+  readonly globalStore: Store
+  readonly globalView: GlobalView
+  readonly ownership: Pick<OwnershipService, 'catchUp'>
+  readonly hlc: HybridClock
+  readonly wallMs: () => number
+}
+
+const RFC_3339 = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?(?:Z|[+-]\d\d:\d\d)$/i
+
+export function pauseHandlers(parts: () => PauseParts): HandlersOf<typeof TakeoverServiceDefinition> {
+  return {
+    getTakeovers: async (_, { signal }) => {
+      const server = parts()
+      await server.ownership.catchUp(signal)
+      return { pause: presentPause(server) }
+    },
+
+    pauseTakeovers: async (request, { caller, signal }) => {
+      const server = parts()
+      const { globalStore, globalView: view, hlc, wallMs } = server
+      const reason = checkedReason(request.reason).trim()
+      if (reason === '') throw new MeridianError('INVALID_ARGUMENT', 'reason: a pause of takeovers needs a reason')
+      const operation = request.operation === '' ? undefined : operationId(request.operation)
+      await server.ownership.catchUp(signal)
+      const replaced = presentPause(server)
+      if (operation !== undefined && pauseOf(view)?.operation === operation) return { pause: replaced }
+      const pause: PauseRecord = {
+        reason,
+        ...(caller !== undefined && { by: identityText(caller) }),
+        ...(operation !== undefined && { operation }),
+        ...checkedEnd(request, Math.round(wallMs())),
+      }
+      if (view.clusterVersion < PAUSE_VERSION)
+        throw new MeridianError(
+          'VERSION_MISMATCH',
+          `to pause takeovers, the cluster version must be ${PAUSE_VERSION}, and it is ${view.clusterVersion}: ` +
+            'older servers would still take over. Upgrade every process, then run meridian upgrade finalize',
+        )
+      if (!request.validateOnly) {
+        const txn = guarded(view, { kind: 'put', key: PAUSE_KEY, value: pauseCodec.encode(pause) })
+        // With a stamp, so that a server with a wrong clock sets no end.
+        await applied(view, await new StampedWriter(globalStore, hlc).commit(txn, undefined, signal), signal)
+      }
+      return { pause: toWirePause(pause, wallMs()), replaced }
+    },
+
+    resumeTakeovers: async ({ validateOnly }, { signal }) => {
+      const server = parts()
+      const { globalStore, globalView: view } = server
+      await server.ownership.catchUp(signal)
+      const ended = presentPause(server)
+      if (ended !== undefined && !validateOnly)
+        await applied(view, await globalStore.txn(guarded(view, { kind: 'delete', key: PAUSE_KEY }), signal), signal)
+      return { ended }
+    },
+  }
+}
+
+/** The pause as this server has applied it. It asks nobody. */
+export function presentPause(server: {
+  readonly globalView: Pick<GlobalView, 'record'>
+  readonly wallMs: () => number
+}): TakeoverPause | undefined {
+  const pause = pauseOf(server.globalView)
+  return pause && toWirePause(pause, server.wallMs())
+}
+
+const guarded = (view: GlobalView, operation: Operation) => ({
+  guards: [asApplied(view, PAUSE_KEY)],
+  operations: [operation],
+})
+
+async function applied(view: GlobalView, outcome: TxnOutcome, signal: AbortSignal): Promise<void> {
+  if (!outcome.committed)
+    throw new MeridianError('RANGE_BUSY', 'the pause changed just now; see meridian takeovers status, and try again')
+  await view.mirror.waitFor(outcome.revision, signal)
+}
+
+function checkedEnd({ forMs, until }: PauseTakeoversRequest, nowMs: number): Pick<PauseRecord, 'until' | 'lengthMs'> {
+  if ((forMs === undefined) === (until === undefined))
+    throw new MeridianError('INVALID_ARGUMENT', 'a pause of takeovers needs an end: give either forMs or until')
+  const lengthMs = forMs ?? timeOf(until ?? '') - nowMs
+  if (lengthMs >= PAUSE_MS_MIN && lengthMs <= PAUSE_MS_MAX)
+    return { until: new Date(nowMs + lengthMs).toISOString(), lengthMs }
+  throw new MeridianError(
+    'INVALID_ARGUMENT',
+    `${until === undefined ? 'forMs' : 'until'}: a pause lasts from 1s to 24h, and it is now ${new Date(nowMs).toISOString()}. ` +
+      'For a longer one, pause again before the end',
+  )
+}
+
+function timeOf(text: string): number {
+  const day = RFC_3339.exec(text)?.[1]
+  const wallMs = Date.parse(text.toUpperCase().replace(' ', 'T'))
+  // Date.parse takes February 30 for a day in March.
+  if (day !== undefined && !Number.isNaN(wallMs) && new Date(day).toISOString().startsWith(day)) return wallMs
+  throw new MeridianError(
+    'INVALID_ARGUMENT',
+    `until: ${quoted(text)} is not a time with a zone: write 2027-03-01T18:00:00Z or 2027-03-01T19:00+01:00`,
+  )
+}
