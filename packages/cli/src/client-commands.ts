@@ -26,6 +26,7 @@ import { addRtt } from './commands/rtt.ts'
 import { addScan } from './commands/scan.ts'
 import { addShard } from './commands/shard.ts'
 import { addStatus } from './commands/status.ts'
+import { addTakeovers } from './commands/takeovers.ts'
 import { addTax } from './commands/tax.ts'
 import { addUpgrade } from './commands/upgrade.ts'
 import { addVersion } from './commands/version.ts'
@@ -46,6 +47,7 @@ export function addClientCommands(program: Command, openBucket?: OpenBucket): vo
   addShard(program)
   addOps(program)
   addRegion(program)
+  addTakeovers(program)
   addNode(program)
   addReplication(program)
   addResidency(program)

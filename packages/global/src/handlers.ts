@@ -23,6 +23,8 @@ import { residencyHandlers } from './residency/handlers.ts'
 import type { ResidencyParts } from './residency/handlers.ts'
 import { settingsHandlers } from './settings/handlers.ts'
 import type { SettingsParts } from './settings/handlers.ts'
+import { pauseHandlers } from './takeover-pause/handlers.ts'
+import type { PauseParts } from './takeover-pause/handlers.ts'
 import { takeoverHandlers } from './takeover/handlers.ts'
 import type { TakeoverParts } from './takeover/handlers.ts'
 import { transferHandlers } from './transfer/handlers.ts'
@@ -39,6 +41,7 @@ export type GlobalParts = AccessParts &
   MembershipParts &
   MoratoriumParts &
   OwnershipParts &
+  PauseParts &
   PlacementParts &
   ResidencyParts &
   SettingsParts &
@@ -64,6 +67,7 @@ export function globalHandlers(parts: () => GlobalParts) {
     },
     drill: drillHandlers(parts),
     residency: residencyHandlers(parts),
+    takeover: pauseHandlers(parts),
     settings: settingsHandlers(parts),
     upgrade: upgradeHandlers(parts),
     moratorium: moratoriumHandlers(parts),

@@ -186,6 +186,11 @@ export const ACCESS: AccessTable = {
     getSettings: { permission: 'status:read', processes: everyProcess },
     changeSettings: { permission: 'settings:change' },
   },
+  TakeoverService: {
+    getTakeovers: { permission: 'status:read' },
+    pauseTakeovers: { permission: 'region:failover' },
+    resumeTakeovers: { permission: 'region:failover' },
+  },
   DrillService: {
     getDrills: { permission: 'status:read' },
     allowDrills: { permission: 'settings:change' },

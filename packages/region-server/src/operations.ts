@@ -1,6 +1,7 @@
 import {
   Authority,
   drillKind,
+  endPauses,
   EvacuationDriver,
   Evacuations,
   JobDriver,
@@ -169,7 +170,11 @@ export function composeOperations(sources: OperationSources): Operations {
       copies,
       probes: regionProbes(sources, pool),
     },
-    duties: [(...leading) => authority.lead(...leading), (...leading) => driver.run(...leading)],
+    duties: [
+      (...leading) => authority.lead(...leading),
+      (...leading) => driver.run(...leading),
+      (...leading) => endPauses({ store, view, hlc, clock, wallMs, log }, ...leading),
+    ],
     keepSpares: (...leading) =>
       keepSpares(
         { view, ownership, authority, replaceAfterMs, nodesOf, clock, log: log.child({ component: 'spares' }) },

@@ -35,6 +35,7 @@ import type { OperationMetrics, RegionServerPorts } from './ports.ts'
 import { readiness } from './region-health/handlers.ts'
 import { regionSights } from './region-sights.ts'
 import { serverFacts } from './server-facts.ts'
+import { pauseNotes } from './paused-takeovers.ts'
 import { openClocks } from './start/server-clocks.ts'
 import type { ServerClocks } from './start/server-clocks.ts'
 import { servicesOf } from './services.ts'
@@ -95,6 +96,7 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
         if (parts === undefined) return { isReady: false, notes: [startingWords()] }
         const { isReady, notes } = readiness(parts)
         return { isReady, notes: [...notes, ...parts.sideDuties.notes(), ...gate.notes(), ...(api?.notes() ?? [])] }
+        return { isReady, notes: [...notes, ...pauseNotes(parts), ...parts.sideDuties.notes(), ...gate.notes()] }
       },
       facts: () => (parts === undefined ? undefined : serverFacts(parts)),
     }),

@@ -21,6 +21,7 @@ import {
   SettingsServiceDefinition,
   StandstillServiceDefinition,
   StatusServiceDefinition,
+  TakeoverServiceDefinition,
   TaxServiceDefinition,
   UpgradeServiceDefinition,
 } from '@meridian/protocol'
@@ -39,6 +40,7 @@ import { ledgerHandlers } from './ledger/handlers.ts'
 import type { LedgerParts } from './ledger/handlers.ts'
 import { mapHandlers } from './map/handlers.ts'
 import type { MapParts } from './map/handlers.ts'
+import { explainWithPause } from './paused-takeovers.ts'
 import { healthHandlers } from './region-health/handlers.ts'
 import type { HealthParts } from './region-health/handlers.ts'
 import { holdingHandlers, reportHandlers } from './residency/handlers.ts'
@@ -96,12 +98,16 @@ export function servicesOf(parts: () => ServerParts, probed: () => ProbeParts = 
     implement(HoldingServiceDefinition, holdingHandlers(parts)),
     implement(SettingsServiceDefinition, global.settings),
     implement(DrillServiceDefinition, { ...global.drill, ...drillOfTwo(parts, global.drill) }),
+    implement(TakeoverServiceDefinition, global.takeover),
     implement(UpgradeServiceDefinition, global.upgrade),
     implement(MoratoriumServiceDefinition, global.moratorium),
     implement(StandstillServiceDefinition, { standStill: global.moratorium.standStill }),
     implement(LeadershipServiceDefinition, regional.leadership),
     implement(NodeServiceDefinition, { ...regional.node, ...global.node }),
-    implement(NodeOperationServiceDefinition, regional.nodeOperation),
+    implement(NodeOperationServiceDefinition, {
+      ...regional.nodeOperation,
+      ...explainWithPause(parts, regional.nodeOperation),
+    }),
     implement(AuditServiceDefinition, auditHandlers(parts)),
     implement(BackupServiceDefinition, { ...backup, ...restoreCallsOfTwo(parts, backup) }),
     implement(FaultServiceDefinition, faultHandlers(parts)),
