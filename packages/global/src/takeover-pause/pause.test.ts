@@ -42,7 +42,7 @@ async function world(clusterVersion = 4) {
     { kind: 'create-keyspace', keyspace: CITIES, owner: EAST, standbys: [WEST] },
     signal,
   )
-  const hooks = { offsetMs: 0, beforeCommit: (_: number): Promise<unknown> => Promise.resolve() }
+  const hooks = { offsetMs: 0, beforeCommit: (() => Promise.resolve()) as (count: number) => Promise<unknown> }
   const wallMs = () => BEGIN + clock.nowMs() + hooks.offsetMs
   const standbyFacts = () => ({ hasPage: true })
   const parts = { store, view, hlc, ownership, clock, wallMs, log: silentLogger, address: 'a:1', standbyFacts }
