@@ -45,7 +45,7 @@ export function addTakeovers(program: Command): void {
     .option('--dry-run', 'check the pause, and change nothing')
     .addOption(operationOption())
     .action((options: PauseOptions, self: Command) => pause(contextOf(self), options))
-  withExamples(pausing, EXAMPLE, 'meridian takeovers pause --until 2027-03-01T19:00+01:00 --reason "new firewall"')
+  withExamples(pausing, EXAMPLE, 'meridian takeovers pause --until 2027-03-01T19:00+01:00 --reason firewall')
   const resuming = group
     .command('resume')
     .summary('End the pause early.')

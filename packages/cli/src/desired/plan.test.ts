@@ -1,0 +1,49 @@
+import { readFileSync } from 'node:fs'
+import { parseDesired, yamlText } from '@meridian/deploy/desired'
+import { keyspaceName, RangeMap, regionId } from '@meridian/topology'
+import { expect, test } from 'vitest'
+import { changed, exported, planOf } from './plan.ts'
+
+const REGIONS = ['us-east', 'eu-west']
+const page = readFileSync(new URL('../../../../docs/operating/desired-state.md', import.meta.url), 'utf8')
+const EXAMPLE = /```yaml\n([^`]+)/.exec(page)?.[1] ?? ''
+const read = (text: string) => parseDesired(text, 'f.yaml', (each) => planOf(each, [], REGIONS).problems)
+const applied = (map: RangeMap, text: string, count = Infinity) =>
+  planOf(read(text), map.list(), REGIONS)
+    .steps.slice(0, count)
+    .reduce((next, { change }) => changed(next, change), map)
+const world = applied(RangeMap.empty, EXAMPLE)
+const NOTHING = { steps: [], held: [], problems: [] }
+
+test('an apply that is interrupted at any step converges, and its export changes nothing', () => {
+  const moved = EXAMPLE.replaceAll(/us-east|eu-west/g, (id) => (id === 'us-east' ? 'eu-west' : 'us-east')).replace(
+    'FR',
+    String.raw`\x00\xff 007`,
+  )
+  for (const [from, text] of [
+    [RangeMap.empty, EXAMPLE],
+    [world, moved],
+  ] as const)
+    for (let count = 0; count < 12; count += 1) {
+      const ranges = applied(applied(from, text, count), text).list()
+      expect(ranges.length).toBeGreaterThan(1)
+      expect(planOf(read(text), ranges, REGIONS)).toEqual(NOTHING)
+      expect(planOf(read(yamlText(exported(ranges))), ranges, REGIONS)).toEqual(NOTHING)
+    }
+})
+
+test('a takeover is reported, and undone only on request', () => {
+  const [east, west] = REGIONS.map(regionId) as [never, never]
+  const taken = world
+    .list(keyspaceName('towns'))
+    .map((range) => (range.owner === east ? { ...range, owner: west, standbys: [east], returnTo: east } : range))
+  expect(planOf(read(EXAMPLE), taken, REGIONS)).toMatchObject({
+    steps: [],
+    held: [expect.stringContaining('takeover')],
+  })
+  expect(planOf(read(EXAMPLE), taken, REGIONS, true).steps.map(({ change }) => change.kind)).toEqual(['transfer'])
+})
+
+test('an error names file and line', () => {
+  expect(() => read(EXAMPLE.replace('owner: eu-west', 'owner: mars'))).toThrow(/^f\.yaml:8:\d+ .*no region mars/)
+})

@@ -1,0 +1,187 @@
+import type { Problem } from '@meridian/deploy'
+import type { Desired } from '@meridian/deploy/desired'
+import {
+  asIntegerKey,
+  decideOwnership,
+  EMPTY_KEY,
+  formatKey,
+  isMeridianError,
+  MeridianError,
+  operationId,
+  rangeId,
+  RangeMap,
+  replicasOf,
+} from '@meridian/topology'
+import type {
+  Key,
+  KeyspaceName,
+  OwnershipCommand,
+  OwnershipContext,
+  RangeDescriptor,
+  RegionId,
+} from '@meridian/topology'
+
+type Ordinary = 'create-keyspace' | 'split' | 'assign' | 'activate' | 'set-policy' | 'set-replication'
+export type Change =
+  | Extract<OwnershipCommand, { kind: Ordinary }>
+  | { readonly kind: 'transfer'; readonly keyspace: KeyspaceName; readonly start: Key; readonly target: RegionId }
+
+export interface Step {
+  readonly change: Change
+  readonly text: string
+}
+
+export interface Plan {
+  readonly steps: Step[]
+  /** Differences that are reported and left alone. */
+  readonly held: string[]
+  readonly problems: Problem[]
+}
+
+const MODEL = {
+  operation: operationId('plan'),
+  stamp: { wallMs: 0, logical: 0, origin: 'plan' } as unknown as OwnershipContext['stamp'],
+}
+
+/** The ranges after a change, by the rules that the servers decide with. @throws MeridianError with which they would refuse */
+export function changed(map: RangeMap, change: Change): RangeMap {
+  if (change.kind === 'transfer') {
+    const on = { ...change, transfer: MODEL.operation }
+    return (['begin-transfer', 'freeze-transfer', 'commit-transfer'] as const).reduce(
+      (next, kind) => decided(next, { ...on, kind }),
+      map,
+    )
+  }
+  return decided(map, change)
+}
+
+function decided(map: RangeMap, command: OwnershipCommand): RangeMap {
+  const nextRangeId = rangeId(map.list().reduce((most, range) => Math.max(most, range.rangeId), 0) + 1)
+  const decision = decideOwnership(map, command, { ...MODEL, nextRangeId })
+  if (!decision.ok) throw decision.error
+  return map.apply(decision.puts)
+}
+
+/** The changes that make the ranges as the file says. Pure. @param failBack also undo takeovers and evacuations */
+export function planOf(
+  desired: Desired,
+  ranges: readonly RangeDescriptor[],
+  regions: readonly string[],
+  failBack = false,
+): Plan {
+  const plan: Plan = { steps: [], held: [], problems: [] }
+  let map = RangeMap.empty.apply(ranges)
+  const add = (text: string, change: Change): void => {
+    map = changed(map, change)
+    plan.steps.push({ change, text })
+  }
+  const at = (path: Problem['path'], work: () => void): void => {
+    try {
+      work()
+    } catch (error) {
+      if (!isMeridianError(error)) throw error
+      plan.problems.push({ path, message: error.message })
+    }
+  }
+  for (const [index, { name: keyspace, pool, ranges: given }] of desired.keyspaces.entries()) {
+    at(['keyspaces', index], () => {
+      if (desired.keyspaces.findIndex(({ name }) => name === keyspace) < index) refuse(`${keyspace} is named twice`)
+      const [present] = map.list(keyspace)
+      const entries = given.map((each) => (present?.integerKeys ? { ...each, start: asIntegerKey(each.start) } : each))
+      const [first] = entries
+      if (first?.start !== EMPTY_KEY) return refuse("the first range must have start: ''")
+      if (present === undefined && pool !== undefined && entries.some(({ start }) => asIntegerKey(start) !== start))
+        refuse('in a new keyspace of a pool, write integer keys with all 19 digits')
+      if (present === undefined) {
+        const { owner, standbys = [] } = first
+        add(`${keyspace}: create in ${owner}`, {
+          kind: 'create-keyspace',
+          keyspace,
+          owner,
+          standbys,
+          ...(pool && { placement: { pool } }),
+        })
+      } else if (pool !== undefined && pool !== present.pool) refuse('the pool of a keyspace cannot change')
+      // All bounds first, so that a transfer moves only the keys of its entry.
+      for (const [number, { start, owner, standbys = [] }] of entries.entries()) {
+        at(['keyspaces', index, 'ranges', number], () => {
+          const unknown = [owner, ...standbys].find((region) => !regions.includes(region))
+          if (unknown !== undefined) refuse(`there is no region ${unknown}; there are: ${regions.join(', ')}`)
+          if (number > 0 && start <= (entries[number - 1]?.start ?? '')) refuse('starts must rise in byte order')
+          if (map.get(keyspace, start) === undefined)
+            add(`${keyspace}/${formatKey(start)}: split here`, { kind: 'split', keyspace, at: [start] })
+        })
+      }
+      for (const [number, entry] of entries.entries()) {
+        const end = entries[number + 1]?.start
+        for (const range of map
+          .list(keyspace)
+          .filter(({ start }) => start >= entry.start && (end === undefined || start < end)))
+          at(['keyspaces', index, 'ranges', number], () => planRange(range, entry))
+      }
+    })
+  }
+  return plan
+
+  function planRange(range: RangeDescriptor, entry: Desired['keyspaces'][number]['ranges'][number]): void {
+    const { keyspace, start } = range
+    const name = `${keyspace}/${formatKey(start)}`
+    const { owner, replicas, failover = range.failover, maxLag: maxLagMs = range.maxLagMs ?? 0 } = entry
+    if (range.status === 'moving' || range.status === 'frozen')
+      return void plan.held.push(`${name} is ${range.status}; apply again after: meridian ops wait ${range.operation}`)
+    if (range.owner !== owner && range.returnTo === owner && !failBack) {
+      plan.held.push(
+        `${name} left ${owner} by a takeover or an evacuation, and stays in ${range.owner}; --fail-back moves it back`,
+      )
+    } else {
+      if (range.owner !== owner && range.status !== 'vacant')
+        add(`${name}: transfer from ${range.owner} to ${owner}`, { kind: 'transfer', keyspace, start, target: owner })
+      const now = map.get(keyspace, start) ?? range
+      const { standbys = now.standbys.map((each) => (each === owner ? now.owner : each)) } = entry
+      if (now.owner !== owner || now.standbys.join() !== standbys.join())
+        add(`${name}: owner ${owner}, standbys ${standbys.join() || 'none'}`, {
+          kind: 'assign',
+          keyspace,
+          assignments: [{ start, owner, standbys }],
+        })
+    }
+    if (replicas !== undefined && replicas !== replicasOf(range))
+      add(`${name}: replicas ${replicas}`, { kind: 'set-replication', keyspace, starts: [start], policy: { replicas } })
+    const { budget: budgetMs = failover === 'auto' ? 0 : range.budgetMs } = entry
+    if (failover !== range.failover || budgetMs !== range.budgetMs || maxLagMs !== (range.maxLagMs ?? 0))
+      add(`${name}: failover ${failover}, budget ${durationText(budgetMs)}, maxLag ${durationText(maxLagMs)}`, {
+        kind: 'set-policy',
+        keyspace,
+        start,
+        failover,
+        budgetMs,
+        maxLagMs,
+      })
+    if (entry.open === true && range.status === 'vacant')
+      add(`${name}: open`, { kind: 'activate', keyspace, openings: [{ start, bounds: [] }] })
+  }
+}
+
+function refuse(message: string): never {
+  throw new MeridianError('INVALID_ARGUMENT', message)
+}
+
+const durationText = (ms: number): string => (ms === 0 ? 'none' : ms % 1000 === 0 ? `${ms / 1000}s` : `${ms}ms`)
+
+/** The content of a file for which the plan is empty. */
+export const exported = (ranges: readonly RangeDescriptor[]) => ({
+  keyspaces: [...Map.groupBy(ranges, ({ keyspace }) => keyspace)].map(([name, own]) => ({
+    name,
+    ...(own[0]?.pool && { pool: own[0].pool }),
+    ranges: own.map((range) => ({
+      start: formatKey(range.start),
+      owner: range.owner,
+      standbys: range.standbys,
+      open: range.status !== 'vacant',
+      replicas: replicasOf(range),
+      failover: range.failover,
+      budget: durationText(range.budgetMs),
+      maxLag: durationText(range.maxLagMs ?? 0),
+    })),
+  })),
+})

@@ -1,0 +1,55 @@
+import {
+  durationMs,
+  keyspaceName,
+  messageOf,
+  parseKey,
+  poolName,
+  regionId,
+  REPLICAS_MAX,
+  STANDBYS_MAX,
+} from '@meridian/topology'
+import { z } from 'zod'
+import { parseYaml } from './yaml-document.ts'
+import type { Problem } from './yaml-document.ts'
+
+export { yamlText } from './yaml-text.ts'
+
+const parsed = <T>(parse: (text: string) => T) =>
+  z.string({ error: 'must be text; put a number in quotes' }).transform((text, context) => {
+    try {
+      return parse(text)
+    } catch (error) {
+      context.addIssue({ code: 'custom', message: messageOf(error) })
+      return z.NEVER
+    }
+  })
+
+const duration = parsed((text) => (text === 'none' ? 0 : durationMs(text)))
+
+const range = z.strictObject({
+  start: parsed(parseKey).describe('The first key, as on the command line. The entry reaches to the next start.'),
+  owner: parsed(regionId),
+  standbys: z.array(parsed(regionId)).max(STANDBYS_MAX).optional(),
+  open: z.boolean().optional().describe('true opens a vacant range with one shard. No range is ever closed.'),
+  replicas: z.int().min(1).max(REPLICAS_MAX).optional(),
+  failover: z.enum(['auto', 'manual']).optional(),
+  budget: duration.optional().describe('With manual failover: such as 10m, or none.'),
+  maxLag: duration.optional().describe('Such as 30s, or none.'),
+})
+
+const desiredFile = z.strictObject({
+  keyspaces: z.array(
+    z.strictObject({ name: parsed(keyspaceName), pool: parsed(poolName).optional(), ranges: z.array(range).min(1) }),
+  ),
+})
+
+export type Desired = z.output<typeof desiredFile>
+
+export const desiredSchema = (): object => z.toJSONSchema(desiredFile, { io: 'input' })
+
+/** @param check finds what the cluster would refuse @throws MeridianError CONFIG_INVALID with line and column */
+export const parseDesired = (text: string, file: string, check: (desired: Desired) => Problem[]): Desired =>
+  parseYaml(desiredFile, text, file, (raw) => {
+    const { data } = desiredFile.safeParse(raw)
+    return data === undefined ? [] : check(data)
+  })
