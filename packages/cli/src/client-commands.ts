@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { addAccess, addWhoami } from './commands/access.ts'
+import { addApply } from './commands/apply.ts'
 import { addAudit } from './commands/audit.ts'
 import { addCompletion } from './commands/completion.ts'
 import { addConsole } from './commands/console.ts'
@@ -44,6 +45,7 @@ export function addClientCommands(program: Command, openBucket?: OpenBucket): vo
   addConsole(program)
   addKeyspace(program)
   addRange(program)
+  addApply(program)
   addShard(program)
   addOps(program)
   addRegion(program)
