@@ -7,6 +7,7 @@ import {
   regionId,
   REPLICAS_MAX,
   STANDBYS_MAX,
+  zoneId,
 } from '@meridian/topology'
 import { z } from 'zod'
 import { parseYaml } from './yaml-document.ts'
@@ -32,6 +33,13 @@ const range = z.strictObject({
   standbys: z.array(parsed(regionId)).max(STANDBYS_MAX).optional(),
   open: z.boolean().optional().describe('true opens a vacant range with one shard. No range is ever closed.'),
   replicas: z.int().min(1).max(REPLICAS_MAX).optional(),
+  spread: z.array(z.string()).optional(),
+  leaderZones: z.array(parsed(zoneId)).optional(),
+  spares: z.array(parsed(regionId)).optional(),
+  splitBytes: z.int().min(0).optional().describe('0: never.'),
+  splitRequests: z.int().min(0).optional().describe('0: never.'),
+  mergeBytes: z.int().min(0).optional().describe('0: never.'),
+  demandRegions: z.array(parsed(regionId)).optional(),
   failover: z.enum(['auto', 'manual']).optional(),
   budget: duration.optional().describe('With manual failover: such as 10m, or none.'),
   maxLag: duration.optional().describe('Such as 30s, or none.'),

@@ -11,6 +11,7 @@ import {
   rangeId,
   RangeMap,
   replicasOf,
+  sameReplication,
 } from '@meridian/topology'
 import type {
   Key,
@@ -19,6 +20,7 @@ import type {
   OwnershipContext,
   RangeDescriptor,
   RegionId,
+  ReplicationPolicy,
 } from '@meridian/topology'
 
 type Ordinary = 'create-keyspace' | 'split' | 'assign' | 'activate' | 'set-policy' | 'set-replication'
@@ -37,6 +39,17 @@ export interface Plan {
   readonly held: string[]
   readonly problems: Problem[]
 }
+
+const REPLICATION = [
+  'replicas',
+  'spread',
+  'leaderZones',
+  'spares',
+  'splitBytes',
+  'splitRequests',
+  'mergeBytes',
+  'demandRegions',
+] as const
 
 const MODEL = {
   operation: operationId('plan'),
@@ -103,9 +116,9 @@ export function planOf(
         })
       } else if (pool !== undefined && pool !== present.pool) refuse('the pool of a keyspace cannot change')
       // All bounds first, so that a transfer moves only the keys of its entry.
-      for (const [number, { start, owner, standbys = [] }] of entries.entries()) {
+      for (const [number, { start, owner, standbys = [], spares = [], demandRegions = [] }] of entries.entries()) {
         at(['keyspaces', index, 'ranges', number], () => {
-          const unknown = [owner, ...standbys].find((region) => !regions.includes(region))
+          const unknown = [owner, ...standbys, ...spares, ...demandRegions].find((region) => !regions.includes(region))
           if (unknown !== undefined) refuse(`there is no region ${unknown}; there are: ${regions.join(', ')}`)
           if (number > 0 && start <= (entries[number - 1]?.start ?? '')) refuse('starts must rise in byte order')
           if (map.get(keyspace, start) === undefined)
@@ -126,7 +139,7 @@ export function planOf(
   function planRange(range: RangeDescriptor, entry: Desired['keyspaces'][number]['ranges'][number]): void {
     const { keyspace, start } = range
     const name = `${keyspace}/${formatKey(start)}`
-    const { owner, replicas, failover = range.failover, maxLag: maxLagMs = range.maxLagMs ?? 0 } = entry
+    const { owner, failover = range.failover, maxLag: maxLagMs = range.maxLagMs ?? 0 } = entry
     if (range.status === 'moving' || range.status === 'frozen')
       return void plan.held.push(`${name} is ${range.status}; apply again after: meridian ops wait ${range.operation}`)
     if (range.owner !== owner && range.returnTo === owner && !failBack) {
@@ -145,8 +158,17 @@ export function planOf(
           assignments: [{ start, owner, standbys }],
         })
     }
-    if (replicas !== undefined && replicas !== replicasOf(range))
-      add(`${name}: replicas ${replicas}`, { kind: 'set-replication', keyspace, starts: [start], policy: { replicas } })
+    const differing = REPLICATION.filter(
+      (field) => entry[field] !== undefined && !sameReplication(range, { ...range, [field]: entry[field] }),
+    )
+    const policy: ReplicationPolicy = Object.fromEntries(differing.map((field) => [field, entry[field]]))
+    if (differing.length > 0)
+      add(`${name}: ${differing.map((field) => `${field} ${JSON.stringify(entry[field])}`).join(', ')}`, {
+        kind: 'set-replication',
+        keyspace,
+        starts: [start],
+        policy,
+      })
     const { budget: budgetMs = failover === 'auto' ? 0 : range.budgetMs } = entry
     if (failover !== range.failover || budgetMs !== range.budgetMs || maxLagMs !== (range.maxLagMs ?? 0))
       add(`${name}: failover ${failover}, budget ${durationText(budgetMs)}, maxLag ${durationText(maxLagMs)}`, {
@@ -178,6 +200,9 @@ export const exported = (ranges: readonly RangeDescriptor[]) => ({
       owner: range.owner,
       standbys: range.standbys,
       open: range.status !== 'vacant',
+      ...Object.fromEntries(
+        REPLICATION.flatMap((field) => (range[field] === undefined ? [] : [[field, range[field]]])),
+      ),
       replicas: replicasOf(range),
       failover: range.failover,
       budget: durationText(range.budgetMs),
