@@ -13,10 +13,13 @@ import type { Channel, Transport } from '@meridian/rpc'
 import { MemoryCluster, MemoryStore } from '@meridian/store/memory'
 import { freePort, tempDir, waitFor } from '@meridian/testkit'
 import { MeridianError, messageOf, nodeId, regionId, zoneId } from '@meridian/topology'
+import { postWebhook } from '../src/post-webhook.ts'
 import { systemPorts } from '../src/region-server.ts'
 
 export const REGION = regionId('eu')
 export const NODE = nodeId('eu-n1')
+/** `host:port` of the receivers that tests have started. The server calls no other webhook. */
+export const RECEIVERS = new Set<string>()
 
 export interface MemoryRegion extends AsyncDisposable {
   readonly server: Channel
@@ -83,6 +86,10 @@ export async function startMemoryRegion(bend = (store: MemoryStore): MemoryStore
     openStore: (tier) => Promise.resolve(bend(new MemoryStore(tiers[tier]))),
     openBus: () => Promise.resolve(new MemoryBus()),
     fetchIssuerKeys: (url) => Promise.reject(new MeridianError('UNAVAILABLE', `no keys from the issuer ${url}`)),
+    postWebhook: (request, signal) =>
+      RECEIVERS.has(new URL(request.url).host)
+        ? postWebhook(request, signal)
+        : Promise.reject(new Error('no test has started this receiver')),
     openMetrics: (sources) => {
       opened.resolve(sources)
       return system.openMetrics(sources)

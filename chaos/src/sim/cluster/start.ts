@@ -50,6 +50,8 @@ export class Processes {
   readonly releases = new Map<string, Release>()
   log: (life: Life) => Logger = () => silentLogger
   tap: LifeTap | undefined
+  /** With it, servers publish events and call webhooks. */
+  postWebhook: ((life: Life) => RegionServerPorts['postWebhook']) | undefined
 
   constructor(sim: SimCluster) {
     this.#sim = sim
@@ -95,6 +97,7 @@ export class Processes {
       openBus: () => Promise.resolve(sim.bus.open(life)),
       crash: () => this.#restart(life),
       fetchIssuerKeys: () => Promise.reject(new Error('nobody logs in here')),
+      postWebhook: this.postWebhook?.(life),
       openMetrics: () =>
         Promise.resolve({ operation: () => {}, elected: () => {}, [Symbol.asyncDispose]: () => Promise.resolve() }),
     }

@@ -2,9 +2,11 @@ import type { KeySpan, StoreRecord, UserRights } from '@meridian/store'
 import {
   AUDIT_KEY,
   decodeRange,
+  EVENTS_PREFIX,
   memberKey,
   NEXT_RANGE_ID_KEY,
   OPENING_PREFIX,
+  regionalLogName,
   regionLeaseKey,
   regionStoreKey,
   serversUser,
@@ -36,6 +38,7 @@ export function regionRights(
   const ownSpans = (region: RegionId): readonly KeySpan[] => [
     ...SHARED,
     ...[memberKey, regionLeaseKey, regionStoreKey].map((keyOf) => only(keyOf(region))),
+    below(`${EVENTS_PREFIX}${regionalLogName(region)}/`),
     ...runs.filter(({ owner }) => owner === region).map(({ start, end }) => ({ start, end })),
   ]
   return new Map(

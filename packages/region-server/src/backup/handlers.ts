@@ -10,6 +10,7 @@ import type { Store } from '@meridian/store'
 import {
   decodeIncarnation,
   decodeRange,
+  EVENT_PREFIXES,
   incarnation,
   INCARNATION_KEY,
   keyOfBytes,
@@ -62,6 +63,7 @@ export function backupHandlers(parts: () => BackupParts): HandlersOf<typeof Back
       let records: WireRecord[] = []
       let bytes = 0
       for (const { key, value } of listing.records) {
+        if (EVENT_PREFIXES.some((prefix) => key.startsWith(prefix))) continue
         records.push(toWireRecord(key, value))
         bytes += key.length + value.length
         if (bytes < CHUNK_BYTES) continue

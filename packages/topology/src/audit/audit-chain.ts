@@ -22,6 +22,8 @@ export interface AuditLine {
 /** The name of the log of a region's store. A region may be called as the log of the global tier is; no region has an underscore. */
 export const regionalLogName = (region: string): string => (region === 'global' ? 'global_region' : region)
 
+export const regionOfLogName = (name: string): string => (name === 'global_region' ? 'global' : name)
+
 /** Where a chain ends: the number of its lines, and the hash of the last one. */
 export interface ChainEnd {
   readonly count: number

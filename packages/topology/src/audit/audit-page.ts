@@ -58,3 +58,20 @@ function shardText(shard: Shard): string {
   const leaving = change.prior.find((node) => !replicas.includes(node))
   return `${text} ${leaving === undefined ? 'joint' : `-${leaving}`}`
 }
+
+/** The reverse of `shardText`, for the leader. Empty if there is none. */
+const leaderIn = (text = ''): string => /\*([a-z0-9-]+)[ \]]/.exec(text)?.[1] ?? ''
+
+/** The shards that got another leader, by what `pageFields` has told. `more`: the page has changes that it has not told. */
+export function leaderChanges(
+  before: Readonly<Fields>,
+  after: Readonly<Fields>,
+): { readonly shards: readonly { shardId: string; from: string; to: string }[]; readonly more: boolean } {
+  const shards = Object.entries(after).flatMap(([name, text]) => {
+    const [from, to] = [leaderIn(before[name]), leaderIn(text)]
+    return name.startsWith('shard ') && to !== '' && to !== from
+      ? [{ shardId: name.slice('shard '.length), from, to }]
+      : []
+  })
+  return { shards, more: after['and'] !== undefined }
+}

@@ -37,7 +37,7 @@ it('tells what changed, before and after, and for which operation and reason', (
 it('leaves out routine: renewals, elections, writes that change nothing, and the end of old records', () => {
   const lease = { term: '1', counter: '8', status: 'live', leaseMs: 9000 }
   const routine = [
-    { key: '/region/us-east', before: json(lease), value: json({ ...lease, counter: '9' }) },
+    { key: '/region/us-east', before: json(lease), value: json({ ...lease, counter: '9', renewedWallMs: 5 }) },
     { key: '/renewals', before: undefined, value: json({ n: 1 }) },
     { key: '/elect/controller/1', before: undefined, value: Buffer.from('s1') },
     { key: '/member/us-east', before: json({ servers: [] }), value: json({ servers: [] }) },

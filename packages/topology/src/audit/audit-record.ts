@@ -2,13 +2,17 @@ import type { SignedCheckpoint } from './audit-checkpoint.ts'
 import { pageFields } from './audit-page.ts'
 import {
   AUDIT_KEY,
+  EVACUATION_PREFIX,
+  EVENTS_PREFIX,
   INCARNATION_KEY,
+  JOB_PREFIX,
   JOURNAL_PREFIX,
   NEXT_RANGE_ID_KEY,
   PAGE_PREFIX,
   RENEWALS_KEY,
   STAMP_KEY,
   TRACE_KEY,
+  WEBHOOK_STATE_PREFIX,
 } from '../records/records.ts'
 import { cutText } from '../text/text.ts'
 
@@ -65,6 +69,8 @@ const ROUTINE = [
   RENEWALS_KEY,
   NEXT_RANGE_ID_KEY,
   INCARNATION_KEY,
+  EVENTS_PREFIX,
+  WEBHOOK_STATE_PREFIX,
   '/elect/',
   '/probe',
   '/attempt/',
@@ -85,10 +91,18 @@ const UNTOLD = new Set([
   'counter',
   'leaseMs',
   'starting',
+  'renewedWallMs',
   'losslessFrom',
   'losslessTo',
 ])
 const ABOUT = ['keyspace', 'rangeId', 'end', 'shardId', 'evacuation'] as const
+/** More such fields, by the prefix of the key. Events are made of single records, which must say what has ended or returned. */
+const ALSO_ABOUT: Readonly<Record<string, readonly string[]>> = {
+  [JOURNAL_PREFIX]: ['kind', 'region', 'source', 'target', 'ranges', 'left'],
+  [EVACUATION_PREFIX]: ['verb'],
+  [JOB_PREFIX]: ['kind', 'subject'],
+  '/region/': ['status'],
+}
 /** Fields whose value stays out of the log. */
 const SECRET = /secret|password|hash|token$/i
 const TEXT_CHARS_MAX = 160
@@ -137,9 +151,10 @@ function changeOf({ key, before, value }: AuditedWrite, shardsMax: number): Audi
     (name) => !UNTOLD.has(name) && JSON.stringify(old?.[name]) !== JSON.stringify(next[name]),
   )
   if (names.length === 0) return isPage ? { key } : undefined
+  const unchanged = ALSO_ABOUT[key.slice(0, key.indexOf('/', 1) + 1)]?.filter((name) => !names.includes(name))
   return {
     key,
-    ...aboutOf(next),
+    ...aboutOf(next, unchanged),
     ...(old === undefined ? {} : { before: chosen(old, names, next) }),
     after: chosen(next, names, old),
   }
@@ -160,8 +175,8 @@ function fieldsOf(value: Uint8Array | undefined): Stored | undefined {
 
 const BRACE = 0x7b
 
-function aboutOf(fields: Stored | undefined): { readonly about?: AuditFields } {
-  const about = fields === undefined ? {} : chosen(fields, ABOUT)
+function aboutOf(fields: Stored | undefined, also: readonly string[] = []): { readonly about?: AuditFields } {
+  const about = fields === undefined ? {} : chosen(fields, [...ABOUT, ...also])
   return Object.keys(about).length === 0 ? {} : { about }
 }
 

@@ -1,0 +1,59 @@
+import { MeridianError, quoted } from '@meridian/topology'
+
+/** What the audit log of the global tier tells. */
+const GLOBAL_TYPES = [
+  'region.lost',
+  'region.failed_over',
+  'region.returned',
+  'region.removed',
+  'takeover.braked',
+  'takeover.ended',
+  'owner.changed',
+  'operation.ended',
+  'operation.failed',
+  'rollout.halted',
+] as const
+
+/** Passes every filter: the events that were lost may have been of any type. */
+export const LOST = 'events.lost'
+
+export const EVENT_TYPES = [
+  ...GLOBAL_TYPES,
+  'leader.changed',
+  'node.dead',
+  'node.stopped',
+  'node.returned',
+  LOST,
+] as const
+export type EventType = (typeof EVENT_TYPES)[number]
+
+export const isGlobalType = (type: string): boolean => GLOBAL_TYPES.some((each) => each === type)
+
+/** Says whether a reader wants events of a type. */
+export type TypeFilter = (type: string) => boolean
+
+const PATTERNS_MAX = 32
+
+const matches = (pattern: string, type: string): boolean =>
+  pattern.endsWith('.*') ? type.startsWith(pattern.slice(0, -1)) : type === pattern
+
+/** @param patterns types, or `region.*`; none: every type */
+export const typeFilter =
+  (patterns: readonly string[]): TypeFilter =>
+  (type) =>
+    patterns.length === 0 || type === LOST || patterns.some((pattern) => matches(pattern, type))
+
+/**
+ * The patterns of a request, sorted, each once. One that is spelled wrong would select nothing, and nobody would notice.
+ *
+ * @throws MeridianError INVALID_ARGUMENT
+ */
+export function checkedTypes(patterns: readonly string[]): string[] {
+  const refusal = (why: string): MeridianError =>
+    new MeridianError('INVALID_ARGUMENT', `types: ${why}`, { details: { field: 'types' } })
+  if (patterns.length > PATTERNS_MAX) throw refusal(`name at most ${PATTERNS_MAX}`)
+  const unknown = patterns.find((pattern) => !EVENT_TYPES.some((type) => matches(pattern, type)))
+  if (unknown !== undefined)
+    throw refusal(`${quoted(unknown)} is no type of event; write region.* or one of ${EVENT_TYPES.join(', ')}`)
+  return [...new Set(patterns)].toSorted()
+}
