@@ -218,6 +218,14 @@ groups:
         annotations:
           summary: '{{ $labels.id }} has not copied audit records for {{ $value | humanizeDuration }}.'
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianauditnotcopied'
+      - alert: MeridianWebhookLate
+        # The median: a server that is cut off from the global tier sees neither new events nor their delivery.
+        expr: quantile by (webhook) (0.5, meridian_webhook_late_seconds) > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Events wait for the webhook {{ $labels.webhook }}, the oldest for {{ $value | humanizeDuration }}.
+          runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianwebhooklate'
       - alert: MeridianDutyFailing
         expr: meridian_duty_failing_seconds > 600
         labels: { severity: warning }

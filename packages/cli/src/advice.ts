@@ -7,6 +7,7 @@ const BY_CODE: Partial<Record<ErrorCode, string>> = {
   RANGE_UNKNOWN: 'list the ranges and their bounds: meridian range list',
   SHARD_UNKNOWN: 'list the shards: meridian shard list',
   NODE_UNKNOWN: 'list the nodes: meridian node list',
+  WEBHOOK_UNKNOWN: 'list the webhooks: meridian webhooks list',
   OPERATION_UNKNOWN: 'list the operations: meridian ops list --all',
   TRANSFER_ENDED: 'see how it ended: meridian ops list --all',
   KEY_OUTSIDE_RANGE: 'list the ranges and their bounds: meridian range list',

@@ -6,6 +6,7 @@ import { addCompletion } from './commands/completion.ts'
 import { addConsole } from './commands/console.ts'
 import { addContext } from './commands/context.ts'
 import { addErrors } from './commands/errors.ts'
+import { addEvents } from './commands/events.ts'
 import { addExplain } from './commands/explain.ts'
 import { addGet } from './commands/get.ts'
 import { addHelp } from './commands/help.ts'
@@ -33,6 +34,7 @@ import { addUpgrade } from './commands/upgrade.ts'
 import { addVersion } from './commands/version.ts'
 import { addWait } from './commands/wait.ts'
 import { addWatch } from './commands/watch.ts'
+import { addWebhooks } from './commands/webhooks.ts'
 import { addDelete, addPut } from './commands/write.ts'
 import type { OpenBucket } from './export-place.ts'
 import { readIntegerKeys } from './integer-keys.ts'
@@ -57,6 +59,8 @@ export function addClientCommands(program: Command, openBucket?: OpenBucket): vo
   addPlacement(program)
   addExplain(program)
   addAudit(program, openBucket)
+  addEvents(program)
+  addWebhooks(program)
   addQuarantine(program)
   addRoute(program)
   addGet(program)

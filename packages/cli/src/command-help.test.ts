@@ -43,6 +43,7 @@ test('the help lists these commands', () => {
     'delete',
     'diff',
     'errors',
+    'events',
     'explain',
     'explain node',
     'explain range',
@@ -128,6 +129,12 @@ test('the help lists these commands', () => {
     'version',
     'wait',
     'watch',
+    'webhooks',
+    'webhooks list',
+    'webhooks remove',
+    'webhooks rotate',
+    'webhooks set',
+    'webhooks test',
     'whoami',
   ])
 })

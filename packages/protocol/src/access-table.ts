@@ -29,6 +29,8 @@ export const PERMISSIONS = [
   'settings:change',
   'upgrade:finalize',
   'audit:read',
+  'webhook:read',
+  'webhook:change',
   'backup:create',
   'backup:restore',
   'quarantine:read',
@@ -197,6 +199,17 @@ export const ACCESS: AccessTable = {
     beginDrill: { permission: 'drill:run' },
     renewDrill: { permission: 'drill:run' },
     endDrill: { permission: 'drill:run' },
+  },
+  EventService: {
+    listEvents: { permission: 'status:read' },
+    streamEvents: { permission: 'status:read' },
+  },
+  WebhookService: {
+    listWebhooks: { permission: 'webhook:read' },
+    setWebhook: { permission: 'webhook:change' },
+    rotateWebhookSecret: { permission: 'webhook:change' },
+    testWebhook: { permission: 'webhook:change' },
+    removeWebhook: { permission: 'webhook:change' },
   },
   LedgerService: {
     getConsumers: { permission: 'status:read' },

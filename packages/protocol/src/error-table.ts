@@ -83,6 +83,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   SHARD_UNKNOWN: row(GRPC.notFound, 'refresh', notFound, 'The server or node that was asked does not have the shard.'),
   NODE_UNKNOWN: row(GRPC.notFound, 'give-up', notFound, 'The region has no such node.'),
   OPERATION_UNKNOWN: row(GRPC.notFound, 'give-up', notFound, 'No running or recent operation has that id.'),
+  WEBHOOK_UNKNOWN: row(GRPC.notFound, 'give-up', notFound, 'No webhook has that name.'),
   KEY_OUTSIDE_RANGE: row(
     GRPC.outOfRange,
     'refresh',

@@ -10,6 +10,7 @@ import type { ApiSources, OpenedApi } from './api-sources.ts'
 import type { AuditFile } from './audit/audit-archive.ts'
 import type { Readiness } from './region-health/region-health.ts'
 import type { ServerFacts } from './server-facts.ts'
+import type { PostWebhook } from './webhooks/send-event.ts'
 
 /**
  * Everything that a region server takes from outside. The program passes etcd, NATS, gRPC and the machine's clocks. A
@@ -37,6 +38,8 @@ export interface RegionServerPorts {
   readonly transport: Transport
   /** Absent: the server keeps no audit log, as in a simulation. */
   readonly audit?: AuditPorts
+  /** Absent: the server publishes no events and calls no webhooks, as in most simulations. */
+  readonly postWebhook?: PostWebhook | undefined
   /** Connects in the background if the tier cannot be reached. The server closes it. */
   openStore(tier: 'global' | 'regional'): Promise<Store>
   /** The users of G. Absent in a world without TLS. The server closes them. */

@@ -23,6 +23,7 @@ import type { Release } from '@meridian/topology'
 import { apiSources } from './api-sources.ts'
 import type { OpenedApi } from './api-sources.ts'
 import { openAudit } from './audit/open-audit.ts'
+import { openEvents } from './events/open-events.ts'
 import { RegionFaults } from './faults/region-faults.ts'
 import { loadPorts } from './nodes/load-ports.ts'
 import { openFeed } from './map/feed.ts'
@@ -288,6 +289,7 @@ async function open(
     (name: string, duty: (...leading: [...Parameters<Duty>, report: DutyReport]) => Promise<void>): Duty =>
     (leadership, ended) =>
       sideDuties.run(name, (abort, report) => duty(leadership, abort, report), ended)
+  const events = openEvents(options, tiers, running, aside)
   const noted =
     (role: string): Duty =>
     (_, ended) => {
@@ -309,6 +311,7 @@ async function open(
         ),
         aside('leader placement', distance.placeLeader),
         aside('janitor', (_, ended, report) => runJanitor(globalStore, clock, log, ended, report)),
+        ...events.globalDuties,
         aside('confinement', (_, ended) => confinement.keep(ended)),
       ]),
     ),
@@ -322,6 +325,7 @@ async function open(
         noted(CONTROLLER_ROLE),
         (...leading) => controller.lead(...leading),
         (_, ended) => feed.publish(ended),
+        ...events.regionalDuties,
         (_, ended) => confinement.unlessConfined(operations.commitTransfers)(ended),
       ]),
     ),
@@ -380,6 +384,8 @@ async function open(
     settingsComplaint: (wanted) => settingsComplaint(wanted, config),
     ...distance.parts,
     ...feed.parts,
+    ...events.parts,
+    closing,
     ...operations.parts,
     ...still,
   }

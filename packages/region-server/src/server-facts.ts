@@ -1,6 +1,7 @@
 import { drillsOf, lastDrillOf, pauseOf } from '@meridian/global'
 import type { DrillResult, GlobalView } from '@meridian/global'
 import type { FailingDuty } from '@meridian/loop'
+import type { Webhook } from '@meridian/protocol'
 import { nodesByStatus, replicaCounts, replicasUp } from '@meridian/region'
 import type { RegionView, ReplicaCounts } from '@meridian/region'
 import type { StreamReport } from '@meridian/router'
@@ -12,6 +13,7 @@ import { readiness } from './region-health/handlers.ts'
 import type { ServerParts } from './services.ts'
 import type { StoreSight } from './space-keeper.ts'
 import type { ClockOffset } from './tax/rtt-prober.ts'
+import { listWebhooks } from './webhooks/webhook-state.ts'
 
 /** Operations that ended longer ago are not counted, ms. */
 const RECENT_MS = 3_600_000
@@ -41,6 +43,7 @@ export interface ServerFacts {
   readonly unreadable: number
   readonly failingDuties?: readonly FailingDuty[]
   readonly takeoversPaused?: boolean
+  readonly webhooks?: readonly Pick<Webhook, 'name' | 'pending' | 'lateMs' | 'state'>[]
   readonly drillsAllowed?: boolean
   /** Of this region. */
   readonly lastDrill?: DrillResult | undefined
@@ -89,6 +92,7 @@ export function serverFacts(server: ServerParts): ServerFacts {
     unreadable: globalView.unreadable.size + regionView.unreadable.size,
     failingDuties: server.sideDuties.failing(),
     takeoversPaused: pauseOf(globalView) !== undefined,
+    webhooks: listWebhooks(server),
     drillsAllowed: drillsOf(globalView).allowed,
     lastDrill: lastDrillOf(globalView, region),
   }

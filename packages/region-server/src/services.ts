@@ -5,6 +5,7 @@ import {
   AuditServiceDefinition,
   BackupServiceDefinition,
   DrillServiceDefinition,
+  EventServiceDefinition,
   FaultServiceDefinition,
   HoldingServiceDefinition,
   LeadershipServiceDefinition,
@@ -24,6 +25,7 @@ import {
   TakeoverServiceDefinition,
   TaxServiceDefinition,
   UpgradeServiceDefinition,
+  WebhookServiceDefinition,
 } from '@meridian/protocol'
 import { regionalHandlers } from '@meridian/region'
 import type { RegionalParts } from '@meridian/region'
@@ -34,6 +36,8 @@ import { auditHandlers } from './audit/handlers.ts'
 import type { AuditParts } from './audit/handlers.ts'
 import { backupHandlers } from './backup/handlers.ts'
 import type { BackupParts } from './backup/handlers.ts'
+import { eventHandlers } from './events/event-handlers.ts'
+import type { EventParts } from './events/event-handlers.ts'
 import { faultHandlers } from './faults/handlers.ts'
 import type { FaultParts } from './faults/handlers.ts'
 import { ledgerHandlers } from './ledger/handlers.ts'
@@ -53,6 +57,8 @@ import { probeHandlers, taxHandlers } from './tax/handlers.ts'
 import type { ProbeParts, TaxParts } from './tax/handlers.ts'
 import type { ClockOffset } from './tax/rtt-prober.ts'
 import { deletionOfTwo, drillOfTwo, regionCallsOfTwo, restoreCallsOfTwo } from './two-persons.ts'
+import { webhookHandlers } from './webhooks/webhook-handlers.ts'
+import type { WebhookParts } from './webhooks/webhook-handlers.ts'
 
 /** What no handler needs. */
 interface SightParts {
@@ -65,6 +71,8 @@ export type ServerParts = GlobalParts &
   RegionalParts &
   AuditParts &
   BackupParts &
+  EventParts &
+  WebhookParts &
   FaultParts &
   HealthParts &
   LedgerParts &
@@ -110,6 +118,8 @@ export function servicesOf(parts: () => ServerParts, probed: () => ProbeParts = 
     }),
     implement(AuditServiceDefinition, auditHandlers(parts)),
     implement(BackupServiceDefinition, { ...backup, ...restoreCallsOfTwo(parts, backup) }),
+    implement(EventServiceDefinition, eventHandlers(parts)),
+    implement(WebhookServiceDefinition, webhookHandlers(parts)),
     implement(FaultServiceDefinition, faultHandlers(parts)),
     implement(LedgerServiceDefinition, ledgerHandlers(parts)),
     implement(MapServiceDefinition, mapHandlers(parts)),

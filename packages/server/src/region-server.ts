@@ -18,6 +18,7 @@ import { crash } from './crash.ts'
 import { countBuffersAsHeap } from './heap.ts'
 import { fetchIssuerKeys } from './issuer-keys.ts'
 import { ServerMetrics } from './monitoring/server-metrics.ts'
+import { postWebhook } from './post-webhook.ts'
 
 export interface ServerProcessOptions {
   readonly config: ProcessConfig
@@ -72,6 +73,7 @@ export function systemPorts({ config, place, dataDir, log, tls }: ServerProcessO
     signatures: tls && new FeedSignatures(tls),
     crash,
     fetchIssuerKeys,
+    postWebhook,
     openMetrics: (sources) => metrics.open(sources),
     openApi: (sources) => listenApi({ ...sources, ...place, region: config.region, tls, log }),
   }

@@ -20,6 +20,7 @@ export const ERROR_CODES = [
   'SHARD_UNKNOWN',
   'NODE_UNKNOWN',
   'OPERATION_UNKNOWN',
+  'WEBHOOK_UNKNOWN',
   'KEY_OUTSIDE_RANGE',
   // the current state does not allow it
   'RANGE_NOT_VACANT',

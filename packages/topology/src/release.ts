@@ -38,6 +38,8 @@ export const DELETE_KEYSPACE_VERSION = 4
 
 /** The cluster version from which on residency rules exist. Older servers would place copies without regard to them. */
 export const RESIDENCY_VERSION = 4
+/** The cluster version from which on webhooks can be set. Older servers would not call them, and would put their secrets into backups. */
+export const WEBHOOKS_VERSION = 4
 
 /** The first version that writes each format, from format 1 on. */
 const WRITTEN_SINCE = ['0.1.0', '0.2.0', '0.3.0', '0.4.0']

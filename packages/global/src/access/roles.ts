@@ -45,6 +45,7 @@ export const BUILT_IN_ROLES: readonly WorldRole[] = [
       'backup:*',
       'quarantine:*',
       'drill:*',
+      'webhook:*',
     ],
   },
   { name: 'security-officer', permissions: [...VIEWS, 'access:*', 'audit:*', 'residency:*'] },

@@ -128,6 +128,24 @@ export const SERVER_GAUGES: readonly GaugeRow<ServerFacts>[] = [
     read: ({ auditLate }) => auditLate.map(({ store, lateMs }) => [{ store }, lateMs / 1000]),
   },
   {
+    name: 'meridian_webhook_pending_events',
+    help: 'Events that the receiver of a webhook has not accepted yet.',
+    labels: ['webhook'],
+    read: ({ webhooks = [] }) => webhooks.map(({ name, pending }) => [{ webhook: name }, pending]),
+  },
+  {
+    name: 'meridian_webhook_late_seconds',
+    help: 'For how long the oldest pending event of a webhook has waited. 0 if none is pending.',
+    labels: ['webhook'],
+    read: ({ webhooks = [] }) => webhooks.map(({ name, lateMs }) => [{ webhook: name }, Number(lateMs) / 1000]),
+  },
+  {
+    name: 'meridian_webhook_failing',
+    help: '1 if the last attempt to deliver to a webhook has failed.',
+    labels: ['webhook'],
+    read: ({ webhooks = [] }) => webhooks.map(({ name, state }) => [{ webhook: name }, state === 'failing' ? 1 : 0]),
+  },
+  {
     name: 'meridian_records_unreadable',
     help: 'Records of both tiers that this version cannot read and passes over.',
     read: ({ unreadable }) => unreadable,

@@ -19,6 +19,9 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /opening/<range id, 10 digits>     shard bounds of an active range that has no page yet
  *       /settings                          settings that all processes share
  *       /access                            who has which role, and the roles of this world
+ *       /events/<source>/...               the last events of the global tier and of each region
+ *       /webhook/<name>                    a webhook, with its secret
+ *       /webhook-state/<name>              how far its deliveries are
  *       /restore                           a backup is being restored: no range is served
  *       /next-range-id, /stamp, /inc
  * E(r): /page/<range id, 10 digits>        Page              (published)
@@ -86,6 +89,11 @@ export const JOB_PREFIX = '/job/'
 export const jobKey = (operation: OperationId): string => JOB_PREFIX + operation
 export const DELETED_PREFIX = '/deleted/'
 export const deletedKey = (keyspace: KeyspaceName): string => DELETED_PREFIX + keyspace
+export const EVENTS_PREFIX = '/events/'
+export const WEBHOOK_PREFIX = '/webhook/'
+export const WEBHOOK_STATE_PREFIX = '/webhook-state/'
+/** They belong to one running cluster and hold secrets, so no backup has them. */
+export const EVENT_PREFIXES = [EVENTS_PREFIX, WEBHOOK_PREFIX, WEBHOOK_STATE_PREFIX] as const
 export const REGION_STORE_PREFIX = '/store/'
 export const regionStoreKey = (region: RegionId): string => REGION_STORE_PREFIX + region
 
