@@ -96,8 +96,8 @@ function addSet(group: Command): void {
     })
   withExamples(
     command,
-    'meridian webhooks set pager https://pager.example.com/meridian --type "region.*,node.dead"',
-    'meridian webhooks set dns https://dns.example.com/switch --type owner.changed --secret-file dns.secret',
+    'meridian webhooks set pager https://example.com/hook --type "region.*"',
+    'meridian webhooks set dns https://example.com/dns --secret-file dns.secret',
   )
 }
 
