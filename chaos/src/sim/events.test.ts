@@ -7,6 +7,8 @@ import { SimCluster } from './cluster/sim-cluster.ts'
 import { Processes } from './cluster/start.ts'
 import { forgettableSignals } from './kernel/forgettable-signals.ts'
 
+const nth = <T>(list: readonly T[], at: number): T => list[at] ?? expect.unreachable(`no item ${at}`)
+
 test('a webhook hears of a dead node, and of the loss of the region that was delivering', async () => {
   using _ = forgettableSignals()
   const sim = new SimCluster(1, PROFILES.small)
@@ -40,7 +42,7 @@ test('a webhook hears of a dead node, and of the loss of the region that was del
     await pass(90_000, () => got.some((event) => event.type === type))
     return got.find((event) => event.type === type)?.data
   }
-  const { calls, control } = clients[0]!
+  const { calls, control } = nth(clients, 0)
   const flags = { allowHttp: false, skipPending: false, validateOnly: false }
   const webhook = { name: 'pager', url: 'http://127.0.0.1:1', types: [], secret: '', operation: 'set', ...flags }
   await answer(() => calls.of(WebhookServiceDefinition).setWebhook(webhook))
@@ -48,20 +50,20 @@ test('a webhook hears of a dead node, and of the loss of the region that was del
   got.length = 0
   await pass(5000)
   for (const [at, { region }] of sim.plans.entries()) {
-    const [keyspace, standby] = [keyspaceName(`k${at}`), sim.plans[(at + 1) % 3]!.region]
+    const [keyspace, standby] = [keyspaceName(`k${at}`), nth(sim.plans, (at + 1) % 3).region]
     await answer(() => control.createKeyspace(operationId(`create-${at}`), keyspace, region, [standby]))
     await answer(() => control.open(operationId(`open-${at}`), keyspace, [{ start: EMPTY_KEY, shardBounds: [] }]))
   }
   await pass(8000)
-  const node = sim.plans[2]!.nodes[0]!
+  const node = nth(nth(sim.plans, 2).nodes, 0)
   processes.kill(node)
-  expect(await heard('node.dead')).toMatchObject({ region: sim.plans[2]!.region, nodes: [node] })
+  expect(await heard('node.dead')).toMatchObject({ region: nth(sim.plans, 2).region, nodes: [node] })
   isUp = false
   processes.start(node)
   await pass(5000)
 
   const at = sim.plans.findIndex(({ servers }) => servers.includes(sender))
-  const { region, servers, nodes } = sim.plans[at]!
+  const { region, servers, nodes } = nth(sim.plans, at)
   for (const name of [...servers, ...nodes]) processes.kill(name)
   isUp = true
   expect(await heard('node.returned')).toMatchObject({ nodes: [node] })

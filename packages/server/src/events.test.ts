@@ -27,7 +27,7 @@ beforeAll(async () => {
   region = await startMemoryRegion((store) => (stores.push(store), store))
   const stamp = () => ({ wallMs: Date.now(), counter: 0, origin: 'test' })
   const known = (key: string) => jobs.get(key)
-  global = new StampedStore(stores[0]!, {} as never, { server: 'test', known, stamp })
+  global = new StampedStore(stores[0] ?? expect.unreachable(), {} as never, { server: 'test', known, stamp })
 }, 90_000)
 afterAll(() => region[Symbol.asyncDispose]())
 
@@ -50,8 +50,8 @@ async function json(line: string) {
 
 async function receiver(answer: (response: ServerResponse, count: number) => unknown) {
   const got: { body: string; headers: Record<string, string> }[] = []
-  const server = createServer(async (request, response) => {
-    answer(response, got.push({ body: await text(request), headers: request.headers as never }))
+  const server = createServer((request, response) => {
+    void text(request).then((body) => answer(response, got.push({ body, headers: request.headers as never })), String)
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const host = `127.0.0.1:${(server.address() as AddressInfo).port}`
@@ -88,7 +88,7 @@ test('webhooks are signed, retried in order, follow no redirect, and do not wait
 
   const signers = async (...secrets: string[]) => {
     await json('webhooks test good')
-    const { body, headers } = good.got.at(-1)!
+    const { body, headers } = good.got.at(-1) ?? expect.unreachable()
     return secrets.filter((each) => {
       try {
         return new Webhook(each).verify(body, headers)
