@@ -8,6 +8,7 @@ import { buildConsole } from '../../packages/console/build.ts'
 /** The programs that run as processes: source -> name in `dist`. */
 const PROGRAMS: Readonly<Record<string, string>> = {
   'packages/server/src/main.ts': 'main',
+  'packages/server/src/backup-task/main.ts': 'backup-task',
   'packages/deploy/src/reaper/main.ts': 'reaper',
   'packages/deploy/src/etcd-start/main.ts': 'etcd-start',
   'packages/deploy/src/nats-start/main.ts': 'nats-start',

@@ -13,8 +13,8 @@ export interface Report {
 }
 
 /** What an operation gets besides its order. */
-export interface OperationContext {
-  readonly client: MeridianClient
+export interface OperationContext<Client = MeridianClient> {
+  readonly client: Client
   readonly clock: Clock
   readonly signal: AbortSignal
   readonly report: Report
@@ -33,7 +33,7 @@ const UNANSWERED: readonly ErrorCode[] = [
 /** Pause before a call that got no answer is made again, ms. */
 const AGAIN_AFTER_MS = 500
 
-export const callOptions = ({ timeoutMs, signal }: OperationContext): CallOptions => ({ timeoutMs, signal })
+export const callOptions = ({ timeoutMs, signal }: OperationContext<unknown>): CallOptions => ({ timeoutMs, signal })
 
 /** The answer of a call, or the MeridianError that it failed with. @throws the signal's reason; any other error */
 export async function attempt<T>(signal: AbortSignal, call: () => Promise<T>): Promise<T | MeridianError> {

@@ -36,6 +36,12 @@ it.each([
     'MapService/GetSnapshot',
     'node us-east-n1 may not call MapService/GetSnapshot; only people with the permission map:read and processes of the kind server may: use the certificate of one',
   ],
+  [own, 'ProcessService/EndProcess', undefined],
+  [
+    of('server', 'eu-west-s1', 'eu-west'),
+    'ProcessService/EndProcess',
+    'server eu-west-s1 of eu-west may not call ProcessService/EndProcess in us-east: ask a server of eu-west',
+  ],
   [own, 'NoService/Get', 'nobody may call NoService/Get: no rule allows it'],
   [
     of('client', 'alice', 'us-east', 'other'),
@@ -52,6 +58,8 @@ it.each([
   [node, 'ReplicaService/Seal', { from: '' }, /spoke for nobody/],
   [alice, 'ReplicaService/FetchState', { from: '' }, undefined],
   [alice, 'ReplicaService/FetchState', { from: 'us-east-n1' }, /alice of us-east spoke for us-east-n1/],
+  [own, 'ReplicaService/FetchState', { from: '' }, undefined],
+  [own, 'ReplicaService/FetchState', { from: 'us-east-n1' }, /spoke for us-east-n1/],
   [own, 'MoratoriumService/StandStill', { region: 'us-east' }, undefined],
   [own, 'MoratoriumService/StandStill', { region: 'eu-west' }, /us-east-s1 of us-east spoke for eu-west/],
   [alice, 'StatusService/GetStatus', {}, undefined],
@@ -66,6 +74,9 @@ it.each([
   ['RegionService/DrainRegion', { region: 'us-east' }, undefined],
   ['StatusService/GetStatus', {}, undefined],
   ['RegionService/DrainRegion', { region: 'eu-west' }, 'not eu-west'],
+  ['JobService/RestartRegion', { region: 'us-east' }, undefined],
+  ['JobService/RestartRegion', { region: 'eu-west' }, 'not eu-west'],
+  ['JobService/StartBackup', {}, 'concerns the whole cluster'],
   ['OwnershipService/AssignRanges', {}, 'concerns the whole cluster'],
 ])('an operator of us-east calls %s with %o', (method, request, refusal) => {
   const caller = { ...alice, actsAs: ['region-operator@us-east'], onlyIn: ['us-east'] }

@@ -33,8 +33,8 @@ export function callRefusal(method: string, rule: Rule = {}, caller: Identity, o
 export function senderRefusal({ from }: Rule = {}, request: unknown, caller: Identity): string | undefined {
   // Each rule gets only requests of its own method.
   const told = from?.(request as never) ?? {}
-  // People are no senders between processes.
-  const name = caller.role === 'client' ? '' : caller.name
+  // Only nodes name themselves. A person or a server that reads for a backup names nobody.
+  const name = caller.role === 'node' ? caller.name : ''
   if ((told.name ?? name) === name && (told.region ?? caller.region) === caller.region) return undefined
   const [who, other] = [identityText(caller), told.name ?? told.region]
   return `${who} of ${caller.region} spoke for ${other || 'nobody'}: start each process with its own certificate`

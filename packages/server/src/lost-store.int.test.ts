@@ -1,11 +1,13 @@
 import { randomBytes } from 'node:crypto'
-import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
+import { appendFile, mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { MeridianClient } from '@meridian/client'
+import { childrenOf, isAlive } from '@meridian/deploy'
 import type { World } from '@meridian/lab'
 import type { Route } from '@meridian/router'
 import { ChannelPool } from '@meridian/rpc'
 import { startS3, tempDir, waitFor, whyNoS3 } from '@meridian/testkit'
+import type { S3Server } from '@meridian/testkit'
 import { compareTokens, keyOfText, keyspaceName, operationId, regionId } from '@meridian/topology'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { meridian } from '../test/meridian.ts'
@@ -19,7 +21,10 @@ import { writeAt } from '../test/write-at.ts'
 const [EAST, WEST, ASIA] = ['us-east', 'eu-west', 'ap-southeast'] as const
 const K = keyspaceName('k')
 
+const noS3 = await whyNoS3()
+
 let data: string
+let secrets: string
 let world: World
 let client: MeridianClient
 let pool: ChannelPool
@@ -28,6 +33,9 @@ const opened = new AsyncDisposableStack()
 beforeAll(async () => {
   const folder = opened.use(await tempDir('lost-store'))
   data = join(folder.path, 'world')
+  secrets = join(folder.path, 'backup-places')
+  await mkdir(secrets)
+  process.env['MERIDIAN_BACKUP_SECRETS'] = secrets
   world = opened.use(await startTestWorld(folder.path, { nodes: [3, 3, 3], moratorium: false }))
   pool = opened.use(new ChannelPool(dialling(regionOf(ASIA))))
   ;({ client } = opened.use(await clientIn(regionOf(ASIA))))
@@ -66,10 +74,18 @@ async function impairedOnceBack(region: string): Promise<string> {
   )
 }
 
+/** An S3 server, and the file with which the servers reach it as this place. */
+async function s3For(place: string): Promise<S3Server> {
+  const s3 = opened.use(await startS3())
+  const lines = Object.entries(s3.variables).map(([name, value]) => `${name}=${value}\n`)
+  await writeFile(join(secrets, `${place}.env`), lines.join(''))
+  return s3
+}
+
 /** A bucket for backups. Without Go there is no S3 server; then it is a folder. */
 async function bucket(): Promise<string> {
-  if ((await whyNoS3()) !== '') return join(data, '..', 'other-backups')
-  const s3 = opened.use(await startS3())
+  if (noS3 !== '') return join(data, '..', 'other-backups')
+  const s3 = await s3For('last')
   Object.assign(process.env, s3.variables)
   return `s3://${s3.bucket}/world`
 }
@@ -108,6 +124,72 @@ it('a backup of a running world is complete, and replaces an interrupted one', a
   expect(partial).toMatchObject({ ranges: 2, lostRanges: { length: 1 } })
   expect(await told(`backup prune ${backups} --keep 1`, 6)).toMatchObject({ removed: [made.backup] })
 })
+
+it.skipIf(noS3 !== '')(
+  `a schedule backs up although its server is killed, and deletes only its own backups${noS3}`,
+  async () => {
+    const s3 = await s3For('main')
+    Object.assign(process.env, s3.variables)
+    const url = `s3://${s3.bucket}/jobs`
+    await told(`backup place set main ${url} --in ${WEST}`)
+    expect(await told('backup start main --dry-run')).toMatchObject({ url, job: null })
+    const { backup: byHand } = await told(`backup create --to ${url}/scheduled`)
+    const place = async () => (await told('backup schedule show')).places[0]
+    const scheduled = async (meanwhile = async () => {}) => {
+      const { lastJob: before } = (await told('backup schedule set main --every 720h --keep 1')).place
+      await meanwhile()
+      const { operation } = await waitFor('a job', async () => {
+        const { lastJob } = await place()
+        return (
+          lastJob?.requester === 'the schedule' &&
+          (before?.ended !== true || lastJob.operation !== before.operation) &&
+          lastJob
+        )
+      })
+      await told(`ops wait ${operation} --timeout 60s`)
+      return await place()
+    }
+
+    s3.pause()
+    const first = await scheduled(async () => {
+      const { name, pid } = world.processes().find((each) => each.name.endsWith(`${WEST}-s1`))
+      const task = await waitFor('the process of the backup', () => childrenOf(pid)[0], { timeoutMs: 30_000 })
+      await world.kill(name)
+      await world.restart(name)
+      await waitFor('the end of that process', () => !isAlive({ pid: task }), { timeoutMs: 30_000 })
+      s3.resume()
+    })
+    expect(first).toMatchObject({
+      overdue: false,
+      lastJob: { note: expect.stringContaining('0 older backups removed') },
+    })
+
+    await told('backup schedule remove main')
+    const { lastGood, lastJob } = await scheduled()
+    await told('backup schedule remove main')
+    expect(lastJob.note).toContain('1 older backup removed')
+    const { backups } = await told(`backup list ${url}/scheduled`)
+    expect(backups.map(({ backup }) => `${url}/scheduled/${backup}`)).toEqual([
+      `${url}/scheduled/${byHand}`,
+      lastGood.backup,
+    ])
+    expect(await told(`backup verify ${lastGood.backup}`)).toMatchObject({
+      problems: [],
+      ranges: 3,
+      checksum: lastGood.checksum,
+    })
+
+    const wrong = 'a-secret-that-is-wrong'
+    await appendFile(join(secrets, 'main.env'), `AWS_SECRET_ACCESS_KEY=${wrong}\n`)
+    expect((await told('backup start main', 4)).error.message).toContain('check AWS_SECRET_ACCESS_KEY')
+    const shown = [await told('backup place list'), await told('audit log --since 1h')]
+    expect(shown[0].places).toMatchObject([{ lastGood, lastJob: { phase: 'failed' } }])
+    for (const secret of [wrong, s3.variables['AWS_SECRET_ACCESS_KEY']])
+      expect(JSON.stringify(shown)).not.toContain(secret)
+    // Includes the build of the S3 server.
+  },
+  300_000,
+)
 
 it('the audit log is exported to a bucket, and verified there', async () => {
   const place = `${await bucket()}-audit`
@@ -208,9 +290,14 @@ it('a backup restores all data after the loss of all regions, and running client
   const writing = (async () => {
     while (!making.signal.aborted) await write()
   })()
-  const keyFile = join(data, '..', 'backup-key')
+  const keyFile = join(secrets, 'last.key')
   await writeFile(keyFile, randomBytes(32))
-  const { backup } = await told(`backup create --to ${backups} --key-file ${keyFile}`)
+  const byJob = async (): Promise<string> => {
+    await told(`backup place set last ${backups} --in ${ASIA} --encrypted`)
+    return (await told('backup start last')).made.backup
+  }
+  const byCommand = `${backups}/${(await told(`backup create --to ${backups} --key-file ${keyFile}`)).backup}`
+  const backup = noS3 === '' ? await byJob() : byCommand
   making.abort()
   await writing
   const before = await routed('a')
@@ -225,8 +312,10 @@ it('a backup restores all data after the loss of all regions, and running client
     for (const name of await readdir(state)) if (!kept.test(name)) await rm(join(state, name), { recursive: true })
   }
   await Promise.all(regions.map((region) => startRegion(world, region)))
-  const restored = await told(`backup restore ${backups}/${backup} --key-file ${keyFile}`)
+  const restored = await told(`backup restore ${backup} --key-file ${keyFile}`)
   expect(restored).toMatchObject({ ranges: 3, vacant: [], roles: 'restored' })
+  if (noS3 === '')
+    expect(restored.leftOut).toContain(`meridian backup place set last ${backups} --in ${ASIA} --encrypted`)
   expect(JSON.stringify(await told('access show'))).toContain('client:shop')
 
   // This client has the map of the lost world, with higher revisions than the new one.

@@ -426,6 +426,39 @@ describe('a node', () => {
 })
 
 describe('a region', () => {
+  it('is restarted by a job whose caller is gone and whose server is killed', async () => {
+    const { ranges, regions } = await decided()
+    const { nodes, servers } = regionOf(EAST)
+    const addresses = [...nodes.map(({ address }) => address), ...servers]
+    const starts = () =>
+      Promise.all(addresses.map((address) => client.processes.get(address, { timeoutMs: 5000 }).catch(() => undefined)))
+    const began = await starts()
+    // Only the servers and the oldest node are due, which saves time.
+    const oldestMs = Math.min(
+      ...began.slice(0, nodes.length).flatMap((each) => (each ? [Number(each.startedWallMs)] : [])),
+    )
+    const restart = `region restart us-east --job --before ${new Date(oldestMs + 1).toISOString()}`
+    const { processes: due, job: none } = await told(`${restart} --dry-run`)
+    expect({ none, first: due[0] }).toEqual({ none: null, first: expect.stringMatching(/-n\d$/) })
+
+    const { job } = await told(`${restart} --no-wait`)
+    expect((await told(`${restart} --no-wait`, 4)).error.message).toContain(`meridian ops wait ${job.operation}`)
+    const progress = async () => (await client.operations.get(job.operation)).note
+    expect(await waitFor('progress', progress, { timeoutMs: 60_000 })).toMatch(/restart|waiting/)
+    const driver = await electedServer('job-restart-region')
+    await world.kill(driver)
+    await world.restart(driver)
+    expect((await told(`ops wait ${job.operation} --region ${WEST} --timeout 60s`)).operation.note).toContain(
+      'started after',
+    )
+    const ended = await starts()
+    const restarted = began
+      .filter((each, at) => each?.startedWallMs !== ended[at]?.startedWallMs)
+      .map((each) => each?.id)
+    expect(new Set(restarted)).toEqual(new Set([...due, ...(driver.startsWith(EAST) ? [driver] : [])]))
+    expect(await decided()).toMatchObject({ ranges, regions })
+  })
+
   it('is restarted one process at a time without a pause of writes, and nobody takes over', async () => {
     const before = await decided()
     await using near = await clientIn(regionOf(EAST))
@@ -482,7 +515,7 @@ describe('a region', () => {
       expect((await told('ops list')).operations).toContainEqual(
         expect.objectContaining({ operation: evacuation, kind: 'evacuate', phase: 'running', moved: 1, left: 1 }),
       )
-      const server = await evacuationServer()
+      const server = await electedServer(EVACUATION_ROLE)
       await world.kill(server)
       await world.restart(server)
     } finally {
@@ -606,10 +639,10 @@ function globalStore() {
 }
 
 /** The process that carries out evacuations. */
-async function evacuationServer(): Promise<string> {
+async function electedServer(role: string): Promise<string> {
   await using store = await globalStore()
   // On a busy machine, the store may be electing a leader of its own.
-  const { value } = await waitFor('the leader of evacuations', () => observeLeader(store, EVACUATION_ROLE))
+  const { value } = await waitFor(`the leader of ${role}`, () => observeLeader(store, role))
   const region = world.regions.find(({ servers }) => servers.includes(value))
   const [, , servers = []] = processesOf(world, region?.id ?? '')
   return servers[region?.servers.indexOf(value) ?? 0] ?? ''

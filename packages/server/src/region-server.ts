@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { askCalledListeners, fsyncProbe } from '@meridian/deploy'
+import { askCalledListeners, fsyncProbe, serversOfRegion } from '@meridian/deploy'
 import type { ProcessConfig, ProcessPlace } from '@meridian/deploy'
 import { FeedSignatures } from '@meridian/feed'
 import { openNatsBus } from '@meridian/feed/nats'
@@ -15,6 +15,7 @@ import { etcdUsers, openEtcdStore } from '@meridian/store/etcd'
 import type { Release } from '@meridian/topology'
 import { openAuditFile } from './audit-files.ts'
 import { crash } from './crash.ts'
+import { forkBackupTasks } from './backup-task/fork-task.ts'
 import { countBuffersAsHeap } from './heap.ts'
 import { fetchIssuerKeys } from './issuer-keys.ts'
 import { ServerMetrics } from './monitoring/server-metrics.ts'
@@ -74,6 +75,12 @@ export function systemPorts({ config, place, dataDir, log, tls }: ServerProcessO
     crash,
     fetchIssuerKeys,
     postWebhook,
+    runBackupTask: forkBackupTasks({
+      region: config.region,
+      servers: [...new Set([place.advertise, ...serversOfRegion(config)])],
+      hosts: config.hosts,
+      tls: tls?.folder,
+    }),
     openMetrics: (sources) => metrics.open(sources),
     openApi: (sources) => listenApi({ ...sources, ...place, region: config.region, tls, log }),
   }

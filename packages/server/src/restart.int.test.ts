@@ -20,6 +20,8 @@ import {
 import type { RegionLeaseRecord } from '@meridian/global'
 import { HybridClock, systemPhysicalClock } from '@meridian/hlc'
 import { LoopScope, silentLogger, systemClock } from '@meridian/loop'
+import { JobServiceDefinition, ProcessServiceDefinition } from '@meridian/protocol'
+import { implement } from '@meridian/rpc'
 import { coordinate } from '@meridian/store'
 import type { Store } from '@meridian/store'
 import { openEtcdStore } from '@meridian/store/etcd'
@@ -117,8 +119,14 @@ it('a restart of the only server of a region during writes keeps the term, becau
   const ready = async () => starts() > 0
   await supervisor.start([{ name: 's1', command: process.execPath, args, env, cwd: dir.path, logFile, ready }])
 
+  // The nodes cannot end. They note that they were asked to, and are back when the test says so.
+  const nodeRuns = { startedWallMs: 1n, askedToEnd: [] as string[] }
   for (const [at, zone] of ZONES.entries()) {
     const id = `n${at + 1}`
+    const ownProcess = implement(ProcessServiceDefinition, {
+      getProcess: async () => ({ id, startedWallMs: nodeRuns.startedWallMs }),
+      endProcess: async () => ({ asked: nodeRuns.askedToEnd.push(id) }),
+    })
     const node = await DataNode.start({
       nodeId: nodeId(id),
       region: EAST,
@@ -127,6 +135,7 @@ it('a restart of the only server of a region during writes keeps the term, becau
       capacity: 1,
       dataDir: join(dir.path, id),
       regionServers: [listen],
+      services: [ownProcess],
       ...around,
     })
     stack.use(node)
@@ -165,6 +174,33 @@ it('a restart of the only server of a region during writes keeps the term, becau
       signal,
     ).not.toEqual([])
   }
+
+  const jobs = client.calls.of(JobServiceDefinition)
+  const restart = (operation: string, before: number) =>
+    jobs.restartRegion({
+      operation,
+      region: EAST,
+      before: new Date(before).toISOString(),
+      validateOnly: false,
+      reason: '',
+      requester: '',
+    })
+  await waitFor('a job', () => restart('aborted', 2), PATIENCE)
+  await waitFor('the first node to be asked', () => nodeRuns.askedToEnd.length > 0, PATIENCE)
+  const end = { operation: 'aborted', address: nodePorts[1] ?? '', startedWallMs: 1n }
+  await expect(jobs.endForRestart({ ...end, address: nats.url })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  expect(await client.operations.abort(operationId('aborted'), 'enough')).toMatchObject({ phase: 'aborted' })
+  await expect(jobs.endForRestart(end)).rejects.toMatchObject({ code: 'FORBIDDEN' })
+
+  // The only server that can run the job restarts itself, once, although the time is in the future.
+  nodeRuns.startedWallMs = BigInt(Date.now() + 3_600_000)
+  const served = starts()
+  expect(await restart('own', Date.now() + 60_000)).toMatchObject({ processes: ['s1'], warnings: { length: 1 } })
+  const seen = () => client.operations.get(operationId('own')).catch(() => undefined)
+  await waitFor('the end of the job', async () => (await seen())?.ended, PATIENCE)
+  expect(await seen()).toMatchObject({ phase: 'done' })
+  expect({ starts: starts(), asked: nodeRuns.askedToEnd }).toEqual({ starts: served + 1, asked: ['n1'] })
+
   expect(new Set(leases.map(({ term, status }) => `${term} ${status}`))).toEqual(new Set(['1 live']))
   const lost = writer.written.filter(({ code }) => code !== 'ok').map(({ code }) => code)
   process.stdout.write(`${acknowledged()} writes acknowledged, others: ${lost.join(' ') || 'none'}\n`)

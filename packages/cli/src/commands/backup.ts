@@ -13,6 +13,7 @@ import { tableLines } from '../print/table.ts'
 import { printable } from '../printable.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
+import { addBackupJobs } from './backup-jobs.ts'
 
 export function addBackupCommand(program: Command): void {
   const backup = program
@@ -22,7 +23,7 @@ export function addBackupCommand(program: Command): void {
       'Makes and checks backups: the map of all regions at one moment, and the data of every shard. They are in a folder, or in ' +
         'a bucket of S3-compatible storage: s3://BUCKET/PREFIX. What did not change since the backup before takes no space again. ' +
         'For S3, set AWS_REGION or AWS_ENDPOINT_URL. Credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a ' +
-        'profile, or the role of the machine.',
+        'profile, or the role of the machine. With start, place and schedule, the servers make the backups.',
     )
   withExamples(backup, 'meridian backup create --to /srv/backups', 'meridian backup list s3://my-bucket/meridian')
   addCreate(backup)
@@ -30,6 +31,7 @@ export function addBackupCommand(program: Command): void {
   addVerify(backup)
   addPrune(backup)
   addRestore(backup)
+  addBackupJobs(backup)
 }
 
 function addCreate(backup: Command): void {
@@ -361,6 +363,7 @@ function backupJson(id: string, manifest: Manifest | undefined) {
     bytes: sizeOf(manifest),
     lostRanges: lost,
     ...(manifest.leftOut && { leftOut: manifest.leftOut }),
+    ...(manifest.confined && { confined: manifest.confined }),
   }
 }
 
@@ -377,10 +380,17 @@ const sizeOf = ({ global, regions, data }: Manifest): number =>
     .reduce((sum, { bytes }) => sum + bytes, 0)
 
 function leftOutLines(manifest: Manifest | undefined): string[] {
-  return [...Map.groupBy(manifest?.leftOut ?? [], ({ keyspace, pool }) => `keyspace ${keyspace} of pool ${pool}`)].map(
+  const confined = [...Map.groupBy(manifest?.confined ?? [], ({ keyspace }) => keyspace)].map(
+    ([keyspace, ranges]) =>
+      `left out: the data of keyspace ${printable(keyspace)} (${counted(ranges.length, 'range')}). Its residency does not allow this place`,
+  )
+  const ofPools = [
+    ...Map.groupBy(manifest?.leftOut ?? [], ({ keyspace, pool }) => `keyspace ${keyspace} of pool ${pool}`),
+  ].map(
     ([what, ranges]) =>
       `left out: the data of ${printable(what)} (${counted(ranges.length, 'range')}). Back it up with the tools of its database`,
   )
+  return [...confined, ...ofPools]
 }
 
 export function lostLines(manifest: Manifest | undefined): string[] {

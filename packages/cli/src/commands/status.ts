@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import type { Operation } from '@meridian/protocol'
-import { ERROR_TABLE, EXIT_CODES } from '@meridian/protocol'
+import type { BackupPlace, Operation } from '@meridian/protocol'
+import { ERROR_TABLE, EXIT_CODES, JobServiceDefinition } from '@meridian/protocol'
 import { isMeridianError } from '@meridian/topology'
 import { regionsToAsk } from '../asked-regions.ts'
 import type { AskedRegion } from '../asked-regions.ts'
@@ -32,11 +32,12 @@ async function status(context: CommandContext, watch: boolean): Promise<void> {
   let world: WorldStatus = { regions: [], operations: undefined }
   await showing(context, watch, async () => {
     const asked = await toAsk()
-    const [regions, operations] = await Promise.all([
+    const [regions, operations, backups] = await Promise.all([
       Promise.all(asked.map((each) => answerOf(context, each))),
       runningOperations(context, asked),
+      backupPlaces(asked),
     ])
-    world = { regions, operations }
+    world = { regions, operations, backups }
     return { json: statusJson(world), lines: statusLines(world, context.now().getTime(), terminal.layout) }
   })
   conclude(context, world.regions)
@@ -54,6 +55,17 @@ async function runningOperations(
     context.signal.throwIfAborted()
     return undefined
   }
+}
+
+/** Undefined if no server answers. One of an older release does not know the call. */
+function backupPlaces(asked: readonly AskedRegion[]): Promise<readonly BackupPlace[] | undefined> {
+  const answers = asked.map((each) =>
+    each.ask(({ calls }, from, call) => calls.of(JobServiceDefinition, call, from).listBackupPlaces({})),
+  )
+  return Promise.any(answers).then(
+    ({ places }) => places,
+    () => undefined,
+  )
 }
 
 async function answerOf(context: CommandContext, asked: AskedRegion): Promise<RegionStatus> {

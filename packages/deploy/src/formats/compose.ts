@@ -1,4 +1,5 @@
 import { RELEASE } from '@meridian/topology'
+import { BACKUP_SECRETS_FOLDER } from '../backup-places.ts'
 import { STOP_TIMEOUT_MS } from '../process-spec.ts'
 import { RENDERED_MARK } from '../render.ts'
 import { secretsFolder } from '../render/postgres-places.ts'
@@ -12,7 +13,8 @@ export function composeFiles({ name, configDir, processes }: MachinePlan): Map<s
   const services = processes.map((spec) => {
     const before = startedBefore(spec, processes)
     const { tls, pool } = spec
-    const secrets = [tls ?? [], pool === undefined ? [] : secretsFolder(pool)].flat()
+    const backups = spec.role === 'server' ? BACKUP_SECRETS_FOLDER : []
+    const secrets = [tls ?? [], backups, pool === undefined ? [] : secretsFolder(pool)].flat()
     const service = {
       image: `\${MERIDIAN_IMAGE:-meridian:${RELEASE.version}}`,
       network_mode: 'host',

@@ -1,6 +1,7 @@
 import { RELEASE } from '@meridian/topology'
 import { splitHostPort } from '../host.ts'
 import { STOP_TIMEOUT_MS } from '../process-spec.ts'
+import { BACKUP_SECRETS_FOLDER } from '../backup-places.ts'
 import { secretsFolder } from '../render/postgres-places.ts'
 import { livenessOf, probeCommand, readinessOf } from './health-checks.ts'
 import type { HealthCheck } from './health-checks.ts'
@@ -72,6 +73,7 @@ function service(plan: MachinePlan, spec: PlannedProcess): object {
 function statefulSet(plan: MachinePlan, spec: PlannedProcess): object {
   const { name: machine, configDir } = plan
   const { name, tls, pool } = spec
+  const isServer = spec.role === 'server'
   const labels = labelsOf(plan, spec)
   const container = {
     name: 'process',
@@ -83,6 +85,7 @@ function statefulSet(plan: MachinePlan, spec: PlannedProcess): object {
       { name: 'data', mountPath: '/var/lib/meridian' },
       ...(tls === undefined ? [] : [{ name: 'tls', mountPath: tls, readOnly: true }]),
       ...(pool === undefined ? [] : [{ name: 'postgres', mountPath: secretsFolder(pool), readOnly: true }]),
+      ...(isServer ? [{ name: 'backup-places', mountPath: BACKUP_SECRETS_FOLDER, readOnly: true }] : []),
     ],
     resources: resources(plan, spec.role),
     ...probes(spec),
@@ -124,6 +127,9 @@ function statefulSet(plan: MachinePlan, spec: PlannedProcess): object {
             { name: 'config', configMap: { name: machine } },
             ...(tls === undefined ? [] : [{ name: 'tls', secret: { secretName: secretName(name) } }]),
             ...(pool === undefined ? [] : [{ name: 'postgres', secret: { secretName: `meridian-postgres-${pool}` } }]),
+            ...(isServer
+              ? [{ name: 'backup-places', secret: { secretName: 'meridian-backup-places', optional: true } }]
+              : []),
           ],
         },
       },

@@ -36,12 +36,15 @@ export class JobDriver {
   run(kind: JobKind, candidate: Omit<CampaignOptions, 'role' | 'signal'>, signal: AbortSignal): Promise<void> {
     const { store, view } = this.#options
     const hasWork = (): boolean => this.#running(kind).length > 0
-    const campaign = { ...candidate, role: `job-${kind.name}`, signal }
+    const role = kind.region === undefined ? `job-${kind.name}` : `job-${kind.name}.${kind.region}`
+    const campaign = { ...candidate, role, signal }
     return electWhile(store, view, hasWork, campaign, (leadership, lost) => this.#lead(kind, leadership, lost))
   }
 
-  #running({ name }: JobKind): OperationId[] {
-    return [...this.#options.view.jobs].flatMap(([id, job]) => (job.kind === name && isRunning(job) ? [id] : []))
+  #running({ name, region }: JobKind): OperationId[] {
+    return [...this.#options.view.jobs].flatMap(([id, job]) =>
+      job.kind === name && isRunning(job) && (region === undefined || job.order['region'] === region) ? [id] : [],
+    )
   }
 
   async #lead(kind: JobKind, leadership: Leadership, signal: AbortSignal): Promise<void> {

@@ -1,4 +1,5 @@
 import type { Guard, Operation } from '@meridian/store'
+import type { RegionId } from '@meridian/topology'
 import type { JobRecord } from './job-record.ts'
 
 /** One commit of a job at G: its record, and whatever else must change with it. */
@@ -25,6 +26,8 @@ export interface JobRun {
 export interface JobKind {
   /** Lower-case words with hyphens. It is stored, and names the election of the kind. */
   readonly name: string
+  /** That of this server, if each region runs its own jobs: those with it as `region` in their order. Absent: any server runs all. */
+  readonly region?: RegionId
   /** Why a job of this kind cannot be aborted. Absent: it can stop at any step. */
   readonly abortRefusal?: string
   /** The step of an abort, for a kind that cleans up after one. Undefined: it does so already. Absent: the job ends at once. */

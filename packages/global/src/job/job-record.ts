@@ -30,6 +30,12 @@ export interface JobRecord {
 
 export const isRunning = (job: JobRecord | undefined): boolean => job !== undefined && !END_PHASES.includes(job.phase)
 
+export const RESTART_REGION = 'restart-region'
+
+/** The one region that a job changes: a role for that region is enough to abort it. */
+export const regionOfJob = ({ kind, order }: JobRecord): string | undefined =>
+  kind === RESTART_REGION ? order['region'] : undefined
+
 const jobs = new RecordCodec<JobRecord>('job', {
   operation: text(operationId),
   kind: text(),
@@ -64,7 +70,7 @@ export function toWireJob(job: JobRecord): Operation {
     updatedWallMs: BigInt(job.updatedWallMs),
     keyspace: job.order['keyspace'] ?? '',
     rangeId: 0,
-    source: '',
+    source: regionOfJob(job) ?? '',
     target: '',
     generation: 0n,
     moved: 0,

@@ -4,7 +4,7 @@ import type { HandlersOf } from '@meridian/rpc'
 import { generation, keyOfBytes, keyspaceName, MeridianError, operationId } from '@meridian/topology'
 import type { Evacuations } from '../evacuation/evacuations.ts'
 import { progressOf, toWireEvacuation } from '../evacuation/wire-evacuation.ts'
-import { toWireJob } from '../job/job-record.ts'
+import { regionOfJob, toWireJob } from '../job/job-record.ts'
 import type { Jobs } from '../job/jobs.ts'
 import { remembered, runningMerge } from '../journal/handlers.ts'
 import type { JournalParts } from '../journal/handlers.ts'
@@ -58,7 +58,8 @@ export function transferHandlers(
           'a merge cannot be aborted by hand: its region aborts it if writes wait for more than a few seconds',
         )
       const entry = await remembered(server, operationId(request.operation), call.signal)
-      const refusal = call.caller && outsideRoles(call.caller, 'verb' in entry ? entry.region : undefined)
+      const region = 'verb' in entry ? entry.region : 'order' in entry ? regionOfJob(entry) : undefined
+      const refusal = call.caller && outsideRoles(call.caller, region)
       if (refusal !== undefined) throw new MeridianError('FORBIDDEN', refusal)
       if ('order' in entry)
         return { operation: toWireJob(await server.jobs.abort(entry.operation, reason, call.signal)) }

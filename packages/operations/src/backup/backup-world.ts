@@ -39,10 +39,15 @@ export class BackupWorld {
   readonly #nodes: NodeRecord[] = []
   /** Regions whose records are in the backup. */
   readonly #read = new Set<RegionId>()
+  readonly #confined = new Set<number>()
   #isRestoring = false
 
-  static async read(files: BackupFiles, tiers: Pick<Manifest, 'global' | 'regions'>): Promise<BackupWorld> {
+  static async read(
+    files: BackupFiles,
+    tiers: Pick<Manifest, 'global' | 'regions' | 'confined'>,
+  ): Promise<BackupWorld> {
     const world = new BackupWorld()
+    for (const { rangeId } of tiers.confined ?? []) world.#confined.add(rangeId)
     const global: [string, Uint8Array][] = []
     for await (const { records } of readPart(files, tiers.global.records, ReadTierResponse)) {
       for (const { key, value = Buffer.of() } of records) global.push([key, Buffer.from(value)])
@@ -85,9 +90,9 @@ export class BackupWorld {
     return !this.#read.has(range.owner) || isLostRange(this.stores.get(range.owner), range)
   }
 
-  /** True if the nodes of the range give no data to a backup: it has only the range's place in the map. */
+  /** True if the backup has only the range's place in the map: its nodes give no data, or its residency forbids the copy. */
   isLeftOut(range: RangeDescriptor): boolean {
-    return rangeIsOpen(range) && !poolCan(this.#nodes, range, 'backup')
+    return rangeIsOpen(range) && (this.#confined.has(range.rangeId) || !poolCan(this.#nodes, range, 'backup'))
   }
 
   /**

@@ -2,7 +2,7 @@ import type { MeridianClient } from '@meridian/client'
 import type { Clock } from '@meridian/loop'
 import { BackupServiceDefinition, ReadTierResponse, ShardPart } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
-import { MeridianError, rangeIsOpen, RELEASE } from '@meridian/topology'
+import { mayHold, MeridianError, rangeIsOpen, RELEASE } from '@meridian/topology'
 import type { Key, RangeDescriptor, RegionId } from '@meridian/topology'
 import { BackupWorld } from './backup-world.ts'
 import { backupsIn, brokenText, newestOf, removeUnused } from './kept-backups.ts'
@@ -26,6 +26,10 @@ export interface CreateBackupOptions {
   readonly secret: Uint8Array | undefined
   /** Regions that are gone. Ranges that no other region has taken over from them are in the backup without data. */
   readonly without: readonly RegionId[]
+  /** Where the place is, and what becomes of ranges that may not be there. Absent: nobody knows, and all are copied. */
+  readonly storedIn?: { readonly region: RegionId; readonly leaveOutConfined: boolean }
+  /** Goes into the manifest. */
+  readonly mark?: string | undefined
   /** Timeout of a call, and how long to look for the leader of a shard, ms. */
   readonly timeoutMs: number
   readonly signal: AbortSignal
@@ -51,7 +55,7 @@ interface NewFiles extends BackupFiles {
  * was acknowledged before the call. Files that are the same as in the backup before are read, and shared if they are intact.
  *
  * @throws MeridianError UNAVAILABLE if a newer backup was finished meanwhile; CONFIG_INVALID if the place does not list all
- *   files afterwards; what a tier or a leader answered
+ *   files afterwards; RESIDENCY_VIOLATION before any data is copied; what a tier or a leader answered
  */
 export async function createBackup(options: CreateBackupOptions): Promise<CreatedBackup> {
   const { to: place, onProgress } = options
@@ -70,20 +74,21 @@ export async function createBackup(options: CreateBackupOptions): Promise<Create
   onProgress('reading the map of the global tier')
   const global = await readTier(options, files, undefined, cut)
   const regions: Record<string, TierPart> = {}
-  const known = (await BackupWorld.read(files, { global, regions })).regions.filter(
-    (region) => !options.without.includes(region),
-  )
+  const map = await BackupWorld.read(files, { global, regions })
+  const confined = confinedRanges(options, map)
+  const isConfined = new Set(confined.map(({ rangeId }) => rangeId))
+  const known = map.regions.filter((region) => !options.without.includes(region))
   await Promise.all(
     known.map(async (region) => {
       regions[region] = await readTier(options, files, region, await cutTier(options, region, cut.stamp))
     }),
   )
-  const world = await BackupWorld.read(files, { global, regions })
+  const world = await BackupWorld.read(files, { global, regions, confined })
   const [complaint] = world.complaints()
   if (complaint !== undefined)
     throw new MeridianError('UNAVAILABLE', `The map cannot be copied now; try again later: ${complaint}`)
   const leftOut = world.ranges
-    .filter((range) => world.isLeftOut(range))
+    .filter((range) => world.isLeftOut(range) && !isConfined.has(range.rangeId))
     .map(({ rangeId, keyspace, pool = '' }) => ({ rangeId, keyspace, pool }))
   const manifest: Manifest = {
     ...NEW_MANIFEST,
@@ -97,6 +102,8 @@ export async function createBackup(options: CreateBackupOptions): Promise<Create
       .filter((range) => rangeIsOpen(range) && world.isLost(range) && !world.isLeftOut(range))
       .map(({ rangeId }) => rangeId),
     ...(leftOut.length > 0 && { leftOut }),
+    ...(confined.length > 0 && { confined }),
+    ...(options.mark !== undefined && { mark: options.mark }),
   }
   await writeManifest(files, manifest)
   const kept = await backupsIn(place)
@@ -118,6 +125,18 @@ export async function createBackup(options: CreateBackupOptions): Promise<Create
   for (const other of kept.backups) if (other.problem !== undefined) warnings.add(brokenText(other))
   await removeUnused(place, kept, (problem) => warnings.add(problem))
   return { id, manifest, warnings: [...warnings] }
+}
+
+function confinedRanges({ storedIn }: CreateBackupOptions, { ranges }: BackupWorld): NonNullable<Manifest['confined']> {
+  if (storedIn === undefined) return []
+  const confined = ranges.filter((range) => rangeIsOpen(range) && !mayHold(range, storedIn.region))
+  const [first] = confined
+  if (first !== undefined && !storedIn.leaveOutConfined)
+    throw new MeridianError(
+      'RESIDENCY_VIOLATION',
+      `${storedIn.region} may not hold range ${first.rangeId} of ${first.keyspace}`,
+    )
+  return confined.map(({ rangeId, keyspace }) => ({ rangeId, keyspace }))
 }
 
 type Cut = Omit<TierPart, 'records'> & { readonly stamp: string }

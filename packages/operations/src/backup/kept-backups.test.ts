@@ -58,6 +58,13 @@ it('a file that did not change is stored once, and stays as long as a backup nee
   expect(await intact(3)).toEqual([])
 })
 
+it('backups that are not chosen stay with their files, and do not count', async () => {
+  for (const day of [1, 2, 3, 4]) await backup(day)
+  const isChosen = (each: string) => each === id(2) || each === id(3)
+  expect((await pruneBackups(place, 1, () => {}, isChosen)).removed).toEqual([id(2)])
+  for (const day of [1, 3, 4]) expect(await intact(day)).toEqual([])
+})
+
 it('an interrupted backup is never complete, and goes when a newer one is complete', async () => {
   await backup(1)
   await backup(2, false)

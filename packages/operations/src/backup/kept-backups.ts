@@ -89,14 +89,16 @@ export interface PrunedBackups {
  * before it removes one. The newest backup that has the data of all ranges stays too.
  *
  * @param onProblem is told of each backup that does not count, and each file that cannot be deleted
+ * @param isChosen other complete backups stay, and do not count
  */
 export async function pruneBackups(
   place: BackupPlace,
   keep: number,
   onProblem: (problem: string) => void = () => {},
+  isChosen: (id: string, manifest: Manifest) => boolean = () => true,
 ): Promise<PrunedBackups> {
   const kept = await backupsIn(place)
-  const complete = ownOf(kept).filter(({ manifest }) => manifest !== undefined)
+  const complete = ownOf(kept).filter(({ id, manifest }) => manifest !== undefined && isChosen(id, manifest))
   for (const backup of kept.backups.filter(isUnreadable)) onProblem(brokenText(backup))
   const read = new Map<string, string | undefined>()
   const old: string[] = []

@@ -29,6 +29,10 @@ const manifest = z.object({
   lost: z.array(z.int()),
   /** Open ranges whose pool lacks the ability `backup`. Absent: none. */
   leftOut: z.array(z.object({ rangeId: z.int(), keyspace: z.string(), pool: z.string() })).optional(),
+  /** Open ranges without data, because their residency does not allow the region of the place. Absent: none. */
+  confined: z.array(z.object({ rangeId: z.int(), keyspace: z.string() })).optional(),
+  /** Of the place whose schedule made the backup. Absent: a person did. */
+  mark: z.string().optional(),
 })
 
 /** What a backup consists of. It is written last, so a backup without it is incomplete. */
@@ -95,6 +99,9 @@ export function partsOf({ global, regions, data }: Manifest): readonly Part[] {
 }
 
 export const piecesOf = (content: Manifest): readonly Piece[] => partsOf(content).flatMap(({ pieces }) => pieces)
+
+/** Bytes of all files, also of those that it shares. */
+export const sizeOf = (content: Manifest): number => piecesOf(content).reduce((sum, { bytes }) => sum + bytes, 0)
 
 /** @throws MeridianError INVALID_ARGUMENT if a key file is needed and was not given, or the other way round */
 export function checkKey({ encrypted }: Manifest, { place, id, secret }: BackupFiles): void {

@@ -1,6 +1,6 @@
 import { basename, dirname, resolve } from 'node:path'
 import type { Clock } from '@meridian/loop'
-import { MeridianError } from '@meridian/topology'
+import { MeridianError, parseS3Url } from '@meridian/topology'
 import { FolderPlace } from './folder-place.ts'
 import type { BackupPlace } from './storage.ts'
 import { s3Account } from './s3-account.ts'
@@ -14,15 +14,14 @@ interface Running {
 /** What somebody wrote for the place of backups: a folder, or `s3://BUCKET/PREFIX`. @throws MeridianError CONFIG_INVALID */
 export function placeOf(text: string, { clock, signal }: Running): BackupPlace {
   if (!text.includes('://')) return new FolderPlace(resolve(text))
-  const [, bucket, prefix] = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,62})((?:\/[\w.-]+)*)\/?$/.exec(text) ?? []
-  // Proxies and servers resolve "." and ".." in the address of a file, and not in the prefix of a list.
-  if (bucket === undefined || prefix === undefined || /\/\.\.?(\/|$)/.test(prefix))
+  const url = parseS3Url(text)
+  if (url === undefined)
     throw new MeridianError(
       'INVALID_ARGUMENT',
       `${text}: write a folder, or s3://BUCKET/PREFIX with letters, digits, ".", "_" and "-"`,
     )
   const account = s3Account(process.env)
-  return new S3Place({ account, bucket, prefix: prefix === '' ? '' : `${prefix.slice(1)}/`, clock, signal })
+  return new S3Place({ account, ...url, clock, signal })
 }
 
 /** What somebody wrote for one backup: its place, a slash, and its name. */

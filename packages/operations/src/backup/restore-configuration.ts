@@ -1,6 +1,15 @@
-import { SETTING_NAMES, settingText } from '@meridian/deploy'
-import { ACCESS_KEY, decodeAccess, DRILLS_KEY, drillsCodec, hasNoRoles, PREFERENCE_KEY } from '@meridian/global'
-import type { AccessRecord } from '@meridian/global'
+import { scheduleTexts, SETTING_NAMES, settingText } from '@meridian/deploy'
+import {
+  ACCESS_KEY,
+  BACKUP_PLACE_PREFIX,
+  backupPlaceCodec,
+  decodeAccess,
+  DRILLS_KEY,
+  drillsCodec,
+  hasNoRoles,
+  PREFERENCE_KEY,
+} from '@meridian/global'
+import type { AccessRecord, BackupPlaceRecord } from '@meridian/global'
 import { BackupServiceDefinition, ReadTierResponse } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import { decodeSettings, DRAIN_PREFIX, messageOf, SETTINGS_KEY } from '@meridian/topology'
@@ -86,9 +95,26 @@ function commandsFor(key: string, value: Buffer): readonly string[] {
   if (key === DRILLS_KEY) return drillsCodec.decode(value).allowed ? [command('config', 'set', 'drills', 'on')] : []
   if (key === PREFERENCE_KEY) return [command('leader', 'prefer', value.toString())]
   if (key.startsWith(DRAIN_PREFIX)) return [command('region', 'evacuate', key.slice(DRAIN_PREFIX.length))]
+  if (key.startsWith(BACKUP_PLACE_PREFIX)) return placeCommands(backupPlaceCodec.decode(value))
   if (key !== ACCESS_KEY) return []
   const access = decodeAccess(value)
   return [...(access.confined ?? []).map((region) => command('access', 'confine', region)), ...roleCommands(access)]
+}
+
+function placeCommands({
+  name,
+  url,
+  region,
+  encrypted,
+  leaveOutConfined,
+  schedule,
+}: BackupPlaceRecord): readonly string[] {
+  const options = [...(encrypted ? ['--encrypted'] : []), ...(leaveOutConfined ? ['--leave-out-confined'] : [])]
+  const place = command('backup', 'place', 'set', name, url, '--in', region, ...options)
+  if (schedule === undefined) return [place]
+  const { every, at, keep, maxAge } = scheduleTexts(schedule)
+  const terms = ['--every', every, '--at', at, '--keep', String(keep), '--max-age', maxAge]
+  return [place, command('backup', 'schedule', 'set', name, ...terms)]
 }
 
 function roleCommands({ roles, issuer, secondPerson, grants }: AccessRecord): readonly string[] {

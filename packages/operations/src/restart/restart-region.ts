@@ -1,3 +1,4 @@
+import type { MeridianClient } from '@meridian/client'
 import { pollUntil } from '@meridian/loop'
 import { formatMs, isMeridianError, MeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
@@ -12,6 +13,13 @@ const RECONNECT_MS = 2000
 const ASKED_MS_MAX = 2000
 /** How long a process may take until it answers again. Supervisors pause between restarts. */
 const BACK_MS_MAX = 120_000
+
+/** The part of a client that a restart uses. A region server has these without a client of its own. */
+export interface RestartClient extends Pick<MeridianClient, 'control' | 'operations' | 'nodes'> {
+  readonly router: Pick<MeridianClient['router'], 'map'>
+  readonly processes: Pick<MeridianClient['processes'], 'get' | 'end' | 'status'>
+}
+type RestartContext = OperationContext<RestartClient>
 
 export interface RestartOrder {
   readonly region: RegionId
@@ -42,7 +50,7 @@ interface Member {
  */
 export async function restartRegion(
   { region, before, dryRun }: RestartOrder,
-  context: OperationContext,
+  context: RestartContext,
 ): Promise<RestartResult> {
   const { client, clock, signal, report } = context
   const servers = client.router.map.global.regions.get(region)?.servers
@@ -59,7 +67,8 @@ export async function restartRegion(
     await untilWhole(context, lacks, context.timeoutMs)
     for (const member of due) {
       const beganMs = clock.nowMs()
-      report.progress(`restarting ${member.id}`)
+      const count = `${kept.length + restarted.length + 1} of ${members.length}`
+      report.progress(`restarting ${member.id} (${count})`)
       await restartOne(context, member)
       if (member !== due.at(-1)) await clock.sleep(RECONNECT_MS, signal)
       await untilWhole(context, lacks, WHOLE_MS_MAX)
@@ -77,7 +86,7 @@ export async function restartRegion(
 
 /** While the only server of a region is away, nobody renews the region lease. */
 async function singleServerWarnings(
-  context: OperationContext,
+  context: RestartContext,
   region: RegionId,
   servers: readonly string[],
   due: readonly Member[],
@@ -99,7 +108,7 @@ async function singleServerWarnings(
 
 /** First the nodes, then the servers. The controller is the last, so that its duties move only once or twice. */
 async function membersOf(
-  { client, signal }: OperationContext,
+  { client, signal }: RestartContext,
   region: RegionId,
   servers: readonly string[],
 ): Promise<Member[]> {
@@ -122,7 +131,7 @@ async function membersOf(
 }
 
 /** Resolves when the next run of the process answers. */
-async function restartOne(context: OperationContext, { address, startedWallMs, id }: Member): Promise<void> {
+async function restartOne(context: RestartContext, { address, startedWallMs, id }: Member): Promise<void> {
   const { client, clock, signal } = context
   const options = { timeoutMs: ASKED_MS_MAX, signal }
   await persistently(context, () => client.processes.end(address, startedWallMs, options))

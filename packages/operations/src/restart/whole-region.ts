@@ -13,7 +13,7 @@ export const WHOLE_MS_MAX = 600_000
 
 /** @throws MeridianError UNAVAILABLE with what is missing after `limitMs` */
 export async function untilWhole(
-  { report, clock, signal }: OperationContext,
+  { report, clock, signal }: OperationContext<unknown>,
   lacks: () => Promise<readonly string[]>,
   limitMs: number,
 ): Promise<void> {
@@ -33,7 +33,10 @@ export async function untilWhole(
  * leader, and every replica is in sync. Empty if it lacks nothing.
  */
 export async function lacksOf(
-  { processes, nodes: reports }: Pick<MeridianClient, 'processes' | 'nodes'>,
+  {
+    processes,
+    nodes: reports,
+  }: Pick<MeridianClient, 'nodes'> & { readonly processes: Pick<MeridianClient['processes'], 'status'> },
   servers: readonly string[],
   signal: AbortSignal,
 ): Promise<string[]> {
