@@ -212,6 +212,14 @@ groups:
         annotations:
           summary: The loss of {{ $labels.region }} has not been rehearsed for 90 days, or never.
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridiannotrehearsed'
+      - alert: MeridianBackupOverdue
+        # A server that is cut off from the global tier does not know of newer backups.
+        expr: min by (place) (meridian_backup_age_seconds) > max by (place) (meridian_backup_max_age_seconds)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The place {{ $labels.place }} has had no good backup for {{ $value | humanizeDuration }}.
+          runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianbackupoverdue'
       - alert: MeridianAuditNotCopied
         expr: meridian_audit_late_seconds > 300
         labels: { severity: warning }

@@ -39,6 +39,8 @@ import type {
 import { NO_ACCESS } from './access/access-changes.ts'
 import { ACCESS_KEY, decodeAccess } from './access/access-record.ts'
 import type { AccessRecord } from './access/access-record.ts'
+import { BACKUP_PLACE_PREFIX, backupPlaceCodec } from './backup/backup-places.ts'
+import type { BackupPlaceRecord } from './backup/backup-places.ts'
 import { BUDGET_HOLD_PREFIX, decodeBudgetHold } from './region-lease/budget-hold.ts'
 import type { BudgetHold } from './region-lease/budget-hold.ts'
 import { DRILLS_KEY } from './drill/drill-records.ts'
@@ -61,6 +63,7 @@ export const GLOBAL_MIRROR_PREFIXES = [
   DRAIN_PREFIX,
   EVACUATION_PREFIX,
   JOB_PREFIX,
+  BACKUP_PLACE_PREFIX,
   DELETED_PREFIX,
   OPENING_PREFIX,
   BUDGET_HOLD_PREFIX,
@@ -87,6 +90,7 @@ export class GlobalView implements Disposable {
   readonly #drained = new Set<RegionId>()
   readonly #evacuations = new Map<RegionId, EvacuationRecord>()
   readonly #jobs = new Map<OperationId, JobRecord>()
+  readonly #backupPlaces = new Map<string, BackupPlaceRecord>()
   readonly #holds = new Map<OperationId, BudgetHold>()
   readonly #unreadable = new UnreadableRecords()
   readonly #stores = new Map<RegionId, RegionStoreRecord>()
@@ -136,6 +140,11 @@ export class GlobalView implements Disposable {
   /** Jobs that run or ended lately, also of kinds that this version does not know. */
   get jobs(): ReadonlyMap<OperationId, JobRecord> {
     return this.#jobs
+  }
+
+  /** By name. */
+  get backupPlaces(): ReadonlyMap<string, BackupPlaceRecord> {
+    return this.#backupPlaces
   }
 
   /** The tombstones of deleted keyspaces. */
@@ -240,6 +249,11 @@ export class GlobalView implements Disposable {
         const job = this.#unreadable.read(key, value, decodeJob)
         if (job === undefined) this.#jobs.delete(operation)
         else this.#jobs.set(operation, job)
+      } else if (key.startsWith(BACKUP_PLACE_PREFIX)) {
+        const name = key.slice(BACKUP_PLACE_PREFIX.length)
+        const place = this.#unreadable.read(key, value, (bytes) => backupPlaceCodec.decode(bytes))
+        if (place === undefined) this.#backupPlaces.delete(name)
+        else this.#backupPlaces.set(name, place)
       } else if (key.startsWith(REGION_LEASE_PREFIX)) {
         // Region leases are read from the mirror where they are needed. Here they are only checked, to report
         // unreadable ones.

@@ -33,6 +33,7 @@ export const PERMISSIONS = [
   'webhook:change',
   'backup:create',
   'backup:restore',
+  'backup:configure',
   'quarantine:read',
   'quarantine:drop',
   'drill:run',
@@ -120,7 +121,7 @@ export const ACCESS: AccessTable = {
     reportPositions: { permission: 'map:read' },
   },
   StatusService: {
-    getStatus: { permission: 'status:read' },
+    getStatus: { permission: 'status:read', processes: servers },
   },
   OperationService: {
     transferRange: { permission: 'range:transfer' },
@@ -157,8 +158,18 @@ export const ACCESS: AccessTable = {
     explainPlacement: { permission: 'status:read' },
   },
   ProcessService: {
-    getProcess: { permission: 'status:read' },
-    endProcess: inOwnRegion('process:restart'),
+    getProcess: { permission: 'status:read', processes: servers },
+    endProcess: { ...inOwnRegion('process:restart'), processes: { server: 'region' } },
+  },
+  JobService: {
+    restartRegion: inRegion('process:restart'),
+    endForRestart: { processes: servers },
+    listBackupPlaces: { permission: 'status:read' },
+    setBackupPlace: { permission: 'backup:configure' },
+    removeBackupPlace: { permission: 'backup:configure' },
+    startBackup: { permission: 'backup:create' },
+    setBackupSchedule: { permission: 'backup:configure' },
+    removeBackupSchedule: { permission: 'backup:configure' },
   },
   FaultService: {
     startFault: { permission: 'drill:run' },
@@ -218,8 +229,8 @@ export const ACCESS: AccessTable = {
     readAudit: { permission: 'audit:read' },
   },
   BackupService: {
-    cutTier: { permission: 'backup:create' },
-    readTier: { permission: 'backup:create' },
+    cutTier: { permission: 'backup:create', processes: servers },
+    readTier: { permission: 'backup:create', processes: servers },
     beginRestore: { permission: 'backup:restore' },
     restoreRanges: { permission: 'backup:restore' },
     endRestore: { permission: 'backup:restore' },
@@ -265,8 +276,8 @@ export const ACCESS: AccessTable = {
     append: replicaItself,
     fetchLog: { processes: replicas },
     // A backup reads the state of the leaders.
-    confirmToken: { permission: 'backup:create', processes: replicas },
-    fetchState: { permission: 'backup:create', ...replicaItself },
+    confirmToken: { permission: 'backup:create', processes: { ...replicas, ...servers } },
+    fetchState: { permission: 'backup:create', ...replicaItself, processes: { ...replicas, ...servers } },
     hasEntry: { processes: replicas },
     compareLog: { processes: replicas },
     checkMergeSize: { processes: { server: 'region' } },

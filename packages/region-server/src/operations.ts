@@ -21,6 +21,11 @@ import type { Clock, Logger, SideDuty } from '@meridian/loop'
 import type { ChannelPool } from '@meridian/rpc'
 import type { CampaignOptions, Duty } from '@meridian/store'
 import type { Page, RangeId, RegionId } from '@meridian/topology'
+import { backupKind } from './jobs/backup-job.ts'
+import { runBackupSchedules } from './jobs/backup-scheduler.ts'
+import { noStorage } from './jobs/backup-storage.ts'
+import type { RunBackupTask } from './jobs/backup-storage.ts'
+import { restartKind } from './jobs/restart-job.ts'
 import type { Feed } from './map/feed.ts'
 import { askLogPositions } from './nodes/node-positions.ts'
 import { placesIn, RangeLoads } from './nodes/range-loads.ts'
@@ -45,6 +50,7 @@ export interface OperationSources
   /** How long a standby region may be away before a spare replaces it, ms. */
   readonly replaceAfterMs: number
   readonly nodesOf: ServerParts['nodesOf']
+  readonly runBackupTask: RunBackupTask | undefined
   /** Time since E last committed something, ms. */
   readonly regionalAgeMs: () => number
   /** Shortest possible time of a commit at G from here, ms. Undefined while unknown. */
@@ -57,7 +63,16 @@ export interface OperationSources
 export interface Operations {
   readonly parts: Pick<
     ServerParts,
-    'transfers' | 'evacuations' | 'jobs' | 'verbs' | 'removal' | 'authority' | 'copies' | 'probes'
+    | 'transfers'
+    | 'evacuations'
+    | 'jobs'
+    | 'verbs'
+    | 'removal'
+    | 'authority'
+    | 'copies'
+    | 'probes'
+    | 'restarts'
+    | 'runBackupTask'
   >
   /** For the leader of the global tier. */
   readonly duties: readonly Duty[]
@@ -69,6 +84,8 @@ export interface Operations {
   readonly evacuate: Duty
   /** Campaigns for each kind of job, and runs its jobs while elected. */
   readonly runJobs: (candidate: Omit<CampaignOptions, 'role' | 'signal'>, signal: AbortSignal) => Promise<void>
+  /** A side duty of every server that may run jobs. */
+  readonly scheduleBackups: SideDuty
   /** Each runs until its signal aborts. */
   readonly loops: Readonly<Record<string, (signal: AbortSignal) => Promise<void>>>
   readonly sideLoops: Readonly<Record<string, SideDuty>>
@@ -152,7 +169,10 @@ export function composeOperations(sources: OperationSources): Operations {
     log: log.child({ component: 'evacuations' }),
   })
   const promised = async (holder: RegionId, signal: AbortSignal) => sources.gate?.promised(holder, signal)
+  const { runBackupTask = noStorage } = sources
   const kinds = [
+    restartKind({ globalView: view, router, pool, clock }),
+    backupKind({ region, globalView: view, runBackupTask, clock }),
     keyspaceDeletion({ store, view, promised, clock }),
     drillKind({ view, jobs: () => jobs, evacuations, planWorld, clock, wallMs }),
   ]
@@ -164,6 +184,8 @@ export function composeOperations(sources: OperationSources): Operations {
       transfers,
       evacuations,
       jobs,
+      restarts: { router, pool },
+      runBackupTask,
       verbs,
       removal: new RegionRemoval({ store, view, ownership, verbs, hlc, log: log.child({ component: 'membership' }) }),
       authority,
@@ -185,6 +207,7 @@ export function composeOperations(sources: OperationSources): Operations {
     runJobs: async (candidate, signal) => {
       await Promise.all(kinds.map((kind) => jobDriver.run(kind, candidate, signal)))
     },
+    scheduleBackups: (...duty) => runBackupSchedules({ region, globalView: view, jobs, clock, wallMs }, ...duty),
     loops: { 'lease watch': (signal) => authority.watch(signal) },
     sideLoops: { 'range loads': (signal) => loads.run(signal) },
   }

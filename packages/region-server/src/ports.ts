@@ -8,6 +8,7 @@ import type { TaxRecord } from '@meridian/tax'
 import type { Signer } from '@meridian/topology'
 import type { ApiSources, OpenedApi } from './api-sources.ts'
 import type { AuditFile } from './audit/audit-archive.ts'
+import type { RunBackupTask } from './jobs/backup-storage.ts'
 import type { Readiness } from './region-health/region-health.ts'
 import type { ServerFacts } from './server-facts.ts'
 import type { PostWebhook } from './webhooks/send-event.ts'
@@ -51,6 +52,8 @@ export interface RegionServerPorts {
   /** Ends the process as SIGKILL does, for a drill. Absent: the server refuses that fault. */
   readonly crash?: () => void
   readonly fetchIssuerKeys: FetchIssuerKeys
+  /** Absent: the backup jobs of this server fail, as in a simulation. */
+  readonly runBackupTask?: RunBackupTask
   /** Opened before anything else, and closed last by the server. @throws MeridianError PORT_IN_USE */
   openMetrics(sources: MetricSources): Promise<OperationMetrics>
   /** The HTTP API. The server closes it. Absent in a simulation. */

@@ -247,6 +247,7 @@ async function open(
     ...(still === undefined ? {} : { gate: still.promises }),
     replaceAfterMs,
     nodesOf,
+    runBackupTask: ports.runBackupTask,
     regionalAgeMs: distance.parts.regionalAgeMs,
     commitFloorMs: () => meter.commitFloorMs(),
     clock,
@@ -320,6 +321,7 @@ async function open(
       electForEvacuations(globalStore, globalView, candidate, aside('evacuations', operations.evacuate), abort),
     ),
     jobs: unlessUnfit((abort) => operations.runJobs(candidate, abort)),
+    'backup schedules': unlessUnfit((abort) => sideDuties.run('backup schedules', operations.scheduleBackups, abort)),
     'regional duties': clockKeeper.unlessSiblingIsBetter((abort) =>
       coordinate(regionStore, { ...candidate, role: CONTROLLER_ROLE, signal: abort }, [
         noted(CONTROLLER_ROLE),

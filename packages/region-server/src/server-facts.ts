@@ -7,6 +7,8 @@ import type { RegionView, ReplicaCounts } from '@meridian/region'
 import type { StreamReport } from '@meridian/router'
 import type { RttRow } from '@meridian/tax'
 import { streamRegion } from '@meridian/topology'
+import { ageOf } from './jobs/backup-schedule.ts'
+import type { BackupAge } from './jobs/backup-schedule.ts'
 import { REPORT_MS_MAX } from './map/follower-registry.ts'
 import type { Follower } from './map/follower-registry.ts'
 import { readiness } from './region-health/handlers.ts'
@@ -44,6 +46,8 @@ export interface ServerFacts {
   readonly failingDuties?: readonly FailingDuty[]
   readonly takeoversPaused?: boolean
   readonly webhooks?: readonly Pick<Webhook, 'name' | 'pending' | 'lateMs' | 'state'>[]
+  /** Of the places with a schedule. */
+  readonly backups?: readonly BackupAge[]
   readonly drillsAllowed?: boolean
   /** Of this region. */
   readonly lastDrill?: DrillResult | undefined
@@ -93,6 +97,7 @@ export function serverFacts(server: ServerParts): ServerFacts {
     failingDuties: server.sideDuties.failing(),
     takeoversPaused: pauseOf(globalView) !== undefined,
     webhooks: listWebhooks(server),
+    backups: [...globalView.backupPlaces.values()].flatMap((place) => ageOf(place, wallMs()) ?? []),
     drillsAllowed: drillsOf(globalView).allowed,
     lastDrill: lastDrillOf(globalView, region),
   }

@@ -8,6 +8,7 @@ import {
   EventServiceDefinition,
   FaultServiceDefinition,
   HoldingServiceDefinition,
+  JobServiceDefinition,
   LeadershipServiceDefinition,
   LedgerServiceDefinition,
   MapServiceDefinition,
@@ -40,6 +41,10 @@ import { eventHandlers } from './events/event-handlers.ts'
 import type { EventParts } from './events/event-handlers.ts'
 import { faultHandlers } from './faults/handlers.ts'
 import type { FaultParts } from './faults/handlers.ts'
+import { backupJobHandlers } from './jobs/backup-handlers.ts'
+import type { BackupJobParts } from './jobs/backup-handlers.ts'
+import { restartHandlers } from './jobs/restart-handlers.ts'
+import type { RestartParts } from './jobs/restart-handlers.ts'
 import { ledgerHandlers } from './ledger/handlers.ts'
 import type { LedgerParts } from './ledger/handlers.ts'
 import { mapHandlers } from './map/handlers.ts'
@@ -70,6 +75,7 @@ interface SightParts {
 export type ServerParts = GlobalParts &
   RegionalParts &
   AuditParts &
+  BackupJobParts &
   BackupParts &
   EventParts &
   WebhookParts &
@@ -80,6 +86,7 @@ export type ServerParts = GlobalParts &
   MergeParts &
   ProbeParts &
   ReportParts &
+  RestartParts &
   SightParts &
   StatusParts &
   TaxParts
@@ -121,6 +128,7 @@ export function servicesOf(parts: () => ServerParts, probed: () => ProbeParts = 
     implement(EventServiceDefinition, eventHandlers(parts)),
     implement(WebhookServiceDefinition, webhookHandlers(parts)),
     implement(FaultServiceDefinition, faultHandlers(parts)),
+    implement(JobServiceDefinition, { ...restartHandlers(parts), ...backupJobHandlers(parts) }),
     implement(LedgerServiceDefinition, ledgerHandlers(parts)),
     implement(MapServiceDefinition, mapHandlers(parts)),
     implement(StatusServiceDefinition, statusHandlers(parts)),

@@ -1,6 +1,7 @@
 import { counted, formatMs, GLOBAL_STREAM, refusalText } from '@meridian/topology'
-import type { GetStatusResponse, Operation, RegionHealth } from '@meridian/protocol'
+import type { BackupPlace, GetStatusResponse, Operation, RegionHealth } from '@meridian/protocol'
 import { printable } from '../printable.ts'
+import { backupPlaceJson, overdueLines } from './backup-places.ts'
 import { operationJson, operationLines } from './operations.ts'
 import { continuesText, healthFacts } from './regions.ts'
 import { releaseLines } from './releases.ts'
@@ -32,6 +33,7 @@ export interface WorldStatus {
   readonly regions: readonly RegionStatus[]
   /** Running operations; undefined when no server answered. */
   readonly operations: readonly Operation[] | undefined
+  readonly backups?: readonly BackupPlace[] | undefined
 }
 
 export function statusJson({ regions, operations }: WorldStatus) {
@@ -48,6 +50,12 @@ function pauseIn(regions: readonly RegionStatus[]): GetStatusResponse['takeoverP
     positions.find(({ stream }) => stream === GLOBAL_STREAM)?.position?.revision ?? 0n
   const answers = regions.flatMap(({ answer }) => (answer.ok ? [answer.status] : []))
   return answers.toSorted((a, b) => Number(revisionOf(b) - revisionOf(a)))[0]?.takeoverPause
+export function statusJson({ regions, operations, backups }: WorldStatus) {
+  return {
+    regions: regions.map(regionJson),
+    operations: operations?.map(operationJson) ?? null,
+    ...(backups && { backups: backups.map(backupPlaceJson) }),
+  }
 }
 
 function regionJson({ region, displayName, answer }: RegionStatus) {
@@ -92,7 +100,11 @@ function positionJson({ stream, position, ageMs }: GetStatusResponse['positions'
 }
 
 /** @param wallMs current time, for the ages of operations */
-export function statusLines({ regions, operations = [] }: WorldStatus, wallMs: number, layout: Layout): string[] {
+export function statusLines(
+  { regions, operations = [], backups = [] }: WorldStatus,
+  wallMs: number,
+  layout: Layout,
+): string[] {
   const lines = regions.flatMap((region, at) => [...(at === 0 ? [] : ['']), ...regionLines(region, layout)])
   const releases = releaseLines(
     regions.flatMap(({ answer }) => (answer.ok ? answer.status.processes : [])),
@@ -101,6 +113,7 @@ export function statusLines({ regions, operations = [] }: WorldStatus, wallMs: n
   if (releases.length > 0) lines.push('', layout.paint('title', 'versions differ'), ...releases)
   const pause = pauseIn(regions)
   if (pause !== undefined) lines.push('', ...pauseLines(pause, layout))
+  lines.push(...overdueLines(backups, wallMs, layout))
   if (operations.length === 0) return lines
   return [...lines, '', layout.paint('title', 'operations'), ...operationLines(operations, wallMs, layout)]
 }

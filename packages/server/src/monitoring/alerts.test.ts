@@ -76,6 +76,10 @@ const WELL: Readonly<Record<string, string>> = {
   'meridian_postgres_asynchronous_shards{region="eu",id="a"}': '0x1600',
   'meridian_postgres_proxy_ready{region="eu",id="p"}': '1x1600',
   'meridian_postgres_streams{region="eu",id="a"}': '16x1600',
+  'meridian_backup_age_seconds{region="eu",place="main"}': '3600x1600',
+  // This server is cut off, and knows only an older backup.
+  'meridian_backup_age_seconds{region="us",place="main"}': '90000x1600',
+  'meridian_backup_max_age_seconds{region="eu",place="main"}': '7200x1600',
   'meridian_audit_late_seconds{region="eu",id="s1",store="global"}': '0x1600',
   'meridian_webhook_late_seconds{region="eu",id="s1",webhook="pager"}': '20x1600',
   'meridian_feed_age_seconds{region="eu",source="global"}': '1x1600',
@@ -128,6 +132,7 @@ const ILL: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   MeridianTakeoversPaused: { 'meridian_takeovers_paused{region="eu"}': '1x1600' },
   MeridianRecordsUnreadable: { 'meridian_records_unreadable{region="eu"}': '1x1600' },
   MeridianNotRehearsed: { 'meridian_drill_rehearsed_timestamp_seconds{region="eu"}': `-${91 * 86_400}x1600` },
+  MeridianBackupOverdue: { 'meridian_backup_age_seconds{region="eu",place="main"}': '7000+60x1600' },
   MeridianAuditNotCopied: { 'meridian_audit_late_seconds{region="eu",id="s1",store="global"}': '600x1600' },
   MeridianWebhookLate: { 'meridian_webhook_late_seconds{region="eu",id="s1",webhook="pager"}': '0+60x1600' },
   MeridianFeedBehind: { 'meridian_feed_age_seconds{region="eu",source="global"}': '20x1600' },

@@ -14,6 +14,7 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /drain/<region>                    the region gets no ranges
  *       /evacuation/<region>               the last evacuation of this region, or return to it
  *       /job/<operation id>                job that runs or ended recently
+ *       /backups/<place>                   a place of backups, with its schedule and its last good backup
  *       /deleted/<keyspace>                DeletedKeyspace
  *       /store/<region>                    RegionStoreRecord: which store the region has
  *       /opening/<range id, 10 digits>     shard bounds of an active range that has no page yet
