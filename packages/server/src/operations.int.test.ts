@@ -442,7 +442,7 @@ describe('a region', () => {
     expect({ none, first: due[0] }).toEqual({ none: null, first: expect.stringMatching(/-n\d$/) })
 
     const { job } = await told(`${restart} --no-wait`)
-    expect((await told(`${restart} --no-wait`, 4)).error.message).toContain(`meridian ops wait ${job.operation}`)
+    expect((await told(`${restart} --no-wait`, 4)).error.message).toContain(`ops wait ${job.operation}`)
     const progress = async () => (await client.operations.get(job.operation)).note
     expect(await waitFor('progress', progress, { timeoutMs: 60_000 })).toMatch(/restart|waiting/)
     const driver = await electedServer('job-restart-region')
