@@ -443,7 +443,7 @@ describe('a region', () => {
 
     const { job } = await told(`${restart} --no-wait`)
     expect((await told(`${restart} --no-wait`, 4)).error.message).toContain(`ops wait ${job.operation}`)
-    const progress = async () => (await client.operations.get(job.operation)).note
+    const progress = async () => (await client.operations.get(job.operation)).note || undefined
     expect(await waitFor('progress', progress, { timeoutMs: 60_000 })).toMatch(/restart|waiting/)
     const driver = await electedServer('job-restart-region')
     await world.kill(driver)
