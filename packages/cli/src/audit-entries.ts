@@ -1,12 +1,15 @@
 import {
   AuditGaps,
   auditRecordId,
+  isCalledBy,
+  isPartOf,
   keyspacePrefix,
   nodeKey,
-  PAGE_PREFIX,
   parseAuditLine,
   RANGE_PREFIX,
+  rangeOfChange,
   STAMP_KEY,
+  timeOf,
 } from '@meridian/topology'
 import type { AuditChange, AuditGap, AuditRecord, Key, KeyspaceName, NodeId } from '@meridian/topology'
 
@@ -64,11 +67,11 @@ export class AuditEntries {
         ? aboutKey(entries, key.keyspace, hexOf(key.key), range)
         : range === undefined
           ? () => true
-          : ({ changes }: AuditRecord) => changes.some((change) => rangeOf(change) === String(range))
+          : ({ changes }: AuditRecord) => changes.some((change) => rangeOfChange(change) === String(range))
     return entries.filter(
       ({ record }) =>
         timeOf(record) >= sinceMs &&
-        (person === undefined || record.by === person || record.by?.endsWith(`/${person}`) === true) &&
+        (person === undefined || isCalledBy(record, person)) &&
         (operation === undefined || isPartOf(record, operation)) &&
         (node === undefined || record.changes.some((change) => change.key === nodeKey(node))) &&
         isAbout(record),
@@ -95,13 +98,6 @@ function inOrder(entries: readonly FoundEntry[]): AuditEntry[] {
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
 const hexOf = (key: Key): string => Buffer.from(key, 'latin1').toString('hex')
 
-/** Wall clock of a record, ms: the first 12 digits of its stamp. */
-export const timeOf = ({ stamp }: Pick<AuditRecord, 'stamp'>): number => Number.parseInt(stamp.slice(0, 12), 16)
-
-/** The transfers of an evacuation belong to it too. */
-const isPartOf = ({ operation, changes }: AuditRecord, wanted: string): boolean =>
-  operation === wanted || changes.some(({ about }) => about?.['evacuation'] === wanted)
-
 /** Splits and merges give the key to other ranges. Records of a region name only the range. */
 function aboutKey(
   entries: readonly AuditEntry[],
@@ -123,12 +119,6 @@ function aboutKey(
   return ({ changes }) =>
     changes.some((change) => {
       if (change.key.startsWith(RANGE_PREFIX)) return holds(change)
-      return ranges.has(rangeOf(change))
+      return ranges.has(rangeOfChange(change))
     })
 }
-
-/** Empty if the change is about none. */
-const rangeOf = ({ key, about }: AuditChange): string =>
-  key.startsWith(PAGE_PREFIX)
-    ? String(Number(key.slice(PAGE_PREFIX.length)))
-    : (about?.['rangeId'] ?? about?.['shardId']?.split('.')[0] ?? '')

@@ -1,9 +1,9 @@
 import { EXIT_CODES } from '@meridian/protocol'
-import { durationMs, isMeridianError, MeridianError, messageOf, regionalLogName } from '@meridian/topology'
+import { durationMs, gapText, isMeridianError, MeridianError, messageOf, regionalLogName } from '@meridian/topology'
 import type { AuditFinding, AuditGap, ErrorCode } from '@meridian/topology'
 import { AuditEntries } from './audit-entries.ts'
 import type { Connection } from './connection.ts'
-import { gapText, logText } from './print/audit.ts'
+import { logText } from './print/audit.ts'
 import type { CommandContext } from './program.ts'
 
 const DAY_MS = 86_400_000

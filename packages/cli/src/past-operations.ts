@@ -1,7 +1,6 @@
 import type { Operation } from '@meridian/protocol'
-import { EVACUATION_PREFIX, isMeridianError, JOB_PREFIX, JOURNAL_PREFIX } from '@meridian/topology'
+import { EVACUATION_PREFIX, isMeridianError, JOB_PREFIX, JOURNAL_PREFIX, timeOf } from '@meridian/topology'
 import type { AuditFields } from '@meridian/topology'
-import { timeOf } from './audit-entries.ts'
 import type { AuditEntry } from './audit-entries.ts'
 import { readRecords } from './audit-logs.ts'
 import type { Connection } from './connection.ts'

@@ -34,6 +34,9 @@ export interface ProcessConfig {
   readonly file: string
   readonly region: RegionId
   readonly displayName: string
+  /** Degrees, for the console's map. */
+  readonly latitude?: number | undefined
+  readonly longitude?: number | undefined
   readonly zones: readonly ZoneId[]
   /** Client URLs of G's voters. The region's own voter is first, if it has one; the others follow in topology order. */
   readonly global: { readonly endpoints: readonly string[] }
@@ -135,6 +138,8 @@ const shared = z.strictObject({
 const local = z.strictObject({
   region: regionIdField,
   displayName: displayNameField,
+  latitude: z.number().min(-90).max(90).optional(),
+  longitude: z.number().min(-180).max(180).optional(),
   zones: z.array(zoneIdField).min(1),
   global: z.strictObject({ endpoints: z.array(etcdEndpointField).min(1) }),
   regional: z.strictObject({ endpoints: z.array(etcdEndpointField) }),

@@ -62,6 +62,7 @@ function localPart(topology: Topology, region: TopologyRegion, machine: Machine)
   return {
     region: region.id,
     displayName: region.displayName,
+    ...(region.latitude === undefined ? {} : { latitude: region.latitude, longitude: region.longitude }),
     zones: region.zones,
     global: {
       endpoints: voters

@@ -6,9 +6,10 @@ import { missingReplicas, nodesByStatus, replicaCounts } from '@meridian/region'
 import type { OtherRegions, RegionController, RegionView } from '@meridian/region'
 import type { HandlersOf } from '@meridian/rpc'
 import type { StampedStore } from '@meridian/store'
-import { isLostRange, rangeIsOpen } from '@meridian/topology'
 import type { RangeId, RegionId, ShardId } from '@meridian/topology'
-import { canWrite, regionHealth } from './region-health.ts'
+import { rangeTally } from './range-tally.ts'
+import type { RangeTally } from './range-tally.ts'
+import { canWrite, regionHealth, regionWords } from './region-health.ts'
 import type { OwnRegion, Readiness, RegionFacts } from './region-health.ts'
 import { isCrowded } from '../space-keeper.ts'
 import type { StoreSight } from '../space-keeper.ts'
@@ -51,7 +52,7 @@ export function healthHandlers(
       const factsOf = factsFrom(server)
       return {
         regions: regions.map(({ region, displayName }) => {
-          const own = region === server.region ? ownRegion(server, region, progress) : undefined
+          const own = region === server.region ? ownRegion(server, pageFindings(server, progress)) : undefined
           const health = regionHealth({ ...factsOf(region), displayName, own })
           const last = lastDrillOf(server.globalView, region)
           return last === undefined ? health : { ...health, lastDrill: toWireResult(last) }
@@ -64,12 +65,12 @@ export function healthHandlers(
 /** Whether the region of this server can write, and what is impaired in it. */
 export function readiness(server: HealthParts): Readiness {
   const { region } = server
-  const own = ownRegion(server, region)
-  const { impaired } = regionHealth({ ...factsFrom(server)(region), displayName: region, own })
-  return { isReady: canWrite(own), notes: impaired }
+  const own = ownRegion(server, pageFindings(server))
+  const { impaired } = regionWords({ ...factsFrom(server)(region), own })
+  return { isReady: canWrite(own), notes: impaired.map(({ text }) => text) }
 }
 
-function factsFrom(server: HealthParts): (region: RegionId) => Omit<RegionFacts, 'displayName' | 'own'> {
+export function factsFrom(server: HealthParts): (region: RegionId) => Omit<RegionFacts, 'displayName' | 'own'> {
   const { globalView, authority, copies, others } = server
   const sights = new Map(authority.regions().map((sight) => [sight.region, sight]))
   const ranges = globalView.ranges.list()
@@ -86,21 +87,41 @@ function factsFrom(server: HealthParts): (region: RegionId) => Omit<RegionFacts,
   })
 }
 
-function ownRegion(server: HealthParts, region: RegionId, progress?: ReadonlyMap<ShardId, number>): OwnRegion {
-  const { globalView, regionView, agent, controller, moratorium, regionalAgeMs, stores, hasStopped, hlc } = server
-  const store = globalView.regionStores.get(region)
-  const open = globalView.ranges
-    .list()
-    .filter((range) => range.owner === region && rangeIsOpen(range) && !isLostRange(store, range))
+export type PageFindings = Pick<OwnRegion, 'isWaiting' | 'missing' | 'shardsLeaderless'>
+
+const ownTally = ({ region, globalView }: HealthParts): RangeTally =>
+  rangeTally(globalView.ranges.list(), region, globalView.regionStores.get(region))
+
+/** Looks at every page of the server's region. Without `progress`, it stays true until a range, page or node changes. */
+export function pageFindings(server: HealthParts, progress?: ReadonlyMap<ShardId, number>): PageFindings {
+  const { globalView, regionView } = server
+  const ranges = { get: (id: RangeId) => globalView.range(id) }
+  const isWaiting: boolean[] = []
+  for (const group of ownTally(server).byBudget) {
+    for (const { rangeId, generation } of group)
+      isWaiting.push((regionView.pages.get(rangeId)?.page.generation ?? 0n) < generation)
+  }
+  return {
+    isWaiting,
+    missing: missingReplicas(regionView, ranges, progress),
+    shardsLeaderless: replicaCounts(regionView, ranges).leaderless,
+  }
+}
+
+export function ownRegion(server: HealthParts, findings: PageFindings): OwnRegion {
+  const { region, regionView, agent, controller, moratorium, regionalAgeMs, stores, hasStopped, hlc } = server
+  const { byBudget } = ownTally(server)
   // One call returns the lease and the ranges from one sample of the clock. With two samples, a lease would look like a
   // budget.
   // Read the promises first. Read later, they would be shorter than the time for which they confirm ranges, which would
   // also look like a budget.
   const moratoriumMs = moratorium?.remainingMs() ?? 0
-  const { remainingMs: leaseMs, confirmed } = agent.confirm(open)
+  const { remainingMs: leaseMs, confirmed } = agent.confirm(byBudget.flatMap((group) => group.slice(0, 1)))
   const rangeMs = new Map(confirmed.map(({ rangeId, remainingMs }) => [rangeId, remainingMs]))
+  const rangesMs = byBudget.map((group) =>
+    Array<number>(group.length).fill((group[0] && rangeMs.get(group[0].rangeId)) ?? 0),
+  )
   const nodes = nodesByStatus(regionView)
-  const ranges = { get: (id: RangeId) => globalView.range(id) }
   const nodesDown = nodes.get('down') ?? 0
   const nodesGone = nodes.get('decommissioned') ?? 0
   return {
@@ -115,15 +136,12 @@ function ownRegion(server: HealthParts, region: RegionId, progress?: ReadonlyMap
     leaseMs,
     hasStopped: hasStopped(),
     moratoriumMs,
-    rangesMs: open.map(({ rangeId }) => rangeMs.get(rangeId) ?? 0),
-    isWaiting: open.map(
-      ({ rangeId, generation }) => (regionView.pages.get(rangeId)?.page.generation ?? 0n) < generation,
-    ),
+    // `flat` takes a hundred times as long.
+    rangesMs: Array<number>().concat(...rangesMs),
+    ...findings,
     hasController: (controller.controllerAddress ?? '') !== '',
     nodesUp: regionView.nodeRecords().length - nodesDown - nodesGone,
     nodesDown,
-    missing: missingReplicas(regionView, ranges, progress),
-    shardsLeaderless: replicaCounts(regionView, ranges).leaderless,
     isBalancePaused: regionView.balance?.record.paused ?? false,
     controller: controller.health(),
   }

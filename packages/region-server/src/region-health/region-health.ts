@@ -2,18 +2,21 @@ import type { RegionSight } from '@meridian/global'
 import type { RegionHealth } from '@meridian/protocol'
 import { STOPPED_ADVICE } from '@meridian/region'
 import type { ControllerHealth, MissingReplicas } from '@meridian/region'
-import { counted, formatKey, formatMs, isLostRange, rangeIsOpen, waitMsOf } from '@meridian/topology'
+import { counted, formatKey, formatMs, waitMsOf } from '@meridian/topology'
 import type { StoreSight } from '../space-keeper.ts'
 import type { RangeDescriptor, RangeId, RegionId, RegionStoreRecord } from '@meridian/topology'
+import { impairment } from './impairments.ts'
+import type { Impairment, ImpairmentKind } from './impairments.ts'
+import { rangeTally } from './range-tally.ts'
 
 /** A tier without an answer for longer than this counts as silent, ms. An election of its leader takes less. */
-const TIER_SILENT_MS = 6000
+export const TIER_SILENT_MS = 6000
 /** Most drains, and most nodes that are down, that are listed one by one. */
 const NODES_MAX = 8
 /** Most lost ranges that are listed one by one. */
 const LOST_MAX = 8
 /** The map of another region is reported as old above this age, ms. */
-const MAP_OLD_MS = 5000
+export const MAP_OLD_MS = 5000
 const CLOCK_ADVICE = 'check the wall clocks of the servers'
 
 /** A store that is full or nearly full. */
@@ -35,7 +38,7 @@ export interface OwnRegion {
   readonly hasStopped: boolean
   /** For how long every region has promised not to take over ranges, ms. 0 if not every region has promised. */
   readonly moratoriumMs: number
-  /** Time left for each open range of the region, ms: that of the lease, or longer. */
+  /** Time left for each open range of the region, in any order, ms: that of the lease, or longer. */
   readonly rangesMs: readonly number[]
   /** For each of them, whether it has no page of its generation here yet. After a large takeover, that lasts a minute. */
   readonly isWaiting: readonly boolean[]
@@ -71,6 +74,8 @@ export interface RegionFacts {
   readonly own: OwnRegion | undefined
 }
 
+type WordFacts = Omit<RegionFacts, 'displayName' | 'lagOf'>
+
 /** Whether the region does its work, as one of its processes sees it. */
 export interface Readiness {
   readonly isReady: boolean
@@ -92,39 +97,12 @@ const isFull = ({ crowded }: OwnRegion, tier: StoreFullness['tier']): boolean =>
 const renewsNodes = (own: OwnRegion): boolean =>
   own.nodesUp > 0 && own.regionalAgeMs <= TIER_SILENT_MS && !isFull(own, 'regional')
 
-/** Says in words what still works in a region, and for how long. Uses only the given facts. */
+/** The figures and the words of a region. Uses only the given facts. */
 export function regionHealth(facts: RegionFacts): RegionHealth {
   const { region, displayName, sight, drained, ranges } = facts
-  const owned = ranges.filter(({ owner }) => owner === region)
-  const isLost = (range: RangeDescriptor): boolean => isLostRange(facts.store, range)
-  const lost = owned.filter(isLost)
-  const open = owned.filter((range) => rangeIsOpen(range) && !isLost(range))
-  const { works, impaired } = facts.own === undefined ? otherWords(facts, open) : ownWords(facts, facts.own, open)
-  if (facts.store?.state === 'lost') {
-    impaired.push('its store lost its data: standbys take over its ranges, then it starts with a new store')
-  }
-  if (lost.length > 0) {
-    const named = lost.slice(0, LOST_MAX).map(({ keyspace, start }) => `${keyspace}/${formatKey(start)}`)
-    const rest = lost.length > LOST_MAX ? ', ...' : ''
-    impaired.push(
-      `${counted(lost.length, 'range')} not opened, since the shards were lost with its store (${named.join(', ')}${rest}): ` +
-        'meridian region failover --even-alive, or meridian range mark-lost',
-    )
-  }
-  const frozen = open.filter(({ status }) => status === 'frozen').length
-  const moving = open.filter(({ status }) => status === 'moving').length
-  const isServing = facts.own === undefined ? sight?.verdict === 'renewing' : canWrite(facts.own)
-  if (moving > 0 && isServing && !facts.isRestoring)
-    works.push(`${counted(moving, 'range')} on the way to another region, taking writes`)
-  if (frozen > 0) impaired.push(`${counted(frozen, 'range')} taking no writes for a moment: changing owner`)
-  if (facts.isRestoring)
-    impaired.push('no range is served: a backup is being restored, until meridian backup restore has ended')
-  if (drained) impaired.push('drained: no range is given to it')
-  if (facts.own !== undefined && sight?.record.status === 'barred')
-    impaired.push('an operator failed it over: it renews no lease until meridian region return')
-  const followed = ranges.filter(({ standbys }) => standbys.includes(region))
+  const { owned, open, followed } = rangeTally(ranges, region, facts.store)
+  const { works, impaired } = regionWords(facts)
   const lags = followed.flatMap(({ rangeId }) => facts.lagOf(rangeId) ?? [])
-  impaired.push(...lagLimitWords(facts, followed))
   const { continuesMs, continuesBy } = facts.own === undefined ? otherOutlook(facts, open) : ownOutlook(facts.own)
   return {
     region,
@@ -141,15 +119,60 @@ export function regionHealth(facts: RegionFacts): RegionHealth {
     continuesMs: BigInt(Math.max(0, Math.floor(continuesMs))),
     continuesBy: continuesMs > 0 ? continuesBy : '',
     works,
-    impaired,
+    impaired: impaired.map(({ text }) => text),
   }
 }
 
+/** Says what still works in a region, and what does not. */
+export function regionWords(facts: WordFacts): Words {
+  const { region, sight, drained, ranges } = facts
+  const { lost, open, frozen, moving, lagLimited } = rangeTally(ranges, region, facts.store)
+  const { works, impaired } = facts.own === undefined ? otherWords(facts, open) : ownWords(facts, facts.own, open)
+  if (facts.store?.state === 'lost') {
+    impaired.push(
+      impairment(
+        'store-lost',
+        'its store lost its data: standbys take over its ranges, then it starts with a new store',
+      ),
+    )
+  }
+  if (lost.length > 0) {
+    const named = lost.slice(0, LOST_MAX).map(({ keyspace, start }) => `${keyspace}/${formatKey(start)}`)
+    const rest = lost.length > LOST_MAX ? ', ...' : ''
+    impaired.push(
+      impairment(
+        'ranges-lost',
+        `${counted(lost.length, 'range')} not opened, since the shards were lost with its store (${named.join(', ')}${rest}): ` +
+          'meridian region failover --even-alive, or meridian range mark-lost',
+      ),
+    )
+  }
+  const isServing = facts.own === undefined ? sight?.verdict === 'renewing' : canWrite(facts.own)
+  if (moving > 0 && isServing && !facts.isRestoring)
+    works.push(`${counted(moving, 'range')} on the way to another region, taking writes`)
+  if (frozen > 0)
+    impaired.push(
+      impairment('ranges-frozen', `${counted(frozen, 'range')} taking no writes for a moment: changing owner`),
+    )
+  if (facts.isRestoring)
+    impaired.push(
+      impairment(
+        'restoring',
+        'no range is served: a backup is being restored, until meridian backup restore has ended',
+      ),
+    )
+  if (drained) impaired.push(impairment('drained', 'drained: no range is given to it'))
+  if (facts.own !== undefined && sight?.record.status === 'barred')
+    impaired.push(
+      impairment('region-taken', 'an operator failed it over: it renews no lease until meridian region return'),
+    )
+  impaired.push(...lagLimitWords(facts, lagLimited))
+  return { works, impaired }
+}
+
 /** The standby says it, because the owner may be gone. */
-function lagLimitWords({ lagMsOf }: RegionFacts, followed: readonly RangeDescriptor[]): string[] {
-  const beyond = followed.flatMap((range) => {
-    const { rangeId, keyspace, start, failover, maxLagMs } = range
-    if (maxLagMs === undefined || failover !== 'auto' || !rangeIsOpen(range)) return []
+function lagLimitWords({ lagMsOf }: WordFacts, limited: readonly RangeDescriptor[]): Impairment[] {
+  const beyond = limited.flatMap(({ rangeId, keyspace, start, maxLagMs = Infinity }) => {
     const lagMs = lagMsOf?.(rangeId)
     if (lagMs !== undefined && lagMs <= maxLagMs) return []
     const lag = lagMs === undefined ? 'lag not known' : `${formatMs(lagMs)} behind`
@@ -158,23 +181,26 @@ function lagLimitWords({ lagMsOf }: RegionFacts, followed: readonly RangeDescrip
   if (beyond.length === 0) return []
   const named = [...beyond.slice(0, LOST_MAX), ...(beyond.length > LOST_MAX ? ['...'] : [])].join('; ')
   return [
-    `${counted(beyond.length, 'range')} that it follows would not be taken over automatically (${named}); ` +
-      'if the owner is lost, meridian region failover accepts the loss',
+    impairment(
+      'standby-behind',
+      `${counted(beyond.length, 'range')} that it follows would not be taken over automatically (${named}); ` +
+        'if the owner is lost, meridian region failover accepts the loss',
+    ),
   ]
 }
 
 interface Words {
   readonly works: string[]
-  readonly impaired: string[]
+  readonly impaired: Impairment[]
 }
 
 const NO_WORDS: Words = { works: [], impaired: [] }
-const fails = (why: string): Words => ({ works: [], impaired: [why] })
+const fails = (kind: ImpairmentKind, why: string): Words => ({ works: [], impaired: [impairment(kind, why)] })
 
-function ownWords(facts: RegionFacts, own: OwnRegion, open: readonly RangeDescriptor[]): Words {
+function ownWords(facts: WordFacts, own: OwnRegion, open: readonly RangeDescriptor[]): Words {
   const { region } = facts
   const works: string[] = []
-  const impaired: string[] = []
+  const impaired: Impairment[] = []
   const writable = own.rangesMs.filter((ms) => ms > 0).length
   const stopped = own.missing.reduce((sum, each) => sum + (each.role === 'owner' ? each.stopped : 0), 0)
   const unserved = [
@@ -182,11 +208,18 @@ function ownWords(facts: RegionFacts, own: OwnRegion, open: readonly RangeDescri
     ...(own.shardsLeaderless === 0 ? [] : ['shards without a leader']),
   ]
   const except = unserved.length === 0 ? '' : `, except ${unserved.join(' and ')}`
-  if (stopped > 0) impaired.push(`${counted(stopped, 'shard')} stopped: ${STOPPED_ADVICE}`)
+  if (stopped > 0)
+    impaired.push(impairment('shards-stopped', `${counted(stopped, 'shard')} stopped: ${STOPPED_ADVICE}`))
   const waiting = own.isWaiting.filter(Boolean).length
   const led = open.length - waiting
   const served = own.rangesMs.filter((ms, at) => ms > 0 && own.isWaiting[at] !== true).length
-  if (waiting > 0) impaired.push(`${counted(waiting, 'range')} waiting for leaders after a change of owner or bounds`)
+  if (waiting > 0)
+    impaired.push(
+      impairment(
+        'ranges-waiting',
+        `${counted(waiting, 'range')} waiting for leaders after a change of owner or bounds`,
+      ),
+    )
   const hasLeaders = renewsNodes(own) && own.hasController && !own.hasStopped && !facts.isRestoring
   if (hasLeaders && served > 0)
     works.push(
@@ -196,27 +229,38 @@ function ownWords(facts: RegionFacts, own: OwnRegion, open: readonly RangeDescri
   else if (hasLeaders && led > 0) works.push('stale reads, within their bound')
   if (writable < open.length) {
     impaired.push(
-      `writes of ${counted(open.length - writable, 'range')} are refused: the region cannot prove its ownership`,
+      impairment(
+        'writes-refused',
+        `writes of ${counted(open.length - writable, 'range')} are refused: the region cannot prove its ownership`,
+      ),
     )
   }
   if (own.moratoriumMs > own.leaseMs) {
     works.push(`every region has promised to take nothing for ${formatMs(own.moratoriumMs)}`)
   }
-  impaired.push(...own.crowded.map(crowdedWords))
+  impaired.push(
+    ...own.crowded.map((store) => impairment(store.isFull ? 'store-full' : 'store-filling', crowdedWords(store))),
+  )
   for (const tier of [globalWords(facts, own), regionalWords(own)]) {
     works.push(...tier.works)
     impaired.push(...tier.impaired)
   }
-  if (own.shardsLeaderless > 0) impaired.push(`${counted(own.shardsLeaderless, 'shard')} without a leader`)
+  if (own.shardsLeaderless > 0)
+    impaired.push(impairment('shards-leaderless', `${counted(own.shardsLeaderless, 'shard')} without a leader`))
   if (own.hasStopped) {
     impaired.push(
-      'no shard has enough nodes that are up to write: the lease is not renewed, so that standbys take over',
+      impairment(
+        'region-stopped',
+        'no shard has enough nodes that are up to write: the lease is not renewed, so that standbys take over',
+      ),
     )
   }
-  if (own.isBalancePaused) impaired.push(`balancing is paused: meridian rebalance ${region} --resume`)
-  if (open.length === 0 && own.leaseMs <= 0) impaired.push('the region has no lease')
-  if (own.nodesUp === 0 && own.nodesDown === 0) impaired.push('no data node has registered')
-  if (own.nodesDown > 0) impaired.push(`${own.nodesDown} of ${counted(own.nodesUp + own.nodesDown, 'node')} down`)
+  if (own.isBalancePaused)
+    impaired.push(impairment('balancing-paused', `balancing is paused: meridian rebalance ${region} --resume`))
+  if (open.length === 0 && own.leaseMs <= 0) impaired.push(impairment('no-lease', 'the region has no lease'))
+  if (own.nodesUp === 0 && own.nodesDown === 0) impaired.push(impairment('no-nodes', 'no data node has registered'))
+  if (own.nodesDown > 0)
+    impaired.push(impairment('nodes-down', `${own.nodesDown} of ${counted(own.nodesUp + own.nodesDown, 'node')} down`))
   for (const { role, shards, wanted, there, copying, copied = [] } of own.missing) {
     if (there >= wanted) continue
     const mean = copied.reduce((sum, share) => sum + share, 0) / copied.length
@@ -224,45 +268,61 @@ function ownWords(facts: RegionFacts, own: OwnRegion, open: readonly RangeDescri
     const idle = own.nodesUp <= there ? '; no other node is up' : ''
     const next = copying === 0 ? idle : `, ${counted(copying, 'replica')} being copied${far}`
     const what = counted(shards, role === 'owner' ? 'shard' : 'standby shard')
-    impaired.push(`${what}: ${counted(wanted, 'replica')} wanted, ${there} there${next}`)
+    impaired.push(
+      impairment('replicas-missing', `${what}: ${counted(wanted, 'replica')} wanted, ${there} there${next}`),
+    )
   }
   for (const { nodeId, held, replacedInMs } of own.controller?.down.slice(0, NODES_MAX) ?? [])
     impaired.push(
-      `${nodeId} is down: its ${counted(held, 'replica')} ${replacementWords(replacedInMs)}${stopped === 0 ? '' : '; those of stopped shards stay'}`,
+      impairment(
+        'nodes-down',
+        `${nodeId} is down: its ${counted(held, 'replica')} ${replacementWords(replacedInMs)}${stopped === 0 ? '' : '; those of stopped shards stay'}`,
+      ),
     )
   for (const { nodeId, evidence } of own.controller?.slow.slice(0, NODES_MAX) ?? [])
-    impaired.push(`${nodeId} is slow: ${evidence}`)
+    impaired.push(impairment('node-slow', `${nodeId} is slow: ${evidence}`))
   const hot = own.controller?.hot.length ?? 0
   if (hot > 0) works.push(`${counted(hot, 'hot range')}: meridian placement explain`)
   if (own.controller?.brake !== undefined) {
     const { silent, nextInMs } = own.controller.brake
     impaired.push(
-      `${silent.length} nodes fell silent at once: they are declared dead one by one, the next in ${formatMs(nextInMs)}`,
+      impairment(
+        'nodes-silent-together',
+        `${silent.length} nodes fell silent at once: they are declared dead one by one, the next in ${formatMs(nextInMs)}`,
+      ),
     )
   }
   for (const { nodeId, duty, led, held, indispensable } of own.controller?.drains.slice(0, NODES_MAX) ?? []) {
     works.push(`${nodeId} is ${duty}: it leads ${counted(led, 'shard')} and holds ${held}`)
     if (indispensable > 0)
-      impaired.push(`${counted(indispensable, 'shard')} without a write quorum when ${nodeId} goes`)
+      impaired.push(
+        impairment(
+          'node-indispensable',
+          `${counted(indispensable, 'shard')} without a write quorum when ${nodeId} goes`,
+        ),
+      )
   }
   return { works, impaired }
 }
 
 /** A change needs a commit, a view that shows it, and a stamp. A renewal of the lease proves the first two. */
-function globalWords({ sight, isRestoring }: RegionFacts, own: OwnRegion): Words {
+function globalWords({ sight, isRestoring }: WordFacts, own: OwnRegion): Words {
   // `crowdedWords` tells it.
   if (isFull(own, 'global')) return NO_WORDS
   if (own.globalAgeMs > TIER_SILENT_MS) {
     return fails(
+      'global-tier-silent',
       `the global tier has not answered for ${formatMs(own.globalAgeMs)}: no range changes its owner or bounds`,
     )
   }
   const refusal = own.stampRefusals.global
-  if (refusal !== undefined) return fails(`this server changes no owners or bounds: ${refusal}; ${CLOCK_ADVICE}`)
+  if (refusal !== undefined)
+    return fails('stamps-refused', `this server changes no owners or bounds: ${refusal}; ${CLOCK_ADVICE}`)
   // Other lines tell why the region does not renew.
   if (isRestoring || own.hasStopped || sight === undefined || sight.record.status === 'barred') return NO_WORDS
   if (sight.stillMs > Math.max(TIER_SILENT_MS, sight.record.leaseMs / 2)) {
     return fails(
+      'lease-late',
       `the global tier answers, but has shown no renewal of the lease for ${formatMs(sight.stillMs)}: changes of owners and bounds may fail`,
     )
   }
@@ -272,13 +332,19 @@ function globalWords({ sight, isRestoring }: RegionFacts, own: OwnRegion): Words
 
 function regionalWords(own: OwnRegion): Words {
   if (own.regionalAgeMs > TIER_SILENT_MS) {
-    return fails(`the regional tier has not answered for ${formatMs(own.regionalAgeMs)}: leaders do not change`)
+    return fails(
+      'regional-tier-silent',
+      `the regional tier has not answered for ${formatMs(own.regionalAgeMs)}: leaders do not change`,
+    )
   }
-  if (isFull(own, 'regional')) return fails('no leader can be replaced inside the region')
-  if (!own.hasController) return fails('no controller is elected: leaders do not change')
+  if (isFull(own, 'regional')) return fails('store-full', 'no leader can be replaced inside the region')
+  if (!own.hasController) return fails('no-controller', 'no controller is elected: leaders do not change')
   const refusal = own.stampRefusals.regional
   if (refusal !== undefined) {
-    return fails(`this server replaces no leaders and registers no nodes: ${refusal}; ${CLOCK_ADVICE}`)
+    return fails(
+      'stamps-refused',
+      `this server replaces no leaders and registers no nodes: ${refusal}; ${CLOCK_ADVICE}`,
+    )
   }
   // A failover needs another node.
   return own.nodesUp > 1 ? { works: ['failover of leaders inside the region'], impaired: [] } : NO_WORDS
@@ -301,10 +367,10 @@ function crowdedWords(store: StoreFullness): string {
     : `the etcd of the ${tier} tier is nearly full (${used}): ${failed ?? 'its history is dropped early'}; ${wayOut}`
 }
 
-function otherWords({ sight, mapAgeMs, isRestoring }: RegionFacts, open: readonly RangeDescriptor[]): Words {
+function otherWords({ sight, mapAgeMs, isRestoring }: WordFacts, open: readonly RangeDescriptor[]): Words {
   const works: string[] = []
-  const impaired: string[] = []
-  if (sight === undefined) impaired.push('it never had a lease')
+  const impaired: Impairment[] = []
+  if (sight === undefined) impaired.push(impairment('no-lease', 'it never had a lease'))
   else {
     const { verdict, stillMs, record } = sight
     switch (verdict) {
@@ -317,26 +383,34 @@ function otherWords({ sight, mapAgeMs, isRestoring }: RegionFacts, open: readonl
         )
         break
       case 'late':
-        impaired.push(`its lease was not renewed for ${formatMs(stillMs)}: no range is given to it`)
+        impaired.push(
+          impairment('lease-late', `its lease was not renewed for ${formatMs(stillMs)}: no range is given to it`),
+        )
         break
       case 'overdue':
-        impaired.push(`its lease was not renewed for ${formatMs(stillMs)}: its ranges may be taken`)
+        impaired.push(
+          impairment('lease-overdue', `its lease was not renewed for ${formatMs(stillMs)}: its ranges may be taken`),
+        )
         break
       case 'silent':
-        impaired.push('its authority was taken after a silence: its ranges go to standbys')
+        impaired.push(impairment('region-taken', 'its authority was taken after a silence: its ranges go to standbys'))
         break
       case 'barred':
         impaired.push(
-          `an operator failed it over: its ranges go to standbys when its lease has ended, in ${formatMs(waitMsOf(record.leaseMs) - stillMs)}`,
+          impairment(
+            'region-taken',
+            `an operator failed it over: its ranges go to standbys when its lease has ended, in ${formatMs(waitMsOf(record.leaseMs) - stillMs)}`,
+          ),
         )
         break
       case 'gone':
-        impaired.push('an operator failed it over: its ranges go to standbys')
+        impaired.push(impairment('region-taken', 'an operator failed it over: its ranges go to standbys'))
         break
     }
   }
-  if (mapAgeMs === undefined) impaired.push('its map was never heard of here')
-  else if (mapAgeMs > MAP_OLD_MS) impaired.push(`its map was last heard of ${formatMs(mapAgeMs)} ago`)
+  if (mapAgeMs === undefined) impaired.push(impairment('map-old', 'its map was never heard of here'))
+  else if (mapAgeMs > MAP_OLD_MS)
+    impaired.push(impairment('map-old', `its map was last heard of ${formatMs(mapAgeMs)} ago`))
   return { works, impaired }
 }
 

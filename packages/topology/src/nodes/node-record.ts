@@ -81,6 +81,9 @@ export interface RegionRecord {
   readonly servers: readonly string[]
   /** Releases that these servers run. A server of 0.1.0 is missing here, because it does not write its release. */
   readonly releases?: readonly ServerRelease[]
+  /** Degrees. Only the console's map uses them. */
+  readonly latitude?: number | undefined
+  readonly longitude?: number | undefined
 }
 
 export interface ServerRelease extends ReportedRelease {

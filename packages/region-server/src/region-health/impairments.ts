@@ -1,0 +1,50 @@
+export const SEVERITIES = ['critical', 'warning', 'notice'] as const
+export type Severity = (typeof SEVERITIES)[number]
+
+const runbook = (alert: string): string => `operating/runbooks.md#meridian${alert}`
+
+/** What can be wrong: how bad it is, and where the manual says what to do. The API promises these names. */
+export const IMPAIRMENTS = {
+  'global-tier-silent': ['critical', runbook('regionnotwriting')],
+  'regional-tier-silent': ['critical', runbook('regionnotwriting')],
+  'writes-refused': ['critical', runbook('regionnotwriting')],
+  'region-stopped': ['critical', runbook('regionnotwriting')],
+  'lease-overdue': ['critical', runbook('regionleaseshort')],
+  'region-taken': ['critical', runbook('regiontaken')],
+  'store-lost': ['critical', 'operating/regions.md#replace-a-machine'],
+  'store-full': ['critical', runbook('storefilling')],
+  'ranges-lost': ['critical', 'operating/failover.md#fail-over-by-hand'],
+  'shards-stopped': ['critical', runbook('replicasmissing')],
+  'shards-leaderless': ['critical', runbook('shardsleaderless')],
+  restoring: ['critical', 'operating/backup.md#everything'],
+  'lease-late': ['warning', runbook('regionleaseshort')],
+  'no-lease': ['warning', runbook('regionnotwriting')],
+  'no-controller': ['warning', runbook('storeelections')],
+  'no-nodes': ['warning', runbook('processdown')],
+  'nodes-down': ['warning', runbook('nodedown')],
+  'nodes-silent-together': ['warning', runbook('nodessilenttogether')],
+  'node-slow': ['warning', 'operating/shards-and-replicas.md#replication-lag'],
+  'node-indispensable': ['warning', runbook('replicasmissing')],
+  'replicas-missing': ['warning', runbook('replicasmissing')],
+  'ranges-waiting': ['warning', runbook('shardsleaderless')],
+  'standby-behind': ['warning', 'operating/failover.md#limit-the-loss'],
+  'store-filling': ['warning', runbook('storefilling')],
+  'stamps-refused': ['warning', runbook('clocksapart')],
+  'map-old': ['warning', runbook('feedbehind')],
+  'records-unreadable': ['warning', runbook('recordsunreadable')],
+  'duty-failing': ['warning', runbook('dutyfailing')],
+  'takeovers-paused': ['warning', 'operating/failover.md#when-no-automatic-failover-happens'],
+  'versions-differ': ['notice', runbook('versionsdiffer')],
+  'ranges-frozen': ['notice', 'operating/failover.md#planned-switchover'],
+  drained: ['notice', 'operating/failover.md#failback'],
+  'balancing-paused': ['notice', 'operating/shards-and-replicas.md#added-nodes'],
+} as const satisfies Record<string, readonly [Severity, string]>
+
+export type ImpairmentKind = keyof typeof IMPAIRMENTS
+
+export interface Impairment {
+  readonly kind: ImpairmentKind
+  readonly text: string
+}
+
+export const impairment = (kind: ImpairmentKind, text: string): Impairment => ({ kind, text })

@@ -1,0 +1,69 @@
+import { processesOf } from '@meridian/global'
+import type { Problem, RegionCounts } from '@meridian/protocol'
+import { counted, formatMs, getOrInsert } from '@meridian/topology'
+import type { NodeRecord, RegionId, RegionRecord } from '@meridian/topology'
+import { impairment, IMPAIRMENTS, SEVERITIES } from '../region-health/impairments.ts'
+import type { Impairment, ImpairmentKind } from '../region-health/impairments.ts'
+import { MAP_OLD_MS } from '../region-health/region-health.ts'
+import type { ViewParts } from './view-parts.ts'
+
+/** Each region reports these, but they are about all of them. */
+const OF_CLUSTER: ReadonlySet<ImpairmentKind> = new Set(['restoring', 'global-tier-silent', 'takeovers-paused'])
+
+/** The worst first. What is about the whole cluster comes once. */
+export function problemsOf(found: readonly (readonly [RegionId | undefined, readonly Impairment[]])[]): Problem[] {
+  const problems = new Map<string, Problem>()
+  for (const [where, impairments] of found) {
+    for (const { kind, text } of impairments) {
+      const [severity, runbook] = IMPAIRMENTS[kind]
+      const region = OF_CLUSTER.has(kind) ? undefined : where
+      problems.set(OF_CLUSTER.has(kind) ? kind : `${region} ${text}`, { kind, severity, region, text, runbook })
+    }
+  }
+  return SEVERITIES.flatMap((wanted) => [...problems.values()].filter(({ severity }) => severity === wanted))
+}
+
+/** What the map of another region shows. An old one proves nothing. */
+export function seenInMap(counts: RegionCounts | undefined): Impairment[] {
+  if (counts === undefined || counts.ageMs > MAP_OLD_MS) return []
+  const { nodes, nodesUp, shardsLeaderless } = counts
+  return [
+    ...(shardsLeaderless === 0
+      ? []
+      : [impairment('shards-leaderless', `${counted(shardsLeaderless, 'shard')} without a leader`)]),
+    ...(nodesUp === nodes ? [] : [impairment('nodes-down', `${nodes - nodesUp} of ${counted(nodes, 'node')} down`)]),
+  ]
+}
+
+/** What is wrong with this server itself. */
+export function ofServer({ server, globalView, regionView, sideDuties }: ViewParts): Impairment[] {
+  const unreadable = globalView.unreadable.size + regionView.unreadable.size
+  return [
+    ...(unreadable === 0
+      ? []
+      : [impairment('records-unreadable', `${server} cannot read ${counted(unreadable, 'stored record')}`)]),
+    ...sideDuties
+      .failing()
+      .map(({ duty, failingMs, reason }) =>
+        impairment('duty-failing', `${server}: side duty "${duty}" has failed for ${formatMs(failingMs)}: ${reason}`),
+      ),
+  ]
+}
+
+export function ofCluster({ globalView, nodesOf }: ViewParts): Impairment[] {
+  const versions = new Set(
+    [...globalView.regions.values()].flatMap((record) => versionsIn(record, nodesOf(record.region))),
+  )
+  return versions.size < 2
+    ? []
+    : [impairment('versions-differ', `versions differ: ${[...versions].toSorted().join(', ')}`)]
+}
+
+const nodeVersions = new WeakMap<Iterable<NodeRecord>, readonly string[]>()
+
+function versionsIn(record: RegionRecord, nodes: Iterable<NodeRecord> = []): string[] {
+  const ofNodes = getOrInsert(nodeVersions, nodes, () => [
+    ...new Set(processesOf({ ...record, servers: [] }, nodes).map(({ version }) => version)),
+  ])
+  return [...processesOf(record, []).map(({ version }) => version), ...ofNodes]
+}
