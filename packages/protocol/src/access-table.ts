@@ -221,6 +221,14 @@ export const ACCESS: AccessTable = {
     rotateWebhookSecret: { permission: 'webhook:change' },
     testWebhook: { permission: 'webhook:change' },
     removeWebhook: { permission: 'webhook:change' },
+  ViewService: {
+    getOverview: { permission: 'status:read' },
+    watchOverview: { permission: 'status:read' },
+    getKeyStrip: { permission: 'map:read' },
+    searchRanges: { permission: 'map:read' },
+    describeRange: { permission: 'map:read' },
+    describeRegion: { permission: 'status:read' },
+    searchAudit: { permission: 'audit:read' },
   },
   LedgerService: {
     getConsumers: { permission: 'status:read' },

@@ -48,6 +48,7 @@ import { HAND_OVER, MeteredWriter } from './tax/control-meter.ts'
 import { openDistance } from './tax/distance.ts'
 import { openTiers } from './start/tiers.ts'
 import type { StartProgress } from './start/tiers.ts'
+import { openViews } from './view/view-parts.ts'
 
 export interface RegionServerOptions {
   readonly config: ProcessConfig
@@ -384,6 +385,7 @@ async function open(
     hasStopped: stopped,
     stores: () => space.seen,
     settingsComplaint: (wanted) => settingsComplaint(wanted, config),
+    ...openViews({ globalView, regionView, sightOf, others, voters, clock, wallMs, closing }, running),
     ...distance.parts,
     ...feed.parts,
     ...events.parts,

@@ -27,6 +27,7 @@ import {
   TaxServiceDefinition,
   UpgradeServiceDefinition,
   WebhookServiceDefinition,
+  ViewServiceDefinition,
 } from '@meridian/protocol'
 import { regionalHandlers } from '@meridian/region'
 import type { RegionalParts } from '@meridian/region'
@@ -64,6 +65,8 @@ import type { ClockOffset } from './tax/rtt-prober.ts'
 import { deletionOfTwo, drillOfTwo, regionCallsOfTwo, restoreCallsOfTwo } from './two-persons.ts'
 import { webhookHandlers } from './webhooks/webhook-handlers.ts'
 import type { WebhookParts } from './webhooks/webhook-handlers.ts'
+import { viewHandlers } from './view/handlers.ts'
+import type { ViewParts } from './view/view-parts.ts'
 
 /** What no handler needs. */
 interface SightParts {
@@ -89,7 +92,8 @@ export type ServerParts = GlobalParts &
   RestartParts &
   SightParts &
   StatusParts &
-  TaxParts
+  TaxParts &
+  ViewParts
 
 /** Every service that a region server answers. @param parts throws MeridianError UNAVAILABLE while it is starting */
 export function servicesOf(parts: () => ServerParts, probed: () => ProbeParts = parts): Service[] {
@@ -134,5 +138,6 @@ export function servicesOf(parts: () => ServerParts, probed: () => ProbeParts = 
     implement(StatusServiceDefinition, statusHandlers(parts)),
     implement(ProbeServiceDefinition, probeHandlers(probed)),
     implement(TaxServiceDefinition, { ...global.tax, ...taxHandlers(parts) }),
+    implement(ViewServiceDefinition, viewHandlers(parts, global.operation.listOperations)),
   ]
 }

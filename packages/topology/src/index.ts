@@ -16,6 +16,7 @@ export { EVENT_PREFIXES, EVENTS_PREFIX, WEBHOOK_PREFIX, WEBHOOK_STATE_PREFIX } f
 export { WEBHOOKS_VERSION } from './release.ts'
 export { AuditGaps } from './audit/audit-gaps.ts'
 export type { AuditGap } from './audit/audit-gaps.ts'
+export { changesText, gapText, isCalledBy, isPartOf, rangeOfChange, timeOf } from './audit/audit-reading.ts'
 export { AuditVerifier } from './audit/audit-verify.ts'
 export type { AuditCopy, AuditFinding, AuditReport } from './audit/audit-verify.ts'
 export { auditRecord } from './audit/audit-record.ts'

@@ -105,9 +105,22 @@ const nodes = new RecordCodec<NodeRecord>(
 
 const serverRelease = object<ServerRelease>({ server: text(), version: text(), format: integer() })
 
+function checkedDegrees(value: unknown): number {
+  if (typeof value !== 'number' || !(Math.abs(value) <= 180)) throw new Error('is no number from -180 to 180')
+  return value
+}
+const degrees: Field<number> = { write: checkedDegrees, read: checkedDegrees }
+
 const regions = new RecordCodec<RegionRecord>(
   'region',
-  { region: text(regionId), displayName: text(), servers: list(text()), releases: optional(list(serverRelease)) },
+  {
+    region: text(regionId),
+    displayName: text(),
+    servers: list(text()),
+    releases: optional(list(serverRelease)),
+    latitude: optional(degrees),
+    longitude: optional(degrees),
+  },
   regionComplaint,
 )
 
