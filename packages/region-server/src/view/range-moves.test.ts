@@ -7,7 +7,8 @@ import { RangeMoves } from './range-moves.ts'
 
 it('sums the changes of owner by pair and kind, and forgets them after ten minutes', () => {
   const transfer = transferEntry()
-  let [nowMs, tell] = [5000, (_: readonly RangeId[]): void => {}]
+  let nowMs = 5000
+  let tell: (changed: readonly RangeId[]) => void = () => {}
   const view = {
     ranges: RangeMap.empty.apply([1, 2, 3].map((id) => rangeSample(id)).concat(rangeSample(4, { status: 'vacant' }))),
     range: (id: RangeId): RangeDescriptor | undefined => view.ranges.list().find(({ rangeId }) => rangeId === id),
