@@ -8,6 +8,7 @@ import {
   changedPlaces,
   decodeNode,
   EarlyDecoder,
+  EXPECTED_PREFIX,
   factsOf,
   NODE_PREFIX,
   packedOf,
@@ -47,6 +48,7 @@ import { ShardCounts } from './pages/shard-counts.ts'
 export const REGION_VIEW_PREFIXES = [
   PAGE_PREFIX,
   NODE_PREFIX,
+  EXPECTED_PREFIX,
   RENEWALS_KEY,
   MOVE_PREFIX,
   BALANCE_KEY,
@@ -207,6 +209,11 @@ export class RegionView implements Disposable {
   /** The same list until a node changes. */
   nodeRecords(): readonly NodeRecord[] {
     return (this.#nodeRecords ??= Array.from(this.nodes.values(), ({ node }) => node))
+  }
+
+  /** The records of `ExpectedNode`, as they are stored. */
+  expected(): StoreRecord[] {
+    return [...this.#mirror.list(EXPECTED_PREFIX)]
   }
 
   /** The pages in which a node holds shards. */
