@@ -157,6 +157,17 @@ export const ACCESS: AccessTable = {
     explain: { permission: 'status:read' },
     explainPlacement: { permission: 'status:read' },
   },
+  ClusterService: {
+    expectNode: inOwnRegion('node:drain'),
+    listNodes: { permission: 'status:read' },
+    decommissionNode: inOwnRegion('node:drain'),
+    listShards: { permission: 'map:read' },
+    rebalanceShards: inOwnRegion('shard:move'),
+    moveShard: inOwnRegion('shard:move'),
+    getReplicationConfig: { permission: 'map:read' },
+    updateReplicationConfig: { permission: 'range:change' },
+    electShardLeader: inOwnRegion('shard:move'),
+  },
   ProcessService: {
     getProcess: { permission: 'status:read', processes: servers },
     endProcess: { ...inOwnRegion('process:restart'), processes: { server: 'region' } },

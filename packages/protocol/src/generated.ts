@@ -2,6 +2,7 @@
 export * from './gen/meridian/control/v1/access.ts'
 export * from './gen/meridian/control/v1/audit.ts'
 export * from './gen/meridian/control/v1/backup.ts'
+export * from './gen/meridian/control/v1/cluster.ts'
 export * from './gen/meridian/control/v1/control.ts'
 export * from './gen/meridian/control/v1/drill.ts'
 export * from './gen/meridian/control/v1/events.ts'

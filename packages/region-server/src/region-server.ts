@@ -24,6 +24,7 @@ import { apiSources } from './api-sources.ts'
 import type { OpenedApi } from './api-sources.ts'
 import { openAudit } from './audit/open-audit.ts'
 import { openEvents } from './events/open-events.ts'
+import { Inventory } from './cluster/inventory.ts'
 import { RegionFaults } from './faults/region-faults.ts'
 import { loadPorts } from './nodes/load-ports.ts'
 import { openFeed } from './map/feed.ts'
@@ -373,6 +374,8 @@ async function open(
     sideDuties,
     controller,
     others,
+    regionWriter: writer,
+    inventory: new Inventory({ region, globalView, regionView, router }),
     registry: new NodeRegistry({ region, store: regionStore, view: regionView, writer }),
     assignments: async function* (node, abort, digest) {
       using either = new LinkedAbort(abort, closing)

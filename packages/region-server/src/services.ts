@@ -4,6 +4,7 @@ import {
   AccessServiceDefinition,
   AuditServiceDefinition,
   BackupServiceDefinition,
+  ClusterServiceDefinition,
   DrillServiceDefinition,
   EventServiceDefinition,
   FaultServiceDefinition,
@@ -40,6 +41,8 @@ import { backupHandlers } from './backup/handlers.ts'
 import type { BackupParts } from './backup/handlers.ts'
 import { eventHandlers } from './events/event-handlers.ts'
 import type { EventParts } from './events/event-handlers.ts'
+import type { ClusterParts } from './cluster/cluster-parts.ts'
+import { clusterHandlers } from './cluster/handlers.ts'
 import { faultHandlers } from './faults/handlers.ts'
 import type { FaultParts } from './faults/handlers.ts'
 import { backupJobHandlers } from './jobs/backup-handlers.ts'
@@ -82,6 +85,7 @@ export type ServerParts = GlobalParts &
   BackupParts &
   EventParts &
   WebhookParts &
+  ClusterParts &
   FaultParts &
   HealthParts &
   LedgerParts &
@@ -127,6 +131,8 @@ export function servicesOf(parts: () => ServerParts, probed: () => ProbeParts = 
       ...regional.nodeOperation,
       ...explainWithPause(parts, regional.nodeOperation),
     }),
+    implement(NodeOperationServiceDefinition, regional.nodeOperation),
+    implement(ClusterServiceDefinition, clusterHandlers(parts, global.ownership, regional)),
     implement(AuditServiceDefinition, auditHandlers(parts)),
     implement(BackupServiceDefinition, { ...backup, ...restoreCallsOfTwo(parts, backup) }),
     implement(EventServiceDefinition, eventHandlers(parts)),

@@ -19,6 +19,7 @@ export type { ReplicaPositions, ShardPosition } from './replica-move/replica-pos
 export { planPages } from './pages/page-plan.ts'
 export { loadOf } from './pages/page-world.ts'
 export { ShardCounts } from './pages/shard-counts.ts'
+export type { NodeHoldings } from './pages/shard-counts.ts'
 export { shardsStopped } from './pages/shards-stopped.ts'
 export { replicaCounts, replicasUp } from './pages/replica-counts.ts'
 export type { ReplicaCounts } from './pages/replica-counts.ts'

@@ -155,6 +155,9 @@ export {
 } from './nodes/node-record.ts'
 export { ABILITIES, inability, nodeCan, nodesByPool, nodesIn, poolCan, poolObjection, poolText } from './nodes/pools.ts'
 export type { Ability, InPool, PoolMember } from './nodes/pools.ts'
+export { EXPECTED_NODES_VERSION, expectedNodeCodec } from './nodes/expected-node.ts'
+export type { ExpectedNode } from './nodes/expected-node.ts'
+export { EXPECTED_PREFIX, expectedKey } from './records/records.ts'
 export { nodeNumber, numberedNode } from './nodes/node-numbers.ts'
 export type { NodeDuty, NodeRecord, NodeStatus, RegionRecord, ServerRelease } from './nodes/node-record.ts'
 export {

@@ -27,6 +27,7 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /next-range-id, /stamp, /inc
  * E(r): /page/<range id, 10 digits>        Page              (published)
  *       /node/<node id>                    NodeRecord        (published)
+ *       /expected/<node id>                ExpectedNode      (published)
  *       /renewals                          batched renewals of nodes
  *       /move/<operation id>               replica move that is in flight or ended recently
  *       /balance                           whether balancing is paused
@@ -40,6 +41,7 @@ export const RANGE_PREFIX = '/range/'
 export const MEMBER_PREFIX = '/member/'
 export const PAGE_PREFIX = '/page/'
 export const NODE_PREFIX = '/node/'
+export const EXPECTED_PREFIX = '/expected/'
 export const STAMP_KEY = '/stamp'
 /** A transaction that is traced writes its W3C traceparent there. So those that watch its changes can continue the trace. */
 export const TRACE_KEY = '/trace'
@@ -57,7 +59,7 @@ export const RESTORE_KEY = '/restore'
 export const RENEWALS_KEY = '/renewals'
 
 export const GLOBAL_PUBLISHED_PREFIXES = [RANGE_PREFIX, MEMBER_PREFIX, RESTORE_KEY] as const
-export const REGION_PUBLISHED_PREFIXES = [PAGE_PREFIX, NODE_PREFIX] as const
+export const REGION_PUBLISHED_PREFIXES = [PAGE_PREFIX, NODE_PREFIX, EXPECTED_PREFIX] as const
 
 export function keyspacePrefix(keyspace: KeyspaceName): string {
   return `${RANGE_PREFIX}${keyspace}/`
@@ -77,6 +79,7 @@ export const openingKey = (range: RangeId): string => OPENING_PREFIX + String(ra
 export const rangeOfOpeningKey = (key: string): RangeId => rangeId(Number(key.slice(OPENING_PREFIX.length)))
 
 export const nodeKey = (node: NodeId): string => NODE_PREFIX + node
+export const expectedKey = (node: NodeId): string => EXPECTED_PREFIX + node
 export const memberKey = (region: RegionId): string => MEMBER_PREFIX + region
 export const regionLeaseKey = (region: RegionId): string => `/region/${region}`
 export const operationKey = (operation: OperationId): string => `/op/${operation}`
