@@ -101,6 +101,13 @@ export function addBenchCommands(program: Command): void {
       .option('--samples <n>', 'operations of each kind in each cluster (default 1000)'),
     async (options, signal) => (await import('./outage.ts')).benchTls(options, signal),
   )
+  outage(
+    bench
+      .command('api')
+      .summary('Compare the same call by REST and by gRPC.')
+      .option('--samples <n>', 'calls of each kind by each protocol (default 2000)'),
+    async (options, signal) => (await import('./outage.ts')).benchApi(options, signal),
+  )
   addPostgresBench(bench)
   bench
     .command('scale')

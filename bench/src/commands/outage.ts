@@ -12,6 +12,7 @@ import { runIdle } from '../outage/idle.ts'
 import type { OutageOptions } from '../outage/outage-world.ts'
 import { runRegionLoss } from '../outage/region-loss.ts'
 import { runSplit } from '../outage/split.ts'
+import { runApiCost } from '../outage/api-cost.ts'
 import { runTlsCost } from '../outage/tls-cost.ts'
 import { runTransfer } from '../outage/transfer.ts'
 import { repairGoals } from '../repair/repair-goals.ts'
@@ -115,6 +116,16 @@ export async function benchTls(options: OutageBenchOptions, signal: AbortSignal)
     samples: number('--samples', options.samples, 1000, 100_000),
   })
   return publish(options, 'tls', [...lines, result], result)
+}
+
+/** `meridian bench api`. @returns the exit code */
+export async function benchApi(options: OutageBenchOptions, signal: AbortSignal): Promise<number> {
+  const samples = number('--samples', options.samples, 2000, 100_000)
+  const lines = await runApiCost({ ...(await common(options, signal)), samples })
+  const medians = lines.map(
+    ({ call, grpcMs, restMs, aboveMs }) => [call, { grpcMs: grpcMs.p50, restMs: restMs.p50, aboveMs }] as const,
+  )
+  return publish(options, 'api', lines, Object.fromEntries(medians))
 }
 
 /** `meridian bench region-loss`. @returns the exit code */

@@ -44,9 +44,15 @@ const BY_CLASS: Record<RetryClass, string | undefined> = {
  */
 export function withData(text: string, data: string | undefined): string {
   if (data === undefined) return text
-  const word = /^[\w./:@%+,=-]+$/.test(data) ? data : `'${data.replaceAll("'", "'\\''")}'`
-  return text.replaceAll(/(?<=: (?:\.\/)?)meridian (?=[a-z])(?!.* --data )/g, () => `meridian --data ${word} `)
+  return text.replaceAll(
+    /(?<=: (?:\.\/)?)meridian (?=[a-z])(?!.* --data )/g,
+    () => `meridian --data ${shellWord(data)} `,
+  )
 }
+
+/** Quoted for a shell, if it needs that. */
+export const shellWord = (text: string): string =>
+  /^[\w./:@%+,=-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 
 /** As `withData`, for `--context`. */
 export function withContext(text: string, name: string | undefined): string {

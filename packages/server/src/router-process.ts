@@ -2,7 +2,16 @@ import { silentBus } from '@meridian/cli'
 import type { Place } from '@meridian/cli'
 import { MeridianClient } from '@meridian/client'
 import { openNatsBus } from '@meridian/feed/nats'
-import { hasArrived, Lookups, MapFile, mapReaders, RouteApi, routeService } from '@meridian/gateway'
+import {
+  hasArrived,
+  listenerOf,
+  Lookups,
+  MapFile,
+  mapReaders,
+  monitoringApp,
+  RouteApi,
+  routeService,
+} from '@meridian/gateway'
 import { LoopScope, SideDuties, systemClock } from '@meridian/loop'
 import type { FailingDuty, Logger, SideDuty } from '@meridian/loop'
 import type { Readiness } from '@meridian/region-server'
@@ -14,7 +23,7 @@ import { AskedRoles } from './asked-roles.ts'
 import { countFeedRefusals } from './monitoring/feed-refusals.ts'
 import { FAILING_DUTIES, ProcessMetrics } from './monitoring/process-metrics.ts'
 import type { GaugeRow } from './monitoring/process-metrics.ts'
-import { listening, monitoringListener, serverFor } from './monitoring/serve.ts'
+import { listening, serverFor } from './monitoring/serve.ts'
 import { PROTO_DIR } from './paths.ts'
 
 const CONNECTIONS_MAX = 1024
@@ -126,20 +135,17 @@ export async function startRouterProcess(options: RouterProcessOptions): Promise
   }
   const lookups = new Lookups(router, systemClock, (outcome) => counter.inc({ outcome }))
   const authorize = roles && withLimits(roles.authorize, () => systemClock.nowMs(), 'calls to a router')
+  const ending = new AbortController()
   const api = new RouteApi({
     router,
     lookups,
     clock: systemClock,
     ownName,
+    signal: ending.signal,
     admit: tls && authorize && mapReaders(tls, authorize),
   })
-  const monitoring = monitoringListener({ readiness, metrics: () => metrics.text() }, ownName)
-
-  const ending = new AbortController()
-  const server = serverFor(tls, CONNECTIONS_MAX, (request, response) => {
-    if (request.url?.startsWith('/v1/') === true) void api.answer(request, response, ending.signal)
-    else monitoring(request, response)
-  })
+  const monitoring = monitoringApp({ readiness, metrics: () => metrics.text() }, ownName)
+  const server = serverFor(tls, CONNECTIONS_MAX, listenerOf(api.app, monitoring))
   if (grpc !== undefined) {
     const services = [routeService(router.map, lookups)]
     started.use(

@@ -95,6 +95,12 @@ describe('meridian up', () => {
     expect(file.regions.map((region) => region.id)).toEqual(['us-east', 'eu-west', 'ap-southeast'])
   })
 
+  it('prints a line that calls the admin API', () => {
+    const [, line = ''] = /^Call the admin API: (.*)$/m.exec(said) ?? []
+    const answer = JSON.parse(execFileSync('sh', ['-c', line], { stdio: 'pipe' }).toString())
+    expect(answer.nodes).toContainEqual(expect.objectContaining({ node_id: 'us-east-n1', status: 'HEALTHY' }))
+  })
+
   it('shows the status of three regions', async () => {
     const { code, out } = await meridian(data, 'status', '--json')
     const status: unknown = JSON.parse(out)

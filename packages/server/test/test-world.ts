@@ -17,6 +17,8 @@ export interface TestWorldOptions {
   /** Number of servers per region. Default: as in that file. */
   readonly servers?: readonly number[]
   readonly moratorium: boolean
+  /** Default: plain text. */
+  readonly tls?: boolean
 }
 
 /** These tests do not check the links. */
@@ -25,7 +27,7 @@ const CALIBRATION_SAMPLES = 5
 /** Starts a world of real processes in a subfolder of `folder` and waits until it serves. */
 export async function startTestWorld(
   folder: string,
-  { nodes, servers = [], moratorium }: TestWorldOptions,
+  { nodes, servers = [], moratorium, tls = false }: TestWorldOptions,
 ): Promise<World> {
   const defaults = worldDefaults(join(folder, 'world'))
   const topology = parseDocument(await readFile(defaults.topologyFile, 'utf8'))
@@ -39,7 +41,7 @@ export async function startTestWorld(
   const options = { ...defaults, binaries, topologyFile, calibrationSamples: CALIBRATION_SAMPLES }
   return onFreePorts(async () => {
     const basePort = await freeBasePort()
-    return startWorld({ ...options, basePort, regions: nodes.length, etcdMembers: 1, fresh: true, insecure: true })
+    return startWorld({ ...options, basePort, regions: nodes.length, etcdMembers: 1, fresh: true, insecure: !tls })
   })
 }
 

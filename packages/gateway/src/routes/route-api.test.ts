@@ -31,6 +31,7 @@ import {
 } from '@meridian/topology'
 import { rangeSample } from '@meridian/topology/testing'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { listenerOf } from '../http-app.ts'
 import { Lookups } from './lookups.ts'
 import { RouteApi } from './route-api.ts'
 import { routeService } from './route-service.ts'
@@ -49,9 +50,7 @@ class World implements AsyncDisposable {
   readonly ending = new AbortController()
   reports: StreamReport[] = [{ stream: GLOBAL_STREAM, position: SEEN, ageMs: 3 }]
   readonly #listeners = new Set<() => void>()
-  readonly #server = createServer((request, response) => {
-    void this.api.answer(request, response, this.ending.signal)
-  })
+  readonly #server = createServer()
 
   constructor() {
     const node = { nodeId: nodeId('n1'), region: US, zone: zoneId('a'), address: 'h:7001', capacity: 1 }
@@ -73,7 +72,14 @@ class World implements AsyncDisposable {
       },
     }
     this.lookups = new Lookups(router, systemClock, (outcome) => this.outcomes.push(outcome))
-    this.api = new RouteApi({ router, lookups: this.lookups, clock: systemClock, ownName: 'localhost' })
+    this.api = new RouteApi({
+      router,
+      lookups: this.lookups,
+      clock: systemClock,
+      ownName: 'localhost',
+      signal: this.ending.signal,
+    })
+    this.#server.on('request', listenerOf(this.api.app))
   }
 
   /** The second shard gets this epoch; the first has no leader. */
@@ -186,6 +192,16 @@ describe('RouteApi', () => {
     [400, 'INVALID_ARGUMENT', '/v1/nothing'],
   ])('answers %i and %s to %s', async (status, code, path) => {
     expect(await world.ask(path)).toMatchObject({ status, body: { error: { code, retry: expect.any(String) } } })
+  })
+
+  it.each([
+    [String.raw`\xff`, String.raw`\xff`],
+    ['%C3%A9/%2e%2e/%2E', String.raw`\xc3\xa9/../.`],
+    ['%C3%A9%252e%2F/', String.raw`\xc3\xa9%2e//`],
+    ['', ''],
+  ])('takes the key %s as it was sent', async (sent, key) => {
+    const { body } = await world.ask(`/v1/route/cities/${sent}`)
+    expect(body).toMatchObject(key === '' ? { error: { code: 'NO_ROUTE' } } : { key })
   })
 
   it('refuses a key that is too large', async () => {

@@ -1,5 +1,7 @@
 import { once } from 'node:events'
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingMessage } from 'node:http'
+import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
+import type { Context, Hono } from 'hono'
 import { LinkedAbort } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { RouteChanges } from '@meridian/router'
@@ -14,6 +16,8 @@ import {
   token,
 } from '@meridian/topology'
 import type { ErrorCode, Key, KeyspaceName, Token } from '@meridian/topology'
+import { newApp } from '../http-app.ts'
+import type { NodeEnv } from '../http-app.ts'
 import { pageRefusal } from '../page-refusal.ts'
 import type { Lookups } from './lookups.ts'
 import { askedKey, errorDocument, intervalDocument, keyForm, lookupDocument } from './route-documents.ts'
@@ -48,6 +52,8 @@ export interface RouteApiOptions {
   readonly clock: Clock
   /** The host name of this process, for those who do not use its IP address. */
   readonly ownName: string
+  /** Ends streams and waits. */
+  readonly signal: AbortSignal
   /** Throws MeridianError if the caller may not read the map. Absent with plain text. */
   readonly admit?: ((request: IncomingMessage) => Promise<void>) | undefined
 }
@@ -56,67 +62,55 @@ export interface RouteApiOptions {
 export class RouteApi {
   /** Streams of changes that are open. */
   streams = 0
+  /** Answers every path under `/v1/`. */
+  readonly app: Hono<NodeEnv>
   readonly #options: RouteApiOptions
 
   constructor(options: RouteApiOptions) {
     this.#options = options
+    this.app = newApp()
+      .use('/v1/*', async (c, next) => {
+        const refusal = pageRefusal(c.env.incoming.headers, options.ownName)
+        if (refusal !== undefined) return respond(c, 403, errorDocument(new MeridianError('INVALID_ARGUMENT', refusal)))
+        await options.admit?.(c.env.incoming)
+        // Hono would answer HEAD like GET, also with a stream that never ends.
+        return c.req.method === 'HEAD' ? noRoute(c) : next()
+      })
+      .get('/v1/route/:keyspace/:key{.*}', (c) => this.#lookup(c))
+      .post('/v1/routes', (c) => this.#batch(c))
+      .get('/v1/changes', (c) => this.#changes(c))
+      .all('/v1/*', noRoute)
+      .onError((error, c) => {
+        const known = isMeridianError(error) ? error : new MeridianError('INTERNAL', messageOf(error))
+        return respond(c, STATUS[known.code] ?? 500, errorDocument(known))
+      })
   }
 
-  /** Never rejects. @param signal ends streams and waits */
-  async answer(request: IncomingMessage, response: ServerResponse, signal: AbortSignal): Promise<void> {
-    try {
-      const refusal = pageRefusal(request.headers, this.#options.ownName)
-      if (refusal === undefined) await this.#answer(request, response, signal)
-      else respond(response, 403, errorDocument(new MeridianError('INVALID_ARGUMENT', refusal)))
-    } catch (error) {
-      if (response.headersSent) return void response.destroy()
-      const known = isMeridianError(error) ? error : new MeridianError('INTERNAL', messageOf(error))
-      respond(response, STATUS[known.code] ?? 500, errorDocument(known))
-    }
-  }
-
-  async #answer(request: IncomingMessage, response: ServerResponse, signal: AbortSignal): Promise<void> {
-    await this.#options.admit?.(request)
-    // Not `new URL`: it would change keys that have `..` or a backslash.
-    const [path = '', search] = (request.url ?? '').split(/\?(.*)/s)
-    const query = new URLSearchParams(search)
-    const { method = '' } = request
-    const lookup = /^\/v1\/route\/([^/]*)\/(.*)$/s.exec(path)
-    if (method === 'GET' && lookup !== null) {
-      const [, keyspace = '', key = ''] = lookup
-      await this.#lookup(response, keyspaceName(decoded(keyspace)), decoded(key), query, signal)
-    } else if (method === 'POST' && path === '/v1/routes') await this.#batch(request, response, query)
-    else if (method === 'GET' && path === '/v1/changes') await this.#changes(response, query, signal)
-    else throw new MeridianError('INVALID_ARGUMENT', `no ${method} ${path}: ${PATHS}`)
-  }
-
-  async #lookup(
-    response: ServerResponse,
-    keyspace: KeyspaceName,
-    text: string,
-    query: URLSearchParams,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { lookups } = this.#options
-    const form = keyForm(query.get('keys'))
-    const key = askedKey(this.#options.router.map, form, keyspace, text)
-    const after = query.get('after')
+  async #lookup(c: Context<NodeEnv>): Promise<Response> {
+    const { router, lookups, signal } = this.#options
+    // Not the variables of Hono: it passes a wrong escape on.
+    const [name = '', ...text] = c.req.path.split('/').slice(3).map(decoded)
+    const keyspace = keyspaceName(name)
+    const { keys = null, after, wait } = c.req.query()
+    const form = keyForm(keys)
+    const key = askedKey(router.map, form, keyspace, text.join('/'))
+    const waitMs = (): number => (wait === undefined ? WAIT_MS_DEFAULT : durationMs(wait))
     const result =
-      after === null
+      after === undefined
         ? lookups.route(keyspace, key)
-        : await lookups.newerRoute(keyspace, key, parseToken(after), waitMs(query.get('wait')), signal)
+        : await lookups.newerRoute(keyspace, key, parseToken(after), waitMs(), signal)
     const document = this.#document(form, keyspace, key, result)
-    respond(response, 'error' in document ? (STATUS[document.error.code] ?? 500) : 200, document)
+    return respond(c, 'error' in document ? (STATUS[document.error.code] ?? 500) : 200, document)
   }
 
-  async #batch(request: IncomingMessage, response: ServerResponse, query: URLSearchParams): Promise<void> {
-    const form = keyForm(query.get('keys'))
-    const { keyspace, keys } = parseBatch(await bodyOf(request))
+  async #batch(c: Context<NodeEnv>): Promise<Response> {
+    const form = keyForm(c.req.query('keys') ?? null)
+    const { keyspace, keys } = parseBatch(await bodyOf(c.env.incoming))
     const routes = keys.map((text) => {
       const key = askedKey(this.#options.router.map, form, keyspace, text)
       return this.#document(form, keyspace, key, this.#options.lookups.route(keyspace, key))
     })
-    respond(response, 200, { routes })
+    return respond(c, 200, { routes })
   }
 
   #document(form: KeyForm, keyspace: KeyspaceName, key: Key, result: RouteResult) {
@@ -126,11 +120,12 @@ export class RouteApi {
   }
 
   /** One document a line. A slow reader gets fewer, because only what is different when it reads is written. */
-  async #changes(response: ServerResponse, query: URLSearchParams, signal: AbortSignal): Promise<void> {
-    const { router, lookups, clock } = this.#options
-    const form = keyForm(query.get('keys'))
-    const keyspace = query.get('keyspace')
-    const changes = new RouteChanges(router.map, keyspace === null ? undefined : keyspaceName(keyspace))
+  async #changes(c: Context<NodeEnv>): Promise<Response> {
+    const { router, lookups, clock, signal } = this.#options
+    const response = c.env.outgoing
+    const { keys = null, keyspace } = c.req.query()
+    const form = keyForm(keys)
+    const changes = new RouteChanges(router.map, keyspace === undefined ? undefined : keyspaceName(keyspace))
     lookups.requireMap()
     const ended = new AbortController()
     response.once('close', () => ended.abort())
@@ -152,19 +147,27 @@ export class RouteApi {
         await write({ beacon: { ageMs: Math.round(Math.max(...router.reports().map(({ ageMs }) => ageMs))) } })
         await clock.sleep(BEACON_EVERY_MS, next.signal).catch(() => {})
       }
-    } catch (error) {
-      if (!either.aborted) throw error
+    } catch {
+      // The status is sent already. A stream that is cut tells its reader to ask again.
+      if (!either.aborted) response.destroy()
     } finally {
       this.streams -= 1
       unsubscribe()
       response.end()
     }
+    return RESPONSE_ALREADY_SENT
   }
 }
 
-function respond(response: ServerResponse, status: number, document: object): void {
-  response.writeHead(status, { 'content-type': 'application/json', 'cache-control': 'no-store' })
-  response.end(`${jsonText(document, 'line')}\n`)
+/** Past the `Response` of Hono, which takes longer than a look-up. */
+function respond({ env: { outgoing } }: Context<NodeEnv>, status: number, document: object): Response {
+  outgoing.writeHead(status, { 'content-type': 'application/json', 'cache-control': 'no-store' })
+  outgoing.end(`${jsonText(document, 'line')}\n`)
+  return RESPONSE_ALREADY_SENT
+}
+
+function noRoute({ req }: Context<NodeEnv>): never {
+  throw new MeridianError('INVALID_ARGUMENT', `no ${req.method} ${req.path}: ${PATHS}`)
 }
 
 function decoded(text: string): string {
@@ -179,10 +182,6 @@ function parseToken(text: string): Token {
   const [, generation, epoch] = /^g(\d{1,18})\.e(\d{1,18})$/.exec(text) ?? []
   if (generation !== undefined && epoch !== undefined) return token(BigInt(generation), BigInt(epoch))
   throw new MeridianError('INVALID_ARGUMENT', `after=${JSON.stringify(text)} is not a token: write g3.e1`)
-}
-
-function waitMs(text: string | null): number {
-  return text === null ? WAIT_MS_DEFAULT : durationMs(text)
 }
 
 async function bodyOf(request: IncomingMessage): Promise<unknown> {

@@ -1,8 +1,9 @@
-import { wholeNumber, withData, WORLD_DATA } from '@meridian/cli'
+import { relative } from 'node:path'
+import { shellWord, wholeNumber, withData, WORLD_DATA } from '@meridian/cli'
 import type { CommandContext } from '@meridian/cli'
 import { aborted } from '@meridian/loop'
 import { worldDefaults } from '@meridian/server'
-import { MeridianError } from '@meridian/topology'
+import { httpAddressOf, MeridianError } from '@meridian/topology'
 import type { WorldPostgres } from '../world/database-plan.ts'
 import { startWorld } from '../world/start-world.ts'
 import type { World } from '../world/world.ts'
@@ -56,6 +57,14 @@ export async function up(options: UpOptions, context: CommandContext): Promise<v
   print('stopped; the data is kept')
 }
 
+function curlLine({ regions: [first] }: World): string {
+  const url = `${httpAddressOf(first?.servers[0] ?? '').replace(/^.*:/, '127.0.0.1:')}/cluster/nodes`
+  if (first?.tls === undefined) return `curl --noproxy 127.0.0.1 http://${url}`
+  const near = relative('.', first.tls.folder)
+  const folder = shellWord(near.startsWith('..') ? first.tls.folder : near)
+  return `curl --noproxy 127.0.0.1 --cacert ${folder}/ca.crt --cert ${folder}/tls.crt --key ${folder}/tls.key https://${url}`
+}
+
 function summary(world: World, data: string | undefined, postgres: WorldPostgres | undefined): readonly string[] {
   return [
     '',
@@ -64,6 +73,8 @@ function summary(world: World, data: string | undefined, postgres: WorldPostgres
     ...(postgres === undefined
       ? [withData(`Create a keyspace: ${COMMAND} keyspace create demo --owner us-east`, data)]
       : postgresLines(world, postgres, (purpose, args) => withData(`${purpose}: ${COMMAND} ${args}`, data))),
+    withData(`Open the console in a browser: ${COMMAND} console`, data),
+    `Call the admin API: ${curlLine(world)}`,
     withData(`Inject faults: ${COMMAND} lab --help`, data),
     `Data: ${world.dataDir}   Press Ctrl-C to stop.`,
   ]

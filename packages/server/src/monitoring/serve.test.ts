@@ -35,6 +35,16 @@ it('the monitoring port says whether the process lives, whether it is ready and 
   await expect(serveMonitoring(place, { readiness: () => readiness, metrics })).rejects.toThrow(/cannot listen on/)
 })
 
+it('the monitoring port answers HEAD, refuses changes, and tells why it has no metrics', async () => {
+  const place = await placeWithMetrics()
+  const readiness = () => ({ isReady: true, notes: [] })
+  await using _ = await serveMonitoring(place, { readiness, metrics: () => Promise.reject(new Error('no gauge')) })
+  const head = await fetch(`http://${place.metrics}/healthz`, { method: 'HEAD' })
+  expect([head.status, head.headers.get('cache-control')]).toEqual([200, 'no-store'])
+  expect((await fetch(`http://${place.metrics}/healthz`, { method: 'POST' })).status).toBe(405)
+  expect(await ask(place.metrics, '/metrics')).toEqual({ status: 500, body: 'Error: no gauge\n' })
+})
+
 it('the monitoring port refuses web pages, also under a name that a stranger gave to its address', async () => {
   const place = await placeWithMetrics()
   const readiness = () => ({ isReady: true, notes: [] })

@@ -5,25 +5,20 @@ import type { Server as SecureServer } from 'node:https'
 import type { Server as NetServer } from 'node:net'
 import { splitHostPort } from '@meridian/deploy'
 import type { ProcessPlace } from '@meridian/deploy'
+import { listenerOf, monitoringApp } from '@meridian/gateway'
+import type { MonitoringSources } from '@meridian/gateway'
 import { lifeLeftMs, whileOpen } from '@meridian/loop'
 import type { TlsIdentity } from '@meridian/loop'
-import type { Readiness } from '@meridian/region-server'
 import { limitHandshakes } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
-import { Registry } from 'prom-client'
-import { pageRefusal } from '@meridian/gateway'
 
 const CONNECTIONS_MAX = 64
 /** Whoever has not sent the head of a request by then loses the connection, ms: others wait for a free one. */
 const HEAD_MS_MAX = 5000
 const LIMITS = { headersTimeout: HEAD_MS_MAX, requestTimeout: 30_000, connectionsCheckingInterval: 1000 }
-const TEXT = 'text/plain; charset=utf-8'
 
 /** What a process tells those who watch it. */
-export interface Monitored {
-  readonly readiness: () => Readiness
-  /** In the text format of Prometheus. */
-  readonly metrics: () => Promise<string>
+export interface Monitored extends MonitoringSources {
   /** If given, only those are answered who show a certificate of a trusted root. */
   readonly tls?: TlsIdentity | undefined
 }
@@ -36,7 +31,11 @@ export interface Monitored {
 export async function serveMonitoring(place: ProcessPlace, monitored: Monitored): Promise<AsyncDisposable> {
   const { metrics: listen, advertise } = place
   if (listen === undefined) return { [Symbol.asyncDispose]: () => Promise.resolve() }
-  const server = serverFor(monitored.tls, CONNECTIONS_MAX, monitoringListener(monitored, splitHostPort(advertise).host))
+  const server = serverFor(
+    monitored.tls,
+    CONNECTIONS_MAX,
+    listenerOf(monitoringApp(monitored, splitHostPort(advertise).host)),
+  )
   await listening(server, listen, 'monitoring')
   return {
     async [Symbol.asyncDispose]() {
@@ -65,30 +64,6 @@ export function serverFor(
     whileOpen(socket, lifeLeftMs(socket.getPeerCertificate()), () => socket.destroy()),
   )
   return server
-}
-
-/** @param ownName the host name of this process, for those who do not use its IP address */
-export function monitoringListener({ readiness, metrics }: Monitored, ownName: string): RequestListener {
-  return (request, response) => {
-    const answer = (status: number, text: string, type = TEXT): void => {
-      response.writeHead(status, { 'content-type': type, 'cache-control': 'no-store' }).end(text)
-    }
-    const refusal = pageRefusal(request.headers, ownName)
-    if (refusal !== undefined) answer(403, `${refusal}\n`)
-    else if (request.method !== 'GET' && request.method !== 'HEAD') answer(405, 'only GET and HEAD\n')
-    else if (request.url === '/healthz') {
-      // This code runs, so the process lives and its event loop turns.
-      answer(200, 'alive\n')
-    } else if (request.url === '/readyz') {
-      const { isReady, notes } = readiness()
-      answer(isReady ? 200 : 503, [isReady ? 'ready' : 'not ready', ...notes, ''].join('\n'))
-    } else if (request.url === '/metrics') {
-      metrics().then(
-        (text) => answer(200, text, Registry.PROMETHEUS_CONTENT_TYPE),
-        (error: unknown) => answer(500, `${String(error)}\n`),
-      )
-    } else answer(404, 'there are /healthz, /readyz and /metrics\n')
-  }
 }
 
 /** @throws MeridianError PORT_IN_USE */
