@@ -18,7 +18,10 @@ const NO_WORLDS = [
   'packages/server/src/postgres/{kills,moves,patroni,pgbench,promotion,rebuilt,residency,streams,synchronous,takeover}.int.test.ts',
 ]
 /** They would take the suite beyond half an hour. Most need root. */
-const LONG = ['packages/server/src/{hosts,region-of-hosts,drill-hosts}.int.test.ts', 'tools/pack/pack.int.test.ts']
+const LONG = [
+  'packages/server/src/{api-clients,hosts,region-of-hosts,drill-hosts}.int.test.ts',
+  'tools/pack/pack.int.test.ts',
+]
 const WORLDS = globSync('{packages/server/src,packages/lab/src,tools/released}/**/*.int.test.ts', {
   cwd: import.meta.dirname,
   exclude: [...NO_WORLDS, ...LONG],

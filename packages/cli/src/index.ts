@@ -1,4 +1,4 @@
-export { withData } from './advice.ts'
+export { shellWord, withData } from './advice.ts'
 export { addClientCommands } from './client-commands.ts'
 export { withExamples } from './command-help.ts'
 export { confirm } from './confirm.ts'
