@@ -1,3 +1,6 @@
 import { render } from 'preact'
+import { Shell } from './shell/shell.tsx'
+import { followOverview } from './state/overview.ts'
 
-render(<h1>Meridian</h1>, document.body)
+followOverview()
+render(<Shell />, document.body)

@@ -1,0 +1,25 @@
+import { signal } from '@preact/signals'
+import createClient from 'openapi-fetch'
+import { problemOfAnswer } from './problem.ts'
+import type { components, paths } from './schema.d.ts'
+
+export type Schemas = components['schemas']
+
+export const api = createClient<paths>()
+
+/** The server does not know who calls. */
+export const needsSignIn = signal(false)
+
+interface Result<Data> {
+  readonly data?: Data
+  readonly error?: unknown
+  readonly response: Response
+}
+
+/** The body of a call that succeeded: `await answer(api.GET(...))`. @throws Problem */
+export async function answer<Data>(call: Promise<Result<Data>>): Promise<NonNullable<Data>> {
+  const { data, error, response } = await call
+  if (response.status === 401) needsSignIn.value = true
+  if (data === undefined || data === null) throw problemOfAnswer(response.status, error)
+  return data
+}

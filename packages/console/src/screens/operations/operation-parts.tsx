@@ -1,0 +1,75 @@
+import type { JSX } from 'preact'
+import type { Schemas } from '../../api/client.ts'
+import { href } from '../../route.ts'
+import { count } from '../../ui/format.ts'
+import { Link } from '../../ui/link.tsx'
+import { FromTo, RegionName } from '../../ui/region-name.tsx'
+import { Badge, Meter } from '../../ui/status.tsx'
+import type { Tone } from '../../ui/status.tsx'
+
+export type Operation = Schemas['Operation']
+
+const KINDS: Partial<Record<string, string>> = {
+  evacuate: 'Evacuation',
+  merge: 'Merge of shards',
+  'delete-keyspace': 'Deletion of a keyspace',
+  'restart-region': 'Rolling restart',
+}
+
+/** `Transfer of range 7`, `Takeover` */
+export function titleOf({ kind, rangeId }: Operation): string {
+  const name = KINDS[kind] ?? kind.replace(/^./, (first) => first.toUpperCase())
+  return kind === 'transfer' ? `${name} of range ${rangeId}` : name
+}
+
+export const OperationLink = ({ of }: { readonly of: Operation }): JSX.Element => (
+  <Link href={href(['operations', of.operation])}>{titleOf(of)}</Link>
+)
+
+/** The regions of an operation, or what a job works on. */
+export function Subject({ of: { source, target, subject } }: { readonly of: Operation }): JSX.Element {
+  if (subject) return <>{subject}</>
+  if (source !== '' && target !== '') return <FromTo source={source} target={target} />
+  return <RegionName id={source || target} />
+}
+
+const TONES: Partial<Record<string, Tone>> = { done: 'good', failed: 'bad', braked: 'bad', aborting: 'warn' }
+
+export const Phase = ({ of: { phase, ended } }: { readonly of: Operation }): JSX.Element => (
+  <Badge tone={TONES[phase] ?? (ended ? undefined : 'info')}>{phase}</Badge>
+)
+
+/** The phases that the journal stores, in order, for the kinds that have a fixed way. */
+const STEPS: Partial<Record<string, Readonly<Record<string, string>>>> = {
+  transfer: { prepare: 'Prepare', follow: 'Copy', freeze: 'Switch over', clean: 'Clean up', done: 'Done' },
+  merge: { copy: 'Copy', clean: 'Clean up', done: 'Done' },
+}
+
+/** How far it is: its steps, or the share of its ranges that have moved. */
+export function Progress({ of }: { readonly of: Operation }): JSX.Element | null {
+  const steps = Object.entries(STEPS[of.kind] ?? {})
+  const now = steps.findIndex(([phase]) => phase === of.phase)
+  if (now >= 0) {
+    return (
+      <ol class="steps" aria-label="Steps">
+        {steps.map(([phase, name], at) => (
+          <li
+            key={phase}
+            class={at < now || of.ended ? 'past' : ''}
+            aria-current={at === now && !of.ended ? 'step' : undefined}
+          >
+            {name}
+          </li>
+        ))}
+      </ol>
+    )
+  }
+  const all = of.moved + of.left
+  if (steps.length > 0 || all === 0) return null
+  return (
+    <p class="moved">
+      <Meter share={of.moved / all} />
+      <span class="hint">{`${count(of.moved)} of ${count(all)} moved`}</span>
+    </p>
+  )
+}

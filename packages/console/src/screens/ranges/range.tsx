@@ -1,0 +1,187 @@
+import type { JSX } from 'preact'
+import { answer, api } from '../../api/client.ts'
+import type { Schemas } from '../../api/client.ts'
+import { useQuery } from '../../api/use-query.ts'
+import { ChangeButton } from '../../change/change-button.tsx'
+import { href, route } from '../../route.ts'
+import { can } from '../../state/identity.ts'
+import { bounds, count, counted, duration, figure } from '../../ui/format.ts'
+import { Card, Facts, Page, Stat, Stats } from '../../ui/layout.tsx'
+import { Link } from '../../ui/link.tsx'
+import { FromTo, RegionName } from '../../ui/region-name.tsx'
+import { Badge, Empty, Loaded } from '../../ui/status.tsx'
+import { Pager, pageToken, Table } from '../../ui/table.tsx'
+import type { Column } from '../../ui/table.tsx'
+import { Ago } from '../../ui/time.tsx'
+import { RangeState } from './range-state.tsx'
+import { TransferDialog } from './transfer.tsx'
+
+/** A region's map is confirmed every few seconds. */
+const OLD_MS = 10_000
+
+export function RangeScreen({ keyspace }: { readonly keyspace: string }): JSX.Element {
+  const key = route.value.query.get('key') ?? ''
+  const query = { keyspace, key, pageToken: pageToken() }
+  const found = useQuery((signal) => answer(api.GET('/v1/views/range', { params: { query }, signal })), [query], 2000)
+  const range = found.data?.summary?.range
+  return (
+    <Page
+      above={
+        <>
+          <Link href={href(['ranges'])}>Ranges</Link> / <Link href={href(['ranges'], { keyspace })}>{keyspace}</Link>
+        </>
+      }
+      title={range === undefined ? 'Range' : `Range ${range.rangeId}`}
+      lead={
+        range && (
+          <>
+            It has the keys <code class="key">{bounds(range.start, range.end)}</code>
+            {key !== range.start && (
+              <>
+                , and so <code class="key">{key}</code>
+              </>
+            )}
+            .
+          </>
+        )
+      }
+      actions={
+        range && (
+          <ChangeButton class="primary" permission="range:transfer" dialog={<TransferDialog range={range} />}>
+            Transfer…
+          </ChangeButton>
+        )
+      }
+    >
+      <Loaded query={found}>{(described) => <Details described={described} isSearch={key !== range?.start} />}</Loaded>
+    </Page>
+  )
+}
+
+interface DetailsProps {
+  readonly described: Schemas['DescribeRangeResponse']
+  /** The address names a key inside the range. */
+  readonly isSearch: boolean
+}
+
+function Details({
+  described: { summary, shards, nextPageToken, copies, transfers },
+  isSearch,
+}: DetailsProps): JSX.Element | null {
+  if (summary?.range === undefined) return null
+  const { range } = summary
+  const history = can('audit:read') && <Link href={href(['audit'], { range: String(range.rangeId) })}>Audit log</Link>
+  return (
+    <>
+      <Stats>
+        <Stat label="Owner">
+          <RegionName id={range.owner} />
+        </Stat>
+        <Stat label="State">
+          <RangeState summary={summary} />
+        </Stat>
+        <Stat label="Generation">{range.generation}</Stat>
+        <Stat label="Shards">{summary.shards === undefined ? '–' : count(summary.shards)}</Stat>
+        <Stat label="Writes per second">{summary.writesPerS === undefined ? '–' : figure(summary.writesPerS)}</Stat>
+      </Stats>
+      <div class="columns">
+        <Card title="Copies">
+          <Table label="Copies" columns={COPIES} rows={copies} keyOf={({ region }) => region} />
+        </Card>
+        <Card title="Policy">
+          <Facts
+            of={{
+              Residency: range.residency === undefined ? 'any region' : `only ${range.residency.allowed.join(', ')}`,
+              Failover: range.failover === 'manual' ? 'by hand' : 'automatic',
+              'Largest lag for a takeover': range.maxLagMs !== undefined && duration(range.maxLagMs),
+              'Replicas in each region': range.replicas || 'default',
+              'Spare regions': range.spares.join(', '),
+              'Leader zones': range.leaderZones.join(', '),
+              Pool: range.pool,
+            }}
+          />
+        </Card>
+      </div>
+      <Card title="Shards" hint="A token is the generation of the range and the epoch of the shard.">
+        <Table
+          label="Shards"
+          columns={shardColumns(isSearch)}
+          rows={shards}
+          keyOf={({ shardId }) => shardId}
+          empty={
+            <Empty
+              title={range.status === 'vacant' ? 'The range is not open yet' : 'This server does not know its shards'}
+            />
+          }
+        />
+        <Pager next={nextPageToken} />
+      </Card>
+      <Card title="History" actions={history}>
+        <Table
+          label="Transfers"
+          columns={TRANSFERS}
+          rows={transfers}
+          keyOf={({ operation }) => operation}
+          empty={<Empty title="No recent transfer">The audit log has takeovers and all older changes.</Empty>}
+        />
+      </Card>
+    </>
+  )
+}
+
+function lagOf({ role, current, lagEntries, lagMs }: Schemas['RangeCopy']): string {
+  if (role === 'owner') return '–'
+  if (!current || lagEntries === undefined) return 'not known'
+  if (Number(lagEntries) === 0) return 'none'
+  return counted(lagEntries, 'entry', 'entries') + (lagMs === undefined ? '' : `, ${duration(lagMs)}`)
+}
+
+const COPIES: readonly Column<Schemas['RangeCopy']>[] = [
+  { title: 'Region', cell: ({ region }) => <RegionName id={region} /> },
+  {
+    title: 'Role',
+    cell: ({ role, ageMs = 0 }) => (
+      <>
+        {role} {ageMs > OLD_MS && <Badge tone="warn">as of {duration(ageMs)} ago</Badge>}
+      </>
+    ),
+  },
+  { title: 'Replication lag', class: 'number', cell: lagOf },
+]
+
+const shardColumns = (isSearch: boolean): Column<Schemas['ShardSummary']>[] => [
+  {
+    title: 'Shard',
+    cell: ({ shardId, hasKey }) => (
+      <>
+        {shardId} {isSearch && hasKey && <Badge tone="info">has the key</Badge>}
+      </>
+    ),
+  },
+  { title: 'Keys', cell: ({ start, end }) => <code class="key">{bounds(start, end)}</code> },
+  { title: 'Token', cell: ({ token }) => token && <code>{`(${token.generation}, ${token.epoch})`}</code> },
+  { title: 'Leader', cell: ({ leader }) => leader ?? <Badge tone="warn">none</Badge> },
+  {
+    title: 'Replicas',
+    class: 'text optional',
+    cell: ({ replicas }) => (
+      <span class="replicas">
+        {replicas.map(({ nodeId, status }) => (
+          <Badge key={nodeId} tone={status === 'down' ? 'bad' : undefined}>
+            {status === 'up' ? nodeId : `${nodeId}: ${status}`}
+          </Badge>
+        ))}
+      </span>
+    ),
+  },
+]
+
+const TRANSFERS: readonly Column<Schemas['Operation']>[] = [
+  { title: 'Began', cell: ({ startedWallMs }) => <Ago time={startedWallMs} /> },
+  { title: 'Transfer', cell: ({ source, target }) => <FromTo source={source} target={target} /> },
+  {
+    title: 'Phase',
+    cell: ({ phase, ended }) => <Badge tone={ended ? (phase === 'done' ? 'good' : 'warn') : 'info'}>{phase}</Badge>,
+  },
+  { title: 'Reason', class: 'text', cell: ({ reason }) => reason },
+]

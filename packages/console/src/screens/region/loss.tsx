@@ -1,0 +1,82 @@
+import type { JSX } from 'preact'
+import type { Schemas } from '../../api/client.ts'
+import { count, counted, duration, sentence } from '../../ui/format.ts'
+import { Card } from '../../ui/layout.tsx'
+import { RegionName } from '../../ui/region-name.tsx'
+import { Badge, Notice } from '../../ui/status.tsx'
+import { Table } from '../../ui/table.tsx'
+import type { Column } from '../../ui/table.tsx'
+
+type Summary = Schemas['LossSummary']
+type Group = Schemas['LossGroup']
+
+export function Loss({ loss }: { readonly loss: Summary }): JSX.Element {
+  const heirOf = ({ target }: Group): Schemas['RegionHeir'] | undefined =>
+    loss.heirs.find(({ region }) => region === target)
+  const columns: Column<Group>[] = [
+    {
+      title: 'Heir',
+      cell: (group) => (
+        <>
+          {group.target === undefined ? <Badge tone="bad">none</Badge> : <RegionName id={group.target} />}{' '}
+          {group.byHand && <Badge tone="warn">by hand</Badge>}{' '}
+          {heirOf(group)?.hasRoom === false && <Badge tone="warn">short of nodes</Badge>}
+        </>
+      ),
+    },
+    { title: 'Ranges', class: 'number', cell: ({ ranges }) => count(ranges) },
+    {
+      title: 'No writes for',
+      class: 'number',
+      cell: ({ unavailableMs }) => (unavailableMs === undefined ? 'not known' : `at least ${duration(unavailableMs)}`),
+    },
+    {
+      title: 'Entries lost',
+      class: 'number',
+      cell: ({ lagEntries }) => (lagEntries === undefined ? 'not known' : count(lagEntries)),
+    },
+    { title: 'Why', class: 'text optional', cell: ({ why }) => <span class="hint">{why}</span> },
+  ]
+  const voters = `The global tier would have ${counted(loss.votersLeft, 'voter')} and needs ${loss.votersNeeded}.`
+  return (
+    <Card title="If it is lost now" hint={loss.leadsGlobal ? `${voters} It would have to elect a new leader.` : voters}>
+      <Verdict loss={loss} />
+      <Table
+        label="Heirs"
+        columns={columns}
+        rows={loss.groups}
+        keyOf={({ target, byHand, why }) => `${target} ${byHand} ${why}`}
+      />
+    </Card>
+  )
+}
+
+function Verdict({
+  loss: { brake, groups, votersLeft, votersNeeded, waitMs },
+}: {
+  readonly loss: Summary
+}): JSX.Element {
+  const ranges = (is: (group: Group) => boolean): number =>
+    groups.filter(is).reduce((sum, group) => sum + group.ranges, 0)
+  const [stranded, byHand] = [ranges(({ target }) => target === undefined), ranges((group) => group.byHand)]
+  if (votersLeft < votersNeeded)
+    return (
+      <Notice tone="bad" title="The global tier would have no majority.">
+        No range could change its owner.
+      </Notice>
+    )
+  if (groups.length === 0) return <Notice tone="good" title="It owns no range." />
+  if (brake !== '')
+    return (
+      <Notice tone="warn" title="No range would be taken over.">
+        {sentence(brake)}
+      </Notice>
+    )
+  if (stranded > 0) return <Notice tone="bad" title={`${counted(stranded, 'range')} would stay unavailable.`} />
+  if (byHand > 0) return <Notice tone="warn" title={`${counted(byHand, 'range')} would wait for a failover by hand.`} />
+  return (
+    <Notice tone="good" title="Every range has an heir.">
+      The takeover would begin after {duration(waitMs)}.
+    </Notice>
+  )
+}

@@ -1,0 +1,142 @@
+import type { JSX } from 'preact'
+import { answer, api } from '../../api/client.ts'
+import type { Schemas } from '../../api/client.ts'
+import { useQuery } from '../../api/use-query.ts'
+import { href } from '../../route.ts'
+import { overview, regionOf } from '../../state/overview.ts'
+import type { Region } from '../../state/overview.ts'
+import { count, duration, figure } from '../../ui/format.ts'
+import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
+import { Link } from '../../ui/link.tsx'
+import { hueOf, RegionName, RegionState } from '../../ui/region-name.tsx'
+import { Badge, Empty, Loaded, Meter, Notice } from '../../ui/status.tsx'
+import { Table } from '../../ui/table.tsx'
+import type { Column } from '../../ui/table.tsx'
+import { Problems } from '../problems.tsx'
+import { Loss } from './loss.tsx'
+import { Nodes } from './nodes.tsx'
+
+/** A region's map is confirmed every few seconds. */
+const OLD_MS = 10_000
+
+/** @param id undefined: the region of the server that answers */
+export function RegionScreen({ id = overview.value?.region ?? '' }: { readonly id: string | undefined }): JSX.Element {
+  const region = regionOf(id)
+  const choice = (
+    <nav class="segments" aria-label="Regions">
+      {overview.value?.regions.map((each) => (
+        <Link
+          key={each.region}
+          href={href(['regions', each.region])}
+          aria-current={each === region ? 'true' : undefined}
+        >
+          <RegionName id={each.region} plain />
+        </Link>
+      ))}
+    </nav>
+  )
+  return (
+    <Page title={id} lead={region?.displayName ?? 'The cluster has no such region.'} actions={choice}>
+      {region && <Details region={region} />}
+    </Page>
+  )
+}
+
+function Details({ region }: { readonly region: Region }): JSX.Element {
+  const { region: id, counts, state } = region
+  const params = { path: { region: id } }
+  const described = useQuery((signal) => answer(api.GET('/v1/views/regions/{region}', { params, signal })), [id], 3000)
+  const isOld = counts !== undefined && counts.ageMs > OLD_MS
+  return (
+    <>
+      {isOld && (
+        <Notice tone="warn" title={`No news from ${id}.`}>
+          Its nodes and shards are shown as they were {duration(counts.ageMs)} ago.
+        </Notice>
+      )}
+      <Stats>
+        <Stat label="State" hint={overview.value?.global?.leader === id && 'has the global leader'}>
+          <RegionState region={region} />
+        </Stat>
+        <Stat label="Lease left" hint={`of ${duration(region.leaseMs)}`} tone={state === 'late' ? 'warn' : undefined}>
+          {region.leaseMarginMs === undefined
+            ? '–'
+            : region.leaseMarginMs > 0
+              ? duration(region.leaseMarginMs)
+              : 'none'}
+        </Stat>
+        <Stat label="Ranges" hint={`standby for ${count(region.rangesFollowed)}`}>
+          <Link href={href(['ranges'], { owner: id })}>{count(region.rangesOwned)}</Link>
+        </Stat>
+        <Stat
+          label="Shards"
+          hint={counts && `${count(counts.shardsLeaderless)} without leader`}
+          tone={counts?.shardsLeaderless ? 'warn' : undefined}
+        >
+          {counts === undefined || isOld ? '–' : count(counts.shards)}
+        </Stat>
+        <Stat
+          label="Nodes up"
+          hint={counts && `of ${count(counts.nodes)}`}
+          tone={counts && counts.nodesUp < counts.nodes ? 'warn' : undefined}
+        >
+          {counts === undefined || isOld ? '–' : count(counts.nodesUp)}
+        </Stat>
+      </Stats>
+      <Problems problems={overview.value?.problems.filter((problem) => problem.region === id) ?? []} />
+      <Loaded query={described}>
+        {({ zones, loss }) => (
+          <>
+            {loss && state !== 'lost' && <Loss loss={loss} />}
+            <div class={`columns ${hueOf(id)}`}>
+              <Zones zones={zones} />
+              <Nodes region={id} />
+            </div>
+          </>
+        )}
+      </Loaded>
+    </>
+  )
+}
+
+type Zone = Schemas['ZoneSummary']
+
+function Zones({ zones }: { readonly zones: readonly Zone[] }): JSX.Element {
+  const sum = (of: (zone: Zone) => number): number => zones.reduce((all, zone) => all + of(zone), 0)
+  const most = (of: (zone: Zone) => number): number => Math.max(0, ...zones.map(of))
+  const bar = (title: string, of: (zone: Zone) => number): Column<Zone> => ({
+    title,
+    class: 'number',
+    cell: (zone) => (
+      <span class="inline">
+        {count(of(zone))} <Meter share={of(zone) / most(of)} />
+      </span>
+    ),
+  })
+  const columns: Column<Zone>[] = [
+    { title: 'Zone', cell: ({ zone }) => zone },
+    {
+      title: 'Nodes up',
+      cell: ({ nodes, nodesUp }) => (
+        <Badge tone={nodesUp < nodes ? 'warn' : undefined}>{`${count(nodesUp)} of ${count(nodes)}`}</Badge>
+      ),
+    },
+    bar('Leaders', ({ shardsLed }) => shardsLed),
+    { ...bar('Replicas', ({ shardsHeld }) => shardsHeld), class: 'number optional' },
+  ]
+  const nodes = sum((zone) => zone.nodes)
+  const evenness =
+    `The busiest node leads ${count(most((zone) => zone.shardsLedMax))}, and the mean is ${figure(sum((zone) => zone.shardsLed) / nodes)}. ` +
+    `The fullest holds ${count(most((zone) => zone.shardsHeldMax))}, and the mean is ${figure(sum((zone) => zone.shardsHeld) / nodes)}.`
+  return (
+    <Card title="Shards by zone" hint={nodes > 0 && evenness}>
+      <Table
+        label="Zones"
+        columns={columns}
+        rows={zones}
+        keyOf={({ zone }) => zone}
+        empty={<Empty title="This server knows no nodes of the region" />}
+      />
+    </Card>
+  )
+}

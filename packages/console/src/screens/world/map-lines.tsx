@@ -1,0 +1,98 @@
+import type { JSX } from 'preact'
+import type { Schemas } from '../../api/client.ts'
+import { regionOf } from '../../state/overview.ts'
+import type { Overview } from '../../state/overview.ts'
+import { counted, duration } from '../../ui/format.ts'
+import { hueOf } from '../../ui/region-name.tsx'
+import { arc } from './map-layout.ts'
+import type { Arc, Point } from './map-layout.ts'
+
+/** With more regions, only the round trips of one are shown. */
+const ALL_LINES_UP_TO = 4
+/** How long ranges are seen to travel after they have arrived: the move itself is too short for the eye. */
+const TRAVEL_MS = 30_000
+const TRAVELLERS_MAX = 8
+const CROSSING_S = 3.2
+
+interface LinesProps {
+  readonly world: Overview
+  readonly points: ReadonlyMap<string, Point>
+  /** The region under the pointer, or with the focus. */
+  readonly pointed: string | undefined
+}
+
+type Pair = Pick<Schemas['RoundTrip'], 'source' | 'target'>
+
+const pairOf = ({ source, target }: Pair): string => [source, target].toSorted().join(' ')
+const isLost = (id: string): boolean => regionOf(id)?.state === 'lost'
+
+/** Round trips, and the ranges that change their owner. A pair of regions has one line: that of its newest move, if any. */
+export function Lines({ world, points, pointed }: LinesProps): JSX.Element {
+  const centre = pointed ?? (points.size > ALL_LINES_UP_TO ? world.region : undefined)
+  const trips = world.roundTrips.filter(({ source, target }) => [undefined, source, target].includes(centre))
+  const flows = pointed === undefined ? world.flows.toReversed() : []
+  const lines = new Map([...trips, ...flows].map((line) => [pairOf(line), line]))
+  return (
+    <>
+      {[...lines].map(([pair, line]) => {
+        const [from, to] = [points.get(line.source), points.get(line.target)]
+        if (from === undefined || to === undefined) return null
+        const curve = arc(from, to)
+        if ('kind' in line) return <Flow key={pair} flow={line} curve={curve} ageMs={world.wallMs - line.wallMs} />
+        const isCut = isLost(line.source) || isLost(line.target)
+        return (
+          <g key={pair} class={`map-trip ${isCut ? 'cut' : ''}`}>
+            <path d={curve.path} />
+            {!isCut && <Tag at={curve.middle} text={duration(line.rttMs)} />}
+          </g>
+        )
+      })}
+    </>
+  )
+}
+
+interface FlowProps {
+  readonly flow: Schemas['RangeFlow']
+  readonly curve: Arc
+  readonly ageMs: number
+}
+
+function Flow({ flow, curve, ageMs }: FlowProps): JSX.Element {
+  const ranges = flow.ranges + flow.moving
+  const travellers = flow.moving > 0 || ageMs < TRAVEL_MS ? Math.min(TRAVELLERS_MAX, ranges) : 0
+  return (
+    <g class={`map-flow ${hueOf(flow.target)}`}>
+      <path class="map-way" d={curve.path} pathLength={1} />
+      {Array.from({ length: travellers }, (_, at) => (
+        <circle
+          key={at}
+          class="map-traveller"
+          r={4.5}
+          style={{
+            offsetPath: `path('${curve.path}')`,
+            animationDuration: `${CROSSING_S}s`,
+            animationDelay: `${(-at * CROSSING_S) / travellers}s`,
+          }}
+        />
+      ))}
+      <Tag at={curve.middle} text={counted(ranges, 'range')} angle={curve.angle} />
+    </g>
+  )
+}
+
+/** @param angle of an arrow behind the text */
+function Tag({ at, text, angle }: { readonly at: Point; readonly text: string; readonly angle?: number }): JSX.Element {
+  const arrow = angle === undefined ? 0 : 16
+  const width = text.length * 6.3 + 14 + arrow
+  return (
+    <g class="map-tag" transform={`translate(${at.x} ${at.y})`}>
+      <rect x={-width / 2} y={-10} width={width} height={20} rx={10} />
+      <text x={-arrow / 2} y={4}>
+        {text}
+      </text>
+      {angle !== undefined && (
+        <path d="M-4 0h8M1-3l3 3-3 3" transform={`translate(${width / 2 - 13} 0) rotate(${angle})`} />
+      )}
+    </g>
+  )
+}

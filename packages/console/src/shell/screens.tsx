@@ -1,0 +1,46 @@
+import type { JSX } from 'preact'
+import { href, route } from '../route.ts'
+import { AuditScreen } from '../screens/audit.tsx'
+import { DrillsScreen } from '../screens/drills.tsx'
+import { OperationsScreen } from '../screens/operations/operations.tsx'
+import { RangeScreen } from '../screens/ranges/range.tsx'
+import { RangesScreen } from '../screens/ranges/ranges.tsx'
+import { RegionScreen } from '../screens/region/region.tsx'
+import { RunbookScreen } from '../screens/runbook.tsx'
+import { TaxScreen } from '../screens/tax/tax.tsx'
+import { WorldScreen } from '../screens/world/world.tsx'
+import { Page } from '../ui/layout.tsx'
+import { Link } from '../ui/link.tsx'
+
+interface Screen {
+  /** The first part of its path. */
+  readonly path: string
+  /** In the navigation. Absent: only links lead there. */
+  readonly name?: string
+  /** @param id the second part of its path */
+  readonly show: (id: string | undefined) => JSX.Element
+}
+
+export const SCREENS: readonly Screen[] = [
+  { path: '', name: 'World', show: () => <WorldScreen /> },
+  {
+    path: 'ranges',
+    name: 'Ranges',
+    show: (id) => (id === undefined ? <RangesScreen /> : <RangeScreen keyspace={id} />),
+  },
+  { path: 'regions', name: 'Regions', show: (id) => <RegionScreen id={id} /> },
+  { path: 'operations', name: 'Operations', show: (id) => <OperationsScreen id={id} /> },
+  { path: 'tax', name: 'Latency tax', show: () => <TaxScreen /> },
+  { path: 'drills', name: 'Drills', show: () => <DrillsScreen /> },
+  { path: 'audit', name: 'Audit', show: () => <AuditScreen /> },
+  { path: 'runbooks', show: (id) => <RunbookScreen id={id} /> },
+]
+
+export function CurrentScreen(): JSX.Element {
+  const [first = '', id] = route.value.parts
+  return (
+    SCREENS.find(({ path }) => path === first)?.show(id) ?? (
+      <Page title="No such page" lead={<Link href={href([])}>Go to the World screen</Link>} />
+    )
+  )
+}

@@ -1,0 +1,24 @@
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { shellLine } from './shell-line.ts'
+
+/** A command to copy. @param words those after `meridian`, not quoted */
+export function Command({ words }: { readonly words: readonly string[] }): JSX.Element {
+  const line = shellLine(['meridian', ...words])
+  const [copied, setCopied] = useState('')
+  const copy = (): void =>
+    void navigator.clipboard.writeText(line).then(
+      () => setCopied(line),
+      () => setCopied(''),
+    )
+  return (
+    <div class="command">
+      <code>{line}</code>
+      {isSecureContext && (
+        <button type="button" class="button small" onClick={copy}>
+          {copied === line ? 'Copied' : 'Copy'}
+        </button>
+      )}
+    </div>
+  )
+}
