@@ -106,7 +106,7 @@ export function DrillsScreen(): JSX.Element {
           hint="A drill runs on your own machine, which also gets its report. The check changes nothing."
         >
           <div class="stack tight">
-            {!drillsAllowed && <Command words={['config', 'drills', 'on']} />}
+            {!drillsAllowed && <Command words={['config', 'set', 'drills', 'on']} />}
             {['check', 'run'].map((verb) => (
               <Command key={verb} words={['drill', verb, 'lose-region', '--set', `region=${due.region}`]} />
             ))}

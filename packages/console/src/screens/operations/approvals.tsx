@@ -29,7 +29,7 @@ export function Approvals(): JSX.Element | null {
               {proposal.what} <span class="hint">asked by {proposal.by}</span>
             </p>
             {proposal.approvedBy === '' ? (
-              subjects.includes(proposal.by) ? (
+              subjects.some((subject) => subject.replace(/^(client|user):/, '') === proposal.by) ? (
                 <Badge>your own request</Badge>
               ) : (
                 <ChangeButton

@@ -49,7 +49,7 @@ export function Candidates({ of }: { readonly of: Explanation }): JSX.Element {
       class: 'bar-cell optional',
       cell: ({ region, costMs = 0, obstacle }) =>
         obstacle === '' ? (
-          <span class={`bar ${hueOf(region)}`} aria-hidden="true">
+          <span class={`cost-bar ${hueOf(region)}`} aria-hidden="true">
             <span style={{ width: `${(100 * costMs) / most}%` }} />
           </span>
         ) : (

@@ -143,7 +143,7 @@ function Tier({ name, rows }: { readonly name: string; readonly rows: readonly R
       title: 'Compared',
       class: 'bar-cell optional',
       cell: ({ floorMs, p50Ms, floorReason }) => (
-        <span class="bar" title={floorReason} aria-hidden="true">
+        <span class="cost-bar" title={floorReason} aria-hidden="true">
           <span class="floor" style={{ width: width(floorMs) }} />
           <span class="tax" style={{ width: width(p50Ms - floorMs) }} />
         </span>
