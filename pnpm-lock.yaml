@@ -207,6 +207,9 @@ importers:
       '@bufbuild/buf':
         specifier: 'catalog:'
         version: 1.75.0
+      '@bufbuild/protobuf':
+        specifier: 'catalog:'
+        version: 2.17.0
       '@types/node':
         specifier: 'catalog:'
         version: 24.19.3
@@ -675,6 +678,9 @@ importers:
 
   packages/gateway:
     dependencies:
+      '@bufbuild/protobuf':
+        specifier: 'catalog:'
+        version: 2.17.0
       '@hono/node-server':
         specifier: 'catalog:'
         version: 2.2.0(hono@5.0.6)
@@ -958,6 +964,9 @@ importers:
       '@meridian/loop':
         specifier: workspace:*
         version: link:../loop
+      '@meridian/operations':
+        specifier: workspace:*
+        version: link:../operations
       '@meridian/protocol':
         specifier: workspace:*
         version: link:../protocol
@@ -979,6 +988,10 @@ importers:
       '@meridian/topology':
         specifier: workspace:*
         version: link:../topology
+    devDependencies:
+      '@meridian/testkit':
+        specifier: workspace:*
+        version: link:../testkit
 
   packages/router:
     dependencies:

@@ -74,16 +74,14 @@ export class Control {
         `${pool ? 'pools' : 'residency'} can be used once every process runs this release and the upgrade is finalized: meridian upgrade status`,
       )
     return mutated(
-      await this.#calls
-        .of(OwnershipServiceDefinition, options)
-        .createKeyspace({
-          operation,
-          keyspace,
-          owner,
-          standbys: [...standbys],
-          pool,
-          residency: residency && { regions: [...residency] },
-        }),
+      await this.#calls.of(OwnershipServiceDefinition, options).createKeyspace({
+        operation,
+        keyspace,
+        owner,
+        standbys: [...standbys],
+        pool,
+        residency: residency && { regions: [...residency] },
+      }),
     )
   }
 

@@ -232,6 +232,7 @@ export const ACCESS: AccessTable = {
     rotateWebhookSecret: { permission: 'webhook:change' },
     testWebhook: { permission: 'webhook:change' },
     removeWebhook: { permission: 'webhook:change' },
+  },
   ViewService: {
     getOverview: { permission: 'status:read' },
     watchOverview: { permission: 'status:read' },

@@ -98,8 +98,8 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
         if (closing.signal.aborted) return { isReady: false, notes: ['the server is shutting down'] }
         if (parts === undefined) return { isReady: false, notes: [startingWords()] }
         const { isReady, notes } = readiness(parts)
-        return { isReady, notes: [...notes, ...parts.sideDuties.notes(), ...gate.notes(), ...(api?.notes() ?? [])] }
-        return { isReady, notes: [...notes, ...pauseNotes(parts), ...parts.sideDuties.notes(), ...gate.notes()] }
+        const more = [pauseNotes(parts), parts.sideDuties.notes(), gate.notes(), api?.notes() ?? []]
+        return { isReady, notes: [...notes, ...more.flat()] }
       },
       facts: () => (parts === undefined ? undefined : serverFacts(parts)),
     }),

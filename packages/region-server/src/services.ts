@@ -131,7 +131,6 @@ export function servicesOf(parts: () => ServerParts, probed: () => ProbeParts = 
       ...regional.nodeOperation,
       ...explainWithPause(parts, regional.nodeOperation),
     }),
-    implement(NodeOperationServiceDefinition, regional.nodeOperation),
     implement(ClusterServiceDefinition, clusterHandlers(parts, global.ownership, regional)),
     implement(AuditServiceDefinition, auditHandlers(parts)),
     implement(BackupServiceDefinition, { ...backup, ...restoreCallsOfTwo(parts, backup) }),

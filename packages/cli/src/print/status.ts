@@ -36,11 +36,12 @@ export interface WorldStatus {
   readonly backups?: readonly BackupPlace[] | undefined
 }
 
-export function statusJson({ regions, operations }: WorldStatus) {
+export function statusJson({ regions, operations, backups }: WorldStatus) {
   return {
     regions: regions.map(regionJson),
     operations: operations?.map(operationJson) ?? null,
     takeoverPause: pauseJson(pauseIn(regions)),
+    ...(backups && { backups: backups.map(backupPlaceJson) }),
   }
 }
 
@@ -50,12 +51,6 @@ function pauseIn(regions: readonly RegionStatus[]): GetStatusResponse['takeoverP
     positions.find(({ stream }) => stream === GLOBAL_STREAM)?.position?.revision ?? 0n
   const answers = regions.flatMap(({ answer }) => (answer.ok ? [answer.status] : []))
   return answers.toSorted((a, b) => Number(revisionOf(b) - revisionOf(a)))[0]?.takeoverPause
-export function statusJson({ regions, operations, backups }: WorldStatus) {
-  return {
-    regions: regions.map(regionJson),
-    operations: operations?.map(operationJson) ?? null,
-    ...(backups && { backups: backups.map(backupPlaceJson) }),
-  }
 }
 
 function regionJson({ region, displayName, answer }: RegionStatus) {

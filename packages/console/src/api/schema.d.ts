@@ -4,6 +4,188 @@
  */
 
 export interface paths {
+    "/cluster/nodes": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List nodes
+         * @description The nodes of all regions, by region and id, from the memory of the server that is asked.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["listNodes"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/cluster/nodes/register": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Expect node
+         * @description Registers a node that is about to start. It is listed as PENDING, and gets no shards, until its process has started. From then on the address and zone count that the process tells. May be repeated.
+         *
+         *     Needs the permission `node:drain`.
+         */
+        post: operations["expectNode"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/cluster/nodes/{node_id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post?: never;
+        /**
+         * Decommission node
+         * @description Moves all replicas off a node, and then retires its id for good; it goes on by itself. A PENDING node is only taken off the list. May be repeated.
+         *
+         *     Needs the permission `node:drain`.
+         */
+        delete: operations["decommissionNode"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/replication/config": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get replication config
+         * @description How many replicas shards are to have in each of their regions, and over what they are spread.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["getReplicationConfig"];
+        /**
+         * Update replication config
+         * @description Changes the replication of the ranges that exist. Their regions bring it about afterwards. It commits 40 ranges at a time, and leaves out those that are as wanted: repeat a call that was cut short.
+         *
+         *     Needs the permission `range:change`.
+         */
+        put: operations["updateReplicationConfig"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/shards": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List shards
+         * @description The shards of all regions, by keyspace and key, from the memory of the server that is asked.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["listShards"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/shards/rebalance": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Rebalance shards
+         * @description Begins to even out the replicas and leaders of the region that is asked; it goes on by itself.
+         *
+         *     Needs the permission `shard:move`.
+         */
+        post: operations["rebalanceShards"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/shards/{shard_id}/leader": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Elect shard leader
+         * @description Hands the leadership of a shard to one of its replicas. Answers when that one leads.
+         *
+         *     Needs the permission `shard:move`.
+         */
+        post: operations["electShardLeader"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/shards/{shard_id}/move": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Move shard
+         * @description Begins to move one replica of a shard to another node of its region; it goes on by itself.
+         *
+         *     Needs the permission `shard:move`.
+         */
+        post: operations["moveShard"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/access": {
         parameters: {
             query?: never;
@@ -180,6 +362,106 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/backupPlaces": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List backup places
+         * @description The places of backups, with their schedules and last good backups. There are at most 16.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["listBackupPlaces"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/backupPlaces/{place}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /**
+         * Set backup place
+         * @description Adds or changes a place. Its endpoint and credentials are in a file on the servers of its region.
+         *
+         *     Needs the permission `backup:configure`.
+         */
+        put: operations["setBackupPlace"];
+        post?: never;
+        /**
+         * Remove backup place
+         * @description Removes a place and its schedule. Its backups stay in the bucket.
+         *
+         *     Needs the permission `backup:configure`.
+         */
+        delete: operations["removeBackupPlace"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/backupPlaces/{place}/schedule": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /**
+         * Set backup schedule
+         * @description Sets the schedule and the retention of a place. A new schedule makes its first backup at once.
+         *
+         *     Needs the permission `backup:configure`.
+         */
+        put: operations["setBackupSchedule"];
+        post?: never;
+        /**
+         * Remove backup schedule
+         * @description Ends the schedule, its retention and its alert. Its backups stay in the bucket.
+         *
+         *     Needs the permission `backup:configure`.
+         */
+        delete: operations["removeBackupSchedule"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/backupPlaces/{place}:backup": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Start backup
+         * @description Makes a backup and verifies it. Retention never deletes it. One backup to a place runs at a time.
+         *
+         *     Needs the permission `backup:create`.
+         */
+        post: operations["startBackup"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/consumers": {
         parameters: {
             query?: never;
@@ -310,6 +592,50 @@ export interface paths {
          *     Needs the permission `status:read`.
          */
         get: operations["getEvacuation"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/events": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List events
+         * @description Lists the events that the cluster keeps, the newest first.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["listEvents"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/events:stream": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Stream events
+         * @description Sends events as they happen. Fails with COMPACTED if it would have to skip one.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["streamEvents"];
         put?: never;
         post?: never;
         delete?: never;
@@ -692,6 +1018,50 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/keyspaces/{keyspace}:clearResidency": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Clear residency
+         * @description Removes the rule of a keyspace or of one range. The other rule stays.
+         *
+         *     Needs the permission `residency:change`.
+         */
+        post: operations["clearResidency"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/keyspaces/{keyspace}:setResidency": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Set residency
+         * @description Sets the rule of a keyspace or of one range. It moves nothing: while an owner or standby breaks the rule, it is refused with RESIDENCY_VIOLATION and says what to move first. Needs cluster version 4.
+         *
+         *     Needs the permission `residency:change`.
+         */
+        post: operations["setResidency"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/leader": {
         parameters: {
             query?: never;
@@ -1028,6 +1398,50 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/overview": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get overview
+         * @description The whole cluster in one answer, whose size does not depend on the number of ranges and nodes.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["getOverview"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/overview:watch": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Watch overview
+         * @description The overview now, and again after each change, at most once a second. Figures that always drift, such as lease margins and ages, are sent every 5 s. So a longer silence means that the connection is lost.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["watchOverview"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/placement/demand": {
         parameters: {
             query?: never;
@@ -1336,6 +1750,28 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/regions/{region}:restart": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Restart region
+         * @description Restarts the data nodes and servers of a region one by one, while it serves. One restart of a region runs at a time.
+         *
+         *     Needs the permission `process:restart`.
+         */
+        post: operations["restartRegion"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/regions/{region}:undrain": {
         parameters: {
             query?: never;
@@ -1352,6 +1788,28 @@ export interface paths {
          *     Needs the permission `region:evacuate`.
          */
         post: operations["undrainRegion"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/residency:report": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Report residency
+         * @description Says for each range where its data is and where it has been. Every region asks its nodes for each page.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["reportResidency"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -1540,6 +1998,72 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/takeovers": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get takeovers
+         * @description Whether automatic takeovers are paused, as the global tier has it now.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["getTakeovers"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/takeovers:pause": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Pause takeovers
+         * @description Pauses automatic takeovers for at most 24 hours, or replaces the reason and the end of the present pause. A failover by hand still works. Needs cluster version 4.
+         *
+         *     Needs the permission `region:failover`.
+         */
+        post: operations["pauseTakeovers"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/takeovers:resume": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Resume takeovers
+         * @description Ends the pause early. A region that is silent is then taken over at once. Without a pause it changes nothing.
+         *
+         *     Needs the permission `region:failover`.
+         */
+        post: operations["resumeTakeovers"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/tax": {
         parameters: {
             query?: never;
@@ -1672,29 +2196,224 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/views/audit": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Search audit
+         * @description Audit records of the global tier and of this server's region, the newest first.
+         *
+         *     Needs the permission `audit:read`.
+         */
+        get: operations["searchAudit"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/views/range": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Describe range
+         * @description The range of a key with its shards, its copies and its recent transfers.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["describeRange"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/views/ranges": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Search ranges
+         * @description Ranges in the order of keyspace and key, with their load.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["searchRanges"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/views/regions/{region}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Describe region
+         * @description How even the nodes of a region are, and who would get its ranges if it was lost now.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["describeRegion"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/views/strip": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get key strip
+         * @description A keyspace as a row of segments, each with the same number of ranges.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["getKeyStrip"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/webhooks": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List webhooks
+         * @description Lists the webhooks with the state of their deliveries. It never returns a secret.
+         *
+         *     Needs the permission `webhook:read`.
+         */
+        get: operations["listWebhooks"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/webhooks/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /**
+         * Set webhook
+         * @description Creates a webhook, or replaces its address and types. A new one gets the events from now on.
+         *
+         *     Needs the permission `webhook:change`.
+         */
+        put: operations["setWebhook"];
+        post?: never;
+        /**
+         * Remove webhook
+         * @description Removes a webhook. Its pending events are not delivered. May be repeated.
+         *
+         *     Needs the permission `webhook:change`.
+         */
+        delete: operations["removeWebhook"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/webhooks/{name}:rotateSecret": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Rotate webhook secret
+         * @description Gives a webhook a new secret. For a while, requests are signed with the old one too.
+         *
+         *     Needs the permission `webhook:change`.
+         */
+        post: operations["rotateWebhookSecret"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/webhooks/{name}:test": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Test webhook
+         * @description Posts one event of the type "webhook.test" from the server that is asked. It is not retried.
+         *
+         *     Needs the permission `webhook:change`.
+         */
+        post: operations["testWebhook"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
 }
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
-        /** @description An error, by RFC 9457. */
         Problem: {
-            type: string;
-            title: string;
-            status: number;
-            /** @description What happened, and what to do. */
-            detail: string;
-            /** @description One of INVALID_ARGUMENT, KEY_TOO_LARGE, VALUE_TOO_LARGE, REQUEST_TOO_LARGE, RANGE_EMPTY, RANGE_OVERLAP, CONFIG_INVALID, VERSION_MISMATCH, KEYSPACE_UNKNOWN, KEYSPACE_EXISTS, REGION_UNKNOWN, RANGE_UNKNOWN, SHARD_UNKNOWN, NODE_UNKNOWN, OPERATION_UNKNOWN, KEY_OUTSIDE_RANGE, RANGE_NOT_VACANT, RANGE_NOT_ACTIVE, RANGE_BUSY, RANGE_FROZEN, TRANSFER_ENDED, NOT_ADJACENT, OWNERS_DIFFER, SPLIT_NOT_AT_SHARD_BOUND, TOO_MANY_SHARDS, GENERATION_MISMATCH, OPERATION_REUSED, NOT_OWNER_REGION, NOT_ENOUGH_NODES, NODE_ID_TAKEN, NODE_DECOMMISSIONED, NODE_BUSY, REGION_BUSY, FORBIDDEN, TOKEN_MISMATCH, TOKEN_STALE, NOT_LEADER, NOT_SERVING, NOT_CONTROLLER, LEADERSHIP_LOST, NO_NODE_LEASE, NO_REGION_LEASE, NODE_EPOCH_STALE, SESSION_EXPIRED, CLOCK_OFFSET, TOO_STALE, NO_ROUTE, UNAVAILABLE, OVERLOADED, STORE_FULL, COMPACTED, OUTCOME_UNKNOWN, PORT_IN_USE, WORLD_IN_USE, TOOL_MISSING, CALIBRATION_FAILED, LINK_LEAK, INTERRUPTED, INTERNAL. Later releases may add codes. */
-            code: string;
-            /**
-             * @description `retry`: send it again after a pause. `refresh`: read the state again first. `give-up`: it cannot succeed. `unknown`: it may have taken effect; send it again only with the same Idempotency-Key.
-             * @enum {string}
-             */
-            retry: "retry" | "refresh" | "give-up" | "unknown";
-            /** @description The field, parameter or header that is wrong. */
-            field?: string;
-            details: {
-                [key: string]: string;
-            };
+            /** @description Does not change between releases, such as "nodes-down". */
+            kind: string;
+            /** @description "critical": writes fail, or will soon; "warning"; "notice": somebody chose it, or it passes by itself. */
+            severity: string;
+            /** @description Absent: it is about the whole cluster. */
+            region?: string;
+            text: string;
+            /** @description The place in the manual that says what to do, such as "operating/runbooks.md#meridiannodedown". */
+            runbook: string;
         };
         AbortMoveRequest: Record<string, never>;
         AbortMoveResponse: {
@@ -1728,6 +2447,10 @@ export interface components {
             allowed?: boolean;
         };
         AllowDrillsResponse: Record<string, never>;
+        AllowedRegions: {
+            /** @description The only regions that may hold the data: 1 to 64. */
+            regions?: string[];
+        };
         ApproveOperationRequest: Record<string, never>;
         ApproveOperationResponse: {
             approved?: components["schemas"]["Proposal"];
@@ -1747,6 +2470,51 @@ export interface components {
             start?: string;
             owner?: string;
             standbys?: string[];
+        };
+        AuditSummary: {
+            /**
+             * Format: double
+             * @description In ms since 1970.
+             */
+            wallMs: number;
+            /** @description "global", or the region whose tier committed it. */
+            store: string;
+            /** Format: uint64 */
+            revision: string;
+            /** @description Who asked for it, and in which role. Absent: the server did it by itself. */
+            by?: string;
+            role?: string;
+            server: string;
+            call?: string;
+            operation?: string;
+            /** @description What changed, in words; at most 2,000 characters. */
+            changes: string;
+            why?: string;
+        };
+        BackupPlace: {
+            place: string;
+            /** @description s3://BUCKET/PREFIX. Scheduled backups are in its folder `scheduled`. */
+            url: string;
+            /** @description Its servers make the backups, and the data counts as stored there. */
+            region: string;
+            encrypted: boolean;
+            leaveOutConfined: boolean;
+            schedule?: components["schemas"]["BackupSchedule"];
+            /** @description The newest backup that a job has made and verified. */
+            lastGood?: components["schemas"]["GoodBackup"];
+            /** @description The newest job, while its record is kept. */
+            lastJob?: components["schemas"]["Operation"];
+            /** @description It has a schedule, and no good backup within `max_age`. */
+            overdue: boolean;
+        };
+        BackupSchedule: {
+            every: string;
+            at: string;
+            /** Format: int64 */
+            keep: number;
+            maxAge: string;
+            /** @description When the next backup is due, as ISO 8601. In the past: it is about to begin. */
+            next: string;
         };
         BalanceRegionRequest: {
             /** @description "look"; "begin": do not wait until the region was at rest for a while; "pause"; "resume"; "abort": pause, and take back the copies that run. */
@@ -1847,6 +2615,32 @@ export interface components {
              */
             revision: string;
         };
+        ClearResidencyRequest: {
+            operation?: string;
+            /**
+             * Format: key
+             * @description Any key of the range that loses its own rule. Absent: the keyspace loses its rule.
+             */
+            key?: string;
+            /** @description Only checks, and answers what would change. */
+            validateOnly?: boolean;
+            /**
+             * Format: uint64
+             * @description With `key`: refuse unless the range has this generation.
+             */
+            expectedGeneration?: string;
+        };
+        ClearResidencyResponse: {
+            /**
+             * Format: int64
+             * @description Number of ranges that changed. 0: they had no such rule.
+             */
+            changed: number;
+            /** @description The first 1,000 of them. */
+            ranges: components["schemas"]["Range"][];
+            /** Format: uint64 */
+            revision: string;
+        };
         ClientCost: {
             region: string;
             /**
@@ -1856,6 +2650,85 @@ export interface components {
             demand: number;
             /** Format: double */
             floorMs: number;
+        };
+        /** @description Something that happened. As JSON, this is also the body of a webhook request. */
+        ClusterEvent: {
+            /** @description Opaque, and the same on every server. */
+            id: string;
+            /** @description "region.lost", "region.failed_over", "region.returned", "region.removed", "takeover.braked", "takeover.ended", "owner.changed", "leader.changed", "node.dead", "node.stopped", "node.returned", "operation.ended", "operation.failed", "rollout.halted" or "events.lost". Later versions may add types. */
+            type: string;
+            /** @description When it happened, in RFC 3339. For several changes, the time of the last one. */
+            timestamp: string;
+            /** @description One line for people. Programs read `data`. */
+            summary: string;
+            data?: components["schemas"]["ClusterEventData"];
+        };
+        /** @description The facts of an event. Fields that do not apply to its type are empty. */
+        ClusterEventData: {
+            /** @description The region that it is about. */
+            region: string;
+            /** @description The operation that caused it. */
+            operation: string;
+            /** @description Of that operation: "transfer", "takeover", "evacuate", "return", or the kind of a job. */
+            kind: string;
+            /** @description Of that operation, such as "done", "failed" or "aborted". */
+            phase: string;
+            /** @description What a job works on, for people. */
+            subject: string;
+            /** @description Why an operation ended or waits, for people. */
+            note: string;
+            /** @description The region that owned the ranges. */
+            from: string;
+            /** @description The region that owns them now, or was to get them. */
+            to: string;
+            /**
+             * Format: int64
+             * @description How many ranges, shards or nodes it stands for. The lists below have only the first of them.
+             */
+            count: number;
+            /** @description There were more than `count`: the audit log does not describe every shard of a large change. */
+            more: boolean;
+            /**
+             * Format: int64
+             * @description Ranges that a takeover or an evacuation has not moved.
+             */
+            left: number;
+            ranges: components["schemas"]["EventRange"][];
+            shards: components["schemas"]["EventShard"][];
+            nodes: string[];
+        };
+        ClusterNode: {
+            node_id: string;
+            host: string;
+            /** @description "HEALTHY", "UNHEALTHY", "PENDING", "DRAINING", "DECOMMISSIONING" or "DECOMMISSIONED"; "UNKNOWN" in a silent region. */
+            status: string;
+            /**
+             * Format: int64
+             * @description The replicas that it holds, also as a standby.
+             */
+            shards: number;
+            /** Format: int64 */
+            shards_led: number;
+            /** Format: int64 */
+            port: number;
+            region: string;
+            zone: string;
+        };
+        ClusterShard: {
+            shard_id: string;
+            /** @description Empty while it has none. */
+            leader: string;
+            /** @description Those in the region that owns it. */
+            replicas: string[];
+            region: string;
+            keyspace: string;
+            /** Format: key */
+            start: string;
+            /**
+             * Format: key
+             * @description Empty means unbounded.
+             */
+            end: string;
         };
         ConfineRegionRequest: {
             /** @description End it instead. */
@@ -1894,6 +2767,8 @@ export interface components {
             standbys?: string[];
             /** @description Absent: the default pool. Servers of 0.3.0 ignore it: send it only from cluster version 4 on. */
             pool?: string;
+            /** @description The residency rule of the keyspace. Absent: none. Servers of 0.3.0 ignore it too. */
+            residency?: components["schemas"]["AllowedRegions"];
         };
         CreateKeyspaceResponse: {
             ranges: components["schemas"]["Range"][];
@@ -1919,11 +2794,36 @@ export interface components {
              */
             incarnation: string;
         };
+        /** @description Data of a range in one region. */
+        DataCopy: {
+            region: string;
+            /** @description "owner", "standby", "leftover", "log" (writes from before a split, in the log of a neighbour), "quarantine" or "backup". */
+            kind: string;
+            /** @description The first ten of the nodes that have it, or of the backups. */
+            holders: string[];
+            /**
+             * Format: int64
+             * @description Number of all of them.
+             */
+            holderCount: number;
+            /** @description The residency of the range forbids the region. */
+            forbidden: boolean;
+        };
         Decision: {
             /** Format: uint64 */
             wallMs: string;
             what: string;
             why: string;
+        };
+        DecommissionNodeResponse: {
+            /** @description "success", or "validated" with `validate_only`. */
+            status: string;
+            message: string;
+            /**
+             * Format: int64
+             * @description The replicas that it still holds. Stop its process only when it is listed as DECOMMISSIONED.
+             */
+            shards: number;
         };
         DeleteKeyspaceResponse: {
             /** @description The job of this deletion, or of an earlier one. Absent in a dry run, and when the earlier job is forgotten. */
@@ -1952,6 +2852,27 @@ export interface components {
         DemandRegionsInput: {
             /** @description The range moves by itself to the one that is best for its writers. None: it does not move by itself. */
             regions?: string[];
+        };
+        DescribeRangeResponse: {
+            summary?: components["schemas"]["RangeSummary"];
+            shards: components["schemas"]["ShardSummary"][];
+            /** @description Empty on the last page. */
+            nextPageToken: string;
+            /** @description The owner, then the standbys in their order. */
+            copies: components["schemas"]["RangeCopy"][];
+            /** @description At most 20 transfers that the journal still has, the newest first. The audit log has the whole history. */
+            transfers: components["schemas"]["Operation"][];
+        };
+        DescribeRegionResponse: {
+            /** @description By name. Empty if this server has never had the region's map, or is still counting it for the first time. */
+            zones: components["schemas"]["ZoneSummary"][];
+            /**
+             * Format: double
+             * @description Since the region's map was last known to be complete, ms.
+             */
+            ageMs?: number;
+            /** @description Absent if the region has never had a lease. */
+            loss?: components["schemas"]["LossSummary"];
         };
         DrainNodeRequest: {
             decommission?: boolean;
@@ -1982,6 +2903,16 @@ export interface components {
              * @description Entries dropped.
              */
             entries: string;
+        };
+        ElectShardLeaderRequest: {
+            new_leader_node_id?: string;
+            /** @description Only check the request. */
+            validate_only?: boolean;
+        };
+        ElectShardLeaderResponse: {
+            /** @description "success", or "validated" with `validate_only`. */
+            status: string;
+            message: string;
         };
         EndDrillRequest: {
             /** @description "passed", "failed", "void", "stopped" or "abandoned". Only the last may come from another caller than the one who began. */
@@ -2027,6 +2958,39 @@ export interface components {
             phase: string;
             /** @description Of one that stays: why. */
             reason: string;
+        };
+        /** @description A range that has a new owner. */
+        EventRange: {
+            keyspace: string;
+            /** Format: int64 */
+            rangeId: number;
+            /** @description Its first key, as on the command line. */
+            start: string;
+        };
+        /** @description A shard that has a new leader. */
+        EventShard: {
+            shardId: string;
+            /** @description The node that led it. Empty if it had no leader. */
+            from: string;
+            to: string;
+        };
+        ExpectNodeRequest: {
+            node_id?: string;
+            host?: string;
+            /** Format: int64 */
+            port?: number;
+            zone?: string;
+            /** @description Empty: the region that has nodes in this zone, or else the one that is asked. */
+            region?: string;
+            /** @description Only check the request. */
+            validate_only?: boolean;
+        };
+        ExpectNodeResponse: {
+            /** @description "success", or "validated" with `validate_only`. */
+            status: string;
+            message: string;
+            node_id: string;
+            region: string;
         };
         /** @description Expected generation of the range that starts at `start`; a mismatch refuses the call. */
         ExpectedGeneration: {
@@ -2116,6 +3080,14 @@ export interface components {
             /** Format: uint64 */
             silentMs: string;
         };
+        FormerRegion: {
+            region: string;
+            /**
+             * Format: double
+             * @description When it ceased to be owner or standby, ms since 1970.
+             */
+            untilWallMs: number;
+        };
         GetAccessResponse: {
             grants: components["schemas"]["Grant"][];
             /** @description Those of this release first. */
@@ -2164,13 +3136,22 @@ export interface components {
             /** @description Operations that need a second person. Some may be approved already. */
             proposals: components["schemas"]["Proposal"][];
         };
+        GetKeyStripResponse: {
+            /** @description In key order. */
+            segments: components["schemas"]["KeySegment"][];
+        };
         GetOperationResponse: {
             operation?: components["schemas"]["Operation"];
+        };
+        GetOverviewResponse: {
+            overview?: components["schemas"]["Overview"];
         };
         GetPositionsResponse: {
             positions: components["schemas"]["ShardPosition"][];
             /** @description Only if no shards were named: logs that the node may be deleting. Nothing may count on them but a report. */
             withheld: components["schemas"]["ShardPosition"][];
+            /** @description Only if asked for. Absent then: the node cannot tell, and a residency report says so. */
+            holdings?: components["schemas"]["Holdings"];
         };
         GetProcessResponse: {
             id: string;
@@ -2179,6 +3160,22 @@ export interface components {
              * @description Time of its start by its own clock.
              */
             startedWallMs: string;
+        };
+        GetReplicationConfigResponse: {
+            /**
+             * Format: int64
+             * @description That of most ranges. Without ranges, that of a new keyspace.
+             */
+            replication_factor: number;
+            /** @description The first label over which replicas are spread, such as "zone-aware" or "rack-aware". */
+            strategy: string;
+            /** Format: int64 */
+            ranges: number;
+            /**
+             * Format: int64
+             * @description Those of them that have another factor or strategy.
+             */
+            ranges_differing: number;
         };
         GetRttResponse: {
             rtts: components["schemas"]["Rtt"][];
@@ -2215,6 +3212,12 @@ export interface components {
             processes: components["schemas"]["ProcessRelease"][];
             /** @description Side duties of this server that fail and are retried. */
             failingDuties: components["schemas"]["FailingDuty"][];
+            /** @description Absent: automatic takeovers are not paused, as far as this server knows. */
+            takeoverPause?: components["schemas"]["TakeoverPause"];
+        };
+        GetTakeoversResponse: {
+            /** @description Absent: takeovers are not paused. */
+            pause?: components["schemas"]["TakeoverPause"];
         };
         GetTaxResponse: {
             rows: components["schemas"]["TaxRow"][];
@@ -2228,6 +3231,38 @@ export interface components {
              */
             possible: number;
             processes: components["schemas"]["ProcessRelease"][];
+        };
+        GlobalTierOverview: {
+            /** @description False: owners, leases and operations are shown as they were `age_ms` ago. */
+            reachable: boolean;
+            /**
+             * Format: double
+             * @description Since the global tier last answered this server, ms.
+             */
+            ageMs: number;
+            /** @description The region of its leader. Absent: none is known. */
+            leader?: string;
+            /**
+             * Format: uint64
+             * @description The revision that this server has applied. It rises with every renewal of a lease, too.
+             */
+            revision: string;
+        };
+        GoodBackup: {
+            /** @description What `meridian backup restore` takes. */
+            backup: string;
+            /** @description It has every write that was acknowledged before this time. ISO 8601. */
+            time: string;
+            /** @description What the second person of a restore compares. */
+            checksum: string;
+            /** Format: uint64 */
+            bytes: string;
+            /**
+             * Format: int64
+             * @description Ranges that it leaves out because of their residency.
+             */
+            confinedRanges: number;
+            operation: string;
         };
         Grant: {
             /** @description In GetAccess, a name with other characters than visible ASCII is a JSON string: group:"Domain\u0020Admins". */
@@ -2250,6 +3285,23 @@ export interface components {
         HandOverShardResponse: {
             shard?: components["schemas"]["ShardRecord"];
         };
+        Holding: {
+            /** @description Empty: the node does not know the keys of some data. */
+            keyspace: string;
+            /** Format: key */
+            start: string;
+            /**
+             * Format: key
+             * @description Empty means unbounded.
+             */
+            end: string;
+            /** @description "replica": the node is given these keys. "leftover": it was. "log": the log of a neighbour has writes to them from before a split. "quarantine": writes that a takeover left behind. */
+            kind: string;
+        };
+        /** @description All keys of which a node stores data, for whatever reason. */
+        Holdings: {
+            items: components["schemas"]["Holding"][];
+        };
         Issuer: {
             url: string;
             /** @description Tokens count only if they are for this client. */
@@ -2271,6 +3323,34 @@ export interface components {
             key: string;
             /** @description Absent: delete the key. */
             value?: string;
+        };
+        KeySegment: {
+            /** Format: key */
+            start: string;
+            /**
+             * Format: key
+             * @description Empty: unbounded.
+             */
+            end: string;
+            /** Format: int64 */
+            ranges: number;
+            /** @description The owner of most of its ranges first. */
+            owners: components["schemas"]["RegionShare"][];
+            /**
+             * Format: double
+             * @description Sum over the ranges that were measured within the last two minutes. Absent: none was.
+             */
+            writesPerS?: number;
+            /**
+             * Format: int64
+             * @description Ranges that are changing their owner.
+             */
+            moving: number;
+        };
+        KeyspaceOverview: {
+            keyspace: string;
+            /** Format: int64 */
+            ranges: number;
         };
         /** @description Times are in RFC 3339. */
         LastDrill: {
@@ -2307,6 +3387,23 @@ export interface components {
             /** @description The best first. None: all zones are equal. */
             zones?: string[];
         };
+        ListBackupPlacesResponse: {
+            places: components["schemas"]["BackupPlace"][];
+            /** @description For `pageToken`. Empty on the last page. */
+            nextPageToken: string;
+        };
+        ListEventsResponse: {
+            events: components["schemas"]["ClusterEvent"][];
+            /** @description Empty on the last page. */
+            nextPageToken: string;
+            /** @description A stream that begins after this id continues the first page without a gap. */
+            lastEventId: string;
+            /**
+             * Format: int64
+             * @description Time since this server last heard from the global tier. Events of that time may be missing.
+             */
+            ageMs: number;
+        };
         ListMembersResponse: {
             members: components["schemas"]["Member"][];
             /** @description For `pageToken`. Empty on the last page. */
@@ -2316,6 +3413,18 @@ export interface components {
             moves: components["schemas"]["ReplicaMove"][];
             /** @description For `pageToken`. Empty on the last page. */
             nextPageToken: string;
+        };
+        ListNodesResponse: {
+            nodes: components["schemas"]["ClusterNode"][];
+            /** @description Empty on the last page. */
+            next_page_token: string;
+            /**
+             * Format: int64
+             * @description Nodes on all pages.
+             */
+            total_size: number;
+            /** @description Regions of which this server has not heard lately. Their nodes are as it knew them last, or missing. */
+            silent_regions: string[];
         };
         ListOperationsResponse: {
             operations: components["schemas"]["Operation"][];
@@ -2341,6 +3450,24 @@ export interface components {
         };
         ListRegionsResponse: {
             regions: components["schemas"]["RegionHealth"][];
+            /** @description For `pageToken`. Empty on the last page. */
+            nextPageToken: string;
+        };
+        ListShardsResponse: {
+            shards: components["schemas"]["ClusterShard"][];
+            /** @description Empty on the last page. */
+            next_page_token: string;
+            /** @description Regions of which this server has not heard lately. Their shards are as it knew them last, or missing. */
+            silent_regions: string[];
+            /**
+             * Format: int64
+             * @description Open ranges among those of this page whose shards are not known here, as during a change of owner.
+             */
+            ranges_unknown: number;
+        };
+        ListWebhooksResponse: {
+            /** @description At most 16, by name. */
+            webhooks: components["schemas"]["Webhook"][];
             /** @description For `pageToken`. Empty on the last page. */
             nextPageToken: string;
         };
@@ -2395,6 +3522,26 @@ export interface components {
             /** @description As in ListRangesResponse. */
             lost?: components["schemas"]["LostRanges"];
         };
+        LossGroup: {
+            /** @description Absent: no region would take them. */
+            target?: string;
+            /** @description They are not taken over before an operator fails the region over. */
+            byHand: boolean;
+            /** Format: int64 */
+            ranges: number;
+            /** @description Why this region, or why none, for the first of them. */
+            why: string;
+            /**
+             * Format: double
+             * @description The longest of their least times without writes, ms. Absent: not known for one of them.
+             */
+            unavailableMs?: number;
+            /**
+             * Format: uint64
+             * @description Entries that would be lost. Absent: not known for one of them.
+             */
+            lagEntries?: string;
+        };
         /** @description How far a node is with the list of the writes that takeovers left behind in one log. */
         LossReport: {
             /** @description The keys of the shard. No keyspace: the node does not know them. */
@@ -2407,6 +3554,28 @@ export interface components {
             compared: boolean;
             /** @description The quarantine may have writes that clients sent again and that were applied after the takeover. */
             unchecked: boolean;
+        };
+        /** @description The answer of PredictRegionLoss, summed over the ranges. */
+        LossSummary: {
+            /**
+             * Format: double
+             * @description Until the region's authority is taken, ms.
+             */
+            waitMs: number;
+            /** @description Why no range would be taken over. Empty when nothing prevents it. */
+            brake: string;
+            heirs: components["schemas"]["RegionHeir"][];
+            /** @description The ranges that the region owns, by what would happen to them. The largest group first. */
+            groups: components["schemas"]["LossGroup"][];
+            /**
+             * Format: int64
+             * @description Voters of the global tier that would be left, and how many it needs. Those of regions that do not renew their lease do not count.
+             */
+            votersLeft: number;
+            /** Format: int64 */
+            votersNeeded: number;
+            /** @description The leader of the global tier is in the region. */
+            leadsGlobal: boolean;
         };
         /** @description Open ranges that nobody serves, because their shards were lost with the store of their owner. */
         LostRanges: {
@@ -2488,6 +3657,24 @@ export interface components {
         MoveReplicaResponse: {
             move?: components["schemas"]["ReplicaMove"];
         };
+        MoveShardRequest: {
+            target_node_id?: string;
+            /** @description The node that loses its replica. Empty: the one that leaves the replicas spread best. */
+            source_node_id?: string;
+            operation?: string;
+            /** @description Only tell which replica would move. */
+            validate_only?: boolean;
+        };
+        MoveShardResponse: {
+            /** @description "success", or "validated" with `validate_only`. */
+            status: string;
+            message: string;
+            /** @description Empty if nothing moves. */
+            source_node_id: string;
+            /** @description Under this id the move is listed among the moves of its region. Empty if nothing moves. */
+            operation: string;
+            region: string;
+        };
         NodeStatus: {
             nodeId: string;
             zone: string;
@@ -2561,6 +3748,66 @@ export interface components {
             requester: string;
             /** @description Of a job: what it does, on one line. Its last phase is "done", "failed" or "aborted". */
             subject?: string;
+        };
+        Overview: {
+            /** @description The server that answers, and its region. */
+            server: string;
+            region: string;
+            /**
+             * Format: double
+             * @description When it made this overview, in ms since 1970. All ages count from then.
+             */
+            wallMs: number;
+            global?: components["schemas"]["GlobalTierOverview"];
+            regions: components["schemas"]["RegionOverview"][];
+            /** @description One for each pair of regions, as far as this server knows them. */
+            roundTrips: components["schemas"]["RoundTrip"][];
+            /** @description What is wrong, the worst first. Empty: this server sees nothing wrong. */
+            problems: components["schemas"]["Problem"][];
+            /** @description Ranges that are changing their owner, or did so within the last 10 minutes. The newest first. */
+            flows: components["schemas"]["RangeFlow"][];
+            /** @description At most 20 of the operations that run, the newest first. */
+            operations: components["schemas"]["Operation"][];
+            /** Format: int64 */
+            operationsRunning: number;
+            /** @description At most 200, by name. */
+            keyspaces: components["schemas"]["KeyspaceOverview"][];
+            /** Format: int64 */
+            keyspaceCount: number;
+            /** Format: int64 */
+            ranges: number;
+            /** @description Absent: automatic takeovers are not paused. */
+            pause?: components["schemas"]["PauseOverview"];
+            drillsAllowed: boolean;
+        };
+        PauseOverview: {
+            reason: string;
+            requester: string;
+            /**
+             * Format: double
+             * @description When it ends by itself, in ms since 1970.
+             */
+            untilWallMs: number;
+        };
+        PauseTakeoversRequest: {
+            /** @description Required. Shown wherever the pause is shown. */
+            reason?: string;
+            /**
+             * Format: int64
+             * @description The length of the pause, from one second to 24 hours. Give this or `until`.
+             */
+            forMs?: number;
+            /** @description The end of the pause, in RFC 3339 with a time zone. */
+            until?: string;
+            /** @description While the pause of this id lasts, the same id does not move its end. */
+            operation?: string;
+            /** @description Check and change nothing. */
+            validateOnly?: boolean;
+        };
+        PauseTakeoversResponse: {
+            pause?: components["schemas"]["TakeoverPause"];
+            /** @description The pause that this one replaces. */
+            replaced?: components["schemas"]["TakeoverPause"];
         };
         /** @description When a saving is worth a move. */
         PlacementSettings: {
@@ -2727,6 +3974,28 @@ export interface components {
             maxLagMs?: number;
             /** @description Its keys are integers, as 19 digits with leading zeros. */
             integerKeys?: boolean;
+            /** @description Absent: every region may hold its data. */
+            residency?: components["schemas"]["Residency"];
+        };
+        /** @description What one region has of a range. */
+        RangeCopy: {
+            region: string;
+            /** @description "owner" or "standby". */
+            role: string;
+            /** @description The region's map has the range under its present generation. */
+            current: boolean;
+            /**
+             * Format: uint64
+             * @description Entries that a standby lacks, and how far it is behind, ms. Absent: not known.
+             */
+            lagEntries?: string;
+            /** Format: double */
+            lagMs?: number;
+            /**
+             * Format: double
+             * @description Since the region's map was last known to be complete, ms. Absent: this server has never had it.
+             */
+            ageMs?: number;
         };
         RangeDemand: {
             range?: components["schemas"]["Range"];
@@ -2744,6 +4013,28 @@ export interface components {
             proposed: string;
             /** @description Why it stays or moves, with the figures. */
             why: string;
+        };
+        /** @description Ranges that go from one region to another for the same kind of reason. */
+        RangeFlow: {
+            source: string;
+            target: string;
+            /** @description "takeover" or "transfer". */
+            kind: string;
+            /**
+             * Format: int64
+             * @description Those that have arrived.
+             */
+            ranges: number;
+            /**
+             * Format: int64
+             * @description Those that are on their way.
+             */
+            moving: number;
+            /**
+             * Format: double
+             * @description Of the last change, in ms since 1970.
+             */
+            wallMs: number;
         };
         RangeLoss: {
             range?: components["schemas"]["Range"];
@@ -2775,6 +4066,31 @@ export interface components {
             /** @description The owner's commits wait for the target, so it has every acknowledged write. */
             synchronous?: boolean;
         };
+        RangeResidency: {
+            range?: components["schemas"]["Range"];
+            /** @description "unconfined": it has no rule. "violated": a forbidden region has data of it. "unknown": none was found, but a place in a forbidden region could not be asked. "met": all such places were asked. */
+            state: string;
+            copies: components["schemas"]["DataCopy"][];
+            /** @description Regions that were its owner or standby, and are neither now. */
+            formerRegions: components["schemas"]["FormerRegion"][];
+        };
+        RangeSummary: {
+            range?: components["schemas"]["Range"];
+            /**
+             * Format: int64
+             * @description Absent: the range is vacant, or its owner's map of this generation is not known here.
+             */
+            shards?: number;
+            /** Format: int64 */
+            shardsLeaderless?: number;
+            /**
+             * Format: double
+             * @description Absent: not measured within the last two minutes.
+             */
+            writesPerS?: number;
+            /** @description Its shards were lost with the store of its owner. */
+            lost: boolean;
+        };
         ReadAuditResponse: {
             /** @description The server that answers, such as us-east-s1. */
             server: string;
@@ -2800,10 +4116,46 @@ export interface components {
         ReadmitRegionResponse: {
             wasRemoved: boolean;
         };
+        RebalanceShardsRequest: {
+            /** @description Only tell what would move. */
+            validate_only?: boolean;
+        };
+        RebalanceShardsResponse: {
+            /** @description "initiated"; "balanced" if nothing has to move; "waiting" if something holds it back; "validated" with `validate_only`. */
+            status: string;
+            /**
+             * Format: int64
+             * @description Replicas and leaderships that are moving, or are yet to move.
+             */
+            rebalanced_shards: number;
+            message: string;
+            region: string;
+        };
         /** @description One record of a tier exactly as its store holds it: the key, and the bytes, or their absence after a deletion. Everybody decodes records with the same codec, so what a router holds and what etcd holds can be compared by digest. */
         Record: {
             key: string;
             value?: string;
+        };
+        RegionCounts: {
+            /** Format: int64 */
+            nodesUp: number;
+            /**
+             * Format: int64
+             * @description All that are not decommissioned.
+             */
+            nodes: number;
+            /**
+             * Format: int64
+             * @description Of the ranges that it owns.
+             */
+            shards: number;
+            /** Format: int64 */
+            shardsLeaderless: number;
+            /**
+             * Format: double
+             * @description Since these counts were last known to be complete, ms.
+             */
+            ageMs: number;
         };
         RegionHealth: {
             region: string;
@@ -2893,6 +4245,61 @@ export interface components {
              */
             leaseMs: number;
         };
+        RegionOverview: {
+            region: string;
+            displayName: string;
+            /**
+             * Format: double
+             * @description Degrees: from the topology, or else of a known cloud region or city of this name. Absent: neither.
+             */
+            latitude?: number;
+            /** Format: double */
+            longitude?: number;
+            /** @description "healthy"; "impaired": it has a problem; "late": it does not renew its lease; "lost": its authority was taken; "unknown": this server cannot tell, because the global tier does not answer it. */
+            state: string;
+            drained: boolean;
+            /**
+             * Format: double
+             * @description How long its lease still lasts, ms. Absent: not known.
+             */
+            leaseMarginMs?: number;
+            /**
+             * Format: double
+             * @description The whole length of its lease, ms.
+             */
+            leaseMs: number;
+            /**
+             * Format: double
+             * @description Since its last renewal was seen, ms.
+             */
+            silentMs: number;
+            /** Format: int64 */
+            rangesOwned: number;
+            /**
+             * Format: int64
+             * @description Ranges of which it is a standby.
+             */
+            rangesFollowed: number;
+            /** @description Absent: this server has never had the region's map, or is still counting it for the first time. */
+            counts?: components["schemas"]["RegionCounts"];
+            /** @description What works there, in words. */
+            works: string[];
+            /** @description Absent if it has had none. */
+            lastDrill?: components["schemas"]["LastDrill"];
+        };
+        RegionShare: {
+            region: string;
+            /** Format: int64 */
+            ranges: number;
+        };
+        RemoveBackupPlaceResponse: {
+            /** @description False: there was no such place. */
+            removed: boolean;
+        };
+        RemoveBackupScheduleResponse: {
+            /** @description False: the place had no schedule. */
+            removed: boolean;
+        };
         RemoveRegionRequest: {
             /** @description A new one for each call. */
             operation?: string;
@@ -2901,6 +4308,10 @@ export interface components {
         RemoveRegionResponse: {
             /** @description What was left to do before this call, in order, in words. The call did the first step, unless it was a dry run. */
             steps: string[];
+        };
+        RemoveWebhookResponse: {
+            /** @description False if there was no such webhook. */
+            removed: boolean;
         };
         RenewDrillRequest: Record<string, never>;
         RenewDrillResponse: {
@@ -2923,6 +4334,13 @@ export interface components {
             /** Format: uint64 */
             startedWallMs: string;
         };
+        ReplicaSummary: {
+            nodeId: string;
+            region: string;
+            zone: string;
+            /** @description "up", "down" or "unknown". */
+            status: string;
+        };
         ReplicaSync: {
             nodeId: string;
             /** @description "in-sync", "catching-up" or "offline". */
@@ -2942,6 +4360,46 @@ export interface components {
              * @description Until it is in sync, at its speed so far. Absent: not known, or its lag does not fall.
              */
             remainingMs?: number;
+        };
+        ReportResidencyResponse: {
+            /** @description In order of keyspace and start. */
+            ranges: components["schemas"]["RangeResidency"][];
+            /** @description What could not be asked. Copies there are missing in `ranges`. */
+            unasked: components["schemas"]["UnaskedPlace"][];
+            /** @description What no rule confines, and what the report cannot see. */
+            notConfined: string[];
+            /** @description Empty: this is the last page. */
+            nextPageToken: string;
+        };
+        /** @description The only regions that may hold the data of a range. */
+        Residency: {
+            /** @description Those that both rules allow. */
+            allowed: string[];
+            /** @description The rule of this range. None: it has no rule of its own. */
+            ofRange: string[];
+            /** @description The rule of its keyspace. None: the keyspace has no rule. */
+            ofKeyspace: string[];
+        };
+        RestartRegionRequest: {
+            /** @description Id of the job. A repeated request gets the job of the first one. */
+            operation?: string;
+            /** @description Only processes that started before this time, such as 2026-12-23T12:00:00Z. Empty, or in the future: now. */
+            before?: string;
+            validateOnly?: boolean;
+            reason?: string;
+            /** @description Who asks. It counts only in a cluster without TLS. */
+            requester?: string;
+        };
+        RestartRegionResponse: {
+            /** @description Absent with `validate_only`. */
+            operation?: components["schemas"]["Operation"];
+            /** @description The processes that are due, in order. This and the following lists are empty for a repeated request. */
+            processes: string[];
+            /** @description The processes that started later than `before`. */
+            kept: string[];
+            warnings: string[];
+            /** @description What the region lacks before the first process may stop. */
+            lacks: string[];
         };
         RestoreAccessRequest: {
             /** @description The record `/access` of the backup. */
@@ -2966,6 +4424,14 @@ export interface components {
             /** @description Of an open range: where its shards start, except the first. */
             shardBounds?: string[];
         };
+        ResumeTakeoversRequest: {
+            /** @description Check and change nothing. */
+            validateOnly?: boolean;
+        };
+        ResumeTakeoversResponse: {
+            /** @description Absent: takeovers were not paused. */
+            ended?: components["schemas"]["TakeoverPause"];
+        };
         RevokeRolesRequest: {
             subject?: string;
             /** @description Empty: all. */
@@ -2975,6 +4441,39 @@ export interface components {
             /** @description With the roles that are left. */
             grant?: components["schemas"]["Grant"];
             isOpen: boolean;
+        };
+        RotateWebhookSecretRequest: {
+            /** @description "whsec_" and 24 to 64 bytes in Base64. Empty: the server makes one. */
+            secret?: string;
+            /**
+             * Format: int64
+             * @description For how long requests are also signed with the old secret: at most 7 days. Absent: 24 hours.
+             */
+            overlapMs?: number;
+            /** @description Only checks the request. */
+            validateOnly?: boolean;
+            /** @description A request that is repeated with the same id has no second effect. */
+            operation?: string;
+        };
+        RotateWebhookSecretResponse: {
+            webhook?: components["schemas"]["Webhook"];
+            /** @description Only if the server has made it for this request. It cannot be read later. */
+            secret: string;
+        };
+        RoundTrip: {
+            /** @description The region that measured it. */
+            source: string;
+            target: string;
+            /**
+             * Format: double
+             * @description The median, ms.
+             */
+            rttMs: number;
+            /**
+             * Format: double
+             * @description Since the newest sample, ms.
+             */
+            ageMs: number;
         };
         /** @description One ordered pair of regions as its source measured it. */
         Rtt: {
@@ -3006,6 +4505,54 @@ export interface components {
              * @description Milliseconds since the newest sample.
              */
             ageMs: string;
+        };
+        SearchAuditResponse: {
+            records: components["schemas"]["AuditSummary"][];
+            /** @description Empty on the last page. */
+            nextPageToken: string;
+            /** @description Why records may be missing, in words. */
+            gaps: string[];
+        };
+        SearchRangesResponse: {
+            ranges: components["schemas"]["RangeSummary"][];
+            /** @description Empty on the last page. */
+            nextPageToken: string;
+            /**
+             * Format: int64
+             * @description Ranges of this keyspace and owner, on all pages and before `key`.
+             */
+            totalSize: number;
+        };
+        SetBackupPlaceRequest: {
+            /** @description s3://BUCKET/PREFIX, at most 200 characters. */
+            url?: string;
+            /** @description The region whose servers make the backups. The bucket must be in the same jurisdiction. */
+            region?: string;
+            /** @description Encrypt with the key file of the place on the servers. */
+            encrypted?: boolean;
+            /** @description Leave out ranges whose residency does not allow `region`. Otherwise such a range makes each backup fail. */
+            leaveOutConfined?: boolean;
+            validateOnly?: boolean;
+        };
+        SetBackupPlaceResponse: {
+            place?: components["schemas"]["BackupPlace"];
+        };
+        SetBackupScheduleRequest: {
+            /** @description From 10m to 720h, such as 24h. */
+            every?: string;
+            /** @description A time of day in UTC at which a period begins, such as 03:00. Empty: 00:00. */
+            at?: string;
+            /**
+             * Format: int64
+             * @description How many scheduled backups stay: 1 to 1000.
+             */
+            keep?: number;
+            /** @description The place is overdue when its last good backup is older. More than `every`, at most 2160h. Empty: twice `every`. */
+            maxAge?: string;
+            validateOnly?: boolean;
+        };
+        SetBackupScheduleResponse: {
+            place?: components["schemas"]["BackupPlace"];
         };
         SetIssuerRequest: {
             /** @description Empty: nobody can log in from now on. */
@@ -3055,6 +4602,34 @@ export interface components {
             /** Format: uint64 */
             revision: string;
         };
+        SetResidencyRequest: {
+            operation?: string;
+            /**
+             * Format: key
+             * @description Any key of the range that gets the rule. Absent: the rule is that of the keyspace.
+             */
+            key?: string;
+            /** @description The only regions that may hold the data: 1 to 64. */
+            regions?: string[];
+            /** @description Only checks, and answers what would change. */
+            validateOnly?: boolean;
+            /**
+             * Format: uint64
+             * @description With `key`: refuse unless the range has this generation, and so the bounds that the caller has seen.
+             */
+            expectedGeneration?: string;
+        };
+        SetResidencyResponse: {
+            /**
+             * Format: int64
+             * @description Number of ranges that changed. 0: they had this rule already.
+             */
+            changed: number;
+            /** @description The first 1,000 of them. */
+            ranges: components["schemas"]["Range"][];
+            /** Format: uint64 */
+            revision: string;
+        };
         SetRoleRequest: {
             /** @description Empty: delete the role. */
             permissions?: string[];
@@ -3064,6 +4639,28 @@ export interface components {
             needed?: boolean;
         };
         SetSecondPersonResponse: Record<string, never>;
+        SetWebhookRequest: {
+            /** @description At most 2048 characters. It needs https, unless it is a loopback address or `allow_http` is set. */
+            url?: string;
+            /** @description As for the list of events. */
+            types?: string[];
+            /** @description For a new webhook: "whsec_" and 24 to 64 bytes in Base64. Empty: the server makes one. */
+            secret?: string;
+            /** @description Accepts an address without TLS. */
+            allowHttp?: boolean;
+            /** @description Gives up the pending events. */
+            skipPending?: boolean;
+            /** @description Only checks the request. */
+            validateOnly?: boolean;
+            /** @description A request that is repeated with the same id has no second effect. */
+            operation?: string;
+        };
+        SetWebhookResponse: {
+            webhook?: components["schemas"]["Webhook"];
+            created: boolean;
+            /** @description Only if the server has made it for this request. It cannot be read later. */
+            secret: string;
+        };
         Settings: {
             /** Format: int64 */
             regionLeaseMs: number;
@@ -3149,6 +4746,20 @@ export interface components {
             /** @description The shard that this one was cut out of; empty if it was not. A replica without data begins with what its node has of that one. */
             origin: string;
         };
+        ShardSummary: {
+            shardId: string;
+            /** Format: key */
+            start: string;
+            /** Format: key */
+            end: string;
+            token?: components["schemas"]["Token"];
+            /** @description Absent: it has no leader. */
+            leader?: string;
+            /** @description In the owner region, then in each standby region. */
+            replicas: components["schemas"]["ReplicaSummary"][];
+            /** @description It holds the key of the request. */
+            hasKey: boolean;
+        };
         SpareRegions: {
             /** @description The first choice first. None: lost standbys stay. */
             regions?: string[];
@@ -3187,6 +4798,24 @@ export interface components {
             /** @description Names of labels of nodes, the most important first. */
             labels?: string[];
         };
+        StartBackupRequest: {
+            /** @description Id of the job. A repeated request gets the job of the first one. */
+            operation?: string;
+            /** @description Regions that are gone. If a range then has no data, the backup is stored and the job fails. */
+            without?: string[];
+            /** @description Also lists the bucket from a server of the place's region, with its credentials. */
+            validateOnly?: boolean;
+            reason?: string;
+            /** @description Who asks. It counts only in a cluster without TLS. */
+            requester?: string;
+        };
+        StartBackupResponse: {
+            /** @description Absent with `validate_only`. */
+            operation?: components["schemas"]["Operation"];
+            url: string;
+            /** @description Keyspaces with ranges that are left out because of their residency. */
+            confinedKeyspaces: string[];
+        };
         StartFaultRequest: {
             /** @description Chosen by the caller, and never used again: 1 to 63 lower-case letters, digits and hyphens. */
             fault?: string;
@@ -3224,6 +4853,17 @@ export interface components {
              */
             lagMs?: number;
         };
+        /** @description The first message has no event, nor has the one that follows 15 s of silence. */
+        StreamEventsResponse: {
+            /** @description Where to resume. */
+            id: string;
+            event?: components["schemas"]["ClusterEvent"];
+            /**
+             * Format: int64
+             * @description Time since this server last heard from the global tier. Events of that time come later.
+             */
+            ageMs: number;
+        };
         StreamPosition: {
             stream: string;
             position?: components["schemas"]["Position"];
@@ -3232,6 +4872,20 @@ export interface components {
              * @description Milliseconds since the stream last proved that it was complete. Absent: it never did, or the sender is older.
              */
             ageMs?: string;
+        };
+        /** @description While it exists, no range of a lost region is taken over automatically. Times are in RFC 3339. */
+        TakeoverPause: {
+            reason: string;
+            /** @description Who set it. Empty in a cluster without identities. */
+            by: string;
+            /** @description Both are empty if this server cannot read the record. */
+            since: string;
+            until: string;
+            /**
+             * Format: int64
+             * @description By the clock of the server that answers. 0: the end is due, and waits for a commit of the global tier.
+             */
+            remainingMs: number;
         };
         /** @description Control operations of one kind, seen by one region server. */
         TaxRow: {
@@ -3258,6 +4912,22 @@ export interface components {
             ratioP50: number;
             /** @description What the floor of the newest operation was made of, or why there is none. */
             floorReason: string;
+        };
+        TestWebhookRequest: Record<string, never>;
+        TestWebhookResponse: {
+            /** @description The receiver answered with a status from 200 to 299. */
+            delivered: boolean;
+            /**
+             * Format: int64
+             * @description Of its answer. 0: there was none.
+             */
+            status: number;
+            /** @description Why it was not delivered. */
+            error: string;
+            /** Format: int64 */
+            tookMs: number;
+            /** @description The server that called the receiver. */
+            server: string;
         };
         TierStatus: {
             /** @description Names of etcd members: the leader, and the one that was asked. Empty when the tier gave no answer. */
@@ -3298,6 +4968,15 @@ export interface components {
             /** @description Only in the HTTP API, with `validateOnly`, and then in place of `operation`. */
             plan?: components["schemas"]["PlannedTransfer"];
         };
+        UnaskedPlace: {
+            /** @description Empty for the global tier: the rules may be old. */
+            region: string;
+            /** @description A node or a backup place. Empty: the whole region. */
+            name: string;
+            reason: string;
+            /** @description Of a node; empty for the default pool. It can have data only of ranges in that pool. */
+            pool?: string;
+        };
         UndrainNodeRequest: Record<string, never>;
         UndrainNodeResponse: Record<string, never>;
         UndrainRegionRequest: Record<string, never>;
@@ -3321,6 +5000,87 @@ export interface components {
             tier: string;
             key: string;
             reason: string;
+        };
+        UpdateReplicationConfigRequest: {
+            /**
+             * Format: int64
+             * @description 1 to 7.
+             */
+            replication_factor?: number;
+            /** @description "zone-aware", or "LABEL-aware" for a label of nodes. Empty: as before. */
+            strategy?: string;
+            /** @description Empty: all keyspaces, except those of a pool. */
+            keyspace?: string;
+            /** @description Only tell how many ranges would change. */
+            validate_only?: boolean;
+        };
+        UpdateReplicationConfigResponse: {
+            /** @description "success", or "validated" with `validate_only`. */
+            status: string;
+            message: string;
+            /** Format: int64 */
+            ranges_changed: number;
+            /** @description Such as a region with fewer nodes than replicas are wanted. */
+            warnings: string[];
+        };
+        WatchOverviewResponse: {
+            overview?: components["schemas"]["Overview"];
+        };
+        /** @description A webhook, and the state of its deliveries. */
+        Webhook: {
+            name: string;
+            /** @description A query is shown as "?...", because it may hold a key. */
+            url: string;
+            /** @description Empty: all types. */
+            types: string[];
+            /** @description "idle", "delivering" or "failing". */
+            state: string;
+            /**
+             * Format: int64
+             * @description Events that the receiver has not accepted yet.
+             */
+            pending: number;
+            /**
+             * Format: uint64
+             * @description For how long the oldest of them has waited.
+             */
+            lateMs: string;
+            /**
+             * Format: uint64
+             * @description When the receiver last accepted an event. 0: never.
+             */
+            deliveredWallMs: string;
+            /**
+             * Format: uint64
+             * @description Since when all attempts have failed. 0: the last one succeeded.
+             */
+            failingSinceWallMs: string;
+            /** @description Why they fail. */
+            error: string;
+            /**
+             * Format: uint64
+             * @description Until when requests are also signed with the previous secret. 0: they are not.
+             */
+            oldSecretUntilWallMs: string;
+        };
+        /** @description Sums over the nodes of a zone that are not decommissioned. */
+        ZoneSummary: {
+            zone: string;
+            /** Format: int64 */
+            nodes: number;
+            /** Format: int64 */
+            nodesUp: number;
+            /** Format: int64 */
+            shardsLed: number;
+            /** Format: int64 */
+            shardsHeld: number;
+            /**
+             * Format: int64
+             * @description Of the node that has the most.
+             */
+            shardsLedMax: number;
+            /** Format: int64 */
+            shardsHeldMax: number;
         };
     };
     responses: {
@@ -3373,6 +5133,328 @@ export interface components {
 }
 export type $defs = Record<string, never>;
 export interface operations {
+    listNodes: {
+        parameters: {
+            query?: {
+                /** @description Each of these three that is given leaves out the nodes that differ. */
+                region?: string;
+                zone?: string;
+                status?: string;
+                /** @description 0: 100. At most 1,000 are sent. */
+                page_size?: number;
+                page_token?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListNodesResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    expectNode: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["ExpectNodeRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ExpectNodeResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    decommissionNode: {
+        parameters: {
+            query?: {
+                /** @description Only tell what would move. Whether enough other nodes are left is checked by the call itself. */
+                validate_only?: boolean;
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                node_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DecommissionNodeResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    getReplicationConfig: {
+        parameters: {
+            query?: {
+                /** @description Empty: all keyspaces, except those of a pool. */
+                keyspace?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GetReplicationConfigResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    updateReplicationConfig: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["UpdateReplicationConfigRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["UpdateReplicationConfigResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    listShards: {
+        parameters: {
+            query?: {
+                /** @description Each of these three that is given leaves out shards: of other keyspaces, of other owners, without a replica on the node. */
+                keyspace?: string;
+                region?: string;
+                node_id?: string;
+                /** @description 0: 100. At most 1,000 are sent. */
+                page_size?: number;
+                page_token?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListShardsResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    rebalanceShards: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RebalanceShardsRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RebalanceShardsResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    electShardLeader: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                shard_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["ElectShardLeaderRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ElectShardLeaderResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    moveShard: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
+                "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                shard_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["MoveShardRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MoveShardResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
     getAccess: {
         parameters: {
             query?: never;
@@ -3630,6 +5712,234 @@ export interface operations {
             "5XX": components["responses"]["Failed"];
         };
     };
+    listBackupPlaces: {
+        parameters: {
+            query?: {
+                /** @description At most so many items. Without it or with 0: 500. More than 1000 counts as 1000. */
+                pageSize?: components["parameters"]["pageSize"];
+                /** @description The `nextPageToken` of the page before. */
+                pageToken?: components["parameters"]["pageToken"];
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListBackupPlacesResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    setBackupPlace: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                /** @description 1 to 32 lower-case letters, digits and "-". It begins with a letter. */
+                place: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["SetBackupPlaceRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SetBackupPlaceResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    removeBackupPlace: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                place: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RemoveBackupPlaceResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    setBackupSchedule: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                place: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["SetBackupScheduleRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SetBackupScheduleResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    removeBackupSchedule: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                place: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RemoveBackupScheduleResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    startBackup: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
+                "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                place: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["StartBackupRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StartBackupResponse"];
+                };
+            };
+            /** @description Begun. It goes on by itself. */
+            202: {
+                headers: {
+                    /** @description The operation, to poll, wait for or abort. */
+                    Location?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StartBackupResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
     getConsumers: {
         parameters: {
             query?: {
@@ -3868,6 +6178,71 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["GetEvacuationResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    listEvents: {
+        parameters: {
+            query?: {
+                /** @description Only these types. "region.*" stands for all that begin so. Empty: all. "events.lost" is always included. */
+                types?: string[];
+                /** @description At most 1000. 0: 100. */
+                pageSize?: number;
+                pageToken?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListEventsResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    streamEvents: {
+        parameters: {
+            query?: {
+                /** @description As for the list. */
+                types?: string[];
+                /** @description Begins after this id, which any server may have given. Empty: begins now. */
+                lastEventId?: string;
+            };
+            header?: {
+                /** @description The stream goes on behind this event. */
+                "Last-Event-ID"?: components["parameters"]["lastEventId"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Server-sent events. The data of an event without a name is a StreamEventsResponse. The last event is `end`, or `problem` with a Problem. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "text/event-stream": string;
                 };
             };
             "4XX": components["responses"]["Refused"];
@@ -4517,6 +6892,90 @@ export interface operations {
             "5XX": components["responses"]["Failed"];
         };
     };
+    clearResidency: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
+                "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
+                /** @description The ETag that you read. If it is another one now, the answer is 412. */
+                "If-Match"?: components["parameters"]["ifMatch"];
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                keyspace: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["ClearResidencyRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClearResidencyResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    setResidency: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
+                "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
+                /** @description The ETag that you read. If it is another one now, the answer is 412. */
+                "If-Match"?: components["parameters"]["ifMatch"];
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                keyspace: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["SetResidencyRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SetResidencyResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
     explainLeader: {
         parameters: {
             query?: never;
@@ -4754,6 +7213,8 @@ export interface operations {
         parameters: {
             query?: {
                 shardIds?: string[];
+                /** @description Asks for `holdings` instead of positions. */
+                holdings?: boolean;
             };
             header: {
                 /** @description The node with this id answers. */
@@ -5043,6 +7504,58 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["AbortOperationResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    getOverview: {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GetOverviewResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    watchOverview: {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Server-sent events. The data of an event without a name is a WatchOverviewResponse. The last event is `end`, or `problem` with a Problem. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "text/event-stream": string;
                 };
             };
             "4XX": components["responses"]["Refused"];
@@ -5552,6 +8065,57 @@ export interface operations {
             "5XX": components["responses"]["Failed"];
         };
     };
+    restartRegion: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
+                "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                region: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RestartRegionRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RestartRegionResponse"];
+                };
+            };
+            /** @description Begun. It goes on by itself. */
+            202: {
+                headers: {
+                    /** @description The operation, to poll, wait for or abort. */
+                    Location?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RestartRegionResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
     undrainRegion: {
         parameters: {
             query?: never;
@@ -5581,6 +8145,42 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["UndrainRegionResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    reportResidency: {
+        parameters: {
+            query?: {
+                /** @description Empty: all keyspaces. */
+                keyspace?: string;
+                /** @description Only ranges that have a rule. */
+                confinedOnly?: boolean;
+                /** @description Ranges in the answer. 0 or more than 1,000: 1,000. */
+                pageSize?: number;
+                /** @description `next_page_token` of the page before. Empty: the first page. */
+                pageToken?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ReportResidencyResponse"];
                 };
             };
             "4XX": components["responses"]["Refused"];
@@ -5883,6 +8483,107 @@ export interface operations {
             "5XX": components["responses"]["Failed"];
         };
     };
+    getTakeovers: {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GetTakeoversResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    pauseTakeovers: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
+                "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["PauseTakeoversRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PauseTakeoversResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    resumeTakeovers: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["ResumeTakeoversRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ResumeTakeoversResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
     getTax: {
         parameters: {
             query?: never;
@@ -6065,6 +8766,362 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["FinalizeUpgradeResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    searchAudit: {
+        parameters: {
+            query?: {
+                /** @description Only changes by this person or client. */
+                person?: string;
+                /** @description Only those of this operation. */
+                operation?: string;
+                /** @description Only those of this range. 0: all. */
+                rangeId?: number;
+                /** @description Only those that have this text in who, call, operation, changes or reason. Upper and lower case are the same. */
+                text?: string;
+                /** @description Leave out what servers and nodes did by themselves. */
+                peopleOnly?: boolean;
+                /** @description How far back to look, up to 8,784 hours. 0: 24. */
+                hours?: number;
+                /** @description Up to 200. 0: 50. */
+                pageSize?: number;
+                pageToken?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SearchAuditResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    describeRange: {
+        parameters: {
+            query?: {
+                keyspace?: string;
+                /** @description Any key of the range. */
+                key?: string;
+                /** @description Of the shards: up to 500. 0: 50. The first page is the one with the shard of `key`. */
+                pageSize?: number;
+                pageToken?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DescribeRangeResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    searchRanges: {
+        parameters: {
+            query?: {
+                /** @description Empty: all keyspaces. */
+                keyspace?: string;
+                /** @description Begin with the range that holds this key. Needs `keyspace`. */
+                key?: string;
+                /** @description Only ranges of this region. Empty: all. */
+                owner?: string;
+                /** @description Up to 500. 0: 50. */
+                pageSize?: number;
+                pageToken?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SearchRangesResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    describeRegion: {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                region: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DescribeRegionResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    getKeyStrip: {
+        parameters: {
+            query?: {
+                keyspace?: string;
+                /** @description At most so many segments, up to 500. 0: 200. */
+                segments?: number;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GetKeyStripResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    listWebhooks: {
+        parameters: {
+            query?: {
+                /** @description At most so many items. Without it or with 0: 500. More than 1000 counts as 1000. */
+                pageSize?: components["parameters"]["pageSize"];
+                /** @description The `nextPageToken` of the page before. */
+                pageToken?: components["parameters"]["pageToken"];
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListWebhooksResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    setWebhook: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
+                "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                /** @description Lower-case letters, digits and "-", a letter first, at most 32 characters. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["SetWebhookRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SetWebhookResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    removeWebhook: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RemoveWebhookResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    rotateWebhookSecret: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
+                "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RotateWebhookSecretRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RotateWebhookSecretResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    testWebhook: {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["TestWebhookRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TestWebhookResponse"];
                 };
             };
             "4XX": components["responses"]["Refused"];

@@ -33,7 +33,7 @@ export const IMPAIRMENTS = {
   'map-old': ['warning', runbook('feedbehind')],
   'records-unreadable': ['warning', runbook('recordsunreadable')],
   'duty-failing': ['warning', runbook('dutyfailing')],
-  'takeovers-paused': ['warning', 'operating/failover.md#when-no-automatic-failover-happens'],
+  'takeovers-paused': ['warning', runbook('takeoverspaused')],
   'versions-differ': ['notice', runbook('versionsdiffer')],
   'ranges-frozen': ['notice', 'operating/failover.md#planned-switchover'],
   drained: ['notice', 'operating/failover.md#failback'],

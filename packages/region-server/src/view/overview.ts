@@ -1,4 +1,4 @@
-import { drillsOf, lastDrillOf, toWireResult } from '@meridian/global'
+import { drillsOf, lastDrillOf, pauseOf, toWireResult } from '@meridian/global'
 import type { RegionSight } from '@meridian/global'
 import type { Operation, Overview, RegionCounts, RegionOverview, RoundTrip } from '@meridian/protocol'
 import { placeOf } from '@meridian/tax'
@@ -22,6 +22,7 @@ export function overviewOf(server: ViewParts, findings: PageFindings, running: r
   const { globalView, views } = server
   const own = ownRegion(server, findings)
   const reachable = own.globalAgeMs <= TIER_SILENT_MS
+  const pause = pauseOf(globalView)
   const factsOf = factsFrom(server)
   const sights = new Map(server.authority.regions().map((sight) => [sight.region, sight]))
   const records = [...globalView.regions.values()].toSorted((a, b) => (a.region < b.region ? -1 : 1))
@@ -77,7 +78,7 @@ export function overviewOf(server: ViewParts, findings: PageFindings, running: r
     operations: running.slice(0, OPERATIONS_MAX),
     operationsRunning: running.length,
     ...getOrInsert(keyspaceSums, globalView.ranges, keyspacesOf),
-    pause: undefined,
+    pause: pause && { reason: pause.reason, requester: pause.by ?? '', untilWallMs: Date.parse(pause.until) || 0 },
     drillsAllowed: drillsOf(globalView).allowed,
   }
 }

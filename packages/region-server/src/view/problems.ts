@@ -1,4 +1,4 @@
-import { processesOf } from '@meridian/global'
+import { pauseOf, pauseText, processesOf } from '@meridian/global'
 import type { Problem, RegionCounts } from '@meridian/protocol'
 import { counted, formatMs, getOrInsert } from '@meridian/topology'
 import type { NodeRecord, RegionId, RegionRecord } from '@meridian/topology'
@@ -54,9 +54,11 @@ export function ofCluster({ globalView, nodesOf }: ViewParts): Impairment[] {
   const versions = new Set(
     [...globalView.regions.values()].flatMap((record) => versionsIn(record, nodesOf(record.region))),
   )
+  const pause = pauseOf(globalView)
+  const paused = pause === undefined ? [] : [impairment('takeovers-paused', pauseText(pause))]
   return versions.size < 2
-    ? []
-    : [impairment('versions-differ', `versions differ: ${[...versions].toSorted().join(', ')}`)]
+    ? paused
+    : [...paused, impairment('versions-differ', `versions differ: ${[...versions].toSorted().join(', ')}`)]
 }
 
 const nodeVersions = new WeakMap<Iterable<NodeRecord>, readonly string[]>()

@@ -154,6 +154,8 @@ export const SERVER_GAUGES: readonly GaugeRow<ServerFacts>[] = [
     name: 'meridian_takeovers_paused',
     help: '1 while automatic takeovers of regions are paused.',
     read: ({ takeoversPaused }) => (takeoversPaused === true ? 1 : 0),
+  },
+  {
     name: 'meridian_backup_age_seconds',
     help: 'Age of the last good backup of a place with a schedule. Without one: the age of the schedule.',
     labels: ['place'],

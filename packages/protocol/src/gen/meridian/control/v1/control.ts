@@ -8,6 +8,7 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { LoadPolicy, Position, Range, Record, ShardRecord } from "../../topology/v1/topology.ts";
 import { Operation } from "./operations.ts";
+import { TakeoverPause } from "./takeovers.ts";
 import { ProcessRelease } from "./upgrade.ts";
 
 /** Expected generation of the range that starts at `start`; a mismatch refuses the call. */
@@ -22,7 +23,16 @@ export interface CreateKeyspaceRequest {
   owner: string;
   standbys: string[];
   /** Absent: the default pool. Servers of 0.3.0 ignore it: send it only from cluster version 4 on. */
-  pool?: string | undefined;
+  pool?:
+    | string
+    | undefined;
+  /** The residency rule of the keyspace. Absent: none. Servers of 0.3.0 ignore it too. */
+  residency?: AllowedRegions | undefined;
+}
+
+export interface AllowedRegions {
+  /** The only regions that may hold the data: 1 to 64. */
+  regions: string[];
 }
 
 export interface CreateKeyspaceResponse {
@@ -332,6 +342,8 @@ export interface GetStatusResponse {
   processes: ProcessRelease[];
   /** Side duties of this server that fail and are retried. */
   failingDuties: FailingDuty[];
+  /** Absent: automatic takeovers are not paused, as far as this server knows. */
+  takeoverPause?: TakeoverPause | undefined;
 }
 
 export interface FailingDuty {
@@ -457,7 +469,7 @@ export const ExpectedGeneration: MessageFns<ExpectedGeneration> = {
 };
 
 function createBaseCreateKeyspaceRequest(): CreateKeyspaceRequest {
-  return { operation: "", keyspace: "", owner: "", standbys: [], pool: undefined };
+  return { operation: "", keyspace: "", owner: "", standbys: [], pool: undefined, residency: undefined };
 }
 
 export const CreateKeyspaceRequest: MessageFns<CreateKeyspaceRequest> = {
@@ -476,6 +488,9 @@ export const CreateKeyspaceRequest: MessageFns<CreateKeyspaceRequest> = {
     }
     if (message.pool !== undefined) {
       writer.uint32(42).string(message.pool);
+    }
+    if (message.residency !== undefined) {
+      AllowedRegions.encode(message.residency, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -531,6 +546,60 @@ export const CreateKeyspaceRequest: MessageFns<CreateKeyspaceRequest> = {
             }
 
             message.pool = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.residency = AllowedRegions.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAllowedRegions(): AllowedRegions {
+  return { regions: [] };
+}
+
+export const AllowedRegions: MessageFns<AllowedRegions> = {
+  encode(message: AllowedRegions, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.regions) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AllowedRegions {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAllowedRegions();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.regions.push(reader.string());
             continue;
           }
         }
@@ -3195,6 +3264,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     unreadable: [],
     processes: [],
     failingDuties: [],
+    takeoverPause: undefined,
   };
 }
 
@@ -3247,6 +3317,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     for (const v of message.failingDuties) {
       FailingDuty.encode(v!, writer.uint32(130).fork()).join();
+    }
+    if (message.takeoverPause !== undefined) {
+      TakeoverPause.encode(message.takeoverPause, writer.uint32(138).fork()).join();
     }
     return writer;
   },
@@ -3390,6 +3463,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.failingDuties.push(FailingDuty.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.takeoverPause = TakeoverPause.decode(reader, reader.uint32());
             continue;
           }
         }
