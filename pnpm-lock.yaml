@@ -177,9 +177,6 @@ catalogs:
     typescript:
       specifier: 7.0.2
       version: 7.0.2
-    uplot:
-      specifier: 1.6.32
-      version: 1.6.32
     vitest:
       specifier: 5.1.1
       version: 5.1.1
@@ -523,9 +520,6 @@ importers:
       topojson-client:
         specifier: 'catalog:'
         version: 3.1.0
-      uplot:
-        specifier: 'catalog:'
-        version: 1.6.32
       world-atlas:
         specifier: 'catalog:'
         version: 2.0.2
@@ -3333,9 +3327,6 @@ packages:
   undici-types@8.9.0:
     resolution: {integrity: sha512-KTDyRTYX8sWmKXAikPHHSyc63CRPETMctyjKFupcC6OBLXT3xsN0e9aF7m+mIXutFWpUXuedtowG7iLOzp0kQg==}
 
-  uplot@1.6.32:
-    resolution: {integrity: sha512-KIMVnG68zvu5XXUbC4LQEPnhwOxBuLyW1AHtpm6IKTXImkbLgkMy+jabjLgSLMasNuGGzQm/ep3tOkyTxpiQIw==}
-
   uri-js-replace@1.0.3:
     resolution: {integrity: sha512-MMvVPvWo7I8nHX2Qn3+cji4YPAvEqBKjBoUqt7Z0RpE5hLdDpRLqaNfJtTwf56m40EQt2fJfptnrQdL2LXR99A==}
 
@@ -5331,8 +5322,6 @@ snapshots:
   undici-types@7.24.6: {}
 
   undici-types@8.9.0: {}
-
-  uplot@1.6.32: {}
 
   uri-js-replace@1.0.3: {}
 

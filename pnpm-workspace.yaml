@@ -71,7 +71,6 @@ catalog:
   playwright-core: 1.66.1
   preact: 11.3.0
   standardwebhooks: 1.4.2
-  uplot: 1.6.32
 
 catalogs:
   # openapi-typescript writes its output with the compiler's JavaScript API, which version 7 does not have.

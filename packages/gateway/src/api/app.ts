@@ -9,6 +9,8 @@ import { LinkedAbort, unlessAborted } from '@meridian/loop'
 import * as protocol from '@meridian/protocol'
 import type { ServiceDefinition } from '@meridian/rpc'
 import { hostOf, isMeridianError, MeridianError, quoted } from '@meridian/topology'
+import { consoleFiles } from '../console/files.ts'
+import { consoleLogin, loginHeaders } from '../console/login.ts'
 import { answerOf } from './answer.ts'
 import { ApiCall, targetOf } from './api-call.ts'
 import type { ApiHost } from './api-host.ts'
@@ -22,7 +24,6 @@ import { HttpError, problemHeaders, problemOf } from './problem.ts'
 import { decoded, requestReader, whole } from './read-request.ts'
 import { hostRefusal, originRefusal } from './same-origin.ts'
 import { peerOf, visitorOf } from './visitor.ts'
-import type { LoginHeaders } from './visitor.ts'
 
 const DESCRIPTORS = new URL('../../../../proto/api.binpb', import.meta.url)
 const DOCUMENT = new URL('../../../../proto/openapi.json', import.meta.url)
@@ -46,10 +47,12 @@ export async function apiApp(options: AppOptions): Promise<Hono<Env>> {
   const { host } = options
   const methods = apiMethods(registryOf(await readFile(DESCRIPTORS)))
   const streams = new EventStreams({ ...STREAM_LIMITS, ...options.streamLimits })
-  const loginHeaders: LoginHeaders = () => ({})
   // The default router takes the colon of `:verb` for a variable.
   const app = new Hono<Env>({ router: new TrieRouter() })
   app.use(guard(host))
+  app.get('/', (c) => c.redirect('/console/'))
+  const login = consoleLogin(() => (host.tls === undefined ? undefined : host.issuer()))
+  app.route('/', login).route('/', consoleFiles())
   const document: Handler = async (c) => c.body(await readFile(DOCUMENT), 200, { 'content-type': 'application/json' })
   app.all(DOCUMENT_PATH, byVerb(new Map([['GET', document]])))
   // `/nodes/{id}` also matches `/nodes/n1:drain` and `/nodes/all`, so it comes after them.
@@ -57,7 +60,7 @@ export async function apiApp(options: AppOptions): Promise<Hono<Env>> {
   const shapes = [...Map.groupBy(methods, ({ template }) => shapeOf(template))]
   for (const [shape, same] of shapes.toSorted(([a], [b]) => rank(a) - rank(b))) {
     const pattern = shape.replaceAll(/\{\}(:\w+)?/g, (_, verb = '', at: number) => `:v${at}${verb && `{[^/]+${verb}}`}`)
-    app.all(pattern, byVerb(new Map(same.map((each) => [each.verb, handlerOf(each, options, streams, loginHeaders)]))))
+    app.all(pattern, byVerb(new Map(same.map((each) => [each.verb, handlerOf(each, options, streams)]))))
   }
   app.notFound((c) => {
     const text = `there is no route ${quoted(c.req.path)}: ${DOCUMENT_PATH} lists them`
@@ -116,7 +119,7 @@ function serviceOf({ desc }: ApiMethod): ServiceDefinition {
   return found as ServiceDefinition
 }
 
-function handlerOf(method: ApiMethod, options: AppOptions, streams: EventStreams, loginHeaders: LoginHeaders): Handler {
+function handlerOf(method: ApiMethod, options: AppOptions, streams: EventStreams): Handler {
   const { host, stopping, stopped } = options
   const target = targetOf(serviceOf(method), method.desc.name)
   const read = requestReader(method, host.hasIntegerKeys)
