@@ -1,4 +1,5 @@
 import type { Logger, TlsIdentity } from '@meridian/loop'
+import type { LoginIssuer } from '@meridian/global/relying-party'
 import type { CallGate, ChannelPool } from '@meridian/rpc'
 import type { RegionId } from '@meridian/topology'
 
@@ -18,4 +19,5 @@ export interface ApiHost {
   readonly nodeOf: (id: string) => { readonly region: RegionId; readonly address: string } | undefined
   readonly ownerOf: (range: number) => RegionId | undefined
   readonly hasIntegerKeys: (keyspace: string) => boolean
+  readonly issuer: () => LoginIssuer | undefined
 }

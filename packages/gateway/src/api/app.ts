@@ -42,7 +42,7 @@ export interface AppOptions {
   readonly streamLimits?: Partial<StreamLimits> | undefined
 }
 
-/** The routes of all annotated methods. Conventions: `docs/internals/decisions/0060-rest-from-the-descriptors.md`. */
+/** The routes of all annotated methods. Conventions: `docs/internals/decisions/0054-rest-from-the-descriptors.md`. */
 export async function apiApp(options: AppOptions): Promise<Hono<Env>> {
   const { host } = options
   const methods = apiMethods(registryOf(await readFile(DESCRIPTORS)))

@@ -56,5 +56,5 @@ it('of a rule and a transfer against it that are sent at once, exactly one commi
     rig.set({ regions: ['us'] }),
     rig.parts().transfers.begin(transfer, call.signal),
   ])
-  expect(outcomes.map(({ reason }) => reason?.code).toSorted()).toEqual(['RESIDENCY_VIOLATION', undefined])
+  expect(outcomes.map(({ reason }) => reason?.code).filter(Boolean)).toEqual(['RESIDENCY_VIOLATION'])
 })

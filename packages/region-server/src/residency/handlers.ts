@@ -8,17 +8,20 @@ import { clientOf, shardClient } from '@meridian/rpc'
 import type { ChannelPool, HandlersOf } from '@meridian/rpc'
 import { allowedRegions, keyBytes, keyspaceName, MeridianError, messageOf } from '@meridian/topology'
 import type { NodeRecord, RangeDescriptor, RegionId } from '@meridian/topology'
+import { backupContents } from '../jobs/backup-job.ts'
+import type { RunBackupTask } from '../jobs/backup-storage.ts'
 import { findCopies } from './find-copies.ts'
 import type { Holder } from './find-copies.ts'
 import { judgeResidency, NOT_CONFINED } from './report.ts'
 
 export interface ReportParts {
   readonly region: RegionId
-  readonly globalView: Pick<GlobalView, 'ranges' | 'regions'>
+  readonly globalView: Pick<GlobalView, 'ranges' | 'regions' | 'backupPlaces'>
   readonly regionView: Pick<RegionView, 'nodeRecords'>
   readonly ownership: Pick<OwnershipService, 'catchUp'>
   readonly pool: Pick<ChannelPool, 'channel'>
   readonly clock: Clock
+  readonly runBackupTask: RunBackupTask
 }
 
 const PAGE_MAX = 1000
@@ -101,12 +104,21 @@ async function askRegion(
 function askHere(server: ReportParts, spans: readonly KeySpan[], signal: AbortSignal): Promise<FindCopiesResponse> {
   const untilMs = server.clock.nowMs() + WAIT_MS.holders
   const nodes = server.regionView.nodeRecords().filter(({ duty }) => duty !== 'decommissioned')
-  return findCopies(
-    server.region,
-    nodes.map((node) => nodeHolder(server, node, untilMs, signal)),
-    spans,
-  )
+  const holders = nodes.map((node) => nodeHolder(server, node, untilMs, signal))
+  return findCopies(server.region, [...backupHolders(server, signal), ...holders], spans)
 }
+
+const backupHolders = ({ region, globalView, runBackupTask, clock }: ReportParts, signal: AbortSignal): Holder[] =>
+  [...globalView.backupPlaces.values()]
+    .filter((place) => place.region === region)
+    .map((place) => ({
+      name: place.name,
+      ask: async () => {
+        const list = (late: AbortSignal) => backupContents(runBackupTask, place, late)
+        const ranges = await withTimeLimit(clock, WAIT_MS.holders, list, signal)
+        return ranges.map((range) => ({ ...spanOf(range), kind: 'backup', name: `${place.name}/${range.backup}` }))
+      },
+    }))
 
 const nodeHolder = ({ pool, clock }: ReportParts, node: NodeRecord, untilMs: number, signal: AbortSignal): Holder => ({
   name: node.nodeId,

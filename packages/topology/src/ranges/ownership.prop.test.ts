@@ -131,6 +131,7 @@ function snapped(command: OwnershipCommand, map: RangeMap): OwnershipCommand {
     case 'create-keyspace':
     case 'merge-shards':
     case 'set-policy':
+    case 'set-residency':
       return command
   }
 }

@@ -67,7 +67,9 @@ function Journal({ running }: { readonly running: readonly string[] }): JSX.Elem
   const query = { all: true, pageSize: PAGE_SIZE, pageToken: pageToken() }
   const state = useQuery((signal) => answer(api.GET('/v1/operations', { params: { query }, signal })), [query], 5000)
   // The overview tells of a change sooner than the next poll.
-  useEffect(() => void (state.data && state.reload()), [running.join()])
+  useEffect(() => {
+    if (state.data) state.reload()
+  }, [running.join()])
   return (
     <Card title="Journal" hint="What runs, then what has ended in the last 30 days.">
       <Loaded query={state}>
