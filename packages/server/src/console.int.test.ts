@@ -72,7 +72,7 @@ describe.skipIf(CHROMIUM === undefined)('the console in Chromium', () => {
     for (const [at, name] of ['World', 'Ranges', 'Regions', 'Operations', 'Latency tax', 'Drills', 'Audit'].entries()) {
       await page.emulateMedia({ colorScheme: at % 2 === 0 ? 'light' : 'dark' })
       await page.getByRole('navigation').getByRole('link', { name }).first().click()
-      await page.locator('main :is(table, .rows, .empty, .map-marker)').first().waitFor()
+      await page.locator('main :is(table, .rows, .empty, .map-marker, .audit-records)').first().waitFor()
       if (name === 'Audit') await page.getByText(MARKUP).first().waitFor()
       await look(name)
     }
