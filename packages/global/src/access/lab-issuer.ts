@@ -109,7 +109,7 @@ export async function startIssuer({ clientId = 'meridian', lifeS = 600, port = 0
       }
       case '/authorize': {
         const back = URL.parse(query.get('redirect_uri') ?? '')
-        if (back?.pathname !== '/console/callback') return show(400, 'Begin the login in the console.\n')
+        if (back?.pathname.endsWith('/console/callback') !== true) return show(400, 'Begin the login in the console.\n')
         if (request.method !== 'POST') return show(200, loginPage(''))
         const code = crypto.randomUUID()
         codes.set(`${code} ${query.get('code_challenge')}`, { ...person(), nonce: query.get('nonce') })
