@@ -25,6 +25,7 @@ const everyPort = (basePort: number, slot: number): number[] => {
     ...counted(ETCD_MEMBERS_MAX, (n) => ports.memberClient(n)),
     ...counted(ETCD_MEMBERS_MAX, (n) => ports.memberPeer(n)),
     ...counted(SERVERS_MAX, (n) => ports.server(n)),
+    ...counted(SERVERS_MAX, (n) => ports.http(n)),
     ...counted(SERVERS_MAX, (n) => ports.metrics(n)),
     ...counted(NODES_MAX, (n) => ports.node(n)),
     ...counted(NODES_MAX, (n) => ports.nodeMetrics(n)),
@@ -39,7 +40,7 @@ it('the port plan has a port for every listener of the largest world, and none t
 })
 
 it('the ports of a region are in its own block, and all ports are valid', () => {
-  // The monitoring of nodes is 3000 above.
+  // The HTTP API and the monitoring of nodes are 3000 above.
   for (const port of everyPort(24_000, 3)) expect([243, 273]).toContain(Math.floor(port / PORTS_PER_REGION))
   expect(Math.max(...everyPort(BASE_PORT_MAX, SLOTS_MAX - 1))).toBeLessThan(32_768)
 })

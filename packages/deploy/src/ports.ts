@@ -1,4 +1,4 @@
-import { MeridianError } from '@meridian/topology'
+import { HTTP_PORT_OFFSET, MeridianError } from '@meridian/topology'
 
 /**
  * The port plan, as docs/reference/ports.md lists it. A region owns the hundred ports from `basePort + 100 * slot`.
@@ -43,6 +43,7 @@ export interface RegionPorts {
   memberClient(member: number): number
   memberPeer(member: number): number
   server(server: number): number
+  http(server: number): number
   metrics(server: number): number
   node(node: number): number
   nodeMetrics(node: number): number
@@ -71,6 +72,7 @@ export function regionPorts(basePort: number, slot: number): RegionPorts {
     memberClient: (member) => counted(MEMBER_OFFSET, 2, member, ETCD_MEMBERS_MAX),
     memberPeer: (member) => counted(MEMBER_OFFSET + 1, 2, member, ETCD_MEMBERS_MAX),
     server: (server) => counted(SERVER_OFFSET, 1, server, SERVERS_MAX),
+    http: (server) => counted(SERVER_OFFSET + HTTP_PORT_OFFSET, 1, server, SERVERS_MAX),
     metrics: (server) => counted(METRICS_OFFSET, 1, server, SERVERS_MAX),
     node: (node) => counted(NODE_OFFSET, 1, node, NODES_MAX),
     nodeMetrics: (node) => counted(NODE_OFFSET + NODE_METRICS_ABOVE, 1, node, NODES_MAX),
@@ -89,6 +91,8 @@ export interface PortUse {
   readonly host: string
   readonly port: number
   readonly what: string
+  /** A process of an older release runs without it. */
+  readonly isOptional?: boolean
 }
 
 /**

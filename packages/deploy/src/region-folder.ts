@@ -1,7 +1,7 @@
 import { globSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { MeridianError, regionId } from '@meridian/topology'
+import { httpAddressOf, MeridianError, regionId } from '@meridian/topology'
 import type { Role } from '@meridian/topology'
 import { hostNameField } from './config-fields.ts'
 import { parseEnvFile } from './env-file.ts'
@@ -113,7 +113,10 @@ export function folderPortUses({ globalVoter, members, data }: RegionFolder): Po
     ...members.flatMap((member) => etcd(member, 'regional')),
     ...(data?.nats?.listens ?? []).map((listen, i) => use(listen, `NATS, ${NATS_PORTS[i]}`)),
     ...(data?.nats?.monitor === undefined ? [] : [use(data.nats.monitor, 'NATS, monitoring')]),
-    ...(data?.config.servers ?? []).flatMap((server) => process(server, 'server')),
+    ...(data?.config.servers ?? []).flatMap((server) => [
+      ...process(server, 'server'),
+      { ...use(httpAddressOf(server.listen), `server ${server.id}, HTTP API`), isOptional: true },
+    ]),
     ...(data?.config.nodes ?? []).flatMap((node) => process(node, 'node')),
     ...(data?.config.agents ?? []).flatMap((agent) => process(agent, 'agent')),
     ...(data?.config.proxies ?? []).flatMap((proxy) => process(proxy, 'proxy')),

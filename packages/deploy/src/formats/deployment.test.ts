@@ -126,8 +126,10 @@ describe('kustomize', () => {
       expect(READY_ON_H1[i]).toContain(exec?.command.slice(2).join(' ') ?? `${tcpSocket.host}:${tcpSocket.port} tcp`)
       expect(services[i]).toMatchObject({
         metadata: { name: spec.serviceName },
-        spec: { selector: spec.selector.matchLabels, publishNotReadyAddresses: true, ports: [{ name: 'clients' }] },
+        spec: { selector: spec.selector.matchLabels, publishNotReadyAddresses: true },
       })
+      const http = spec.serviceName === 'a-h1-s1' ? [{ name: 'http', port: 27_020 }] : []
+      expect(services[i].spec.ports).toMatchObject([{ name: 'clients' }, ...http])
     }
   })
 

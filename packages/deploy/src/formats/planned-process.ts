@@ -1,3 +1,4 @@
+import { httpAddressOf } from '@meridian/topology'
 import type { Role } from '@meridian/topology'
 import type { PostgresWork } from '../certs/wanted.ts'
 import type { ProcessPlace } from '../process-config.ts'
@@ -9,8 +10,8 @@ export interface PlannedProcess extends ProcessSpec {
   readonly role: Role | PostgresWork
   /** Of an agent or a proxy. It needs the secrets of this pool. */
   readonly pool?: string
-  /** `ip:port` that is bound, by what it is for. Only Meridian's own processes have `monitoring`. */
-  readonly ports: { readonly clients: string; readonly monitoring?: string }
+  /** `ip:port` that is bound, by what it is for. Only Meridian's own processes have `monitoring`, and only servers `http`. */
+  readonly ports: { readonly clients: string; readonly http?: string; readonly monitoring?: string }
   /** Folder with its certificate; undefined without TLS. */
   readonly tls: string | undefined
 }
@@ -36,7 +37,8 @@ export function listenersOf(
   for (const [role, places] of kinds) {
     const place: (ProcessPlace & { pool?: string }) | undefined = places.find(({ id }) => id === name)
     if (place?.metrics === undefined) continue
-    const ports = { clients: place.listen, monitoring: place.metrics }
+    const http = role === 'server' ? { http: httpAddressOf(place.listen) } : {}
+    const ports = { clients: place.listen, ...http, monitoring: place.metrics }
     return { role, ports, ...(place.pool === undefined ? {} : { pool: place.pool }) }
   }
   throw new Error(`assertion: ${name} has no monitoring port`)

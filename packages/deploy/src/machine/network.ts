@@ -35,8 +35,9 @@ export async function listenFindings(uses: readonly PortUse[]): Promise<Finding[
     return [found(check, 'ok', `all ${uses.length} ports are free`)]
   } catch (error) {
     if (!isMeridianError(error)) throw error
-    const taken = error.details['ports']?.split(',').length
-    if (taken === uses.length) return [found(check, 'ok', `all ${uses.length} ports are in use: the region runs`)]
+    const taken = error.details['ports']?.split(',').map(Number) ?? []
+    if (uses.every(({ port, isOptional }) => isOptional === true || taken.includes(port)))
+      return [found(check, 'ok', `all ${taken.length} ports are in use: the region runs`)]
     const advice =
       error.code === 'PORT_IN_USE'
         ? 'end what uses them; if the region runs, see its log for the process that is missing'

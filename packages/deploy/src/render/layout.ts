@@ -61,6 +61,7 @@ function machinePortUses(ports: RegionPorts, machine: Machine, isInsecure: boole
       : []),
     ...countedFrom1(machine.servers).flatMap((server) => [
       { host: listen, port: ports.server(server), what: of(`server ${serverName(name, server)}`) },
+      { host: listen, port: ports.http(server), what: of(`server ${serverName(name, server)}, HTTP API,`) },
       {
         host: machine.metrics,
         port: ports.metrics(server),
