@@ -27,10 +27,18 @@ const parsed = <T>(parse: (text: string) => T) =>
 
 const duration = parsed((text) => (text === 'none' ? 0 : durationMs(text)))
 
+const residency = z
+  .union([z.literal('none'), z.array(parsed(regionId)).min(1)], {
+    error: 'must be a list of one or more regions, or none',
+  })
+  .optional()
+  .describe('The only regions that may hold the data. none clears the rule.')
+
 const range = z.strictObject({
   start: parsed(parseKey).describe('The first key, as on the command line. The entry reaches to the next start.'),
   owner: parsed(regionId),
   standbys: z.array(parsed(regionId)).max(STANDBYS_MAX).optional(),
+  residency,
   open: z.boolean().optional().describe('true opens a vacant range with one shard. No range is ever closed.'),
   replicas: z.int().min(1).max(REPLICAS_MAX).optional(),
   spread: z.array(z.string()).optional(),
@@ -47,7 +55,12 @@ const range = z.strictObject({
 
 const desiredFile = z.strictObject({
   keyspaces: z.array(
-    z.strictObject({ name: parsed(keyspaceName), pool: parsed(poolName).optional(), ranges: z.array(range).min(1) }),
+    z.strictObject({
+      name: parsed(keyspaceName),
+      pool: parsed(poolName).optional(),
+      residency,
+      ranges: z.array(range).min(1),
+    }),
   ),
 })
 

@@ -101,7 +101,7 @@ export async function startRegions(nodeOperations: (region: RegionId) => object 
     return state.hasMap && !state.silent.has(stream) ? view.snapshot() : undefined
   }
   const followers = { report: () => {}, ended: () => {} }
-  const { ownership, operation, settings } = globalHandlers(() => rig.parts() as GlobalParts)
+  const { ownership, operation, settings, residency, access } = globalHandlers(() => rig.parts() as GlobalParts)
   const start = async (region: RegionId): Promise<string> => {
     const answer = (value: object) => () => Promise.resolve(value)
     const listRegions = () => {
@@ -124,6 +124,8 @@ export async function startRegions(nodeOperations: (region: RegionId) => object 
       partly(protocol.OwnershipServiceDefinition, ownership),
       partly(protocol.OperationServiceDefinition, operation),
       partly(protocol.SettingsServiceDefinition, settings),
+      partly(protocol.ResidencyServiceDefinition, residency),
+      partly(protocol.AccessServiceDefinition, access),
       partly(
         protocol.MapServiceDefinition,
         mapHandlers(() => ({ clock: systemClock, followers, snapshot, signatures: undefined })),

@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { MeridianClient } from '@meridian/client'
-import { EXIT_CODES } from '@meridian/protocol'
-import { isMeridianError, MeridianError } from '@meridian/topology'
+import { EXIT_CODES, ResidencyServiceDefinition } from '@meridian/protocol'
+import { isMeridianError, keyBytes, MeridianError } from '@meridian/topology'
 import type { OperationId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
@@ -101,7 +101,7 @@ async function run(
 
 async function carryOut(
   context: CommandContext,
-  { control, operations }: MeridianClient,
+  { calls, control, operations }: MeridianClient,
   id: OperationId,
   change: Change,
 ): Promise<unknown> {
@@ -122,6 +122,19 @@ async function carryOut(
       return send(() => control.assign(id, keyspace, change.assignments, [], call))
     case 'set-replication':
       return send(() => control.setReplication(id, keyspace, change.starts, change.policy, call))
+    case 'set-residency': {
+      const { key, regions } = change
+      const request = {
+        operation: id,
+        keyspace,
+        key: key === undefined ? undefined : Buffer.from(keyBytes(key)),
+        validateOnly: false,
+      }
+      const server = () => calls.of(ResidencyServiceDefinition, call)
+      return send(() =>
+        regions ? server().setResidency({ ...request, regions: [...regions] }) : server().clearResidency(request),
+      )
+    }
     case 'set-policy':
       return send(() =>
         operations.setPolicy(id, { keyspace, key: change.start }, { ...change, maxLagMs: change.maxLagMs }, call),

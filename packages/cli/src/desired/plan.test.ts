@@ -47,3 +47,37 @@ test('a takeover is reported, and undone only on request', () => {
 test('an error names file and line', () => {
   expect(() => read(EXAMPLE.replace('owner: eu-west', 'owner: mars'))).toThrow(/^f\.yaml:8:\d+ .*no region mars/)
 })
+
+const tenant = (range: string, keyspace = '') =>
+  parseDesired(`keyspaces: [{name: t, ${keyspace} ranges: [{start: '', open: true, ${range}}]}]`, 'f.yaml', () => [])
+const confined = planOf(tenant('owner: us-east, residency: [us-east]'), [], REGIONS).steps.reduce(
+  (next, { change }) => changed(next, change),
+  RangeMap.empty,
+)
+
+test('a confined range moves under a rule that allows both regions', () => {
+  const { steps } = planOf(tenant('owner: eu-west, standbys: [], residency: [eu-west]'), confined.list(), REGIONS)
+  expect(steps.map(({ text }) => text)).toEqual([
+    expect.stringContaining('residency eu-west,us-east, until'),
+    expect.stringContaining('transfer from us-east to eu-west'),
+    expect.stringContaining('standbys none'),
+    expect.stringMatching(/residency eu-west$/),
+  ])
+})
+
+test.each([
+  ['owner: eu-west', '', 'its residency allows only us-east'],
+  ['owner: eu-west, residency: [eu-west]', '', 'list its standbys'],
+  ['owner: us-east', 'residency: [eu-west],', 'us-east is outside the residency'],
+  ['owner: us-east, residency: [us-east, mars]', '', 'no region mars'],
+])('a file against a rule is refused: %s %s', (range, keyspace, says) => {
+  const { problems } = planOf(tenant(range, keyspace), confined.list(), REGIONS)
+  expect(problems.map(({ message }) => message)).toEqual([expect.stringContaining(says)])
+})
+
+test('a rule waits for a range that a takeover moved', () => {
+  const taken = confined.list().map((range) => ({ ...range, returnTo: regionId('eu-west') }))
+  const { held, problems } = planOf(tenant('owner: eu-west, standbys: [], residency: [eu-west]'), taken, REGIONS)
+  expect(problems).toEqual([])
+  expect(held).toEqual([expect.stringContaining('takeover'), expect.stringContaining('waits')])
+})

@@ -12,6 +12,8 @@ import {
   RangeMap,
   replicasOf,
   sameReplication,
+  STANDBYS_MAX,
+  withResidency,
 } from '@meridian/topology'
 import type {
   Key,
@@ -22,8 +24,11 @@ import type {
   RegionId,
   ReplicationPolicy,
 } from '@meridian/topology'
+import { copiesOutside, ruleName, ruleStep, stepBeforeMoves } from './residency-plan.ts'
+import type { WantedRule } from './residency-plan.ts'
 
-type Ordinary = 'create-keyspace' | 'split' | 'assign' | 'activate' | 'set-policy' | 'set-replication'
+type Entry = Desired['keyspaces'][number]['ranges'][number]
+type Ordinary = 'set-residency' | 'create-keyspace' | 'split' | 'assign' | 'activate' | 'set-policy' | 'set-replication'
 export type Change =
   | Extract<OwnershipCommand, { kind: Ordinary }>
   | { readonly kind: 'transfer'; readonly keyspace: KeyspaceName; readonly start: Key; readonly target: RegionId }
@@ -65,6 +70,8 @@ export function changed(map: RangeMap, change: Change): RangeMap {
       map,
     )
   }
+  // The servers repeat this change until every batch of ranges has it.
+  if (change.kind === 'set-residency') return map.apply(withResidency(map, change))
   return decided(map, change)
 }
 
@@ -88,6 +95,11 @@ export function planOf(
     map = changed(map, change)
     plan.steps.push({ change, text })
   }
+  const heldRanges = new Set<RangeDescriptor['rangeId']>()
+  const hold = (range: RangeDescriptor, text: string): void => {
+    heldRanges.add(range.rangeId)
+    plan.held.push(text)
+  }
   const at = (path: Problem['path'], work: () => void): void => {
     try {
       work()
@@ -96,9 +108,11 @@ export function planOf(
       plan.problems.push({ path, message: error.message })
     }
   }
-  for (const [index, { name: keyspace, pool, ranges: given }] of desired.keyspaces.entries()) {
+  for (const [index, { name: keyspace, pool, residency, ranges: given }] of desired.keyspaces.entries()) {
     at(['keyspaces', index], () => {
       if (desired.keyspaces.findIndex(({ name }) => name === keyspace) < index) refuse(`${keyspace} is named twice`)
+      checkKnown(residency === 'none' ? [] : (residency ?? []))
+      const problemsBefore = plan.problems.length
       const [present] = map.list(keyspace)
       const entries = given.map((each) => (present?.integerKeys ? { ...each, start: asIntegerKey(each.start) } : each))
       const [first] = entries
@@ -116,39 +130,101 @@ export function planOf(
         })
       } else if (pool !== undefined && pool !== present.pool) refuse('the pool of a keyspace cannot change')
       // All bounds first, so that a transfer moves only the keys of its entry.
-      for (const [number, { start, owner, standbys = [], spares = [], demandRegions = [] }] of entries.entries()) {
+      for (const [number, entry] of entries.entries()) {
+        const { start, owner, standbys = [], spares = [], demandRegions = [] } = entry
         at(['keyspaces', index, 'ranges', number], () => {
-          const unknown = [owner, ...standbys, ...spares, ...demandRegions].find((region) => !regions.includes(region))
-          if (unknown !== undefined) refuse(`there is no region ${unknown}; there are: ${regions.join(', ')}`)
+          checkKnown([owner, ...standbys, ...spares, ...demandRegions])
+          for (const rule of [entry.residency, residency]) {
+            if (rule === undefined || rule === 'none') continue
+            checkKnown(rule)
+            const forbidden = [owner, ...standbys].find((region) => !rule.includes(region))
+            if (forbidden !== undefined) refuse(`${forbidden} is outside the residency ${rule.join(', ')}`)
+          }
           if (number > 0 && start <= (entries[number - 1]?.start ?? '')) refuse('starts must rise in byte order')
           if (map.get(keyspace, start) === undefined)
             add(`${keyspace}/${formatKey(start)}: split here`, { kind: 'split', keyspace, at: [start] })
         })
       }
-      for (const [number, entry] of entries.entries()) {
-        const end = entries[number + 1]?.start
-        for (const range of map
-          .list(keyspace)
-          .filter(({ start }) => start >= entry.start && (end === undefined || start < end)))
-          at(['keyspaces', index, 'ranges', number], () => planRange(range, entry))
-      }
+      if (plan.problems.length === problemsBefore) planKeyspace(['keyspaces', index], keyspace, residency, entries)
     })
   }
   return plan
 
-  function planRange(range: RangeDescriptor, entry: Desired['keyspaces'][number]['ranges'][number]): void {
+  function checkKnown(named: readonly RegionId[]): void {
+    const unknown = named.find((region) => !regions.includes(region))
+    if (unknown !== undefined) refuse(`there is no region ${unknown}; there are: ${regions.join(', ')}`)
+  }
+
+  /** Rules that admit the new regions, then the moves, then the final rules. */
+  function planKeyspace(
+    path: Problem['path'],
+    keyspace: KeyspaceName,
+    residency: Entry['residency'],
+    entries: readonly Entry[],
+  ): void {
+    const parts = entries.flatMap((entry, number) => {
+      const end = entries[number + 1]?.start
+      return map
+        .list(keyspace)
+        .filter(({ start }) => start >= entry.start && (end === undefined || start < end))
+        .map((range) => ({ range, entry, place: [...path, 'ranges', number] }))
+    })
+    const rules: { place: Problem['path']; rule: WantedRule }[] = [
+      ...parts.flatMap(({ range, entry, place }) =>
+        entry.residency ? [{ place, rule: { keyspace, key: range.start, regions: entry.residency } }] : [],
+      ),
+      ...(residency ? [{ place: [...path, 'residency'], rule: { keyspace, regions: residency } }] : []),
+    ]
+    // A rule is cleared only when those that replace it are there.
+    const clears = ({ rule }: (typeof rules)[number]): number => Number(rule.regions === 'none')
+    for (const { place, rule } of rules.toSorted((a, b) => clears(a) - clears(b)))
+      at(place, () => {
+        const step = stepBeforeMoves(map, rule)
+        if (step !== undefined) add(step.text, step.change)
+      })
+    const problemsBefore = plan.problems.length
+    for (const { place, range, entry } of parts) at(place, () => planRange(range, entry))
+    if (plan.problems.length === problemsBefore) for (const { place, rule } of rules) at(place, () => finishRule(rule))
+  }
+
+  function finishRule(rule: WantedRule): void {
+    const outside = copiesOutside(map, rule)
+    const stray = outside.find(({ range }) => !heldRanges.has(range.rangeId))
+    if (stray !== undefined)
+      refuse(
+        `${stray.region} would stay a standby of ${rule.keyspace}/${formatKey(stray.range.start)}, outside the residency; list its standbys`,
+      )
+    if (outside.length > 0)
+      return void plan.held.push(`the residency of ${ruleName(rule)} waits for a range that is left alone`)
+    const step = ruleStep(map, rule)
+    if (step !== undefined) add(step.text, step.change)
+  }
+
+  function planRange(range: RangeDescriptor, entry: Entry): void {
     const { keyspace, start } = range
     const name = `${keyspace}/${formatKey(start)}`
     const { owner, failover = range.failover, maxLag: maxLagMs = range.maxLagMs ?? 0 } = entry
     if (range.status === 'moving' || range.status === 'frozen')
-      return void plan.held.push(`${name} is ${range.status}; apply again after: meridian ops wait ${range.operation}`)
+      return hold(range, `${name} is ${range.status}; apply again after: meridian ops wait ${range.operation}`)
     if (range.owner !== owner && range.returnTo === owner && !failBack) {
-      plan.held.push(
+      hold(
+        range,
         `${name} left ${owner} by a takeover or an evacuation, and stays in ${range.owner}; --fail-back moves it back`,
       )
     } else {
-      if (range.owner !== owner && range.status !== 'vacant')
+      if (range.owner !== owner && range.status !== 'vacant') {
+        // The target is a standby during the transfer, so it needs a free place.
+        if (entry.standbys && range.standbys.length >= STANDBYS_MAX && !range.standbys.includes(owner)) {
+          const leaving = range.standbys.findLast((each) => !entry.standbys?.includes(each)) ?? range.standbys.at(-1)
+          const standbys = range.standbys.map((each) => (each === leaving ? owner : each))
+          add(`${name}: standby ${owner} in place of ${leaving}`, {
+            kind: 'assign',
+            keyspace,
+            assignments: [{ start, owner: range.owner, standbys }],
+          })
+        }
         add(`${name}: transfer from ${range.owner} to ${owner}`, { kind: 'transfer', keyspace, start, target: owner })
+      }
       const now = map.get(keyspace, start) ?? range
       const { standbys = now.standbys.map((each) => (each === owner ? now.owner : each)) } = entry
       if (now.owner !== owner || now.standbys.join() !== standbys.join())
@@ -195,10 +271,12 @@ export const exported = (ranges: readonly RangeDescriptor[]) => ({
   keyspaces: [...Map.groupBy(ranges, ({ keyspace }) => keyspace)].map(([name, own]) => ({
     name,
     ...(own[0]?.pool && { pool: own[0].pool }),
+    ...(own[0]?.keyspaceResidency && { residency: own[0].keyspaceResidency }),
     ranges: own.map((range) => ({
       start: formatKey(range.start),
       owner: range.owner,
       standbys: range.standbys,
+      ...(range.residency && { residency: range.residency }),
       open: range.status !== 'vacant',
       ...Object.fromEntries(
         REPLICATION.flatMap((field) => (range[field] === undefined ? [] : [[field, range[field]]])),
