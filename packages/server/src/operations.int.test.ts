@@ -455,7 +455,9 @@ describe('a region', () => {
     const restarted = began
       .filter((each, at) => each?.startedWallMs !== ended[at]?.startedWallMs)
       .map((each) => each?.id)
-    expect(new Set(restarted)).toEqual(new Set([...due, ...(driver.startsWith(EAST) ? [driver] : [])]))
+    expect(new Set(restarted)).toEqual(
+      new Set([...due, ...(driver.startsWith(EAST) ? [driver.slice(EAST.length + 1)] : [])]),
+    )
     expect(await decided()).toMatchObject({ ranges, regions })
   })
 
