@@ -5,7 +5,7 @@ import { DEFAULT_LEADER_SETTINGS, DEFAULT_TIMING } from '@meridian/deploy'
 import type { ProcessConfig } from '@meridian/deploy'
 import { MemoryBus } from '@meridian/feed/memory'
 import { silentLogger, systemClock } from '@meridian/loop'
-import type { Logger } from '@meridian/loop'
+import type { Logger, TlsIdentity } from '@meridian/loop'
 import { startRegionServer } from '@meridian/region-server'
 import type { MetricSources, RegionServerPorts } from '@meridian/region-server'
 import { grpcTransport, openChannel } from '@meridian/rpc'
@@ -13,12 +13,13 @@ import type { Channel, Transport } from '@meridian/rpc'
 import { MemoryCluster, MemoryStore } from '@meridian/store/memory'
 import { freePort, tempDir, waitFor } from '@meridian/testkit'
 import { MeridianError, messageOf, nodeId, regionId, zoneId } from '@meridian/topology'
+import { fetchIssuerKeys } from '../src/issuer-keys.ts'
 import { postWebhook } from '../src/post-webhook.ts'
 import { systemPorts } from '../src/region-server.ts'
 
 export const REGION = regionId('eu')
 export const NODE = nodeId('eu-n1')
-/** `host:port` of the receivers that tests have started. The server calls no other webhook. */
+/** `host:port` of the receivers that tests have started. The server calls no other webhook or issuer. */
 export const RECEIVERS = new Set<string>()
 
 export interface MemoryRegion extends AsyncDisposable {
@@ -29,14 +30,20 @@ export interface MemoryRegion extends AsyncDisposable {
   readonly fatal: readonly string[]
   /** What was logged as an error. */
   readonly errors: readonly string[]
+  /** The events that were logged as warnings. */
+  readonly warnings: readonly string[]
 }
 
 /**
  * One region server and one data node in this process, with real gRPC. The stores and the bus are in memory.
  *
  * @param bend changes the stores of the server
+ * @param tls without it, connections are plain text
  */
-export async function startMemoryRegion(bend = (store: MemoryStore): MemoryStore => store): Promise<MemoryRegion> {
+export async function startMemoryRegion(
+  bend = (store: MemoryStore): MemoryStore => store,
+  tls?: Readonly<Record<'server' | 'node', TlsIdentity>>,
+): Promise<MemoryRegion> {
   await using started = new AsyncDisposableStack()
   const { path } = started.use(await tempDir('memory-region-'))
   const listen = `127.0.0.1:${await freePort()}`
@@ -60,8 +67,10 @@ export async function startMemoryRegion(bend = (store: MemoryStore): MemoryStore
   }
   const fatal: string[] = []
   const errors: string[] = []
+  const warnings: string[] = []
   const log: Logger = {
     ...silentLogger,
+    warn: (_, event) => warnings.push(event),
     error: (fields, event) =>
       errors.push(`${event}: ${'err' in fields && fields.err instanceof Error ? fields.err.stack : ''}`),
     child: () => log,
@@ -72,20 +81,24 @@ export async function startMemoryRegion(bend = (store: MemoryStore): MemoryStore
     regional: started.use(new MemoryCluster()),
   }
   const own = new Set([listen])
-  const transport: Transport = {
-    ...grpcTransport(),
+  const transportOf = (identity?: TlsIdentity): Transport => ({
+    ...grpcTransport(identity),
     // Whatever address a call names, no connection leaves this process.
-    connect: (address, via) => grpcTransport().connect(own.has(address) ? address : listen, via),
-  }
+    connect: (address, via) => grpcTransport(identity).connect(own.has(address) ? address : listen, via),
+  })
   const opened = Promise.withResolvers<MetricSources>()
-  const options = { config, place, dataDir: path, protoDir: '', log, onFailure }
+  const options = { config, place, dataDir: path, protoDir: '', log, onFailure, tls: tls?.server }
   const system = systemPorts(options)
   const ports: RegionServerPorts = {
     ...system,
-    transport,
+    transport: transportOf(tls?.server),
+    openUsers: undefined,
     openStore: (tier) => Promise.resolve(bend(new MemoryStore(tiers[tier]))),
     openBus: () => Promise.resolve(new MemoryBus()),
-    fetchIssuerKeys: (url) => Promise.reject(new MeridianError('UNAVAILABLE', `no keys from the issuer ${url}`)),
+    fetchIssuerKeys: (url, signal) =>
+      RECEIVERS.has(URL.parse(url)?.host ?? '')
+        ? fetchIssuerKeys(url, signal)
+        : Promise.reject(new MeridianError('UNAVAILABLE', `no keys from the issuer ${url}`)),
     postWebhook: (request, signal) =>
       RECEIVERS.has(new URL(request.url).host)
         ? postWebhook(request, signal)
@@ -105,7 +118,7 @@ export async function startMemoryRegion(bend = (store: MemoryStore): MemoryStore
       zone,
       listen: '127.0.0.1:0',
       capacity: 100,
-      transport,
+      transport: transportOf(tls?.node),
       dataDir,
       regionServers: [listen],
       clock: systemClock,
@@ -125,5 +138,5 @@ export async function startMemoryRegion(bend = (store: MemoryStore): MemoryStore
   )
   const channels = { server: started.use(openChannel(listen)), node: started.use(openChannel(node.address)) }
   const owned = started.move()
-  return { ...channels, sources, fatal, errors, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  return { ...channels, sources, fatal, errors, warnings, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }

@@ -1925,7 +1925,7 @@ export interface paths {
         head?: never;
         /**
          * Change settings
-         * @description Changes settings in one commit. Refused unless the settings still have the revision that the caller saw.
+         * @description Changes settings in one commit. If the caller names the revision that it saw, refused unless they still have it.
          *
          *     Needs the permission `settings:change`.
          */

@@ -154,7 +154,8 @@ function handlerOf(method: ApiMethod, options: AppOptions, streams: EventStreams
       const { status, headers, json } = await unlessAborted(answerOf(method, call, request, signal, timeoutMs), signal)
       return c.body(JSON.stringify(json), status, { ...headers, 'content-type': 'application/json' })
     } catch (error) {
-      const isStale = request.hasIfMatch && isMeridianError(error, 'GENERATION_MISMATCH')
+      const staleCode = method.expected?.name === 'expected_revision' ? 'RANGE_BUSY' : 'GENERATION_MISMATCH'
+      const isStale = request.hasIfMatch && isMeridianError(error, staleCode)
       throw isStale ? new HttpError(412, error) : error
     } finally {
       clearTimeout(timer)

@@ -480,7 +480,7 @@ export const SettingsServiceDefinition = {
         },
       },
     },
-    /** Changes settings in one commit. Refused unless the settings still have the revision that the caller saw. */
+    /** Changes settings in one commit. If the caller names the revision that it saw, refused unless they still have it. */
     changeSettings: {
       name: "ChangeSettings",
       requestType: ChangeSettingsRequest as typeof ChangeSettingsRequest,
