@@ -54,14 +54,41 @@ const range = z.strictObject({
 })
 
 const desiredFile = z.strictObject({
-  keyspaces: z.array(
-    z.strictObject({
-      name: parsed(keyspaceName),
-      pool: parsed(poolName).optional(),
-      residency,
-      ranges: z.array(range).min(1),
-    }),
-  ),
+  settings: z
+    .strictObject({
+      regionLease: parsed(durationMs).optional(),
+      nodeLease: parsed(durationMs).optional(),
+      maxClockOffset: parsed(durationMs).optional(),
+      moratorium: z.boolean().optional(),
+    })
+    .optional()
+    .describe('As for meridian config set.'),
+  roles: z
+    .array(
+      z.strictObject({
+        name: z.string(),
+        permissions: z.array(z.string()).min(1).describe('All that the role may do, each as RESOURCE:ACTION.'),
+      }),
+    )
+    .optional(),
+  grants: z
+    .array(
+      z.strictObject({
+        who: z.string().describe('client:NAME, user:NAME or group:NAME'),
+        roles: z.array(z.string()).describe('ROLE, or ROLE@REGION. Other roles are revoked only with --revoke.'),
+      }),
+    )
+    .optional(),
+  keyspaces: z
+    .array(
+      z.strictObject({
+        name: parsed(keyspaceName),
+        pool: parsed(poolName).optional(),
+        residency,
+        ranges: z.array(range).min(1),
+      }),
+    )
+    .default([]),
 })
 
 export type Desired = z.output<typeof desiredFile>

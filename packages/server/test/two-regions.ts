@@ -55,8 +55,13 @@ function recorded(called: string[], definition: ServiceDefinition, handlers: obj
  * eu-west has three nodes. It owns range 1 of `thin`, with one replica, and range 2 of `wide`, with three. The first node leads both.
  *
  * @param nodeOperations handlers of the controller of a region
+ * @param moreParts for the handlers of the global tier
  */
-export async function startRegions(nodeOperations: (region: RegionId) => object = () => ({})) {
+export async function startRegions(
+  nodeOperations: (region: RegionId) => object = () => ({}),
+  moreParts: (rig: Awaited<ReturnType<typeof openOperationRig>>) => Promise<Partial<GlobalParts>> = () =>
+    Promise.resolve({}),
+) {
   const called: string[] = []
   const partly = (definition: ServiceDefinition, handlers: object): Service => recorded(called, definition, handlers)
   await using stack = new AsyncDisposableStack()
@@ -101,7 +106,10 @@ export async function startRegions(nodeOperations: (region: RegionId) => object 
     return state.hasMap && !state.silent.has(stream) ? view.snapshot() : undefined
   }
   const followers = { report: () => {}, ended: () => {} }
-  const { ownership, operation, settings, residency, access } = globalHandlers(() => rig.parts() as GlobalParts)
+  const more = await moreParts(rig)
+  const { ownership, operation, settings, residency, access } = globalHandlers(
+    () => ({ ...rig.parts(), ...more }) as GlobalParts,
+  )
   const start = async (region: RegionId): Promise<string> => {
     const answer = (value: object) => () => Promise.resolve(value)
     const listRegions = () => {

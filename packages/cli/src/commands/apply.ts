@@ -18,37 +18,41 @@ interface Options {
   readonly file: string
   readonly dryRun?: boolean
   readonly failBack?: boolean
+  readonly revoke?: boolean
 }
 
 export function addApply(program: Command): void {
   const apply = program
     .command('apply')
-    .summary('Make keyspaces and ranges as a file says.')
+    .summary('Make the cluster as a file says.')
     .description(
       'Shows its plan and carries it out. Deletes nothing, and can be repeated. Exits with 6 if a difference stays.',
     )
     .requiredOption('-f, --file <file>', 'the desired state, in YAML')
     .option('--dry-run', 'only show the plan')
     .option('--fail-back', 'also move back ranges that a takeover or an evacuation moved')
+    .option('--revoke', 'also take from those in the file the roles that it does not list')
     .action((options: Options, self: Command) => run(contextOf(self), options, false))
   withExamples(apply, 'meridian apply -f cluster.yaml --dry-run')
   const diff = program
     .command('diff')
-    .summary('Compare keyspaces and ranges with a file.')
+    .summary('Compare the cluster with a file.')
     .description('Shows what apply would change. Exits with 6 if the cluster differs from the file.')
     .requiredOption('-f, --file <file>', 'the desired state, in YAML')
     .action((options: Options, self: Command) => run(contextOf(self), { ...options, dryRun: true }, true))
   withExamples(diff, 'meridian diff -f cluster.yaml')
   const exporting = program
     .command('export')
-    .description('Print keyspaces and ranges as a file for apply.')
+    .description('Print keyspaces, settings and roles as a file for apply.')
     .option('--schema', 'print the JSON Schema of the file instead')
     .action(async ({ schema }: { schema?: boolean }, self: Command) => {
       const context = contextOf(self)
       const { desiredSchema, yamlText } = await import('@meridian/deploy/desired')
       if (schema === true) return context.terminal.document(desiredSchema())
       await using connection = await connect(context, { need: 'nothing' })
-      const file = exported((await connection.client.control.list(undefined, false, callOptions(context))).ranges)
+      const { exportedCluster } = await import('../desired/cluster-state.ts')
+      const { ranges } = await connection.client.control.list(undefined, false, callOptions(context))
+      const file = { ...exported(ranges), ...(await exportedCluster(context, connection.client)) }
       context.terminal.show(
         () => file,
         () => yamlText(file).trimEnd().split('\n'),
@@ -59,34 +63,50 @@ export function addApply(program: Command): void {
 
 async function run(
   context: CommandContext,
-  { file, dryRun = false, failBack }: Options,
+  { file, dryRun = false, failBack, revoke = false }: Options,
   isDiff: boolean,
 ): Promise<void> {
   const { terminal } = context
-  const [{ readConfig }, { parseDesired }] = await Promise.all([
+  const [{ readConfig }, { parseDesired }, { accessActions, settingsActions }] = await Promise.all([
     import('@meridian/deploy'),
     import('@meridian/deploy/desired'),
+    import('../desired/cluster-state.ts'),
   ])
   const text = await readConfig(file)
-  parseDesired(text, file, () => [])
+  const desired = parseDesired(text, file, () => [])
   await using connection = await connect(context, { need: 'map' })
   const { client } = connection
   const { ranges } = await client.control.list(undefined, false, callOptions(context))
   const regions = [...client.router.map.global.regions.keys()]
-  const desired = parseDesired(text, file, (each) => planOf(each, ranges, regions, failBack).problems)
-  const { steps, held } = planOf(desired, ranges, regions, failBack)
+  const plan = planOf(desired, ranges, regions, failBack)
+  const access = await accessActions(context, client, desired, { regions, revoke })
+  const problems = [...plan.problems, ...access.problems]
+  // Throws, with the line of each problem.
+  if (problems.length > 0) parseDesired(text, file, () => problems)
+  // Only a server can check settings, so they come first. Grants can end the rights of the caller, so they come last.
+  const steps = [
+    ...(await settingsActions(context, client, desired)),
+    ...plan.steps.map(({ change, text: says }) => ({
+      kind: change.kind,
+      keyspace: change.keyspace,
+      text: says,
+      take: () => mutate(context, {}, (operation) => carryOut(context, client, operation, change)),
+    })),
+    ...access.actions,
+  ]
+  const held = [...plan.held, ...access.held]
   const lines = [...steps.map((step) => step.text), ...held.map((line) => `left alone: ${line}`)].map(printable)
   if (!dryRun) {
     for (const line of lines) terminal.note(line)
     for (const [at, step] of steps.entries()) {
       terminal.note(`step ${at + 1} of ${steps.length}: ${printable(step.text)}`)
-      await mutate(context, {}, (operation) => carryOut(context, client, operation, step.change))
+      await step.take()
     }
   }
   terminal.show(
     () => ({
       dryRun,
-      steps: steps.map(({ change, text: says }) => ({ kind: change.kind, keyspace: change.keyspace, text: says })),
+      steps: steps.map(({ kind, keyspace, text: says }) => ({ kind, keyspace, text: says })),
       held,
     }),
     () =>

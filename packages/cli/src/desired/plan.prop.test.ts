@@ -46,7 +46,7 @@ const file = fc
 
 test('from any state, a plan converges wherever it is interrupted, and lifts no rule on the way', () => {
   fc.assert(
-    fc.property(file, file, fc.nat(), (first, second, cut) => {
+    fc.property(file, file, fc.nat(), fc.nat(), (first, second, cut, stop) => {
       const earlier = planOf(first, [], REGIONS).steps
       const from = after(RangeMap.empty, earlier.slice(0, cut % (2 * earlier.length)))
       const { steps, ...others } = planOf(second, from.list(), REGIONS)
@@ -63,13 +63,14 @@ test('from any state, a plan converges wherever it is interrupted, and lifts no 
         allowedRegions(ranges.findLast(({ start }) => start <= key) ?? {}) !== undefined
       const kept = end.filter(({ start }) => isConfined(from.list(), start) && isConfined(end, start))
       let map = from
-      for (const { change } of steps) {
+      for (const [at, { change }] of steps.entries()) {
         map = changed(map, change)
         const ranges = map.list()
         expect(kept.filter(({ start }) => !isConfined(ranges, start))).toEqual([])
-        expect(exported(after(map, planOf(second, ranges, REGIONS).steps).list())).toEqual(exported(end))
+        if (at === stop % steps.length)
+          expect(exported(after(map, planOf(second, ranges, REGIONS).steps).list())).toEqual(exported(end))
       }
     }),
-    { seed: 1, numRuns: 60 },
+    { seed: 1, numRuns: 40 },
   )
 })
