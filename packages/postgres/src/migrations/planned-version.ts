@@ -1,0 +1,98 @@
+import { MeridianError, messageOf } from '@meridian/topology'
+import { z } from 'zod'
+import type { QualifiedName } from '../quoting.ts'
+
+/** The name of the text in a version's manifest that holds its `PlannedVersion`, as JSON. */
+export const PLAN_TEXT = 'plan'
+
+/** A table that a step creates, and what it is to Meridian. */
+export interface NewTable extends QualifiedName {
+  /** The tenant column. Null for a shared table. */
+  readonly column: string | null
+}
+
+/** Statements that an agent runs as one unit, with the `search_path` `public`. */
+export interface SqlStep {
+  /** One statement each, without `BEGIN` and `COMMIT`. Exactly one if the step is not transactional. */
+  readonly sql: readonly string[]
+  /** False for statements with `CONCURRENTLY`. */
+  readonly transactional: boolean
+  /** It may run only while all ranges are frozen and every standby is at the barrier. */
+  readonly freeze: boolean
+  /** The tables that it creates, changes or drops. */
+  readonly tables: readonly QualifiedName[]
+  /** They join the list of tables, and sharded ones get the fence. Partitions are not here: their root is in `tables`. */
+  readonly creates: readonly NewTable[]
+  /** They leave the list of tables, and the streams. */
+  readonly drops: readonly QualifiedName[]
+  /** The index of `CREATE INDEX CONCURRENTLY` or `DROP INDEX CONCURRENTLY`. An interrupted run leaves it invalid. */
+  readonly index?: (QualifiedName & { readonly action: 'create' | 'drop' }) | undefined
+}
+
+export interface PlannedStep extends SqlStep {
+  /** `expand` runs before the gate, `contract` after it. */
+  readonly stage: 'expand' | 'contract'
+  /** Where its first statement stands, for messages: `V2__add_note.sql:3`. */
+  readonly source: string
+  /** What takes this step back, in order. Null if that is not certain, and for `contract`. */
+  readonly undo: readonly SqlStep[] | null
+}
+
+/** A migration file that a version stands for. */
+export interface AppliedFile {
+  readonly label: string
+  readonly name: string
+  /** SHA-256 of its text without a byte order mark, and with LF as line end. */
+  readonly checksum: string
+}
+
+/** One version of a schema, as agents apply it. */
+export interface PlannedVersion {
+  readonly label: string
+  readonly description: string
+  /** One file. A baseline has all files that the databases had applied before. */
+  readonly files: readonly AppliedFile[]
+  /**
+   * Only the first version has it, and then no steps: the databases have these tables already. It is the digest of
+   * the real tables, as the agent computes it.
+   */
+  readonly baseline?: string | undefined
+  /** All of `expand`, then all of `contract`. Each is recorded by its position here. */
+  readonly steps: readonly PlannedStep[]
+  /**
+   * From the folder's down file. It takes back all `expand` steps at once, so it fits only a database that has applied
+   * them all. Others use `undo`. Null if there is no such file, or if the version has `contract` steps.
+   */
+  readonly down: readonly SqlStep[] | null
+}
+
+const table = { schema: z.string(), name: z.string() }
+const sqlStep = z.object({
+  sql: z.array(z.string()),
+  transactional: z.boolean(),
+  freeze: z.boolean(),
+  tables: z.array(z.object(table)),
+  creates: z.array(z.object({ ...table, column: z.string().nullable() })),
+  drops: z.array(z.object(table)),
+  index: z.object({ ...table, action: z.enum(['create', 'drop']) }).optional(),
+})
+const plannedVersion: z.ZodType<PlannedVersion> = z.object({
+  label: z.string(),
+  description: z.string(),
+  files: z.array(z.object({ label: z.string(), name: z.string(), checksum: z.string() })),
+  baseline: z.string().optional(),
+  steps: z.array(
+    sqlStep.extend({ stage: z.enum(['expand', 'contract']), source: z.string(), undo: z.array(sqlStep).nullable() }),
+  ),
+  down: z.array(sqlStep).nullable(),
+})
+
+/** @throws MeridianError INVALID_ARGUMENT if the text is no plan that this release can carry out. */
+export function parsePlannedVersion(text: string): PlannedVersion {
+  try {
+    return plannedVersion.parse(JSON.parse(text))
+  } catch (error) {
+    const why = error instanceof z.ZodError ? z.prettifyError(error) : messageOf(error)
+    throw new MeridianError('INVALID_ARGUMENT', `this is no plan of a schema version: ${why}`, { cause: error })
+  }
+}
