@@ -19,6 +19,8 @@ import {
   rangeOfOpeningKey,
   RESTORE_KEY,
   SETTINGS_KEY,
+  SUBJECT_PREFIX,
+  subjectCodec,
   UnreadableRecords,
   REGION_STORE_PREFIX,
 } from '@meridian/topology'
@@ -35,6 +37,7 @@ import type {
   RegionStoreRecord,
   Revision,
   SettingsRecord,
+  SubjectRecord,
 } from '@meridian/topology'
 import { NO_ACCESS } from './access/access-changes.ts'
 import { ACCESS_KEY, decodeAccess } from './access/access-record.ts'
@@ -64,6 +67,7 @@ export const GLOBAL_MIRROR_PREFIXES = [
   EVACUATION_PREFIX,
   JOB_PREFIX,
   BACKUP_PLACE_PREFIX,
+  SUBJECT_PREFIX,
   DELETED_PREFIX,
   OPENING_PREFIX,
   BUDGET_HOLD_PREFIX,
@@ -95,6 +99,7 @@ export class GlobalView implements Disposable {
   readonly #unreadable = new UnreadableRecords()
   readonly #stores = new Map<RegionId, RegionStoreRecord>()
   #openings: ReadonlyMap<RangeId, OpeningBounds> = new Map()
+  #subjects: ReadonlyMap<string, SubjectRecord> = new Map()
   #settings: SettingsRecord | undefined
   #access: AccessRecord | 'unreadable' = NO_ACCESS
 
@@ -145,6 +150,11 @@ export class GlobalView implements Disposable {
   /** By name. */
   get backupPlaces(): ReadonlyMap<string, BackupPlaceRecord> {
     return this.#backupPlaces
+  }
+
+  /** What is rolled out, by `KIND/NAME`. Each change makes a new map. */
+  get subjects(): ReadonlyMap<string, SubjectRecord> {
+    return this.#subjects
   }
 
   /** The tombstones of deleted keyspaces. */
@@ -228,6 +238,17 @@ export class GlobalView implements Disposable {
         else next.set(rangeOfOpeningKey(key), bounds ?? 'unreadable')
       }
       this.#openings = next
+    }
+    const subjects = changes.filter(({ key }) => key.startsWith(SUBJECT_PREFIX))
+    if (subjects.length > 0) {
+      const next = new Map(this.#subjects)
+      for (const { key, value } of subjects) {
+        const record = this.#unreadable.read(key, value, (bytes) => subjectCodec.decode(bytes))
+        // An unreadable record keeps the earlier one. Without any, a keyspace would have no minimum schema.
+        if (record !== undefined) next.set(key.slice(SUBJECT_PREFIX.length), record)
+        else if (value === undefined) next.delete(key.slice(SUBJECT_PREFIX.length))
+      }
+      this.#subjects = next
     }
     for (const { key, value } of changes) {
       if (key.startsWith(JOURNAL_PREFIX)) {

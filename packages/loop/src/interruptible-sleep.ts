@@ -1,3 +1,4 @@
+import { aborted } from './aborted.ts'
 import type { Clock } from './clock.ts'
 import { LinkedAbort } from './linked-abort.ts'
 
@@ -16,9 +17,10 @@ export class InterruptibleSleep {
     this.#wake?.()
   }
 
-  /** Resolves after `ms` or at `interrupt`. Rejects with the signal's reason. Only one caller may wait at a time. */
+  /** Resolves after `ms`, which may be infinite, or at `interrupt`. Rejects with the signal's reason. Only one caller may wait at a time. */
   async wait(ms: number, signal: AbortSignal): Promise<void> {
-    if (!this.#interrupted) await this.during(signal, (cut) => this.#clock.sleep(ms, cut))
+    if (!this.#interrupted)
+      await this.during(signal, (cut) => (ms === Infinity ? aborted(cut) : this.#clock.sleep(ms, cut)))
     this.#interrupted = false
     signal.throwIfAborted()
   }

@@ -1882,6 +1882,226 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/rollouts": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List rollouts
+         * @description Each subject with its active version and its last rollout.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["listRollouts"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/rollouts/{kind}/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get rollout
+         * @description The active version and the last rollout of a subject.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["getRollout"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/rollouts/{kind}/{name}/ranges": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List rollout ranges
+         * @description How far each range of a schema's keyspace is, in each of its regions, by region and key.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["listRolloutRanges"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/rollouts/{kind}/{name}/targets": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List rollout targets
+         * @description What each target has reported, by region and name.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["listRolloutTargets"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/rollouts/{kind}/{name}:pause": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Pause rollout
+         * @description No further wave or stage begins. Targets finish the orders that they have.
+         *
+         *     Needs the permission `rollout:run`.
+         */
+        post: operations["pauseRollout"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/rollouts/{kind}/{name}:resume": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Resume rollout
+         * @description Continues a paused rollout.
+         *
+         *     Needs the permission `rollout:run`.
+         */
+        post: operations["resumeRollout"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/rollouts/{kind}/{name}:retry": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Retry rollout
+         * @description The targets that failed try again, and the rollout continues. Nodes that are down now are passed over.
+         *
+         *     Needs the permission `rollout:run`.
+         */
+        post: operations["retryRollout"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/rollouts/{kind}/{name}:rollback": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Roll back rollout
+         * @description Takes all targets back to the active version, also those that failed. After the gate, the way back is a new version.
+         *
+         *     Needs the permission `rollout:run`.
+         */
+        post: operations["rollBackRollout"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/rollouts/{kind}/{name}:start": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Start rollout
+         * @description Begins a rollout as an operation. One rollout of a subject runs at a time.
+         *
+         *     Needs the permission `rollout:run`.
+         */
+        post: operations["startRollout"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/rollouts:putTexts": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Put texts
+         * @description Stores the texts and manifests of versions in the called region. Those that no rollout names are deleted after 7 days.
+         *
+         *     Needs the permission `rollout:run`.
+         */
+        post: operations["putTexts"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/rtts": {
         parameters: {
             query?: never;
@@ -3177,6 +3397,11 @@ export interface components {
              */
             ranges_differing: number;
         };
+        GetRolloutResponse: {
+            /** @description Absent if the subject never had a rollout. */
+            rollout?: components["schemas"]["Rollout"];
+            regions: components["schemas"]["RolloutRegionStatus"][];
+        };
         GetRttResponse: {
             rtts: components["schemas"]["Rtt"][];
         };
@@ -3451,6 +3676,22 @@ export interface components {
         ListRegionsResponse: {
             regions: components["schemas"]["RegionHealth"][];
             /** @description For `pageToken`. Empty on the last page. */
+            nextPageToken: string;
+        };
+        ListRolloutRangesResponse: {
+            ranges: components["schemas"]["RolloutRangeStatus"][];
+            nextPageToken: string;
+            /** @description Regions of this page that did not answer. */
+            unreachable: string[];
+        };
+        ListRolloutTargetsResponse: {
+            targets: components["schemas"]["RolloutTargetStatus"][];
+            nextPageToken: string;
+            /** @description Regions of this page that did not answer. */
+            unreachable: string[];
+        };
+        ListRolloutsResponse: {
+            rollouts: components["schemas"]["Rollout"][];
             nextPageToken: string;
         };
         ListShardsResponse: {
@@ -3910,6 +4151,14 @@ export interface components {
             permission: string;
             /** @description Empty: nobody yet. */
             approvedBy: string;
+        };
+        PutTextsRequest: {
+            /** @description Each at most 500 KiB. At most 1,024, and 3 MiB together. */
+            texts?: string[];
+            validateOnly?: boolean;
+        };
+        PutTextsResponse: {
+            digests: string[];
         };
         QuarantinedEntry: {
             entry?: components["schemas"]["LogEntry"];
@@ -4442,6 +4691,128 @@ export interface components {
             grant?: components["schemas"]["Grant"];
             isOpen: boolean;
         };
+        Rollout: {
+            subject: string;
+            /** @description Its targets include the nodes of `pool`. Otherwise it has only applications. */
+            nodes: boolean;
+            /** @description Empty: the default pool. */
+            pool: string;
+            /** @description The last version that passed the gate. */
+            active?: components["schemas"]["SubjectVersion"];
+            /** @description The version on its way to the gate. Otherwise the same as `active`. */
+            next?: components["schemas"]["SubjectVersion"];
+            /** @description Where the last rollout was to end. */
+            wanted?: components["schemas"]["SubjectVersion"];
+            /** @description `running`, `paused`, `halted`; at the end `done`, `failed` or `aborted`. */
+            state: string;
+            /** @description `check`, `expand`, `revert`, `active` or `contract`. */
+            stage: string;
+            /**
+             * Format: int64
+             * @description In the stage `expand`. 0: the canary. 1: also the first of `waves`, and so on.
+             */
+            wave: number;
+            /** @description Regions, in their order. */
+            waves: string[];
+            /** @description `REGION/TARGET` */
+            canary: string;
+            /** @description Regions that are passed over, because they do not answer. */
+            without: string[];
+            /** Format: int64 */
+            attempt: number;
+            /** @description Why it halted or ended. */
+            note: string;
+            operation: string;
+            policy?: components["schemas"]["RolloutPolicy"];
+        };
+        /** @description Targets by state. See `RolloutTargetStatus.state`. */
+        RolloutCounts: {
+            /** Format: int64 */
+            done: number;
+            /** Format: int64 */
+            working: number;
+            /** Format: int64 */
+            failed: number;
+            /** Format: int64 */
+            silent: number;
+            /** Format: int64 */
+            waiting: number;
+            /** Format: int64 */
+            absent: number;
+        };
+        RolloutPolicy: {
+            /** @description How long the targets of a wave must stay healthy before the next one begins, at most 24h. Empty: 10s. */
+            soak: string;
+            /**
+             * Format: double
+             * @description The share of failed targets up to which the waves go on, 0 to 100. A schema becomes active only if no shard has failed.
+             */
+            maxFailurePercent: number;
+            /** @description How long a silent target or region is waited for, from 1s to 24h. Then the target has failed, and the region is passed over. Empty: 30s. */
+            patience: string;
+            /** @description Take the version back instead of halting before the gate. */
+            autoRollback: boolean;
+            /** @description These regions come first, in this order. The canary is in the first one that has a target. */
+            regions: string[];
+        };
+        RolloutPolicyInput: {
+            /** @description How long the targets of a wave must stay healthy before the next one begins, at most 24h. Empty: 10s. */
+            soak?: string;
+            /**
+             * Format: double
+             * @description The share of failed targets up to which the waves go on, 0 to 100. A schema becomes active only if no shard has failed.
+             */
+            maxFailurePercent?: number;
+            /** @description How long a silent target or region is waited for, from 1s to 24h. Then the target has failed, and the region is passed over. Empty: 30s. */
+            patience?: string;
+            /** @description Take the version back instead of halting before the gate. */
+            autoRollback?: boolean;
+            /** @description These regions come first, in this order. The canary is in the first one that has a target. */
+            regions?: string[];
+        };
+        RolloutRangeStatus: {
+            region: string;
+            /** Format: int64 */
+            rangeId: number;
+            /** @description `owner` or `standby`. */
+            role: string;
+            /** @description `done`: each shard has `Rollout.next`, on all its nodes that are not absent. Otherwise `pending` or `failed`. */
+            state: string;
+            /** Format: int64 */
+            shards: number;
+            /** Format: int64 */
+            doneShards: number;
+            failures: components["schemas"]["RolloutShardFailure"][];
+        };
+        RolloutRegionStatus: {
+            region: string;
+            /** @description Absent if the region did not answer. */
+            counts?: components["schemas"]["RolloutCounts"];
+            /** @description Why it did not answer. */
+            error: string;
+        };
+        RolloutShardFailure: {
+            shardId: string;
+            nodeId: string;
+            /** @description The first 200 characters. */
+            error: string;
+        };
+        RolloutTargetStatus: {
+            region: string;
+            /** @description The id of a node, or `app:` and the name of an application's process. */
+            target: string;
+            /** @description - `done`, `working`, `failed`: with its present order. - `silent`: it is expected, but not connected or has not answered. - `waiting`: its wave has not begun. - `absent`: it was down before. It catches up when it returns. */
+            state: string;
+            /** @description Absent: not known. */
+            has?: components["schemas"]["SubjectVersion"];
+            /** @description Its last failure in this rollout. It stays after a rollback. */
+            error: string;
+            details: {
+                [key: string]: string;
+            };
+            /** @description What it does or waits for, while it is `working`. */
+            progress: string;
+        };
         RotateWebhookSecretRequest: {
             /** @description "whsec_" and 24 to 64 bytes in Base64. Empty: the server makes one. */
             secret?: string;
@@ -4853,6 +5224,44 @@ export interface components {
              */
             lagMs?: number;
         };
+        StartRolloutRequest: {
+            /** @description Id of the job. A repeated request gets the job of the first one. */
+            operation?: string;
+            /** @description Of the wanted version's manifest. The active version must be among its ancestors. */
+            digest?: string;
+            /** @description Not for a schema, whose targets are the nodes of its keyspace's pool. Absent: only applications. Empty: the default pool. */
+            pool?: string;
+            policy?: components["schemas"]["RolloutPolicyInput"];
+            /** @description Go to the wanted version at once. Otherwise each version between passes its own waves and gate. */
+            oneStep?: boolean;
+            /** @description End after the targets have checked the next version. */
+            checkOnly?: boolean;
+            /** @description For the targets: at most 8, each at most 128 characters. */
+            hints?: {
+                [key: string]: string;
+            };
+            /** @description Only the checks of the server. No target is asked. */
+            validateOnly?: boolean;
+            reason?: string;
+            /** @description Who asks. It counts only in a cluster without TLS. */
+            requester?: string;
+        };
+        StartRolloutResponse: {
+            /** @description Absent with `validate_only`, and if the version is active and finished already. */
+            operation?: components["schemas"]["Operation"];
+            rollout?: components["schemas"]["Rollout"];
+        };
+        SteerRolloutRequest: {
+            /** @description If given, the call is refused unless this is the subject's last rollout. */
+            rollout?: string;
+            validateOnly?: boolean;
+            reason?: string;
+        };
+        SteerRolloutResponse: {
+            rollout?: components["schemas"]["Rollout"];
+            /** @description False: it was so already. */
+            changed: boolean;
+        };
         /** @description The first message has no event, nor has the one that follows 15 s of silence. */
         StreamEventsResponse: {
             /** @description Where to resume. */
@@ -4872,6 +5281,15 @@ export interface components {
              * @description Milliseconds since the stream last proved that it was complete. Absent: it never did, or the sender is older.
              */
             ageMs?: string;
+        };
+        /** @description A version of a subject. Number 0, with an empty digest, is the state before the first version. */
+        SubjectVersion: {
+            /** Format: int64 */
+            number: number;
+            /** @description SHA-256 of its manifest, in hex. */
+            digest: string;
+            /** @description What people call it, such as 1.10. */
+            label: string;
         };
         /** @description While it exists, no range of a lost region is taken over automatically. Times are in RFC 3339. */
         TakeoverPause: {
@@ -8284,6 +8702,390 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["EndRestoreResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    listRollouts: {
+        parameters: {
+            query?: {
+                /** @description Empty: all kinds. */
+                kind?: string;
+                /** @description At most 1,000. 0: 100. */
+                pageSize?: number;
+                pageToken?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListRolloutsResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    getRollout: {
+        parameters: {
+            query?: {
+                /** @description Also ask each region for its targets. */
+                withRegions?: boolean;
+                /** @description Answer as this server has applied the global tier. It may be behind, but needs no other region. */
+                local?: boolean;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                kind: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GetRolloutResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    listRolloutRanges: {
+        parameters: {
+            query?: {
+                /** @description Only those in this state. */
+                state?: string;
+                /** @description At most 1,000. 0: 100. */
+                pageSize?: number;
+                pageToken?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                kind: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListRolloutRangesResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    listRolloutTargets: {
+        parameters: {
+            query?: {
+                /** @description Only those in this state. */
+                state?: string;
+                /** @description At most 1,000. 0: 100. */
+                pageSize?: number;
+                pageToken?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                kind: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListRolloutTargetsResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    pauseRollout: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                kind: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["SteerRolloutRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SteerRolloutResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    resumeRollout: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                kind: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["SteerRolloutRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SteerRolloutResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    retryRollout: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                kind: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["SteerRolloutRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SteerRolloutResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    rollBackRollout: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                kind: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["SteerRolloutRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SteerRolloutResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    startRollout: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
+                "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                kind: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["StartRolloutRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StartRolloutResponse"];
+                };
+            };
+            /** @description Begun. It goes on by itself. */
+            202: {
+                headers: {
+                    /** @description The operation, to poll, wait for or abort. */
+                    Location?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StartRolloutResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    putTexts: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["PutTextsRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PutTextsResponse"];
                 };
             };
             "4XX": components["responses"]["Refused"];

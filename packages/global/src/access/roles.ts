@@ -11,7 +11,7 @@ const VIEWS: readonly Permission[] = ['status:read', 'map:read']
  */
 export const BUILT_IN_ROLES: readonly WorldRole[] = [
   { name: 'viewer', permissions: VIEWS },
-  { name: 'application', permissions: ['map:read', 'data:read', 'data:write'] },
+  { name: 'application', permissions: ['map:read', 'data:read', 'data:write', 'rollout:follow'] },
   { name: 'router', permissions: ['map:read', 'access:read'] },
   { name: 'shard-operator', permissions: [...VIEWS, 'shard:*'] },
   {
@@ -46,6 +46,7 @@ export const BUILT_IN_ROLES: readonly WorldRole[] = [
       'quarantine:*',
       'drill:*',
       'webhook:*',
+      'rollout:*',
     ],
   },
   { name: 'security-officer', permissions: [...VIEWS, 'access:*', 'audit:*', 'residency:*'] },

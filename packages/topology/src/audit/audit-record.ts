@@ -80,6 +80,8 @@ const ROUTINE = [
   '/promise/',
   '/taking/',
   '/leader/last-move',
+  '/text/',
+  '/text-index/',
 ] as const
 /** Fields that change with every write, or with every renewal of a region lease. */
 const UNTOLD = new Set([

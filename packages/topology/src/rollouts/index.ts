@@ -1,0 +1,3 @@
+export * from './manifest.ts'
+export * from './subject-record.ts'
+export * from './versions.ts'
