@@ -37,6 +37,8 @@ export const PERMISSIONS = [
   'quarantine:read',
   'quarantine:drop',
   'drill:run',
+  'rollout:run',
+  'rollout:follow',
 ] as const
 
 export type Permission = (typeof PERMISSIONS)[number]
@@ -181,6 +183,28 @@ export const ACCESS: AccessTable = {
     startBackup: { permission: 'backup:create' },
     setBackupSchedule: { permission: 'backup:configure' },
     removeBackupSchedule: { permission: 'backup:configure' },
+  },
+  RolloutService: {
+    putTexts: { permission: 'rollout:run' },
+    startRollout: { permission: 'rollout:run' },
+    listRollouts: { permission: 'map:read' },
+    getRollout: { permission: 'map:read' },
+    listRolloutTargets: { permission: 'status:read' },
+    listRolloutRanges: { permission: 'status:read' },
+    pauseRollout: { permission: 'rollout:run' },
+    resumeRollout: { permission: 'rollout:run' },
+    retryRollout: { permission: 'rollout:run' },
+    rollBackRollout: { permission: 'rollout:run' },
+  },
+  SurveyService: {
+    surveyRegion: { processes: servers },
+  },
+  TargetService: {
+    watchOrders: { ...nodeItself, ...inOwnRegion('rollout:follow') },
+    sendReports: { ...nodeItself, ...inOwnRegion('rollout:follow') },
+  },
+  TextService: {
+    getTexts: { permission: 'map:read', processes: { ...servers, node: 'region' } },
   },
   FaultService: {
     startFault: { permission: 'drill:run' },

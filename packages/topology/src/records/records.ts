@@ -15,6 +15,7 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /evacuation/<region>               the last evacuation of this region, or return to it
  *       /job/<operation id>                job that runs or ended recently
  *       /backups/<place>                   a place of backups, with its schedule and its last good backup
+ *       /subject/<kind>/<name>             SubjectRecord: the active version and the last rollout
  *       /deleted/<keyspace>                DeletedKeyspace
  *       /store/<region>                    RegionStoreRecord: which store the region has
  *       /opening/<range id, 10 digits>     shard bounds of an active range that has no page yet
@@ -30,6 +31,7 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /expected/<node id>                ExpectedNode      (published)
  *       /renewals                          batched renewals of nodes
  *       /move/<operation id>               replica move that is in flight or ended recently
+ *       /text/<digest>, /text-index/...    texts and manifests of versions
  *       /balance                           whether balancing is paused
  *       /stamp, /inc
  *       /inc/store                         StoreIdentity
