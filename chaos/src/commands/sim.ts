@@ -16,7 +16,19 @@ export function addSimCommand(program: Command): void {
     .option('--seed <s>', 'the first seed; default: from the clock')
     .addOption(
       new Option('--profile <name>', 'size of the clusters, or only the replicas of one shard (fast)')
-        .choices(['small', 'large', 'cuts', 'merges', 'load', 'upkeep', 'losses', 'limits', 'residency', 'replicas'])
+        .choices([
+          'small',
+          'large',
+          'cuts',
+          'merges',
+          'load',
+          'upkeep',
+          'losses',
+          'limits',
+          'residency',
+          'rollouts',
+          'replicas',
+        ])
         .default('small'),
     )
     .option('--check-determinism', 'run each seed twice and compare the traces')

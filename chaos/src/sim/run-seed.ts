@@ -29,6 +29,7 @@ import { MergeRecording } from './record/merge-recording.ts'
 import { MoveRecording } from './record/move-recording.ts'
 import { NetRecording } from './record/net-recording.ts'
 import { recordOffer, recordRoutes } from './record/route-recording.ts'
+import { SchemaRecording } from './record/schema-recording.ts'
 import { SimRecorder } from './record/sim-recorder.ts'
 import { StoreRecording } from './record/store-recording.ts'
 import { valueRecording } from './record/value-recording.ts'
@@ -41,6 +42,7 @@ import type { WorkCounts } from './workload/data-worker.ts'
 import { Operator } from './workload/operator.ts'
 import type { UnansweredOperations } from './workload/operator.ts'
 import { RuleSetter } from './workload/rule-setter.ts'
+import { SchemaChanger } from './workload/schema-changer.ts'
 import { KEYSPACE, keysOf, PROFILES } from './cluster/plan.ts'
 import type { Profile } from './cluster/plan.ts'
 import { NEXT_RELEASE } from './cluster/next-release.ts'
@@ -87,6 +89,8 @@ const CHECKERS = [
 ]
 /** Requests of clients that still run when the run ends. */
 const DRAIN_MS_MAX = 30_000
+/** Nodes that a rollout has passed over catch up by themselves. */
+const CATCH_UP_MS = 3000
 const FINISH_MS_MAX = 15_000
 
 /**
@@ -194,11 +198,13 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
     },
   })
   const ledger = new LedgerRecording(sim, recorder)
+  const schemas = profile.rollouts ? new SchemaRecording(sim, recorder) : undefined
   sim.network.tap = {
     arrived: (life, method, request) => net.arrived(life, method, request),
     handled: (call) => {
       net.handled(call)
       ledger.handled(call)
+      schemas?.handled(call)
     },
     answered: (call) => {
       net.answered(call)
@@ -208,7 +214,10 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
   const disks = profile.upkeep ? new DiskRecording(sim, recorder) : undefined
   const recordValues = profile.residency ? valueRecording(sim, recorder) : undefined
   processes.tap = {
-    begun: (life) => recorder.begin(life),
+    begun: (life) => {
+      recorder.begin(life)
+      schemas?.look(life.process.name)
+    },
     gaveUp: (life) => recorder.end(life),
     clock: (life) => clockTapOf(recorder, life),
     ceiling: (life, ceilingMs) => recorder.by(life, { kind: 'hlc.ceil', ceilingMs }),
@@ -217,6 +226,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
       disks?.synced(life.process.name, shard, lastIndex)
       recordValues?.(life.process.name, shard)
     },
+    flushed: (life) => schemas?.look(life.process.name),
   }
   recordLeaders(sim.store(GLOBAL_TIER), recorder)
   const trueClock = clockOf(new Machine(sim.scheduler, 'witnesses', 0, 0), (event) => event())
@@ -244,6 +254,8 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
   const aftermath = profile.aftermaths && heir && new Aftermath(heir.client, heir.life, sim.plans)
   const rules =
     profile.residency && heir ? new RuleSetter(heir.client, heir.life, sim.plans, sim.random('rules')) : undefined
+  const changer = schemas && heir && new SchemaChanger(heir.client, heir.life, sim.random('schemas'))
+  if (changer) for (const own of workers) own.versionToName = (random) => changer.versionToName(random)
 
   const nemesis = new Nemesis(sim, processes, recorder)
   let aim: ReturnType<typeof aimedFaults> | undefined
@@ -269,10 +281,14 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
       nemesis.begin(faults)
       void aftermath?.run(sim.random('aftermath').pick(profile.aftermaths ?? []))
       void rules?.run()
+      void changer?.run()
+      processes.targetsFail = true
       if (isAimed) aim = aimedFaults(sim)
       await sim.scheduler.run(sim.nowMs + profile.faultyMs + 1)
       nemesis.healAll()
       rules?.stop()
+      changer?.windUp()
+      processes.targetsFail = false
       if (profile.upkeep) for (const operator of operators) operator.stop()
       const isUpgraded = sim.plans.every(({ region }) => processes.releases.get(region) === NEXT_RELEASE)
       if (isUpgraded) void first.finalizeUpgrade().then((version) => (finalized = version))
@@ -282,6 +298,13 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
       aftermath?.stop()
       for (const operator of operators) operator.stop()
       await sim.scheduler.run(sim.nowMs + DRAIN_MS_MAX, () => [...operators, ...workers].every(({ idle }) => idle))
+      // A mutant's run has no time to heal.
+      if (changer && options.mutant === undefined) {
+        await sim.scheduler.run(sim.nowMs + DRAIN_MS_MAX, () => changer.isDone)
+        if (!changer.isDone) failures.push('the last rollout did not end')
+        await sim.scheduler.run(sim.nowMs + CATCH_UP_MS)
+        schemas?.finish()
+      }
     }
     const sources = {
       newest: () => newestGenerations(sim.store(GLOBAL_TIER)),
@@ -323,6 +346,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
     ...merges.counts,
     ...aftermath?.counts,
     ...rules?.counts,
+    ...schemas?.counts,
     served: net.counts.served,
     refusals: net.counts.refused,
     leaseReads: net.counts.leaseReads,

@@ -23,11 +23,15 @@ function world() {
     leaseMs: 6000,
     /** Renewals of a node that has applied less are refused. */
     awaited: 0n,
+    minSchema: undefined as object | undefined,
     calls: [] as string[],
     assignments: Promise.withResolvers<bigint>(),
   }
   // The region renews its own lease of 9 s every 2 s.
-  const confirmation = () => ({ remainingMs: 8600 - (clock.nowMs() % 2000), confirmed: [{ ...LED, remainingMs: 0 }] })
+  const confirmation = () => ({
+    remainingMs: 8600 - (clock.nowMs() % 2000),
+    confirmed: [{ ...LED, remainingMs: 0, minSchema: region.minSchema }],
+  })
   async function unary(server: string, method: string, request: RenewNodeRequest, signal?: AbortSignal) {
     region.calls.push(method)
     if (region.silent.has(server) || (method === 'RenewNode' && !region.hasController)) {
@@ -54,6 +58,7 @@ function world() {
     }) as Channel
   const pool = new ChannelPool({ transport: { connect } as unknown as Transport })
   const [nodeLease, regionLeases, lag] = [new LeaseClock(), new RegionLeases(), new LagMeter(clock, Infinity)]
+  const schemas = new Map()
   const membership = new Membership({
     nodeId: nodeId('n1'),
     zone: zoneId('a'),
@@ -74,6 +79,7 @@ function world() {
     regionLeases,
     guard: { jumps: 0, cleared: () => true },
     ledPairs: () => [LED],
+    schemas: () => schemas,
     onLife: () => {},
     onLifeLost: () => {},
     onAssignments: () => false,
@@ -83,6 +89,8 @@ function world() {
   return {
     region,
     nodeLease,
+    schemas,
+    membership,
     clock,
     /** The calls in the next `ms`, and whether the region lease held all the time. */
     pass: async (ms: number) => {
@@ -134,3 +142,21 @@ test.each([
     expect(nodeLease.check(clock.nowMs())).toBe(true)
   },
 )
+
+test('a node has the region lease of a range only while it has the active schema version', async () => {
+  const { region, schemas, membership, pass } = world()
+  region.minSchema = { keyspace: 'shop', version: 2, digest: 'b' }
+  for (const [version, digest, held] of [
+    [1, 'a', false],
+    [2, 'b', true],
+    [2, 'rolled back', false],
+    [3, 'c', true],
+  ] as const) {
+    schemas.set('shop', { version, digest })
+    membership.schemasChanged()
+    if (held) await pass(1000)
+    expect((await pass(100)).held, digest).toBe(held)
+    await pass(3000)
+    expect((await pass(100)).held, digest).toBe(held)
+  }
+})

@@ -1,9 +1,33 @@
 import { backoffMs, InterruptibleSleep, LoopScope, tracedFrom, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger, SpanFacts } from '@meridian/loop'
 import { CONFIRM_RANGES_MAX } from '@meridian/protocol'
-import type { ConfirmRangesRequest, ConfirmRangesResponse, WatchAssignmentsResponse } from '@meridian/protocol'
-import { generation, isMeridianError, MeridianError, nodeEpoch, POOLS_VERSION, rangeId } from '@meridian/topology'
-import type { NodeEpoch, NodeId, NodeLabels, PoolMember, Release, ZoneId } from '@meridian/topology'
+import type {
+  ConfirmRangesRequest,
+  ConfirmRangesResponse,
+  RenewNodeRequest,
+  WatchAssignmentsResponse,
+} from '@meridian/protocol'
+import {
+  generation,
+  isMeridianError,
+  keyspaceName,
+  meetsSchema,
+  MeridianError,
+  nodeEpoch,
+  POOLS_VERSION,
+  rangeId,
+} from '@meridian/topology'
+import type {
+  KeyspaceName,
+  KeyspaceSchema,
+  NodeEpoch,
+  NodeId,
+  NodeLabels,
+  PoolMember,
+  Release,
+  SchemaVersion,
+  ZoneId,
+} from '@meridian/topology'
 import type { ClockGuardLoop } from '@meridian/hlc'
 import type { LeaseClock, RangeGeneration, RegionLeases } from './fence/lease-clock.ts'
 import type { NodeIdentity } from './node-identity.ts'
@@ -43,6 +67,8 @@ export interface MembershipOptions {
   readonly guard: Pick<ClockGuardLoop, 'jumps' | 'cleared'>
   /** (range, generation) of all shards that this node leads. */
   readonly ledPairs: () => RangeGeneration[]
+  /** The schema versions on the disk; call `schemasChanged` after each change. Absent: none, so no keyspace with a schema is led. */
+  readonly schemas?: () => ReadonlyMap<KeyspaceName, SchemaVersion>
   /** The node has a new epoch, and it is on disk. */
   readonly onLife: (epoch: NodeEpoch) => void
   /** The epoch is no longer valid: stop leading all shards. */
@@ -82,6 +108,8 @@ export class Membership {
   #confirmedWithRenewal = { atMs: -Infinity, server: '' }
   /** The controller extends the lease once this revision is applied. */
   #awaitedRevision: bigint | undefined
+  /** The pairs of the last confirmation that have an active schema version. */
+  #demands: readonly (RangeGeneration & KeyspaceSchema)[] = []
 
   constructor(options: MembershipOptions) {
     this.#options = options
@@ -100,6 +128,17 @@ export class Membership {
     this.#confirmSleep.interrupt()
   }
 
+  /** Tells the region at once. Ranges whose active version the node no longer has lose their region lease. */
+  schemasChanged(): void {
+    this.#revokeBelowSchema()
+    this.#renewalSleep.interrupt()
+  }
+
+  /** As the region last confirmed it. Undefined if there is none, or if the node leads nothing of the keyspace. */
+  activeSchema(keyspace: KeyspaceName): SchemaVersion | undefined {
+    return this.#demands.find((each) => each.keyspace === keyspace)
+  }
+
   /** @throws MeridianError VERSION_MISMATCH when this release may not take part */
   async run(signal: AbortSignal): Promise<void> {
     const { log, onLife, onLifeLost, nodeLease, regionLeases } = this.#options
@@ -109,6 +148,7 @@ export class Membership {
       // The region may have a new store, which counts its revisions from the beginning.
       this.#appliedRevision = 0n
       this.#digest = 0n
+      this.#demands = []
       this.#awaitedRevision = undefined
       onLife(epoch)
       const over = Promise.withResolvers<void>()
@@ -174,6 +214,7 @@ export class Membership {
           isOwnAttempt,
           ...release,
           clientAddress,
+          ...this.#heldSchemas(),
           ...(member && {
             pool: { name: member.pool, abilities: [...member.abilities] },
             // A server that knows no pools would give this node any shard. With this, it refuses the node.
@@ -241,6 +282,7 @@ export class Membership {
               nodeEpoch: epoch,
               appliedRevision: this.#appliedRevision,
               ranges: this.#ledRanges(),
+              ...this.#heldSchemas(),
             }
             const { leaseMs, confirmation } = await client.renewNode(request, {
               timeoutMs: MEMBERSHIP_LIMITS.regionCallMs,
@@ -333,6 +375,24 @@ export class Membership {
       remainingMs: pair.remainingMs,
     }))
     this.#options.regionLeases.confirmed(sentMs, remainingMs, pairs)
+    this.#demands = pairs.flatMap((pair, at) => {
+      const min = confirmed[at]?.minSchema
+      return min === undefined ? [] : { ...pair, ...min, keyspace: keyspaceName(min.keyspace) }
+    })
+    this.#revokeBelowSchema()
+  }
+
+  /** Nothing is served without the region lease, so this keeps I38 for every data plane. */
+  #revokeBelowSchema(): void {
+    const { schemas, regionLeases } = this.#options
+    for (const demand of this.#demands)
+      if (!meetsSchema(schemas?.().get(demand.keyspace), demand)) regionLeases.revoke(demand)
+  }
+
+  #heldSchemas(): Pick<RenewNodeRequest, 'schemas'> {
+    const held = [...(this.#options.schemas?.() ?? [])].filter(([, { version }]) => version > 0)
+    const items = held.map(([keyspace, { version, digest }]) => ({ keyspace, version, digest }))
+    return items.length === 0 ? {} : { schemas: { items } }
   }
 
   async #watch(signal: AbortSignal): Promise<void> {

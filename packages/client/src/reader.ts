@@ -10,6 +10,7 @@ import { Deadline } from './deadline.ts'
 import { noRoute } from './no-route.ts'
 import type { Reroutes } from './reroutes.ts'
 import { retryPauseMs, worthRetrying } from './retry.ts'
+import { checkSchemaVersion } from './shard-calls.ts'
 import type { Attempt, ShardCalls } from './shard-calls.ts'
 
 /** Rows per scan request. */
@@ -33,6 +34,8 @@ export interface ReadOptions {
    * skipped.
    */
   readonly maxStalenessMs?: number
+  /** As in `WriteOptions`. */
+  readonly schemaVersion?: number
   /** Default 30,000. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
@@ -213,13 +216,15 @@ export class Reader {
 interface ReadHow {
   readonly mode: ReadMode
   readonly maxStalenessMs: bigint
+  readonly schemaVersion: number | undefined
 }
 
-function howOf({ mode = 'quorum', maxStalenessMs = STALENESS_MS_DEFAULT }: ReadOptions): ReadHow {
-  if (mode !== 'stale') return { mode, maxStalenessMs: 0n }
+function howOf({ mode = 'quorum', maxStalenessMs = STALENESS_MS_DEFAULT, schemaVersion }: ReadOptions): ReadHow {
+  checkSchemaVersion(schemaVersion)
+  if (mode !== 'stale') return { mode, maxStalenessMs: 0n, schemaVersion }
   if (!(maxStalenessMs >= 1))
     throw new MeridianError('INVALID_ARGUMENT', `maxStalenessMs must be at least 1, not ${maxStalenessMs}`)
-  return { mode, maxStalenessMs: BigInt(Math.floor(maxStalenessMs)) }
+  return { mode, maxStalenessMs: BigInt(Math.floor(maxStalenessMs)), schemaVersion }
 }
 
 function isStale({ mode }: ReadHow): boolean {

@@ -186,3 +186,9 @@ function isOfShard({ keyspace, shardId, start, end }: Route, newest: ShardRecord
     newest.keyspace === keyspace && newest.shardId === shardId && isSame(start, newest.start) && isSame(end, newest.end)
   )
 }
+
+/** @throws MeridianError INVALID_ARGUMENT */
+export function checkSchemaVersion(version = 0): void {
+  if (!Number.isInteger(version) || version < 0 || version >= 2 ** 32)
+    throw new MeridianError('INVALID_ARGUMENT', `schemaVersion must be the number of a version, not ${version}`)
+}

@@ -12,6 +12,7 @@ import type { Reroutes, Tried } from './reroutes.ts'
 import { answerablePauseMs, retryPauseMs, worthRetrying } from './retry.ts'
 import { Sessions } from './session.ts'
 import type { WriteIdentity } from './session.ts'
+import { checkSchemaVersion } from './shard-calls.ts'
 import type { ShardCalls } from './shard-calls.ts'
 
 /** Items per request to one shard. */
@@ -36,6 +37,8 @@ export type WriteOutcome =
   | { readonly status: 'failed' | 'unknown'; readonly key: Key; readonly code: ErrorCode; readonly message: string }
 
 export interface WriteOptions {
+  /** The schema version that the writes need. A shard where it is not active yet is tried again, and ends with SCHEMA_BEHIND. */
+  readonly schemaVersion?: number
   /** Default 30,000. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
@@ -44,6 +47,7 @@ export interface WriteOptions {
 interface Pending {
   readonly write: Write
   readonly at: number
+  readonly schemaVersion: number | undefined
   identity: WriteIdentity | undefined
   /** The last attempt. */
   tried: Tried
@@ -88,11 +92,13 @@ export class Writer {
    * a failed write.
    */
   async write(keyspace: KeyspaceName, writes: readonly Write[], options: WriteOptions = {}): Promise<WriteOutcome[]> {
+    checkSchemaVersion(options.schemaVersion)
     using deadline = new Deadline(this.#clock, options.timeoutMs ?? 30_000, options.signal)
     const outcomes: (WriteOutcome | undefined)[] = writes.map(() => undefined)
     const pending = writes.map((write, at): Pending => ({
       write,
       at,
+      schemaVersion: options.schemaVersion,
       identity: undefined,
       tried: { keyspace, key: write.key, route: undefined },
       doubtful: false,
@@ -193,7 +199,14 @@ export class Writer {
       deadline,
       async (client, token, options) => {
         const response = await client.write(
-          { shardId: route.shardId, token, session, items: items.map(toItem), region: this.#home() },
+          {
+            shardId: route.shardId,
+            token,
+            session,
+            items: items.map(toItem),
+            region: this.#home(),
+            schemaVersion: items[0]?.schemaVersion,
+          },
           options,
         )
         return response.outcome

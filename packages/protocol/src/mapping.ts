@@ -70,6 +70,7 @@ export function toWireRange(range: RangeDescriptor): WireRange {
     ...(range.maxLagMs !== undefined && { maxLagMs: range.maxLagMs }),
     ...(range.integerKeys === true && { integerKeys: true }),
     ...(allowed && { residency: { allowed: [...allowed], ofRange: [...ofRange], ofKeyspace: [...ofKeyspace] } }),
+    ...(range.minSchema && { minSchema: { keyspace: range.keyspace, ...range.minSchema } }),
     operation: range.operation,
     stamp: formatTimestamp(range.stamp),
   }
@@ -105,6 +106,7 @@ export function fromWireRange(wire: WireRange): RangeDescriptor {
     ...(wire.integerKeys === true && { integerKeys: true }),
     ...(ofRange.length > 0 && { residency: ofRange.map(regionId) }),
     ...(ofKeyspace.length > 0 && { keyspaceResidency: ofKeyspace.map(regionId) }),
+    ...(wire.minSchema && { minSchema: { version: wire.minSchema.version, digest: wire.minSchema.digest } }),
     operation: operationId(wire.operation),
     stamp: parseTimestamp(wire.stamp),
   }

@@ -29,6 +29,7 @@ export async function startDataNode(options: DataNodeOptions): Promise<AsyncDisp
   const access =
     tls && started.use(new AskedRoles({ regionServers, dial: { hosts: config.hosts, tls }, clock: systemClock, log }))
   const node = await DataNode.start({
+    isTarget: true,
     nodeId: place.id,
     region: config.region,
     zone: place.zone,

@@ -1,3 +1,4 @@
+import type { SubjectHandler } from '@meridian/agent'
 import type { Rules } from '@meridian/data-node/memory'
 import type { Timing } from '@meridian/deploy'
 import type { CeilingStore } from '@meridian/hlc'
@@ -49,6 +50,8 @@ export interface Bends {
   readonly deafTo?: readonly ('messages' | 'feed' | 'stores')[]
   /** Changes a message for its subscribers; undefined: it is dropped. */
   readonly feed?: (payload: Uint8Array) => Uint8Array | undefined
+  /** Wraps what a node does with the orders of rollouts. */
+  readonly target?: (node: Life, handler: SubjectHandler) => SubjectHandler
   /** Wraps public methods of a client's router, before it has a map. */
   readonly router?: (router: Router) => void
 }

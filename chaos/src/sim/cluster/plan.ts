@@ -1,6 +1,6 @@
 import { DEFAULT_LEADER_SETTINGS, DEFAULT_TIMING } from '@meridian/deploy'
 import type { ProcessConfig, Timing } from '@meridian/deploy'
-import { keyOfText, keyspaceName, nodeId, regionId, zoneId } from '@meridian/topology'
+import { keyOfText, keyspaceName, nodeId, regionId, schemaSubject, zoneId } from '@meridian/topology'
 import type { Key, LoadPolicy } from '@meridian/topology'
 import { REGIONS } from '../net/geography.ts'
 import type { AftermathStep } from '../workload/aftermath.ts'
@@ -45,6 +45,8 @@ export interface Profile {
   readonly aftermaths?: readonly (readonly AftermathStep[])[]
   /** An operator sets residency rules and changes standbys (`workload/rule-setter.ts`), and the values on disks are recorded. */
   readonly residency?: boolean
+  /** An operator rolls out schemas (`workload/schema-changer.ts`) to nodes that fail at times, and requests name versions. */
+  readonly rollouts?: boolean
   /** How long faults occur after the start of the cluster. */
   readonly faultyMs: number
   /** Instead of the defaults. */
@@ -75,7 +77,17 @@ const SMALL: Profile = {
 
 export const PROFILES: Readonly<
   Record<
-    'small' | 'large' | 'cuts' | 'merges' | 'load' | 'upkeep' | 'losses' | 'limits' | 'residency' | 'replicas',
+    | 'small'
+    | 'large'
+    | 'cuts'
+    | 'merges'
+    | 'load'
+    | 'upkeep'
+    | 'losses'
+    | 'limits'
+    | 'residency'
+    | 'rollouts'
+    | 'replicas',
     Profile
   >
 > = {
@@ -152,11 +164,22 @@ export const PROFILES: Readonly<
   },
   /** Like `merges`, with residency rules. */
   residency: { ...SMALL, name: 'residency', residency: true, cutShare: 0.2, mergeShare: 0.1, transferShare: 0.3 },
+  /** Like `merges`, with rollouts of schemas. */
+  rollouts: {
+    ...SMALL,
+    name: 'rollouts',
+    rollouts: true,
+    standbys: 2,
+    cutShare: 0.15,
+    mergeShare: 0.05,
+    transferShare: 0.15,
+  },
   /** Only the replicas of one shard. Their number and the length of a run are set in `replicas/`. */
   replicas: { ...SMALL, name: 'replicas' },
 }
 
 export const KEYSPACE = keyspaceName('sim')
+export const SUBJECT = schemaSubject(KEYSPACE)
 
 export interface RegionPlan {
   readonly region: string

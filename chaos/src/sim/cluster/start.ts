@@ -11,6 +11,7 @@ import { startRegionServer, StoreLostError } from '@meridian/region-server'
 import type { RegionServerPorts } from '@meridian/region-server'
 import { nodeId, RELEASE, ZERO_TOKEN } from '@meridian/topology'
 import type { Release, ShardId, Token } from '@meridian/topology'
+import { failingTarget } from '../faults/failing-target.ts'
 import type { Life } from '../kernel/process.ts'
 import { transportOf } from '../net/transport.ts'
 import { addressOf } from './plan.ts'
@@ -34,6 +35,8 @@ export interface LifeTap {
   clock(life: Life): ClockTap
   ceiling(life: Life, ceilingMs: number): void
   synced(life: Life, shard: ShardId, promisedBefore: Token, promised: Token, lastIndex: number): void
+  /** After each sync, also of a disk without shards. */
+  flushed?(life: Life): void
 }
 
 /** Starts and stops the processes of a simulated cluster: the program's real classes on simulated ports. */
@@ -48,6 +51,8 @@ export class Processes {
   readonly fullDisks = new Set<string>()
   /** The release that a region's processes run from their next start on. Default: the release of this source. */
   readonly releases = new Map<string, Release>()
+  /** Targets of rollouts are slow or fail at times. */
+  targetsFail = false
   log: (life: Life) => Logger = () => silentLogger
   tap: LifeTap | undefined
   /** With it, servers publish events and call webhooks. */
@@ -156,6 +161,11 @@ export class Processes {
       openStorage: () => storage,
       ...(config.timing.deleteAfterMs === undefined ? {} : { deleteAfterMs: config.timing.deleteAfterMs }),
       ...(bends.rules && { rules: { ...RULES, ...bends.rules } }),
+      isTarget: sim.profile.rollouts === true,
+      bendTarget: (handler) => {
+        const failing = failingTarget(life, handler, () => this.targetsFail)
+        return bends.target?.(life, failing) ?? failing
+      },
       transport: transportOf(sim.network, life),
       crash: () => this.#restart(life),
       onBroken: (error) => this.#failed(life, 'broken', error),
@@ -226,6 +236,7 @@ export class Processes {
   #sync(life: Life, disk: MemoryDisk, flush: () => void): void {
     const before = new Map(disk.shards.map((shard) => [shard, disk.load(shard)?.promised ?? ZERO_TOKEN]))
     flush()
+    this.tap?.flushed?.(life)
     for (const shard of disk.shards) {
       const now = disk.load(shard)
       if (now === undefined) continue

@@ -7,6 +7,7 @@ import type { Mutant } from './mutant.ts'
 import { REGION_MUTANTS } from './region-mutants.ts'
 import { REPLICA_MUTANTS } from './replica-mutants.ts'
 import { RESIDENCY_MUTANTS } from './residency-mutants.ts'
+import { ROLLOUT_MUTANTS } from './rollout-mutants.ts'
 import { SHARD_MUTANTS } from './shard-mutants.ts'
 import { TIER_MUTANTS } from './tier-mutants.ts'
 import { UPKEEP_MUTANTS } from './upkeep-mutants.ts'
@@ -23,6 +24,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MERGE_MUTANTS,
   ...MAP_MUTANTS,
   ...RESIDENCY_MUTANTS,
+  ...ROLLOUT_MUTANTS,
 ]
 
 /** @throws MeridianError INVALID_ARGUMENT */

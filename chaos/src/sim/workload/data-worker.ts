@@ -36,6 +36,8 @@ interface Said {
 export class DataWorkers {
   readonly client: MeridianClient
   readonly counts: WorkCounts = { ok: 0, failed: 0, unknown: 0, reads: 0, refusedReads: 0 }
+  /** The schema version that the next request names. Undefined: requests name none. */
+  versionToName: ((random: SimRandom) => number) | undefined
   readonly #life: Life
   readonly #recorder: SimRecorder
   readonly #keys: readonly Key[]
@@ -120,7 +122,13 @@ export class DataWorkers {
       const key = random.pick(free)
       const draw = random.next()
       const timeoutMs = random.between(...this.#timeoutMs)
-      const request = { client: worker, cseq: String(cseq), key, timeoutMs }
+      const request = {
+        client: worker,
+        cseq: String(cseq),
+        key,
+        timeoutMs,
+        ...(this.versionToName && { schemaVersion: this.versionToName(random) }),
+      }
       this.#busy.set(key, request)
       if (draw < WRITE_SHARE) await this.#write(request)
       else await this.#read(request, draw < WRITE_SHARE + LEASE_SHARE ? 'lease' : 'quorum')
@@ -128,10 +136,10 @@ export class DataWorkers {
     }
   }
 
-  async #write({ client, cseq, key, timeoutMs }: WorkRequest): Promise<void> {
+  async #write({ client, cseq, key, ...options }: WorkRequest): Promise<void> {
     const value = Buffer.from(`${client}/${cseq}`)
     this.#invoked({ client, cseq, key }, { f: 'write', mode: '', value: valueMark(value) })
-    const [outcome] = await this.client.write(KEYSPACE, [{ key, value }], { timeoutMs })
+    const [outcome] = await this.client.write(KEYSPACE, [{ key, value }], options)
     if (outcome === undefined) throw new Error('assertion: a write without an outcome')
     if (outcome.status === 'ok') {
       const { token } = this.#saidOf(key)
@@ -147,10 +155,10 @@ export class DataWorkers {
     }
   }
 
-  async #read({ client, cseq, key, timeoutMs }: WorkRequest, mode: 'quorum' | 'lease'): Promise<void> {
+  async #read({ client, cseq, key, ...options }: WorkRequest, mode: 'quorum' | 'lease'): Promise<void> {
     this.#invoked({ client, cseq, key }, { f: 'read', mode, value: '' })
     try {
-      const row = await this.client.get(KEYSPACE, key, { mode, timeoutMs })
+      const row = await this.client.get(KEYSPACE, key, { mode, ...options })
       const { index, token } = this.#saidOf(key)
       this.counts.reads += 1
       const value = row === undefined ? '' : valueMark(row.value)
@@ -202,6 +210,7 @@ interface WorkRequest {
   readonly cseq: string
   readonly key: Key
   readonly timeoutMs: number
+  readonly schemaVersion?: number
 }
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')

@@ -87,6 +87,11 @@ export class RegionLeases {
     return this.#untilMs.get(pairKey(pair))?.check(nowMs, guardMs) ?? false
   }
 
+  /** Gives up the lease of one pair at once. */
+  revoke(pair: RangeGeneration): void {
+    this.#untilMs.delete(pairKey(pair))
+  }
+
   drop(): void {
     this.#untilMs.clear()
   }

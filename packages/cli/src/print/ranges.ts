@@ -42,6 +42,7 @@ export function rangeJson(range: RangeDescriptor) {
     ...(range.pool !== undefined && { pool: range.pool }),
     ...(range.integerKeys === true && { integerKeys: true }),
     ...(allowedRegions(range) && { residency: residencyJson(range) }),
+    ...(range.minSchema && { minSchema: range.minSchema }),
     replicas: replicasOf(range),
     spread: spreadOf(range),
     leaderZones: range.leaderZones ?? [],
@@ -87,6 +88,7 @@ export function rangeLines(ranges: readonly RangeDescriptor[], layout: Layout, l
   // Usually all ranges have one policy. Then the column is left out, so that keys have more room.
   const anyManual = ranges.some((range) => policyText(range) !== 'auto')
   const anyPool = ranges.some(({ pool }) => pool !== undefined)
+  const anySchema = ranges.some(({ minSchema }) => minSchema !== undefined)
   return tableLines(
     [
       { title: 'range', align: 'right' },
@@ -99,6 +101,7 @@ export function rangeLines(ranges: readonly RangeDescriptor[], layout: Layout, l
       { title: 'status' },
       ...(anyManual ? [{ title: 'failover' }] : []),
       ...(anyPool ? [{ title: 'pool' }] : []),
+      ...(anySchema ? [{ title: 'min schema' }] : []),
     ],
     ranges.map((range) => [
       String(range.rangeId),
@@ -113,6 +116,7 @@ export function rangeLines(ranges: readonly RangeDescriptor[], layout: Layout, l
         : { text: range.status, tone: STATUS_TONES[range.status] },
       ...(anyManual ? [policyText(range)] : []),
       ...(anyPool ? [range.pool ?? '-'] : []),
+      ...(anySchema ? [String(range.minSchema?.version ?? '-')] : []),
     ]),
     layout,
   )

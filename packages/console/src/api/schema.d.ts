@@ -4225,6 +4225,8 @@ export interface components {
             integerKeys?: boolean;
             /** @description Absent: every region may hold its data. */
             residency?: components["schemas"]["Residency"];
+            /** @description The active schema version of its keyspace. No node below it leads a shard, and no region below it gets the range. Absent: none. */
+            minSchema?: components["schemas"]["SchemaVersion"];
         };
         /** @description What one region has of a range. */
         RangeCopy: {
@@ -4876,6 +4878,17 @@ export interface components {
              * @description Milliseconds since the newest sample.
              */
             ageMs: string;
+        };
+        /** @description One version of the schema of a keyspace. */
+        SchemaVersion: {
+            keyspace: string;
+            /**
+             * Format: int64
+             * @description From 1 on. The number of a version that was rolled back is used again.
+             */
+            version: number;
+            /** @description SHA-256 of its manifest, in lower-case hex. */
+            digest: string;
         };
         SearchAuditResponse: {
             records: components["schemas"]["AuditSummary"][];

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { fromWireRecord, LagMeter, Membership, RegionApi } from '@meridian/agent'
+import { fromWireRecord, LagMeter, Membership, RegionApi, RolloutTarget } from '@meridian/agent'
 import type { Assignments } from '@meridian/agent'
 import { LeaseClock, RegionLeases } from '@meridian/agent/fence'
 import type { DoorLeases, RangeGeneration, ShardRecord } from '@meridian/agent/fence'
@@ -19,6 +19,7 @@ import { Leftovers } from './leftovers.ts'
 import { LostWrites } from './lost-writes.ts'
 import { NODE_LIMITS } from './node-config.ts'
 import type { DataNodeConfig } from './node-config.ts'
+import { NodeSchemas } from './node-schemas.ts'
 import { confirmedIndex } from './read-modes.ts'
 import { ReplicaPeers } from './replica-peers.ts'
 import { replicaServices } from './replica-service.ts'
@@ -54,6 +55,7 @@ export class DataNode implements AsyncDisposable {
   readonly #hosts = new Map<ShardId, ShardHost>()
   readonly #leftovers: Leftovers
   readonly #lostWrites: LostWrites
+  readonly #schemas: NodeSchemas
   readonly #sideDuties: SideDuties
   readonly #copies: CopyBudget
   readonly #retries: RetryPacer
@@ -127,6 +129,7 @@ export class DataNode implements AsyncDisposable {
       clock,
       log,
     })
+    this.#schemas = new NodeSchemas(storage, () => this.#membership?.schemasChanged())
     this.#sideDuties = new SideDuties({ clock, log, random: config.random ?? Math.random })
     this.#loops = new LoopScope(config.log, (_loop, error) => this.#broken(error))
     this.#region = new LoopScope(config.log, (_loop, error) => this.#broken(error))
@@ -224,6 +227,7 @@ export class DataNode implements AsyncDisposable {
           leases: this.#leases,
           lookAtClocks: () => this.#guard.look(),
           shard: (id) => this.#atDoor(id),
+          schema: (keyspace) => this.#schemas.standing(keyspace, this.#membership?.activeSchema(keyspace)),
         }),
         ...replicaServices({
           confirm: (host) => confirmedIndex({ clock, leases: this.#leases }, host),
@@ -260,6 +264,13 @@ export class DataNode implements AsyncDisposable {
     this.#region.start('membership', (signal) => membership.run(signal))
     this.#startSideDuty('leftovers', (signal, report) => this.#leftovers.run(signal, report))
     this.#startSideDuty('lost writes', (signal) => this.#lostWrites.run(signal))
+    if (this.#config.isTarget === true) this.#startSideDuty('rollouts', (signal) => this.#rolloutTarget().run(signal))
+  }
+
+  #rolloutTarget(): RolloutTarget {
+    const { nodeId, regionServers: servers, clock, log, random = Math.random, bendTarget } = this.#config
+    const kinds = { schema: bendTarget?.(this.#schemas) ?? this.#schemas }
+    return new RolloutTarget({ as: { nodeId }, kinds, pool: this.#pool, servers, clock, log, random })
   }
 
   #startSideDuty(name: string, duty: SideDuty): void {
@@ -289,6 +300,7 @@ export class DataNode implements AsyncDisposable {
       leasesFromMs: () => this.#gate.leasesFromMs,
       guard: this.#guard,
       ledPairs: () => this.#ledPairs(),
+      schemas: () => this.#schemas.held,
       onLife: (epoch) => {
         this.#life = epoch
         this.#registered = true

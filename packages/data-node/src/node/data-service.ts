@@ -19,7 +19,7 @@ import type { WriteItem } from '../replica/log-entry.ts'
 import type { ItemOutcome, ShardState } from '../replica/shard-state.ts'
 import { checkedSession, fromWireItem, SEQUENCE_MAX, toWireKey, toWireRefusal, toWireValue } from '../wire.ts'
 import { NODE_LIMITS } from './node-config.ts'
-import { asRefusal, evaluate, recordOf, refusal, Refused, refusalOf } from './read-modes.ts'
+import { asRefusal, evaluate, recordOf, refusal, Refused, refusalOf, schemaRefusal } from './read-modes.ts'
 import type { DataServiceOptions } from './read-modes.ts'
 
 /** The gRPC service for clients. */
@@ -48,6 +48,8 @@ async function write(
   const starting = options.shard(request.shardId)?.starting
   if (starting !== undefined) await starting
   const host = options.shard(request.shardId)
+  const behind = schemaRefusal(options, host, request)
+  if (behind !== undefined) return { outcome: { $case: 'refusal', value: toWireRefusal(behind) } }
   const admission = admit(host?.view, fromWireToken(request.token), options.leases.region, options.clock.nowMs())
   if (!admission.admitted || host === undefined)
     return { outcome: { $case: 'refusal', value: toWireRefusal(refusalOf(admission)) } }

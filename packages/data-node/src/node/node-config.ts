@@ -1,4 +1,5 @@
 import { MEMBERSHIP_LIMITS } from '@meridian/agent'
+import type { SubjectHandler } from '@meridian/agent'
 import type { BootClock, PhysicalClock } from '@meridian/hlc'
 import type { Clock, Logger } from '@meridian/loop'
 import type { Authorize, Dialling, Service, Transport } from '@meridian/rpc'
@@ -60,6 +61,10 @@ export interface DataNodeConfig {
   readonly deleteAfterMs?: number
   /** For simulations that break a rule to test the checker. All other uses need the default, `RULES`. */
   readonly rules?: Rules
+  /** It takes part in rollouts of schemas. Default: it does not, so it leads no shard of a keyspace that has one. */
+  readonly isTarget?: boolean
+  /** For simulations that let a target fail. */
+  readonly bendTarget?: (handler: SubjectHandler) => SubjectHandler
   /** Folder of the proto module. If given, the node serves gRPC reflection. */
   readonly protoDir?: string
   /** As for `ServeOptions`. */

@@ -1,9 +1,9 @@
-import { admitLeaseRead, admitQuorumRead, checkRegionLease } from '@meridian/agent/fence'
-import type { Admission, DoorLeases, FenceRefusal, ShardRecord } from '@meridian/agent/fence'
+import { admitLeaseRead, admitQuorumRead, checkRegionLease, checkSchema } from '@meridian/agent/fence'
+import type { Admission, DoorLeases, FenceRefusal, SchemaStanding, ShardRecord } from '@meridian/agent/fence'
 import type { Clock } from '@meridian/loop'
 import { fromWireToken } from '@meridian/protocol'
 import { isMeridianError, MeridianError, ZERO_TOKEN } from '@meridian/topology'
-import type { ErrorCode, Token } from '@meridian/topology'
+import type { ErrorCode, KeyspaceName, Token } from '@meridian/topology'
 import type { ConfirmedIndex } from '../replica/freshness.ts'
 import type { ShardState } from '../replica/shard-state.ts'
 import type { RequestCounter } from './request-counter.ts'
@@ -16,6 +16,8 @@ export interface DataServiceOptions {
   readonly clock: Clock
   /** Drops every lease if the clocks disagree. */
   readonly lookAtClocks: () => void
+  /** Absent: no keyspace has a schema. */
+  readonly schema?: (keyspace: KeyspaceName) => SchemaStanding
 }
 
 /** Thrown in a handler to refuse the request. The response then has the refusal with the newest record. */
@@ -43,6 +45,7 @@ export interface ReadHow {
   readonly token: Parameters<typeof fromWireToken>[0]
   readonly mode: string
   readonly maxStalenessMs: bigint
+  readonly schemaVersion?: number | undefined
 }
 
 export interface Evaluated<T> {
@@ -63,6 +66,8 @@ export async function evaluate<T>(options: DataServiceOptions, request: ReadHow,
   if (mode !== 'quorum' && mode !== 'lease' && mode !== 'stale') {
     throw new MeridianError('INVALID_ARGUMENT', 'the read mode must be "quorum", "lease" or "stale"')
   }
+  const behind = schemaRefusal(options, host, request)
+  if (behind !== undefined) throw new Refused(behind)
   if (mode === 'stale') return await evaluateStale(host, Number(request.maxStalenessMs), look)
   if (mode === 'lease') {
     // Check the clocks in the same turn. Otherwise a jump between two samples would not be noticed.
@@ -106,6 +111,18 @@ async function evaluateStale<T>(host: ShardHost | undefined, maxMs: number, look
     const refused = asRefusal(error, host)
     throw refused === undefined ? error : new Refused(refused)
   }
+}
+
+/** Undefined also if the node has no record of the shard: the check of the token refuses that. */
+export function schemaRefusal(
+  { schema }: DataServiceOptions,
+  host: ShardHost | undefined,
+  { schemaVersion = 0 }: Pick<ReadHow, 'schemaVersion'>,
+): FenceRefusal | undefined {
+  const record = host?.newest
+  if (record === undefined || schema === undefined) return undefined
+  const admission = checkSchema(schema(record.keyspace), schemaVersion, record)
+  return admission.admitted ? undefined : admission.refusal
 }
 
 export function recordOf(host: ShardHost): ShardRecord {

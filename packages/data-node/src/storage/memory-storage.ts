@@ -1,6 +1,6 @@
 import type { NodeIdentity } from '@meridian/agent'
 import { nodeEpoch } from '@meridian/topology'
-import type { ShardId } from '@meridian/topology'
+import type { KeyspaceName, ShardId } from '@meridian/topology'
 import { DurableImage } from '../replica/durable-image.ts'
 import type { LogBase } from '../replica/lineage.ts'
 import type { LogEntry } from '../replica/log-entry.ts'
@@ -8,7 +8,7 @@ import type { Quarantined } from '../replica/quarantine.ts'
 import type { DurableShard, Inheritance, ShardWrite } from '../replica/replica-state.ts'
 import type { Checkpoint, StatePiece } from '../replica/shard-state.ts'
 import { comparePlaces } from './node-storage.ts'
-import type { NodeStorage, QuarantinePlace, ShardKeys } from './node-storage.ts'
+import type { NodeStorage, QuarantinePlace, ShardKeys, StoredSchema } from './node-storage.ts'
 
 type Write = (disk: MemoryDisk) => void
 
@@ -16,6 +16,7 @@ type Write = (disk: MemoryDisk) => void
 export class MemoryDisk {
   identity: NodeIdentity = { nodeEpoch: nodeEpoch(0), attempt: '' }
   keys = new Map<ShardId, ShardKeys>()
+  schemas = new Map<KeyspaceName, StoredSchema>()
   readonly #shards = new Map<ShardId, DurableImage>()
 
   get shards(): readonly ShardId[] {
@@ -49,6 +50,7 @@ export class MemoryDisk {
     const copy = new MemoryDisk()
     copy.identity = this.identity
     copy.keys = new Map(this.keys)
+    copy.schemas = new Map(this.schemas)
     for (const [shard, image] of this.#shards) copy.#shards.set(shard, image.copy())
     return copy
   }
@@ -87,6 +89,14 @@ export class MemoryStorage implements NodeStorage {
 
   load(shard: ShardId): DurableShard | undefined {
     return this.#disk.load(shard)
+  }
+
+  get schemas(): ReadonlyMap<KeyspaceName, StoredSchema> {
+    return this.#disk.schemas
+  }
+
+  storeSchema(keyspace: KeyspaceName, schema: StoredSchema): Promise<void> {
+    return this.#add((disk) => disk.schemas.set(keyspace, schema))
   }
 
   keysOf(shard: ShardId): ShardKeys | undefined {

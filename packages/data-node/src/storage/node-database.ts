@@ -31,6 +31,7 @@ const SCHEMA = `
     shard_id TEXT NOT NULL, entry_index INTEGER NOT NULL, generation INTEGER NOT NULL, epoch INTEGER NOT NULL,
     committed INTEGER NOT NULL, superseded_by INTEGER NOT NULL, remains INTEGER NOT NULL, payload BLOB NOT NULL,
     PRIMARY KEY (shard_id, entry_index, generation, epoch)) WITHOUT ROWID;
+  CREATE TABLE IF NOT EXISTS schema_version (keyspace TEXT PRIMARY KEY, document TEXT NOT NULL) WITHOUT ROWID;
   CREATE TABLE IF NOT EXISTS probe (one INTEGER PRIMARY KEY CHECK (one = 1), written INTEGER NOT NULL);
 `
 

@@ -1,6 +1,6 @@
 import type { NodeIdentity } from '@meridian/agent'
 import { compareTokens } from '@meridian/topology'
-import type { KeyRange, KeyspaceName, NodeId, ShardId } from '@meridian/topology'
+import type { KeyRange, KeyspaceName, NodeId, ShardId, Version } from '@meridian/topology'
 import type { LogBase } from '../replica/lineage.ts'
 import type { LogEntry, LogPosition } from '../replica/log-entry.ts'
 import type { Quarantined } from '../replica/quarantine.ts'
@@ -17,6 +17,15 @@ export function comparePlaces(a: QuarantinePlace, b: QuarantinePlace): number {
 /** The keys of a shard. They never change. */
 export interface ShardKeys extends KeyRange {
   readonly keyspace: KeyspaceName
+}
+
+/** What a node has of the schema of one keyspace. */
+export interface StoredSchema {
+  readonly held: Version
+  /** The last version that the node has seen pass the gate. */
+  readonly active: Version
+  /** Number of the last version that is finished. */
+  readonly contracted: number
 }
 
 export interface NodeStorageOptions {
@@ -38,6 +47,8 @@ export interface NodeStorage extends AsyncDisposable {
   /** Every shard that was ever written. */
   readonly shards: readonly ShardId[]
   storeIdentity(identity: NodeIdentity): Promise<void>
+  readonly schemas: ReadonlyMap<KeyspaceName, StoredSchema>
+  storeSchema(keyspace: KeyspaceName, schema: StoredSchema): Promise<void>
   /** The data of the shard that would survive a crash now, without writes that are not on disk yet. */
   load(shard: ShardId): DurableShard | undefined
   /** Undefined if they were never stored. */

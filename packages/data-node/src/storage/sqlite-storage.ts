@@ -1,7 +1,7 @@
 import type { DatabaseSync } from 'node:sqlite'
 import type { NodeIdentity } from '@meridian/agent'
 import { keyBytes, keyOfBytes, keyspaceName, MeridianError, nodeEpoch, parseShardId } from '@meridian/topology'
-import type { NodeId, ShardId } from '@meridian/topology'
+import type { KeyspaceName, NodeId, ShardId } from '@meridian/topology'
 import type { LogBase } from '../replica/lineage.ts'
 import type { LogEntry } from '../replica/log-entry.ts'
 import type { Quarantined } from '../replica/quarantine.ts'
@@ -9,7 +9,7 @@ import type { DurableShard, Inheritance, ShardWrite } from '../replica/replica-s
 import type { Checkpoint, StatePiece } from '../replica/shard-state.ts'
 import { GroupCommit } from './group-commit.ts'
 import { DATABASE_FORMAT, openNodeDatabase } from './node-database.ts'
-import type { NodeStorage, NodeStorageOptions, QuarantinePlace, ShardKeys } from './node-storage.ts'
+import type { NodeStorage, NodeStorageOptions, QuarantinePlace, ShardKeys, StoredSchema } from './node-storage.ts'
 import { asBigint, Statements } from './sqlite-statements.ts'
 
 type Write = (statements: Statements) => void
@@ -85,6 +85,19 @@ export class SqliteStorage implements NodeStorage {
   load(shard: ShardId): DurableShard | undefined {
     const number = this.#numbers.get(shard)
     return number === undefined ? undefined : this.#statements.load(number)
+  }
+
+  get schemas(): ReadonlyMap<KeyspaceName, StoredSchema> {
+    const rows = this.#database.prepare('SELECT keyspace, document FROM schema_version').all()
+    // Only `storeSchema` writes this table.
+    return new Map(
+      rows.map((row) => [keyspaceName(String(row['keyspace'])), JSON.parse(String(row['document'])) as StoredSchema]),
+    )
+  }
+
+  storeSchema(keyspace: KeyspaceName, schema: StoredSchema): Promise<void> {
+    const write = this.#database.prepare('INSERT OR REPLACE INTO schema_version VALUES (?, ?)')
+    return this.#commits.add(() => write.run(keyspace, JSON.stringify(schema)))
   }
 
   keysOf(shard: ShardId): ShardKeys | undefined {

@@ -5,6 +5,7 @@ import { CLOCK_AND_MOVE_CHECKERS } from './clock-and-move-checkers.ts'
 import { livenessCheckers } from './liveness/liveness-checkers.ts'
 import { MAP_CHECKERS } from './map-checkers.ts'
 import { checkRecording } from './recording.ts'
+import { SCHEMA_CHECKERS } from './schemas.ts'
 import { SHARD_CHECKERS } from './shard-checkers.ts'
 import { STORE_CHECKERS } from './store-checkers.ts'
 
@@ -14,6 +15,7 @@ export const ALL_CHECKERS: readonly Checker[] = [
   ...SHARD_CHECKERS,
   ...MAP_CHECKERS,
   ...CLOCK_AND_MOVE_CHECKERS,
+  ...SCHEMA_CHECKERS,
   ...livenessCheckers(),
 ]
 

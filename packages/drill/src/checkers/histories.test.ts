@@ -84,7 +84,7 @@ describe('judging by all checkers', () => {
 
   it('has a checker for each invariant that histories can show', () => {
     const invariants = new Set(ALL_CHECKERS.flatMap(({ invariant }) => invariant.split(', ')))
-    const due = [...Array(34).keys()].map((i) => `I${i + 1}`)
+    const due = [...Array(38).keys()].map((i) => `I${i + 1}`)
     due.push(
       'I40',
       'I46',

@@ -5,6 +5,7 @@ import type { FeedEvent } from './feed-event.ts'
 import type { MoveEvent } from './move-event.ts'
 import type { RequestEvent } from './request-event.ts'
 import type { RunEvent } from './run-event.ts'
+import type { SchemaEvent } from './schema-event.ts'
 import type { ShardEvent } from './shard-event.ts'
 import type { StoreEvent } from './store-event.ts'
 import type { TransactionEvent } from './transaction-event.ts'
@@ -43,6 +44,7 @@ export type HistoryEntry =
   | RequestEvent
   | ShardEvent
   | MoveEvent
+  | SchemaEvent
   | FeedEvent
   | ClockEvent
   | RunEvent

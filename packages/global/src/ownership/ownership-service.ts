@@ -17,7 +17,9 @@ import {
   operationKey,
   rangeId,
   rangeKey,
+  schemaSubject,
   STAMP_KEY,
+  subjectKey,
 } from '@meridian/topology'
 import type {
   Key,
@@ -34,6 +36,8 @@ import { unmetered } from './operation-meter.ts'
 import type { OperationMeter } from './operation-meter.ts'
 import { resentTxn } from './resent-txn.ts'
 import type { LeaderChanges } from './resent-txn.ts'
+import { heirsOf, schemaRefusal } from './schema-guard.ts'
+import type { HeirObjection } from './schema-guard.ts'
 import { decodeOperation, encodeOperation, fingerprintOf } from './operation-record.ts'
 
 /** How often one mutation is decided again because another one came first. */
@@ -106,6 +110,8 @@ export interface OwnershipOptions {
    * seconds.
    */
   readonly leaderChanges?: LeaderChanges
+  /** Absent: every region has every schema version. */
+  readonly heirObjection?: HeirObjection
 }
 
 /**
@@ -167,7 +173,7 @@ export class OwnershipService {
     unanswered: Unanswered,
     signal: AbortSignal,
   ): Promise<OwnershipOutcome> {
-    const { view, clock, random } = this.#options
+    const { view, clock, random, heirObjection } = this.#options
     const fingerprint = fingerprintOf(command)
     await this.#applied(this.#appliedNeeded, signal)
     let caughtUp = false
@@ -180,12 +186,15 @@ export class OwnershipService {
       const deleted = view.deleted.get(command.keyspace)
       if (deleted === undefined && view.record(tombstone) !== undefined)
         throw new MeridianError('VERSION_MISMATCH', `${tombstone} cannot be read: see meridian status`)
-      const decision = decideOwnership(view.ranges, command, {
+      const decided = decideOwnership(view.ranges, command, {
         operation,
         stamp,
         deleted,
         nextRangeId: rangeId(Number(Buffer.from(nextRangeIdRecord.value).toString())),
       })
+      const heirs = decided.ok ? heirsOf(command, decided) : []
+      const behind = heirObjection && schemaRefusal(heirs, heirObjection)
+      const decision = behind === undefined ? decided : ({ ok: false, error: behind } as const)
       if (!decision.ok) {
         // The mirror may be behind. Also, a repeated split finds the bound that it made itself. So the error is thrown
         // only if the operation was not committed before, and the refusal remains on a view that has caught up with G.
@@ -195,12 +204,14 @@ export class OwnershipService {
         caughtUp = true
         continue
       }
+      // So no gate comes between the decision and its commit.
+      const schema = heirs.length === 0 ? [] : [asApplied(view, subjectKey(schemaSubject(command.keyspace)))]
       const outcome = await this.#commit(
         operation,
         fingerprint,
         stamp,
         decision,
-        [...this.#guards(operation, decision, nextRangeIdRecord), asApplied(view, tombstone)],
+        [...this.#guards(operation, decision, nextRangeIdRecord), asApplied(view, tombstone), ...schema],
         company,
         nextRangeIdRecord,
         unanswered,

@@ -23,8 +23,7 @@ export function confirmationHandlers(
       return Promise.resolve({
         remainingMs: Math.floor(remainingMs),
         confirmed: confirmed.map((pair) => ({
-          rangeId: pair.rangeId,
-          generation: pair.generation,
+          ...pair,
           remainingMs: Math.floor(pair.remainingMs),
         })),
       })

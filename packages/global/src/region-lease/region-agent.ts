@@ -9,7 +9,7 @@ import {
   SETTINGS_KEY,
   UnreadableRecords,
 } from '@meridian/topology'
-import type { Generation, Grant, RangeId, RegionId, Revision } from '@meridian/topology'
+import type { Generation, Grant, KeyspaceSchema, RangeId, RegionId, Revision } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { unmetered } from '../ownership/operation-meter.ts'
 import type { OperationMeter } from '../ownership/operation-meter.ts'
@@ -94,6 +94,7 @@ export interface ConfirmedRange extends RangeGeneration {
    * Time left for this range, ms from now. Longer than the lease if the range has a budget or the region has promises.
    */
   readonly remainingMs: number
+  readonly minSchema?: KeyspaceSchema
 }
 
 export interface Confirmation {
@@ -185,7 +186,9 @@ export class RegionAgent {
       const ownMs =
         range.failover === 'manual' ? this.#lease.remainingAtMs(nowMs, view.revision, range.budgetMs) : remainingMs
       const leftMs = Math.max(promisedMs, ownMs)
-      if (leftMs > 0) confirmed.push({ rangeId: pair.rangeId, generation: pair.generation, remainingMs: leftMs })
+      const schema = range.minSchema && { minSchema: { keyspace: range.keyspace, ...range.minSchema } }
+      if (leftMs > 0)
+        confirmed.push({ rangeId: pair.rangeId, generation: pair.generation, remainingMs: leftMs, ...schema })
     }
     return { remainingMs, confirmed }
   }

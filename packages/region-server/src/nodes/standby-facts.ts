@@ -1,8 +1,9 @@
 import type { GlobalView, StandbyFacts } from '@meridian/global'
 import { shardsStopped } from '@meridian/region'
 import type { OtherRegions, RegionView } from '@meridian/region'
-import { getOrInsert, hasRoom, nodesIn, poolObjection } from '@meridian/topology'
+import { getOrInsert, hasRoom, nodesIn, poolObjection, rangeIsOpen } from '@meridian/topology'
 import type { InPool, NodeRecord, Page, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
+import { heirObjection } from './schema-gate.ts'
 import type { StandbyLag } from './standby-lag.ts'
 
 /** Entries that a copy may lack, over all shards of a range, before another standby is preferred. */
@@ -50,7 +51,9 @@ export function standbyFactsOf(
     const lag = lagEntries(range, region)
     const inTime = descriptor && lagOf?.(descriptor, region)
     const nodes = nodesOf(region)
-    const unfit = poolObjection(nodes, descriptor ?? {})
+    const unfit =
+      poolObjection(nodes, descriptor ?? {}) ??
+      (descriptor && rangeIsOpen(descriptor) ? heirObjection({ pageOf, nodesOf }, descriptor, region) : undefined)
     const { down, isRoomy } = getOrInsert(summaries, nodesIn(nodes ?? [], descriptor), summaryOf)
     // A node that is not known here may be up.
     const stopped = hasPage && down.size > 0 ? shardsStopped(page, (node) => !down.has(node)) : undefined

@@ -1,10 +1,12 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Clock, Logger } from '@meridian/loop'
 import {
+  fitToLead,
   formatMs,
   isMeridianError,
   LoadTally,
   MeridianError,
+  nodesById,
   nodesByPool,
   operationId,
   poolCan,
@@ -389,6 +391,8 @@ export class Balancer {
     const found = this.#options.view.shard(shardId)
     if (found === undefined) return false
     const { shard, stored } = found
+    const range = this.#options.ranges.get(stored.page.rangeId) ?? stored.page
+    if (!fitToLead(shard.replicas, nodesById(this.#options.view.nodeRecords()), range).includes(to)) return false
     const positions = (await this.#survey.ask([{ shard, also: [] }], signal)).get(shardId) ?? new Map()
     const token = servedToken(positions, stored.page, shard)
     return typeof token !== 'string' && inSync(positions, shard, token, [to]).length > 0

@@ -2,14 +2,17 @@ import { LinkedAbort, withTimeLimit } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import {
   canGetReplicas,
+  checkFitToLead,
   chooseLeader,
   compareTokens,
   encodeNode,
   factsOf,
+  fitToLead,
   inability,
   MeridianError,
   nodeCan,
   nodeKey,
+  nodesById,
   nodesIn,
   shardAt,
   shardToken,
@@ -79,10 +82,15 @@ export class ControllerCommands {
       }
       const nodes = view.nodeRecords()
       const leader = shard.status === 'assigned' ? shard.leader : undefined
-      const chosen = target ?? chooseLeader(shard.replicas, nodes, view.load, leader)?.nodeId
+      const range = this.#options.ranges.get(stored.page.rangeId) ?? stored.page
+      const fit = fitToLead(shard.replicas, nodesById(nodes), range)
+      const chosen = target ?? chooseLeader(fit, nodes, view.load, leader)?.nodeId
       const node = chosen && view.nodes.get(chosen)?.node
       if (chosen === undefined)
-        throw new MeridianError('NOT_ENOUGH_NODES', `Shard ${id} has no other replica that is up.`)
+        throw new MeridianError(
+          'NOT_ENOUGH_NODES',
+          `Shard ${id} has no other replica that is up${fit.length < shard.replicas.length ? ' and has its schema version' : ''}.`,
+        )
       if (node === undefined) throw new MeridianError('NODE_UNKNOWN', `There is no node ${chosen}.`)
       if (!shard.replicas.includes(chosen)) {
         throw new MeridianError('INVALID_ARGUMENT', `Node ${chosen} is no replica of shard ${id}.`)
@@ -90,6 +98,7 @@ export class ControllerCommands {
       if (!canGetReplicas(node))
         throw new MeridianError('UNAVAILABLE', `Node ${chosen} is ${node.status === 'up' ? node.duty : node.status}.`)
       if (shard.status === 'assigned' && leader === chosen && shard.leaderNodeEpoch === node.nodeEpoch) return undefined
+      checkFitToLead(shard, chosen, nodesById(nodes), range)
       const vacant = shard.status === 'assigned' ? vacate(stored.page, found.index) : stored.page
       const token = shardToken(vacant, shardAt(vacant, found.index))
       tell({ kind: 'leader-requested', shardId: id, leaderRequest: { target: chosen, token } })

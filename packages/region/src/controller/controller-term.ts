@@ -207,6 +207,7 @@ export class ControllerTerm implements AsyncDisposable {
       health: this.health(),
       balance: await this.balancer.outlook(),
       wanted: (page) => replicasWanted(ranges, page),
+      demandOf: (page) => ranges.get(page.rangeId) ?? page,
       wallMs: wallMs(),
       suspects: (shard) => suspectsOf(this.#state, shard).map(({ nodeId }) => nodeId),
       moveWaits: ({ operation }) => this.moves.waitsFor(operation),

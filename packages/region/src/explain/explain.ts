@@ -5,11 +5,12 @@ import {
   hasQuorum,
   nodeRefusal,
   nodesById,
+  nodeSchemaObjection,
   nodesIn,
   poolOfShard,
   refusalText,
 } from '@meridian/topology'
-import type { NodeId, NodeRecord, Page, ShardId } from '@meridian/topology'
+import type { NodeId, NodeRecord, Page, SchemaDemand, ShardId } from '@meridian/topology'
 import { reasonOf } from '../balance/balance-plan.ts'
 import type { BalanceOutlook } from '../balance/balancer.ts'
 import type { ControllerHealth } from '../controller/controller-health.ts'
@@ -28,6 +29,8 @@ export interface ExplainSight {
   readonly balance: BalanceOutlook
   /** Replicas that each shard of a page is to have. */
   readonly wanted: (page: Page) => number
+  /** Absent: no range has a schema. */
+  readonly demandOf?: (page: Page) => SchemaDemand
   readonly wallMs: number
   /** Nodes that may still answer reads of a shard without a leader (R6). */
   readonly suspects: (shard: ShardId) => readonly NodeId[]
@@ -75,16 +78,24 @@ export function explainShard(id: ShardId, sight: ExplainSight): Finding[] | unde
   const findings: Finding[] = []
   const tell = (about: string, says: string): void => void findings.push({ about, says })
   const isUp = (node: NodeId): boolean => known.get(node)?.status === 'up'
+  const demand: SchemaDemand = sight.demandOf?.(page) ?? page
+  const lackOf = (node: NodeId): string | undefined => nodeSchemaObjection(known.get(node), demand)
 
   if (page.role === 'standby') tell('leader', 'none here: another region owns the range, and this one holds a copy')
   else if (shard.status === 'assigned') tell('leader', `node ${shard.leader}, since epoch ${shard.epoch}`)
   else if (!shard.replicas.some(isUp)) tell('leader', 'none: no replica is up')
+  else if (shard.replicas.filter(isUp).every(lackOf))
+    tell('leader', 'none: no replica that is up has the schema version')
   else {
     const suspects = sight.suspects(id)
     const why = suspects.length === 0 ? 'it gets one next' : `${suspects.join(', ')} may still answer reads`
     tell('leader', `none: ${why}`)
   }
   if (page.freeze !== undefined) tell('writes', `none for a moment: ${page.freeze.operation} moves the range`)
+  if (demand.minSchema !== undefined) {
+    tell('schema', `a leader needs version ${demand.minSchema.version}`)
+    for (const node of shard.replicas.filter(lackOf)) tell('schema', `node ${node} ${lackOf(node)}`)
+  }
 
   const peers = nodesIn(nodes, poolOfShard(nodes, shard))
   const up = shard.replicas.filter(isUp).length
@@ -136,6 +147,7 @@ export function explainNode(id: NodeId, sight: ExplainSight): Finding[] | undefi
   const isSuspect = suspectsOf(moves, wallMs).has(id)
   const duty = node.status === 'down' && node.duty === 'serving' ? '' : `, ${node.duty}`
   tell('state', `${node.status}${duty}, in zone ${node.zone}`)
+  for (const { keyspace, version } of node.schemas ?? []) tell('schema', `it has version ${version} of ${keyspace}`)
   const refusal = nodeRefusal(node)
   if (refusal !== undefined) tell('state', refusalText(refusal))
   const down = downText(id, health)

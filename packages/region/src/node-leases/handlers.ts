@@ -20,10 +20,11 @@ import type { RegionController } from '../controller/controller.ts'
 import { RegionLimits } from '../region-timing.ts'
 import type { RegionView } from '../region-view.ts'
 import type { PastKeys, Successor } from '../replica-move/successors.ts'
+import { fromWireSchemas, sameSchemas } from './held-schemas.ts'
 import type { NodeRegistry } from './node-registry.ts'
 
 export interface NodeParts {
-  readonly registry: Pick<NodeRegistry, 'register' | 'endLife' | 'noteWrongVersion'>
+  readonly registry: Pick<NodeRegistry, 'register' | 'endLife' | 'noteWrongVersion' | 'noteSchemas'>
   readonly controller: Pick<RegionController, 'renew' | 'acting'>
   readonly regionView: Pick<RegionView, 'nodes'>
   /** The cluster version: the newest format that may be written. */
@@ -68,12 +69,13 @@ export function nodeHandlers(
         attempt: request.attempt,
         isOwnAttempt: request.isOwnAttempt,
         release,
+        schemas: fromWireSchemas(request.schemas),
       }
       return { nodeEpoch: await registry.register(registration, call.signal) }
     },
 
     renewNode: async (request, call) => {
-      const { controller, regionView, clusterVersion } = parts()
+      const { controller, registry, regionView, clusterVersion } = parts()
       const renewal = {
         nodeId: nodeId(request.nodeId),
         nodeEpoch: nodeEpoch(request.nodeEpoch),
@@ -85,7 +87,10 @@ export function nodeHandlers(
         const { version, format } = reportedRelease(node)
         checkRelease({ version, format, oldestFormat: 0 }, clusterVersion())
       }
+      const schemas = fromWireSchemas(request.schemas)
       const answer = await controller.renew(renewal, call.signal)
+      if (!sameSchemas(node?.schemas, schemas))
+        await registry.noteSchemas(renewal.nodeId, renewal.nodeEpoch, schemas, call.signal)
       const confirmation = request.ranges.length === 0 ? undefined : await confirmRanges(request, call)
       return { leaseMs: answer.leaseMs, revision: answer.revision, confirmation }
     },

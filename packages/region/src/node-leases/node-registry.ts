@@ -44,6 +44,7 @@ export interface Registration {
   readonly isOwnAttempt?: boolean
   /** Absent if the node did not send it. */
   readonly release?: ReportedRelease
+  readonly schemas?: NodeRecord['schemas']
 }
 
 export interface NodeRegistryOptions {
@@ -179,6 +180,19 @@ export class NodeRegistry {
     return { decided, modRevision: stored?.modRevision, incarnation: held.value }
   }
 
+  /** Stores the schema versions that this life of a node tells. It tells them with each renewal, so a failure does no harm. */
+  async noteSchemas(id: NodeId, life: NodeEpoch, schemas: NodeRecord['schemas'], signal: AbortSignal): Promise<void> {
+    const stored = this.#options.view.nodes.get(id)
+    if (stored?.node.nodeEpoch !== life || stored.node.status !== 'up') return
+    const guards = [{ kind: 'mod-revision' as const, key: nodeKey(id), equals: stored.modRevision }]
+    const operations = [{ kind: 'put' as const, key: nodeKey(id), value: encodeNode({ ...stored.node, schemas }) }]
+    try {
+      await this.#commits.commit({ guards, operations }, signal)
+    } catch (error) {
+      if (!isMeridianError(error)) throw error
+    }
+  }
+
   /** Notes that a node was refused for its version. @throws as `register` */
   async noteWrongVersion(id: NodeId, signal: AbortSignal): Promise<void> {
     const stored = await this.#options.store.get(nodeKey(id), { signal })
@@ -264,7 +278,7 @@ export function decideRegistration(
   last: RegistrationAttempt | undefined,
   floor = 0n,
 ): RegistrationDecision {
-  const { nodeId: id, zone, labels, address, offer, capacity, previousEpoch, release } = registration
+  const { nodeId: id, zone, labels, address, offer, capacity, previousEpoch, release, schemas } = registration
   if (known?.duty === 'decommissioned')
     throw new MeridianError('NODE_DECOMMISSIONED', `Node ${id} was decommissioned; its id is not given out again.`)
   if (known !== undefined && known.pool !== offer?.pool) {
@@ -299,6 +313,7 @@ export function decideRegistration(
       ...release,
       ...offer,
       ...(labels && { labels }),
+      ...(schemas && { schemas }),
     },
   }
 }

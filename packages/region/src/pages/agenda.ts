@@ -1,4 +1,4 @@
-import { canGetReplicas, EMPTY_KEY, factsOf } from '@meridian/topology'
+import { canGetReplicas, EMPTY_KEY, factsOf, nodeSchemaObjection } from '@meridian/topology'
 import type { Page, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
 import type { OtherRegions } from '../other-regions.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
@@ -86,7 +86,7 @@ export class Agenda {
       leaderless === 0 &&
       leaders.every(({ nodeId, nodeEpoch }) => {
         const node = view.nodes.get(nodeId)?.node
-        return node?.nodeEpoch === nodeEpoch && canGetReplicas(node)
+        return node?.nodeEpoch === nodeEpoch && canGetReplicas(node) && nodeSchemaObjection(node, range) === undefined
       })
     )
   }

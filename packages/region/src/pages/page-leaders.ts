@@ -58,17 +58,18 @@ export function lead(index: PageIndex, page: Page): Page {
   const { world, tally } = index
   const current = index.isCurrent(page)
   const waits = (shard: ShardId): boolean => !current || world.isHeld(shard)
+  const range = index.range(page.rangeId)
   let requested = page
   for (const { shardId } of world.leaderRequests.size === 0 ? [] : leaderlessShards(page)) {
     const target = world.leaderRequests.get(shardId)
     if (target === undefined || waits(shardId)) continue
-    const decision = handOver(requested, shardId, target, world.nodes)
+    const decision = handOver(requested, shardId, target, world.nodes, range)
     // If the target cannot lead any more, `failOver` chooses another leader.
     if (!decision.ok) continue
     requested = decision.page
     tally.add(target, { leaders: 1 })
   }
-  return failOver(requested, world.nodes, tally, waits)
+  return failOver(requested, world.nodes, tally, waits, range)
 }
 
 /**

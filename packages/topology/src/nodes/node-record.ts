@@ -3,6 +3,7 @@ import { labelsComplaint } from './failure-domains.ts'
 import type { NodeLabels } from './failure-domains.ts'
 import type { NodeId, RegionId, ZoneId } from '../ids.ts'
 import type { InPool } from './pools.ts'
+import type { KeyspaceSchema } from '../ranges/min-schema.ts'
 import type { ReportedRelease } from '../release.ts'
 import type { NodeEpoch } from '../token.ts'
 
@@ -50,6 +51,8 @@ export interface NodeRecord extends InPool {
   /** Release that registered: see `reportedRelease`. */
   readonly version?: string
   readonly format?: number
+  /** The schema versions on its disk, in the order of their keyspaces, as it last told them. */
+  readonly schemas?: readonly KeyspaceSchema[] | undefined
 }
 
 const REFUSAL_TEXTS: Readonly<Record<string, string>> = {

@@ -6,6 +6,8 @@ import { spreadOf } from '../nodes/failure-domains.ts'
 import type { NodeRecord } from '../nodes/node-record.ts'
 import { chooseLeader, LoadTally, nodesById, nodesOfPage, placeReplicas } from '../nodes/placement.ts'
 import type { NodeLoads } from '../nodes/placement.ts'
+import { checkFitToLead, fitToLead } from '../ranges/min-schema.ts'
+import type { SchemaDemand } from '../ranges/min-schema.ts'
 import { shardStarts } from '../ranges/opening.ts'
 import { rangeIsOpen } from '../ranges/range-descriptor.ts'
 import { nodesIn } from '../nodes/pools.ts'
@@ -46,7 +48,7 @@ export function openPage(
     const shards = starts.map((start, ordinal) => {
       const replicas = placeReplicas(few, replicaCount, tally.loads, spreadOf(range))
       for (const node of replicas) tally.add(node, { replicas: 1 })
-      return withNewLeader({ shardId: shardId(range.rangeId, ordinal), start, replicas }, nodes, tally)
+      return withNewLeader({ shardId: shardId(range.rangeId, ordinal), start, replicas }, range, nodes, tally)
     })
     return pageOf(range, shards, shards.length)
   })
@@ -101,7 +103,7 @@ export function adoptPages(
     const byId = nodesById(nodes)
     const shards = joined(adopted, range).map(({ shard }): Shard => {
       if (shard.status === 'assigned' && leads(lifeOf(shard), byId)) return { ...shard, epoch: FIRST_EPOCH }
-      return withNewLeader(shard, nodes, tally)
+      return withNewLeader(shard, range, nodes, tally)
     })
     // The start of a range id never changes. So if this region had a page of this id, it is among `pages`.
     const known = pages.find((page) => page.rangeId === range.rangeId)?.nextOrdinal ?? 0
@@ -125,6 +127,7 @@ export function failOver(
   nodes: readonly NodeRecord[],
   tally = new LoadTally(new Map()),
   waits: (shard: ShardId) => boolean = () => false,
+  range: SchemaDemand = { keyspace: page.keyspace },
 ): Page {
   const packed = packedOf(page)
   const byId = nodesById(nodes)
@@ -138,7 +141,7 @@ export function failOver(
     const shard = packed.placement(index)
     const isLed = shard.status === 'assigned'
     if (isLed ? leads(lifeOf(shard), byId) : waits(packed.shardId(index))) continue
-    const leader = chooseLeader(shard.replicas, nodes, tally)
+    const leader = chooseLeader(fitToLead(shard.replicas, byId, range), nodes, tally)
     if (leader !== undefined) tally.add(leader.nodeId, { leaders: 1 })
     if (leader !== undefined || isLed) changes.push({ index, epoch: epoch(shard.epoch + 1n), leader })
   }
@@ -149,7 +152,13 @@ export function failOver(
  * Names `target` the leader of a shard, with epoch + 1. Returns the same object if `target` already leads under its present node
  * epoch, so that a repeated call changes nothing.
  */
-export function handOver(page: Page, id: ShardId, target: NodeId, nodes: readonly NodeRecord[]): PageDecision {
+export function handOver(
+  page: Page,
+  id: ShardId,
+  target: NodeId,
+  nodes: readonly NodeRecord[],
+  range: SchemaDemand = { keyspace: page.keyspace },
+): PageDecision {
   return deciding(() => {
     const index = packedOf(page).indexOf(id)
     if (index === undefined) return refuse('SHARD_UNKNOWN', `the page of range ${page.rangeId} has no shard ${id}`)
@@ -159,6 +168,7 @@ export function handOver(page: Page, id: ShardId, target: NodeId, nodes: readonl
     if (!shard.replicas.includes(target)) refuse('INVALID_ARGUMENT', `node ${target} is no replica of shard ${id}`)
     if (node.status !== 'up') refuse('UNAVAILABLE', `node ${target} is ${node.status}`)
     if (shard.status === 'assigned' && shard.leader === target && shard.leaderNodeEpoch === node.nodeEpoch) return page
+    checkFitToLead(shard, target, nodesById(nodes), range)
     return withLeaders(page, [{ index, epoch: epoch(shard.epoch + 1n), leader: node }])
   })
 }
@@ -166,7 +176,12 @@ export function handOver(page: Page, id: ShardId, target: NodeId, nodes: readonl
 type ShardWithoutLeader = Pick<Shard, 'shardId' | 'start' | 'replicas' | 'change' | 'origin'>
 
 /** The shard under the first epoch of a generation, with a new leader. It is leaderless if no replica can lead. */
-function withNewLeader(shard: ShardWithoutLeader, nodes: readonly NodeRecord[], tally: LoadTally): Shard {
+function withNewLeader(
+  shard: ShardWithoutLeader,
+  range: SchemaDemand,
+  nodes: readonly NodeRecord[],
+  tally: LoadTally,
+): Shard {
   const { shardId: id, start, replicas, change, origin } = shard
   const kept = {
     shardId: id,
@@ -176,7 +191,7 @@ function withNewLeader(shard: ShardWithoutLeader, nodes: readonly NodeRecord[], 
     ...(origin && { origin }),
     epoch: FIRST_EPOCH,
   }
-  const leader = chooseLeader(replicas, nodes, tally.loads)
+  const leader = chooseLeader(fitToLead(replicas, nodesById(nodes), range), nodes, tally.loads)
   if (leader === undefined) return { ...kept, status: 'leaderless' }
   tally.add(leader.nodeId, { leaders: 1 })
   return { ...kept, status: 'assigned', leader: leader.nodeId, leaderNodeEpoch: leader.nodeEpoch }

@@ -7,7 +7,11 @@ import type { RangeDescriptor } from './range-descriptor.ts'
 import { RangeMap } from './range-map.ts'
 import { decodeRange, decodeRegion } from '../records/record-codec.ts'
 import { DELETED_PREFIX, MEMBER_PREFIX, RANGE_PREFIX, rangeKey, RESTORE_KEY } from '../records/records.ts'
+import { schemaSubject, subjectCodec, subjectKey } from '../rollouts/subject-record.ts'
+import type { SchemaVersion } from './min-schema.ts'
 import { UnreadableRecords } from '../records/unreadable-records.ts'
+
+const SCHEMA_PREFIX = subjectKey(schemaSubject(''))
 
 /**
  * The range map and the regions, decoded from the records of the global tier once per change. Other records are ignored. If the
@@ -20,6 +24,7 @@ export class GlobalMap {
   readonly #byId = new Map<RangeId, RangeDescriptor>()
   readonly #regions = new Map<RegionId, RegionRecord>()
   readonly #deleted = new Map<KeyspaceName, DeletedKeyspace>()
+  readonly #schemas = new Map<KeyspaceName, SchemaVersion>()
   readonly #unreadable = new UnreadableRecords()
   readonly #decoder = new EarlyDecoder(decodeRange)
   #isRestoring = false
@@ -61,6 +66,7 @@ export class GlobalMap {
     this.#byId.clear()
     this.#regions.clear()
     this.#deleted.clear()
+    this.#schemas.clear()
     this.#unreadable.clear()
     this.#isRestoring = false
     this.apply([...records].map(([key, value]) => ({ key, value })))
@@ -73,11 +79,15 @@ export class GlobalMap {
     const removes: RangeDescriptor[] = []
     const all = [...changes]
     const hidden = all.flatMap(({ key, value }) => (key.startsWith(DELETED_PREFIX) ? this.#bury(key, value) : []))
+    const gated = all.flatMap(({ key, value }) => (key.startsWith(SCHEMA_PREFIX) ? this.#gate(key, value) : []))
     for (const { key, value } of hidden.length === 0 ? all : [...hidden, ...all]) {
       if (key.startsWith(RANGE_PREFIX)) {
         const known = this.#byKey.get(key)
         const read = this.#unreadable.read(key, value, (bytes) => inItsPlace(key, this.#decoder.read(bytes)))
-        const range = read !== undefined && this.#deleted.get(read.keyspace)?.finished === false ? undefined : read
+        const range =
+          read !== undefined && this.#deleted.get(read.keyspace)?.finished === false
+            ? undefined
+            : read && this.#withSchema(read)
         if (known !== undefined && this.#byId.get(known.rangeId) === known) this.#byId.delete(known.rangeId)
         if (known !== undefined) changed.add(known.rangeId)
         if (range !== undefined) {
@@ -97,7 +107,34 @@ export class GlobalMap {
       } else if (key === RESTORE_KEY) this.#isRestoring = value !== undefined
     }
     this.#ranges = this.#ranges.apply(puts, removes)
+    for (const keyspace of gated) {
+      const ranges = this.#ranges.list(keyspace).map((range) => this.#withSchema(range))
+      for (const range of ranges) {
+        this.#byKey.set(rangeKey(keyspace, range.start), range)
+        this.#byId.set(range.rangeId, range)
+        changed.add(range.rangeId)
+      }
+      this.#ranges = this.#ranges.apply(ranges, [])
+    }
     return [...changed]
+  }
+
+  /** Applies the record of a subject. An unreadable one changes nothing. @returns its keyspace, if another version is active now */
+  #gate(key: string, value: Uint8Array | undefined): KeyspaceName[] {
+    const keyspace = key.slice(SCHEMA_PREFIX.length) as KeyspaceName
+    const active = this.#unreadable.read(key, value, (bytes) => subjectCodec.decode(bytes))?.active
+    if (active === undefined && value !== undefined) return []
+    if ((active?.digest ?? '') === (this.#schemas.get(keyspace)?.digest ?? '')) return []
+    if (active === undefined || active.number === 0) this.#schemas.delete(keyspace)
+    else this.#schemas.set(keyspace, { version: active.number, digest: active.digest })
+    return [keyspace]
+  }
+
+  #withSchema(range: RangeDescriptor): RangeDescriptor {
+    const minSchema = this.#schemas.get(range.keyspace)
+    if (range.minSchema === minSchema) return range
+    const { minSchema: _, ...others } = range
+    return minSchema === undefined ? others : { ...others, minSchema }
   }
 
   /** Applies a tombstone. @returns the ranges that it hides, as deletions */

@@ -7,6 +7,7 @@ import type { KeyRange } from '../keys/key.ts'
 import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId, ShardId, ZoneId } from '../ids.ts'
 import { loadPolicyComplaint, sameLoadPolicy } from './load-policy.ts'
 import type { LoadPolicy } from './load-policy.ts'
+import type { SchemaDemand } from './min-schema.ts'
 import { REPLICAS_MAX } from '../pages/page.ts'
 import type { FormerRegion, Residency } from './residency.ts'
 import type { Generation } from '../token.ts'
@@ -60,7 +61,7 @@ export interface MergedShards {
 }
 
 /** The record of a range in the global tier. It says which region orders the writes of these keys. */
-export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency, InPool {
+export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency, InPool, SchemaDemand {
   readonly rangeId: RangeId
   readonly keyspace: KeyspaceName
   readonly owner: RegionId

@@ -9,6 +9,7 @@ import { NODE_DUTIES, NODE_STATUSES, nodeComplaint, regionComplaint } from '../n
 import type { NodeRecord, RegionRecord, ServerRelease } from '../nodes/node-record.ts'
 import { FAILOVER_POLICIES, RANGE_STATUSES, rangeComplaint } from '../ranges/range-descriptor.ts'
 import type { MergedShards, RangeDescriptor } from '../ranges/range-descriptor.ts'
+import type { KeyspaceSchema } from '../ranges/min-schema.ts'
 import type { FormerRegion } from '../ranges/residency.ts'
 import { generation, nodeEpoch } from '../token.ts'
 
@@ -34,7 +35,7 @@ export const stampField: Field<Timestamp> = {
  *      "generation":"3","status":"active","failover":"auto","budgetMs":0,"operation":"import-7",
  *      "stamp":"<formatTimestamp>"}
  */
-const ranges = new RecordCodec<RangeDescriptor>(
+const ranges = new RecordCodec<Omit<RangeDescriptor, 'minSchema'>>(
   'range',
   {
     rangeId: integer(rangeId),
@@ -99,6 +100,9 @@ const nodes = new RecordCodec<NodeRecord>(
     refused: optional(text()),
     version: optional(text()),
     format: optional(integer()),
+    schemas: optional(
+      list(object<KeyspaceSchema>({ keyspace: text(keyspaceName), version: integer(), digest: text() })),
+    ),
   },
   nodeComplaint,
 )

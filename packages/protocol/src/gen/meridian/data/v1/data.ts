@@ -36,7 +36,11 @@ export interface WriteRequest {
    * The region of the client, if it knows it. It is counted: ranges are placed near their writers. A region that a
    * drill has isolated serves only its own clients.
    */
-  region?: string | undefined;
+  region?:
+    | string
+    | undefined;
+  /** The schema version that the request needs. Refused with SCHEMA_BEHIND unless it, or a later one, is active at the node. */
+  schemaVersion?: number | undefined;
 }
 
 export interface ItemResult {
@@ -75,7 +79,11 @@ export interface ReadRequest {
   /** Under "stale": how old the answer may be at most, ms. */
   maxStalenessMs: bigint;
   /** As in `WriteRequest`, but not counted. */
-  region?: string | undefined;
+  region?:
+    | string
+    | undefined;
+  /** As in `WriteRequest`. */
+  schemaVersion?: number | undefined;
 }
 
 export interface ReadResponse {
@@ -114,7 +122,11 @@ export interface ScanRequest {
   countOnly: boolean;
   maxStalenessMs: bigint;
   /** As in `ReadRequest`. */
-  region?: string | undefined;
+  region?:
+    | string
+    | undefined;
+  /** As in `WriteRequest`. */
+  schemaVersion?: number | undefined;
 }
 
 export interface ScanResponse {
@@ -718,7 +730,7 @@ export const Item: MessageFns<Item> = {
 };
 
 function createBaseWriteRequest(): WriteRequest {
-  return { shardId: "", token: undefined, session: "", items: [], region: undefined };
+  return { shardId: "", token: undefined, session: "", items: [], region: undefined, schemaVersion: undefined };
 }
 
 export const WriteRequest: MessageFns<WriteRequest> = {
@@ -737,6 +749,9 @@ export const WriteRequest: MessageFns<WriteRequest> = {
     }
     if (message.region !== undefined) {
       writer.uint32(42).string(message.region);
+    }
+    if (message.schemaVersion !== undefined) {
+      writer.uint32(48).uint32(message.schemaVersion);
     }
     return writer;
   },
@@ -792,6 +807,14 @@ export const WriteRequest: MessageFns<WriteRequest> = {
             }
 
             message.region = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.schemaVersion = reader.uint32();
             continue;
           }
         }
@@ -1101,7 +1124,15 @@ export const WriteResults: MessageFns<WriteResults> = {
 };
 
 function createBaseReadRequest(): ReadRequest {
-  return { shardId: "", token: undefined, keys: [], mode: "", maxStalenessMs: 0n, region: undefined };
+  return {
+    shardId: "",
+    token: undefined,
+    keys: [],
+    mode: "",
+    maxStalenessMs: 0n,
+    region: undefined,
+    schemaVersion: undefined,
+  };
 }
 
 export const ReadRequest: MessageFns<ReadRequest> = {
@@ -1126,6 +1157,9 @@ export const ReadRequest: MessageFns<ReadRequest> = {
     }
     if (message.region !== undefined) {
       writer.uint32(50).string(message.region);
+    }
+    if (message.schemaVersion !== undefined) {
+      writer.uint32(56).uint32(message.schemaVersion);
     }
     return writer;
   },
@@ -1189,6 +1223,14 @@ export const ReadRequest: MessageFns<ReadRequest> = {
             }
 
             message.region = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.schemaVersion = reader.uint32();
             continue;
           }
         }
@@ -1419,6 +1461,7 @@ function createBaseScanRequest(): ScanRequest {
     countOnly: false,
     maxStalenessMs: 0n,
     region: undefined,
+    schemaVersion: undefined,
   };
 }
 
@@ -1453,6 +1496,9 @@ export const ScanRequest: MessageFns<ScanRequest> = {
     }
     if (message.region !== undefined) {
       writer.uint32(74).string(message.region);
+    }
+    if (message.schemaVersion !== undefined) {
+      writer.uint32(80).uint32(message.schemaVersion);
     }
     return writer;
   },
@@ -1540,6 +1586,14 @@ export const ScanRequest: MessageFns<ScanRequest> = {
             }
 
             message.region = reader.string();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.schemaVersion = reader.uint32();
             continue;
           }
         }

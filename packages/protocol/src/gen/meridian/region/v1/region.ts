@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import { ShardRecord } from "../../topology/v1/topology.ts";
+import { SchemaVersion, ShardRecord } from "../../topology/v1/topology.ts";
 
 export interface RegisterNodeRequest {
   nodeId: string;
@@ -40,6 +40,15 @@ export interface RegisterNodeRequest {
     | undefined;
   /** `host:port` that applications dial, if it is not `address`. */
   clientAddress?: string | undefined;
+  schemas?: HeldSchemas | undefined;
+}
+
+/**
+ * The schema versions that a node has on its disk: at most one per keyspace, and at most 256. Absent: none. A node leads no shard
+ * of a keyspace whose active version it lacks.
+ */
+export interface HeldSchemas {
+  items: SchemaVersion[];
 }
 
 /** A node gets only shards of ranges that name its pool. It cannot change its pool. */
@@ -68,6 +77,7 @@ export interface RenewNodeRequest {
   appliedRevision: bigint;
   /** As for `ConfirmRanges`. So a node at rest makes one call instead of two. */
   ranges: RangeGeneration[];
+  schemas?: HeldSchemas | undefined;
 }
 
 export interface RenewNodeResponse {
@@ -95,6 +105,8 @@ export interface RangeGeneration {
    * request, when that is longer than `remaining_ms` (a continuation bought in advance, or a moratorium promised).
    */
   remainingMs: number;
+  /** In an answer: the active schema version. A node that lacks it must treat the pair as not confirmed. */
+  minSchema?: SchemaVersion | undefined;
 }
 
 export interface ConfirmRangesRequest {
@@ -220,6 +232,7 @@ function createBaseRegisterNodeRequest(): RegisterNodeRequest {
     labels: [],
     pool: undefined,
     clientAddress: undefined,
+    schemas: undefined,
   };
 }
 
@@ -266,6 +279,9 @@ export const RegisterNodeRequest: MessageFns<RegisterNodeRequest> = {
     }
     if (message.clientAddress !== undefined) {
       writer.uint32(98).string(message.clientAddress);
+    }
+    if (message.schemas !== undefined) {
+      HeldSchemas.encode(message.schemas, writer.uint32(106).fork()).join();
     }
     return writer;
   },
@@ -385,6 +401,60 @@ export const RegisterNodeRequest: MessageFns<RegisterNodeRequest> = {
             }
 
             message.clientAddress = reader.string();
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.schemas = HeldSchemas.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseHeldSchemas(): HeldSchemas {
+  return { items: [] };
+}
+
+export const HeldSchemas: MessageFns<HeldSchemas> = {
+  encode(message: HeldSchemas, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.items) {
+      SchemaVersion.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HeldSchemas {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHeldSchemas();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.items.push(SchemaVersion.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -564,7 +634,7 @@ export const RegisterNodeResponse: MessageFns<RegisterNodeResponse> = {
 };
 
 function createBaseRenewNodeRequest(): RenewNodeRequest {
-  return { nodeId: "", nodeEpoch: 0n, appliedRevision: 0n, ranges: [] };
+  return { nodeId: "", nodeEpoch: 0n, appliedRevision: 0n, ranges: [], schemas: undefined };
 }
 
 export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
@@ -586,6 +656,9 @@ export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
     }
     for (const v of message.ranges) {
       RangeGeneration.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.schemas !== undefined) {
+      HeldSchemas.encode(message.schemas, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -633,6 +706,14 @@ export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
             }
 
             message.ranges.push(RangeGeneration.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.schemas = HeldSchemas.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -815,7 +896,7 @@ export const EndNodeLifeResponse: MessageFns<EndNodeLifeResponse> = {
 };
 
 function createBaseRangeGeneration(): RangeGeneration {
-  return { rangeId: 0, generation: 0n, remainingMs: 0 };
+  return { rangeId: 0, generation: 0n, remainingMs: 0, minSchema: undefined };
 }
 
 export const RangeGeneration: MessageFns<RangeGeneration> = {
@@ -831,6 +912,9 @@ export const RangeGeneration: MessageFns<RangeGeneration> = {
     }
     if (message.remainingMs !== 0) {
       writer.uint32(24).uint32(message.remainingMs);
+    }
+    if (message.minSchema !== undefined) {
+      SchemaVersion.encode(message.minSchema, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -870,6 +954,14 @@ export const RangeGeneration: MessageFns<RangeGeneration> = {
             }
 
             message.remainingMs = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.minSchema = SchemaVersion.decode(reader, reader.uint32());
             continue;
           }
         }

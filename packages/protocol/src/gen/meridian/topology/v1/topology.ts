@@ -71,7 +71,20 @@ export interface Range {
     | boolean
     | undefined;
   /** Absent: every region may hold its data. */
-  residency?: Residency | undefined;
+  residency?:
+    | Residency
+    | undefined;
+  /** The active schema version of its keyspace. No node below it leads a shard, and no region below it gets the range. Absent: none. */
+  minSchema?: SchemaVersion | undefined;
+}
+
+/** One version of the schema of a keyspace. */
+export interface SchemaVersion {
+  keyspace: string;
+  /** From 1 on. The number of a version that was rolled back is used again. */
+  version: number;
+  /** SHA-256 of its manifest, in lower-case hex. */
+  digest: string;
 }
 
 /** The only regions that may hold the data of a range. */
@@ -363,6 +376,7 @@ function createBaseRange(): Range {
     maxLagMs: undefined,
     integerKeys: undefined,
     residency: undefined,
+    minSchema: undefined,
   };
 }
 
@@ -436,6 +450,9 @@ export const Range: MessageFns<Range> = {
     }
     if (message.residency !== undefined) {
       Residency.encode(message.residency, writer.uint32(162).fork()).join();
+    }
+    if (message.minSchema !== undefined) {
+      SchemaVersion.encode(message.minSchema, writer.uint32(170).fork()).join();
     }
     return writer;
   },
@@ -619,6 +636,82 @@ export const Range: MessageFns<Range> = {
             }
 
             message.residency = Residency.decode(reader, reader.uint32());
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.minSchema = SchemaVersion.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSchemaVersion(): SchemaVersion {
+  return { keyspace: "", version: 0, digest: "" };
+}
+
+export const SchemaVersion: MessageFns<SchemaVersion> = {
+  encode(message: SchemaVersion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    if (message.version !== 0) {
+      writer.uint32(16).uint32(message.version);
+    }
+    if (message.digest !== "") {
+      writer.uint32(26).string(message.digest);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SchemaVersion {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSchemaVersion();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.version = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.digest = reader.string();
             continue;
           }
         }

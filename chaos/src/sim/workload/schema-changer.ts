@@ -1,0 +1,108 @@
+import type { MeridianClient } from '@meridian/client'
+import { RolloutServiceDefinition } from '@meridian/protocol'
+import type { Rollout } from '@meridian/protocol'
+import { isMeridianError, makeVersion, NO_VERSION } from '@meridian/topology'
+import type { MadeVersion, Version } from '@meridian/topology'
+import { KEYSPACE, SUBJECT } from '../cluster/plan.ts'
+import type { Life } from '../kernel/process.ts'
+import type { SimRandom } from '../kernel/random.ts'
+
+const PAUSE_MS = 1000
+const OPTIONS = { timeoutMs: 6000 }
+const NAMED = { kind: 'schema', name: KEYSPACE }
+const REMOVING = 'removes-'
+
+/** Whether the contract of a version of this workload removes something. */
+export const isRemoving = ({ label }: Version): boolean => label.startsWith(REMOVING)
+
+/** Rolls out one or two versions at a time. It pauses and rolls back at will, and retries or rolls back what has halted. */
+export class SchemaChanger {
+  readonly #client: MeridianClient
+  readonly #life: Life
+  readonly #random: SimRandom
+  #rollout: Rollout | undefined
+  #made = 0
+  #isWindingUp = false
+  #isDone = false
+
+  constructor(client: MeridianClient, life: Life, random: SimRandom) {
+    this.#client = client
+    this.#life = life
+    this.#random = random
+  }
+
+  /** It has wound up, and no rollout runs. */
+  get isDone(): boolean {
+    return this.#isDone
+  }
+
+  /** What a request may name: mostly the active version, and sometimes the one that has not passed its gate yet. */
+  versionToName(random: SimRandom): number {
+    const { active, next } = this.#rollout ?? {}
+    return (random.chance(0.1) ? next : active)?.number ?? 0
+  }
+
+  /** It begins no further rollout, and brings the last one to its end. */
+  windUp(): void {
+    this.#isWindingUp = true
+  }
+
+  async run(): Promise<void> {
+    while (!this.#isDone) {
+      await this.#life.clock.sleep(this.#random.between(0.2, 1.8) * PAUSE_MS)
+      try {
+        await this.#step()
+      } catch (error) {
+        if (!isMeridianError(error)) throw error
+      }
+    }
+  }
+
+  async #step(): Promise<void> {
+    const calls = this.#client.calls.of(RolloutServiceDefinition, OPTIONS)
+    const { rollout } = await calls.getRollout({ ...NAMED, withRegions: false, local: false })
+    this.#rollout = rollout
+    const steer = { ...NAMED, rollout: rollout?.operation ?? '', validateOnly: false, reason: 'simulation' }
+    const mayRollBack = rollout?.stage === 'expand' && !this.#isWindingUp
+    const draw = this.#random.next()
+    if (rollout?.state === 'paused') await calls.resumeRollout(steer)
+    else if (rollout?.state === 'halted')
+      await (mayRollBack && draw < 0.4 ? calls.rollBackRollout(steer) : calls.retryRollout(steer))
+    else if (rollout?.state === 'running') {
+      if (mayRollBack && draw < 0.04) await calls.rollBackRollout(steer)
+      else if (mayRollBack && draw < 0.08) await calls.pauseRollout(steer)
+    } else if (this.#isWindingUp) this.#isDone = true
+    else await this.#start(rollout?.active ?? NO_VERSION)
+  }
+
+  async #start(active: Version): Promise<void> {
+    const calls = this.#client.calls.of(RolloutServiceDefinition, OPTIONS)
+    const first = this.#version(active)
+    const made = this.#random.chance(0.4) ? [first, this.#version(first.version)] : [first]
+    await calls.putTexts({ texts: made.flatMap(({ texts }) => texts), validateOnly: false })
+    await calls.startRollout({
+      ...NAMED,
+      operation: `rollout-${this.#made}`,
+      digest: (made.at(-1) ?? first).version.digest,
+      policy: {
+        soak: '200ms',
+        patience: '12s',
+        maxFailurePercent: 0,
+        autoRollback: this.#random.chance(0.2),
+        regions: [],
+      },
+      oneStep: false,
+      checkOnly: false,
+      hints: {},
+      validateOnly: false,
+      reason: 'simulation',
+      requester: '',
+    })
+  }
+
+  #version(parent: Version): MadeVersion {
+    const contract = this.#random.chance(0.5)
+    const label = `${contract ? REMOVING : 'adds-'}${++this.#made}`
+    return makeVersion({ subject: SUBJECT, parent, label, contract, texts: { change: label } })
+  }
+}
