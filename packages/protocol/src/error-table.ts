@@ -173,6 +173,12 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
     conflict,
     'A residency rule forbids a region that would hold the data, or that holds it now.',
   ),
+  SCHEMA_BEHIND: row(
+    GRPC.failedPrecondition,
+    'retry',
+    conflict,
+    'A shard, node or region lacks the schema version that is active, or that the request needs.',
+  ),
   FORBIDDEN: row(
     GRPC.permissionDenied,
     'give-up',

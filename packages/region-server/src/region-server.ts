@@ -31,6 +31,7 @@ import { openFeed } from './map/feed.ts'
 import { whileMember } from './start/membership.ts'
 import { openMoratorium } from './moratorium.ts'
 import { askCopyProgress, leaderServes, nodePositions } from './nodes/node-positions.ts'
+import { heirObjection } from './nodes/schema-gate.ts'
 import { composeOperations } from './operations.ts'
 import { ownedRanges } from './owned-ranges.ts'
 import type { OperationMetrics, RegionServerPorts } from './ports.ts'
@@ -177,7 +178,13 @@ async function open(
   const feed = await openFeed(options, tiers, pool, hlc, running)
   const { router, others } = feed
 
+  const nodesOf: ServerParts['nodesOf'] = (of) => {
+    if (of === region) return regionView.nodeRecords()
+    return others.ageMs(of) === undefined ? undefined : router.map.region(of).nodes.values()
+  }
+  const sightOf = regionSights({ region, regionView, router })
   const ownership = new OwnershipService({
+    heirObjection: (range, heir) => heirObjection({ pageOf: (id, of) => sightOf(of).page(id), nodesOf }, range, heir),
     store: globalStore,
     view: globalView,
     hlc,
@@ -234,10 +241,6 @@ async function open(
     hearers.moratorium = still.moratorium
   }
   if (guard.status.kind === 'suspect') clocks.onSuspect('the clocks disagreed while the server started')
-  const nodesOf: ServerParts['nodesOf'] = (of) => {
-    if (of === region) return regionView.nodeRecords()
-    return others.ageMs(of) === undefined ? undefined : router.map.region(of).nodes.values()
-  }
   const operations = composeOperations({
     ...tiers,
     ...feed,
@@ -257,7 +260,6 @@ async function open(
     log,
   })
   const assignments = new Assignments({ view: regionView, region, ranges, others }, clock, timing.admissionsPerS)
-  const sightOf = regionSights({ region, regionView, router })
   const merger = new ShardMerger({
     region,
     globalView,

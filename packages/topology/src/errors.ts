@@ -41,6 +41,7 @@ export const ERROR_CODES = [
   'NODE_BUSY',
   'REGION_BUSY',
   'RESIDENCY_VIOLATION',
+  'SCHEMA_BEHIND',
   // the caller or the server has no right to do it
   'FORBIDDEN',
   'TOKEN_MISMATCH',

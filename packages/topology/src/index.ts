@@ -154,6 +154,17 @@ export {
   regionComplaint,
 } from './nodes/node-record.ts'
 export { ABILITIES, inability, nodeCan, nodesByPool, nodesIn, poolCan, poolObjection, poolText } from './nodes/pools.ts'
+export {
+  checkFitToLead,
+  fitToLead,
+  meetsSchema,
+  nodeSchemaObjection,
+  regionSchemaObjection,
+  schemaOf,
+  schemasComplaint,
+  shardsWithoutSchema,
+} from './ranges/min-schema.ts'
+export type { KeyspaceSchema, SchemaDemand, SchemaVersion } from './ranges/min-schema.ts'
 export type { Ability, InPool, PoolMember } from './nodes/pools.ts'
 export { EXPECTED_NODES_VERSION, expectedNodeCodec } from './nodes/expected-node.ts'
 export type { ExpectedNode } from './nodes/expected-node.ts'

@@ -14,7 +14,7 @@ import type { BudgetHold } from '../region-lease/budget-hold.ts'
 export interface StandbyFacts {
   /** It has a standby page under the range's generation. So nodes there were told to copy the range. */
   readonly hasPage: boolean
-  /** Why the region can never have the range as it is: see `poolObjection`. */
+  /** Why the region cannot have the range as it is, whoever asks: it lacks the pool, or the active schema version. */
   readonly unfit?: string
   /** It has every write that the owner acknowledged until so long before its last sign of life, ms. Undefined: not known. */
   readonly lagMs?: number
