@@ -133,6 +133,7 @@ export class RolloutTarget {
       this.#workers.delete(subject)
       await worker.stop()
     }
+    for (const handler of Object.values(kinds)) handler.keepOnly?.(orders.map(({ subject }) => subject))
   }
 
   /** One call at a time, so that an old report never replaces a newer one. */

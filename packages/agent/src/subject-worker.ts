@@ -40,6 +40,8 @@ export interface SubjectHandler {
   reach(order: Order, signal: AbortSignal): Promise<void>
   /** What the target really has. Called after each order, every 2 s during the stage `expand`, and on `RolloutTarget.changed`. */
   observe(subject: string, signal: AbortSignal): Promise<Observation>
+  /** Called with all subjects that the target has orders for. Others were deleted, perhaps while it was away. */
+  keepOnly?(subjects: readonly string[]): void
 }
 
 /** Throw it from `check` or `reach` if only some shards have failed. */

@@ -25,7 +25,7 @@ export function addOpsAbort(group: Command): void {
     .description(
       'Aborts a transfer before its commit. The range stays in its region and accepts writes again. Of an evacuation or a ' +
         'return, transfers that have begun go on, and no further one begins. Of a replica move, the new copy is deleted later. ' +
-        'rebalance:REGION pauses the balancing of a region, and takes back the copies that run. Of a drill, the faults end and the ranges go back. Of a restart, no further process ends. A backup stays incomplete. The deletion of a keyspace cannot be aborted. The command can be repeated ' +
+        'rebalance:REGION pauses the balancing of a region, and takes back the copies that run. Of a drill, the faults end and the ranges go back. Of a restart, no further process ends. A backup stays incomplete. A rollout is taken back before its gate, and stops after it. The deletion of a keyspace cannot be aborted. The command can be repeated ' +
         'safely. Exits with 4 when it is too late to abort.',
     )
     .argument('<operation>', 'its id, or rebalance:REGION', operationId)

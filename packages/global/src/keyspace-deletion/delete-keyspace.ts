@@ -11,6 +11,8 @@ import {
   keyspacePrefix,
   MeridianError,
   openingKey,
+  schemaSubject,
+  subjectKey,
   UnreadableRecords,
   waitMsOf,
 } from '@meridian/topology'
@@ -59,10 +61,13 @@ export function tombstoneOf(view: View, keyspace: KeyspaceName, operation: Opera
 }
 
 /** The commit that deletes a keyspace. From then on it is in no view of G, no range of it changes, and none is confirmed. */
-export const firstStep = (view: View, keyspace: KeyspaceName, operation: OperationId): JobStep => ({
-  phase: 'remove',
-  ...written(view, keyspace, tombstoneOf(view, keyspace, operation)),
-})
+export function firstStep(view: View, keyspace: KeyspaceName, operation: OperationId): JobStep {
+  // A new keyspace of the name begins without a schema. A rollout that runs ends when it misses its record.
+  const key = subjectKey(schemaSubject(keyspace))
+  const schema: Operation[] = view.record(key) === undefined ? [] : [{ kind: 'delete', key }]
+  const { guards, operations } = written(view, keyspace, tombstoneOf(view, keyspace, operation), schema)
+  return { phase: 'remove', guards: [...guards, asApplied(view, key)], operations }
+}
 
 /**
  * How long after the first step a leader may still serve, ms. A server that has not applied that step confirms ranges only by a

@@ -77,8 +77,6 @@ export interface SubjectRecord extends InPool {
   /** Lost regions that are passed over. */
   readonly without: readonly RegionId[]
   readonly attempt: number
-  /** When the attempt began. Nobody waits for a target that has been down since before. */
-  readonly sinceWallMs: number
   readonly note: string
   readonly rules: RolloutRules
   readonly hints: Readonly<Record<string, string>>
@@ -105,7 +103,6 @@ export const subjectCodec = new RecordCodec<SubjectRecord>('subject', {
   canary: text(),
   without: list(text(regionId)),
   attempt: integer(),
-  sinceWallMs: integer(),
   note: text(),
   rules: object<RolloutRules>({
     soakMs: integer(),

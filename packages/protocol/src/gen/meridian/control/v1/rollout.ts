@@ -150,7 +150,10 @@ export interface StartRolloutRequest {
   policy:
     | RolloutPolicy
     | undefined;
-  /** Go to the wanted version at once. Otherwise each version between passes its own waves and gate. */
+  /**
+   * For a schema without an active version: go to the wanted one at once. Otherwise each version between passes its own waves and
+   * gate. Parameters always go in one step.
+   */
   oneStep: boolean;
   /** End after the targets have checked the next version. */
   checkOnly: boolean;

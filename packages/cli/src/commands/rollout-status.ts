@@ -1,0 +1,80 @@
+import type { MeridianClient } from '@meridian/client'
+import { EXIT_CODES } from '@meridian/protocol'
+import type { RolloutRangeStatus, RolloutTargetStatus } from '@meridian/protocol'
+import { MeridianError, subjectParts } from '@meridian/topology'
+import { rangeLines, regionLines, rolloutLines, targetLines } from '../print/rollouts.ts'
+import { printable } from '../printable.ts'
+import type { CommandContext } from '../program.ts'
+import { haltAdvice, listTargets, rolloutCalls } from './rollout-options.ts'
+
+/** Targets that are shown unasked. Of more, only so many that need attention. */
+const TARGETS_SHOWN = 20
+const ATTENTION = ['failed', 'silent', 'working', 'absent'] as const
+
+export interface StatusOptions {
+  readonly targets?: boolean
+  readonly ranges?: boolean
+  readonly state?: string
+}
+
+type Client = Pick<MeridianClient, 'calls' | 'operations'>
+
+/** Shows a rollout with its regions and targets. The command exits with 6 if something needs attention. */
+export async function showRolloutStatus(
+  context: CommandContext,
+  client: Client,
+  subject: string,
+  options: StatusOptions = {},
+): Promise<void> {
+  const { terminal } = context
+  const { state = '' } = options
+  const calls = rolloutCalls(context, client)
+  const named = subjectParts(subject)
+  const { rollout, regions } = await calls.getRollout({ ...named, withRegions: true, local: false })
+  if (rollout === undefined)
+    throw new MeridianError('OPERATION_UNKNOWN', `${subject} has had no rollout. See: meridian rollout list`)
+  const count = (of: (typeof ATTENTION)[number] | 'done' | 'waiting'): number =>
+    regions.reduce((sum, { counts }) => sum + (counts?.[of] ?? 0), 0)
+  const total = [...ATTENTION, 'done' as const, 'waiting' as const].reduce((sum, each) => sum + count(each), 0)
+
+  let targets: RolloutTargetStatus[] = []
+  const ranges: RolloutRangeStatus[] = []
+  const isWhole = options.targets === true || state !== '' || total <= TARGETS_SHOWN
+  if (options.ranges === true)
+    for (let pageToken: string | undefined; pageToken !== '';) {
+      const page = await calls.listRolloutRanges({ ...named, state, pageSize: 1000, pageToken: pageToken ?? '' })
+      ranges.push(...page.ranges)
+      pageToken = page.nextPageToken
+    }
+  else if (isWhole) targets = await listTargets(context, client, subject, state)
+  else
+    for (const each of ATTENTION.filter(count))
+      if (targets.length < TARGETS_SHOWN)
+        targets.push(
+          ...(
+            await calls.listRolloutTargets({
+              ...named,
+              state: each,
+              pageSize: TARGETS_SHOWN - targets.length,
+              pageToken: '',
+            })
+          ).targets,
+        )
+
+  const { layout } = terminal
+  terminal.show(
+    () => ({ rollout, regions, ...(options.ranges === true ? { ranges } : { targets }) }),
+    () => [
+      ...rolloutLines(rollout),
+      '',
+      ...regionLines(regions, layout),
+      ...(targets.length === 0 ? [] : ['', ...targetLines(targets, layout)]),
+      ...(ranges.length === 0 ? [] : ['', ...rangeLines(ranges, layout)]),
+    ],
+  )
+  if (!isWhole && options.ranges !== true)
+    terminal.note(`all ${total} targets: meridian rollout status ${subject} --targets`)
+  if (rollout.state === 'halted') terminal.note(printable(haltAdvice(rollout)))
+  if (rollout.state === 'halted' || count('failed') > 0 || regions.some(({ error }) => error !== ''))
+    context.exitWith(EXIT_CODES.findings)
+}

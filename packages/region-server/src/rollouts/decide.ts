@@ -1,0 +1,137 @@
+import type { RolloutCounts, SurveyRegionResponse } from '@meridian/protocol'
+import { counted, keyspaceOfSubject, versionText } from '@meridian/topology'
+import type { RegionId, StoredVersion, SubjectRecord, Version } from '@meridian/topology'
+
+export type Survey = Pick<SurveyRegionResponse, 'hasTexts' | 'canary' | 'failures' | 'silences'> & {
+  readonly counts: RolloutCounts
+}
+
+/** What the driver has found out about the present stage of a rollout. */
+export interface Facts {
+  /** Of the regions that have answered. */
+  readonly surveys: ReadonlyMap<RegionId, Survey>
+  /** Regions that have not. `isLost`: it has been waited for long enough. */
+  readonly unanswered: readonly { readonly region: RegionId; readonly isLost: boolean }[]
+  /** For how long some target has been silent, ms. */
+  readonly silentMs: number
+  /** For how long no target has been working, ms. */
+  readonly calmMs: number
+  /** The versions above the one that was active at the start, up to the wanted one. */
+  readonly pending: readonly StoredVersion[]
+  /** Regions that own an open range of the schema's keyspace. */
+  readonly owners: readonly RegionId[]
+  /** Why some range could be served without `next`. Absent: none could. */
+  readonly uncovered?: string
+}
+
+const CAUSES_MAX = 3
+
+export const isBeforeGate = ({ stage }: SubjectRecord): boolean => stage !== 'active' && stage !== 'contract'
+
+export const totalOf = (surveys: Iterable<Survey>, state: keyof RolloutCounts): number =>
+  [...surveys].reduce((sum, { counts }) => sum + counts[state], 0)
+
+const orderedIn = ({ counts }: Survey): number => counts.done + counts.working + counts.failed + counts.silent
+
+/** Whether a target has an order without an outcome. One that has been silent for too long has failed. */
+export const isBusy = ({ rules }: SubjectRecord, { surveys, silentMs }: Pick<Facts, 'surveys' | 'silentMs'>): boolean =>
+  totalOf(surveys.values(), 'working') > 0 || (totalOf(surveys.values(), 'silent') > 0 && silentMs < rules.patienceMs)
+
+/** The next record of a running rollout. Undefined: wait. */
+export function decide(record: SubjectRecord, facts: Facts): SubjectRecord | undefined {
+  const { stage, rules, wave, waves } = record
+  const without = facts.unanswered.flatMap(({ region, isLost }) =>
+    isLost || record.without.includes(region) ? region : [],
+  )
+  if (without.toSorted().join() !== record.without.join()) return { ...record, without: without.toSorted() }
+  if (facts.unanswered.length > without.length || facts.surveys.size === 0) return undefined
+
+  const surveys = [...facts.surveys.values()]
+  const ordered = surveys.reduce((sum, each) => sum + orderedIn(each), 0)
+  const isOverdue = facts.silentMs >= rules.patienceMs
+  const failed = totalOf(surveys, 'failed') + (isOverdue ? totalOf(surveys, 'silent') : 0)
+  const failure = (): string => {
+    const causes = surveys.flatMap(({ failures, silences }) => (isOverdue ? [...failures, ...silences] : failures))
+    return `${failed} of ${counted(ordered, 'target')} failed: ${causes.slice(0, CAUSES_MAX).join('; ')}`
+  }
+  const isSchema = keyspaceOfSubject(record.subject) !== undefined
+  const allowsShare = stage === 'check' || (stage === 'expand' ? wave > 0 : stage !== 'revert' && !isSchema)
+  const isBusyNow = isBusy(record, facts)
+  // A failed check ends the rollout, and with it the other checks. So they finish first.
+  if (failed * 1e6 > (allowsShare ? rules.failuresPerMillion * ordered : 0))
+    return stage === 'check' && isBusyNow ? undefined : failing(record, failure())
+  if (isBusyNow) return undefined
+
+  const hasSoaked = ordered === 0 || facts.calmMs >= rules.soakMs
+  const isTired = facts.calmMs >= rules.soakMs + rules.patienceMs
+  const going = { ...record, note: '' }
+  switch (stage) {
+    case 'check':
+      if (rules.checkOnly) return ended(record, 'done', `${versionText(record.next)} passed the check`)
+      return surveys.every(({ hasTexts }) => hasTexts) ? firstWave(going, facts.surveys) : undefined
+    case 'expand': {
+      // The canary is gone, so another one is chosen.
+      if (ordered === 0 && wave < waves.length) return { ...going, stage: 'check' }
+      if (!hasSoaked) return undefined
+      if (wave < waves.length) return { ...going, wave: wave + 1 }
+      if (isSchema && failed > 0) return failing(record, `the gate stays shut: ${failure()}`)
+      const gap = facts.uncovered
+      if (gap === undefined) return throughGate(going, facts.pending)
+      return isTired ? failing(record, `the gate stays shut: ${gap}`) : undefined
+    }
+    case 'active': {
+      // It may still serve, and has not seen the gate. A takeover ends the wait.
+      const lost = record.without.find((region) => facts.owners.includes(region))
+      if (lost === undefined) return hasSoaked ? { ...going, stage: 'contract' } : undefined
+      return isTired ? failing(record, `${lost} owns ranges, and has not said that it saw the gate`) : undefined
+    }
+    case 'contract':
+      if (record.active.digest !== record.wanted.digest) return nextVersion(going, facts.pending)
+      return ended(record, 'done', failed > 0 ? failure() : '')
+    case 'revert':
+      return ended(record, 'aborted', record.note)
+  }
+}
+
+/** Begins the check of the version after the active one. */
+export function nextVersion(record: SubjectRecord, pending: readonly Version[]): SubjectRecord {
+  const { active, wanted, rules } = record
+  const following = rules.oneStep ? undefined : pending.find((each) => each.number === active.number + 1)
+  const { number, digest, label } = following ?? wanted
+  return { ...record, next: { number, digest, label }, stage: 'check', waves: [], wave: 0, canary: '' }
+}
+
+function firstWave(record: SubjectRecord, surveys: Facts['surveys']): SubjectRecord {
+  const withTargets = [...surveys].flatMap(([region, survey]) => (orderedIn(survey) > 0 ? region : []))
+  const waves = [...new Set([...record.rules.regions, ...withTargets.toSorted()])].filter((each) =>
+    withTargets.includes(each),
+  )
+  const first = waves.find((region) => surveys.get(region)?.canary !== '')
+  const survey = first && surveys.get(first)
+  if (survey === undefined) return { ...record, stage: 'expand', waves, wave: Math.min(1, waves.length), canary: '' }
+  // A canary that is alone in its region is the first wave.
+  const wave = first === waves[0] && orderedIn(survey) === 1 ? 1 : 0
+  return { ...record, stage: 'expand', waves, wave, canary: `${first}/${survey.canary}` }
+}
+
+function throughGate(record: SubjectRecord, pending: readonly StoredVersion[]): SubjectRecord {
+  const { active, next } = record
+  const removes = pending.some(({ number, contract }) => contract && number > active.number && number <= next.number)
+  return { ...record, active: next, stage: removes ? 'active' : 'contract' }
+}
+
+function failing(record: SubjectRecord, why: string): SubjectRecord {
+  if (record.stage === 'check') return ended(record, 'failed', `the check of ${versionText(record.next)}: ${why}`)
+  if (record.stage === 'expand' && record.rules.autoRollback) return reverting(record, why)
+  return { ...record, state: 'halted', note: why }
+}
+
+export function reverting(record: SubjectRecord, why: string): SubjectRecord {
+  const note = `${versionText(record.next)} is taken back${why === '' ? '' : `: ${why}`}`
+  return { ...record, state: 'running', stage: 'revert', next: record.active, note }
+}
+
+/** Targets keep an order after the end. It lets them contract only if all have seen the gate. */
+export function ended(record: SubjectRecord, state: 'done' | 'failed' | 'aborted', note: string): SubjectRecord {
+  return { ...record, state, note, next: record.active, stage: record.stage === 'active' ? 'active' : 'contract' }
+}

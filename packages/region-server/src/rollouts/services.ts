@@ -1,0 +1,107 @@
+import {
+  RolloutServiceDefinition,
+  SurveyServiceDefinition,
+  TargetServiceDefinition,
+  TextServiceDefinition,
+} from '@meridian/protocol'
+import type { TargetReport } from '@meridian/protocol'
+import { implement } from '@meridian/rpc'
+import type { Call, Service } from '@meridian/rpc'
+import { cutText, identityText, isDigest, MeridianError, nodeId, subjectParts, TEXT_LIMITS } from '@meridian/topology'
+import { invalidField } from '../jobs/job-request.ts'
+import { rolloutHandlers } from './handlers.ts'
+import type { RolloutParts } from './start-rollout.ts'
+import { APPLICATION } from './target-board.ts'
+import type { TargetBoard, Watcher } from './target-board.ts'
+
+const SUBJECTS_MAX = 64
+const DETAILS_BYTES_MAX = 64 * 1024
+const SHARDS_MAX = 1000
+
+/** The services of rollouts: for operators, for targets, and for other servers. */
+export function rolloutServices(parts: () => RolloutParts): Service[] {
+  return [
+    implement(RolloutServiceDefinition, rolloutHandlers(parts)),
+    implement(SurveyServiceDefinition, {
+      surveyRegion: (request, { signal }) =>
+        Promise.try(() => parts().rollouts.survey(boardOf(parts()), request, signal)),
+    }),
+    implement(TextServiceDefinition, {
+      getTexts: async (request, { signal }) => {
+        const { digests, ancestors } = request
+        if (digests.length > TEXT_LIMITS.getMax || !digests.every(isDigest))
+          throw invalidField('digests', `at most ${TEXT_LIMITS.getMax}, each of 64 lower-case hex digits`)
+        if (ancestors > TEXT_LIMITS.getMax) throw invalidField('ancestors', `at most ${TEXT_LIMITS.getMax}`)
+        return { texts: await parts().rollouts.texts.get(request, signal) }
+      },
+    }),
+    implement(TargetServiceDefinition, {
+      watchOrders: async function* (request, call) {
+        const server = parts()
+        const { kinds, subjects } = request
+        const sender = senderOf(request, call)
+        if (kinds.length > SUBJECTS_MAX || kinds.some(({ length }) => length > 32))
+          throw invalidField('kinds', 'too many, or too long')
+        if (subjects.length > SUBJECTS_MAX || (request.nodeId === '') === (subjects.length === 0))
+          throw invalidField('subjects', `an application names 1 to ${SUBJECTS_MAX}, and a node none`)
+        for (const each of subjects) subjectParts(each)
+        const board = boardOf(server)
+        if (request.nodeId !== '' && !server.regionView.nodes.has(nodeId(request.nodeId)))
+          throw new MeridianError('NODE_UNKNOWN', `node ${request.nodeId} has not registered yet`)
+        yield* board.watch({ ...sender, kinds, subjects }, call.signal)
+      },
+      sendReports: (request, call) =>
+        Promise.try(() => {
+          boardOf(parts()).report(
+            senderOf(request, call),
+            request.session,
+            request.reports.map(bounded),
+            request.leaving,
+          )
+          return {}
+        }),
+    }),
+  ]
+}
+
+function boardOf({ rollouts: { board }, controller: { controllerAddress: controller } }: RolloutParts): TargetBoard {
+  if (board !== undefined) return board
+  throw new MeridianError('NOT_CONTROLLER', 'This server is not the controller of the region.', {
+    details: controller === undefined ? {} : { controller },
+  })
+}
+
+/** The access table has made sure that only a node names a node, and only itself. */
+function senderOf(
+  request: Readonly<Record<'nodeId' | 'application', string>>,
+  call: Call,
+): Pick<Watcher, 'id' | 'caller'> {
+  const caller = call.caller === undefined ? '' : identityText(call.caller)
+  if (request.nodeId !== '' && request.application === '') return { id: nodeId(request.nodeId), caller }
+  if (request.nodeId === '' && /^[\w.-]{1,64}$/.test(request.application))
+    return { id: APPLICATION + request.application, caller }
+  throw invalidField('application', 'give it or node_id. It has 1 to 64 letters, digits and ".", "_", "-"')
+}
+
+/** Cuts instead of refusing: a target would send the same report again and again. */
+function bounded(report: TargetReport): TargetReport {
+  const { has, details, failedShards } = report
+  const short = (text: string): string => cutText(text, 128)
+  const bytes = Object.entries(details).reduce((sum, [name, value]) => sum + Buffer.byteLength(name + value), 0)
+  return {
+    ...report,
+    has: has && { number: has.number, digest: short(has.digest), label: cutText(has.label, 256) },
+    operation: short(report.operation),
+    stage: short(report.stage),
+    digest: short(report.digest),
+    state: short(report.state),
+    error: cutText(report.error, 1000),
+    progress: cutText(report.progress, 200),
+    failedShards: (failedShards.length > SHARDS_MAX ? [] : failedShards).map(({ shardId, error }) => ({
+      shardId: short(shardId),
+      error: cutText(error, 200),
+    })),
+    details:
+      bytes > DETAILS_BYTES_MAX ? { omitted: `${bytes} bytes of details, of at most ${DETAILS_BYTES_MAX}` } : details,
+  }
+}
