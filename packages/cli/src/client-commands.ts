@@ -23,6 +23,7 @@ import { addRebalance } from './commands/rebalance.ts'
 import { addRegion } from './commands/region.ts'
 import { addReplication } from './commands/replication.ts'
 import { addResidency } from './commands/residency.ts'
+import { addRollout } from './commands/rollout.ts'
 import { addRoute } from './commands/route.ts'
 import { addRtt } from './commands/rtt.ts'
 import { addScan } from './commands/scan.ts'
@@ -50,6 +51,7 @@ export function addClientCommands(program: Command, openBucket?: OpenBucket): vo
   addApply(program)
   addShard(program)
   addOps(program)
+  addRollout(program)
   addRegion(program)
   addTakeovers(program)
   addNode(program)

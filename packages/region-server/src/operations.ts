@@ -31,6 +31,7 @@ import { askLogPositions } from './nodes/node-positions.ts'
 import { placesIn, RangeLoads } from './nodes/range-loads.ts'
 import { regionProbes, silenceQuestions } from './region-probes.ts'
 import { regionSights } from './region-sights.ts'
+import { Rollouts } from './rollouts/rollouts.ts'
 import type { ServerParts } from './services.ts'
 import { standbyFactsOf } from './nodes/standby-facts.ts'
 import { standbyLags } from './nodes/standby-lag.ts'
@@ -38,7 +39,7 @@ import type { Tiers } from './start/tiers.ts'
 import { transferPorts } from './nodes/transfer-ports.ts'
 
 export interface OperationSources
-  extends Pick<Tiers, 'globalStore' | 'globalView' | 'regionView'>, Pick<Feed, 'router' | 'others'> {
+  extends Pick<Tiers, 'globalStore' | 'globalView' | 'regionStore' | 'regionView'>, Pick<Feed, 'router' | 'others'> {
   readonly region: RegionId
   /** Address of this server. */
   readonly address: string
@@ -72,6 +73,7 @@ export interface Operations {
     | 'copies'
     | 'probes'
     | 'restarts'
+    | 'rollouts'
     | 'runBackupTask'
   >
   /** For the leader of the global tier. */
@@ -170,7 +172,13 @@ export function composeOperations(sources: OperationSources): Operations {
   })
   const promised = async (holder: RegionId, signal: AbortSignal) => sources.gate?.promised(holder, signal)
   const { runBackupTask = noStorage } = sources
+  const rollouts = new Rollouts({
+    ...sources,
+    isLost: (lost) =>
+      authority.regions().some((each) => each.region === lost && !['renewing', 'late'].includes(each.provenVerdict)),
+  })
   const kinds = [
+    rollouts.kind,
     restartKind({ globalView: view, router, pool, clock }),
     backupKind({ region, globalView: view, runBackupTask, clock }),
     keyspaceDeletion({ store, view, promised, clock }),
@@ -185,6 +193,7 @@ export function composeOperations(sources: OperationSources): Operations {
       evacuations,
       jobs,
       restarts: { router, pool },
+      rollouts,
       runBackupTask,
       verbs,
       removal: new RegionRemoval({ store, view, ownership, verbs, hlc, log: log.child({ component: 'membership' }) }),

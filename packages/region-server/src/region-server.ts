@@ -332,6 +332,8 @@ async function open(
         (...leading) => controller.lead(...leading),
         (_, ended) => feed.publish(ended),
         ...events.regionalDuties,
+        (_, ended) => operations.parts.rollouts.lead(ended),
+        aside('texts', (_, ended, report) => operations.parts.rollouts.keepTexts(ended, report)),
         (_, ended) => confinement.unlessConfined(operations.commitTransfers)(ended),
       ]),
     ),

@@ -58,6 +58,8 @@ import { healthHandlers } from './region-health/handlers.ts'
 import type { HealthParts } from './region-health/handlers.ts'
 import { holdingHandlers, reportHandlers } from './residency/handlers.ts'
 import type { ReportParts } from './residency/handlers.ts'
+import { rolloutServices } from './rollouts/services.ts'
+import type { RolloutParts } from './rollouts/start-rollout.ts'
 import { mergeHandlers } from './shard-merge/handlers.ts'
 import type { MergeParts } from './shard-merge/handlers.ts'
 import { statusHandlers } from './status/handlers.ts'
@@ -94,6 +96,7 @@ export type ServerParts = GlobalParts &
   ProbeParts &
   ReportParts &
   RestartParts &
+  RolloutParts &
   SightParts &
   StatusParts &
   TaxParts &
@@ -138,6 +141,7 @@ export function servicesOf(parts: () => ServerParts, probed: () => ProbeParts = 
     implement(WebhookServiceDefinition, webhookHandlers(parts)),
     implement(FaultServiceDefinition, faultHandlers(parts)),
     implement(JobServiceDefinition, { ...restartHandlers(parts), ...backupJobHandlers(parts) }),
+    ...rolloutServices(parts),
     implement(LedgerServiceDefinition, ledgerHandlers(parts)),
     implement(MapServiceDefinition, mapHandlers(parts)),
     implement(StatusServiceDefinition, statusHandlers(parts)),
