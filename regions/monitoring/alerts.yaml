@@ -220,6 +220,24 @@ groups:
         annotations:
           summary: The place {{ $labels.place }} has had no good backup for {{ $value | humanizeDuration }}.
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianbackupoverdue'
+      - alert: MeridianRolloutHalted
+        # The median: a server that is cut off from the global tier does not see a retry.
+        expr: quantile by (subject) (0.5, meridian_rollout_state{state="halted"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The rollout of {{ $labels.subject }} has halted.
+          runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianrollouthalted'
+      - alert: MeridianRolloutTargetsFailing
+        # Also after the end of a rollout: a target that returns may fail to catch up.
+        expr: |
+          sum by (region, subject) (meridian_rollout_targets{state="failed"}) > 0
+            unless on (subject) meridian_rollout_state{state="halted"} == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} targets in {{ $labels.region }} fail to apply {{ $labels.subject }}.'
+          runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianrollouttargetsfailing'
       - alert: MeridianAuditNotCopied
         expr: meridian_audit_late_seconds > 300
         labels: { severity: warning }

@@ -1,12 +1,13 @@
 import { drillsOf, lastDrillOf, pauseOf } from '@meridian/global'
 import type { DrillResult, GlobalView } from '@meridian/global'
 import type { FailingDuty } from '@meridian/loop'
-import type { Webhook } from '@meridian/protocol'
+import type { RolloutCounts, Webhook } from '@meridian/protocol'
 import { nodesByStatus, replicaCounts, replicasUp } from '@meridian/region'
 import type { RegionView, ReplicaCounts } from '@meridian/region'
 import type { StreamReport } from '@meridian/router'
 import type { RttRow } from '@meridian/tax'
 import { streamRegion } from '@meridian/topology'
+import type { SubjectRecord } from '@meridian/topology'
 import { ageOf } from './jobs/backup-schedule.ts'
 import type { BackupAge } from './jobs/backup-schedule.ts'
 import { REPORT_MS_MAX } from './map/follower-registry.ts'
@@ -48,6 +49,8 @@ export interface ServerFacts {
   readonly webhooks?: readonly Pick<Webhook, 'name' | 'pending' | 'lateMs' | 'state'>[]
   /** Of the places with a schedule. */
   readonly backups?: readonly BackupAge[]
+  /** Only the controller has `counts`. */
+  readonly rollouts?: readonly { readonly record: SubjectRecord; readonly counts: RolloutCounts | undefined }[]
   readonly drillsAllowed?: boolean
   /** Of this region. */
   readonly lastDrill?: DrillResult | undefined
@@ -98,6 +101,7 @@ export function serverFacts(server: ServerParts): ServerFacts {
     takeoversPaused: pauseOf(globalView) !== undefined,
     webhooks: listWebhooks(server),
     backups: [...globalView.backupPlaces.values()].flatMap((place) => ageOf(place, wallMs()) ?? []),
+    rollouts: [...globalView.subjects.values()].map((record) => ({ record, counts: server.rollouts.counts(record) })),
     drillsAllowed: drillsOf(globalView).allowed,
     lastDrill: lastDrillOf(globalView, region),
   }

@@ -19,6 +19,9 @@ import {
   RELEASE,
   revision,
 } from '@meridian/topology'
+import type { RegionId } from '@meridian/topology'
+import { restoreSubjects } from '../rollouts/restore-subjects.ts'
+import type { Rollouts } from '../rollouts/rollouts.ts'
 
 /** What a caller sent, read. @throws MeridianError INVALID_ARGUMENT */
 function given<T>(read: () => T): T {
@@ -34,7 +37,9 @@ const CHUNK_BYTES = 512 * 1024
 
 export interface BackupParts {
   readonly globalStore: Store
-  readonly globalView: Pick<GlobalView, 'regions'>
+  readonly globalView: Pick<GlobalView, 'regions' | 'clusterVersion'>
+  readonly region: RegionId
+  readonly rollouts: Pick<Rollouts, 'texts'>
   readonly regionStore: Store
   readonly hlc: HybridClock
   readonly wallMs: () => number
@@ -88,6 +93,11 @@ export function backupHandlers(parts: () => BackupParts): HandlersOf<typeof Back
       }
       const nowMs = Math.round(wallMs())
       await beginRestore(globalStore, hlc, incarnation(request.incarnation), request.ranges, nowMs, signal)
+      return {}
+    },
+
+    restoreSubjects: async (request, { signal }) => {
+      await restoreSubjects(parts(), request, signal)
       return {}
     },
 

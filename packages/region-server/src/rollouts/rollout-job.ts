@@ -13,7 +13,8 @@ import {
   subjectKey,
   versionText,
 } from '@meridian/topology'
-import type { KeyspaceName, RegionId, SubjectRecord, Versions } from '@meridian/topology'
+import type { RegionId, SubjectRecord, Versions } from '@meridian/topology'
+import type { SchemaGate } from '../nodes/schema-gate.ts'
 import { decide, isBusy, totalOf } from './decide.ts'
 import type { Facts, Survey } from './decide.ts'
 import { steer } from './steer.ts'
@@ -35,12 +36,7 @@ export interface RolloutJobSources {
   readonly ask: AskRegion
   /** True if the region has stopped renewing its lease. Nobody waits for its answer then. */
   readonly isLost: (region: RegionId) => boolean
-  /** Either why a range of the keyspace could be served without the version, or the guards of the gate's commit. */
-  readonly schemaGate?: (
-    keyspace: KeyspaceName,
-    next: { readonly version: number; readonly digest: string },
-    signal: AbortSignal,
-  ) => Promise<{ readonly uncovered: string } | { readonly guards: readonly Guard[] }>
+  readonly schemaGate: SchemaGate
   readonly clock: Clock
 }
 
@@ -118,7 +114,7 @@ async function drive(
     const facts = { ...seen, pending: pending ?? [], owners }
     let next = decide(record, facts)
     let guards: readonly Guard[] = []
-    if (schemaGate && keyspace !== undefined && next !== undefined && next.active !== record.active) {
+    if (keyspace !== undefined && next !== undefined && next.active !== record.active) {
       const gate = await schemaGate(keyspace, { version: record.next.number, digest: record.next.digest }, signal)
       if ('guards' in gate) ({ guards } = gate)
       else next = decide(record, { ...facts, ...gate })

@@ -9,6 +9,7 @@ import { countFeedRefusals } from './feed-refusals.ts'
 import { showListeners } from './listener-metrics.ts'
 import { FAILING_DUTIES, ProcessMetrics } from './process-metrics.ts'
 import type { GaugeRow, Labels } from './process-metrics.ts'
+import { ROLLOUT_GAUGES } from './rollout-metrics.ts'
 import { serveMonitoring } from './serve.ts'
 
 /** From a commit on one machine to one that crosses the world twice, seconds. */
@@ -167,6 +168,7 @@ export const SERVER_GAUGES: readonly GaugeRow<ServerFacts>[] = [
     labels: ['place'],
     read: ({ backups = [] }) => backups.map(({ place, maxAgeMs }) => [{ place }, maxAgeMs / 1000]),
   },
+  ...ROLLOUT_GAUGES,
   {
     name: 'meridian_drills_allowed',
     help: '1 if the cluster allows drills.',

@@ -65,6 +65,17 @@ export interface RestoreSource {
 export interface BeginRestoreResponse {
 }
 
+export interface RestoreSubjectsRequest {
+  incarnation: bigint;
+  /** As for `PutTexts`. */
+  texts: Buffer[];
+  /** As in the global tier, at most 100. */
+  records: Buffer[];
+}
+
+export interface RestoreSubjectsResponse {
+}
+
 export interface RestoreRangesRequest {
   incarnation: bigint;
   ranges: RestoredRange[];
@@ -574,6 +585,112 @@ export const BeginRestoreResponse: MessageFns<BeginRestoreResponse> = {
   },
 };
 
+function createBaseRestoreSubjectsRequest(): RestoreSubjectsRequest {
+  return { incarnation: 0n, texts: [], records: [] };
+}
+
+export const RestoreSubjectsRequest: MessageFns<RestoreSubjectsRequest> = {
+  encode(message: RestoreSubjectsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.incarnation !== 0n) {
+      if (BigInt.asUintN(64, message.incarnation) !== message.incarnation) {
+        throw new globalThis.Error("value provided for field message.incarnation of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.incarnation);
+    }
+    for (const v of message.texts) {
+      writer.uint32(18).bytes(v!);
+    }
+    for (const v of message.records) {
+      writer.uint32(26).bytes(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RestoreSubjectsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRestoreSubjectsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.incarnation = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.texts.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.records.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRestoreSubjectsResponse(): RestoreSubjectsResponse {
+  return {};
+}
+
+export const RestoreSubjectsResponse: MessageFns<RestoreSubjectsResponse> = {
+  encode(_: RestoreSubjectsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RestoreSubjectsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRestoreSubjectsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseRestoreRangesRequest(): RestoreRangesRequest {
   return { incarnation: 0n, ranges: [] };
 }
@@ -961,6 +1078,63 @@ export const BackupServiceDefinition = {
         _unknownFields: {
           578365826: [
             Buffer.from([17, 58, 1, 42, 34, 12, 47, 118, 49, 47, 114, 101, 115, 116, 111, 114, 101, 115]) as Buffer,
+          ],
+        },
+      },
+    },
+    /** Adds schemas and parameters of the backup. Call it before the ranges are added. */
+    restoreSubjects: {
+      name: "RestoreSubjects",
+      requestType: RestoreSubjectsRequest as typeof RestoreSubjectsRequest,
+      requestStream: false,
+      responseType: RestoreSubjectsResponse as typeof RestoreSubjectsResponse,
+      responseStream: false,
+      options: {
+        _unknownFields: {
+          578365826: [
+            Buffer.from([
+              40,
+              58,
+              1,
+              42,
+              34,
+              35,
+              47,
+              118,
+              49,
+              47,
+              114,
+              101,
+              115,
+              116,
+              111,
+              114,
+              101,
+              115,
+              47,
+              123,
+              105,
+              110,
+              99,
+              97,
+              114,
+              110,
+              97,
+              116,
+              105,
+              111,
+              110,
+              125,
+              47,
+              115,
+              117,
+              98,
+              106,
+              101,
+              99,
+              116,
+              115,
+            ]) as Buffer,
           ],
         },
       },
