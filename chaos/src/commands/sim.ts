@@ -1,10 +1,11 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import { contextOf } from '@meridian/cli'
+import { EXIT_CODES } from '@meridian/protocol'
 import type { SimOptions } from './start-sim.ts'
 
 export function addSimCommand(program: Command): void {
-  program
+  const simulation = program
     .command('sim')
     .summary('Simulate whole clusters with faults, from seeds.')
     .description(
@@ -43,5 +44,24 @@ export function addSimCommand(program: Command): void {
     .action(async (_: unknown, command: Command) => {
       const { sim } = await import('./start-sim.ts')
       contextOf(command).exitWith(await sim(command.optsWithGlobals<SimOptions>(), contextOf(command).signal))
+    })
+  simulation
+    .command('rollout')
+    .summary('Roll out a schema to a million shards, of which 500 fail.')
+    .description(
+      'Runs the real job, services and targets of rollouts for a million played shards on 10,000 nodes, in one process. It ' +
+        'checks that the gate stays shut, that the status names the 500, that a retry touches only them, that a rollback leaves ' +
+        'none changed, and that the global tier does not grow. Exits with 6 if one of these does not hold.',
+    )
+    .addHelpText('after', '\nExample:\n  meridian sim rollout')
+    .action(async (_: unknown, command: Command) => {
+      const context = contextOf(command)
+      const { failingShards, MILLION } = await import('../rollout/failing-shards.ts')
+      for await (const finding of failingShards(MILLION, 500)) {
+        if (context.terminal.json) context.terminal.documentLine(finding)
+        else context.terminal.print(`${finding.holds ? 'ok    ' : 'FAILED'} ${finding.text}`)
+        if (!finding.holds) context.exitWith(EXIT_CODES.findings)
+        context.signal.throwIfAborted()
+      }
     })
 }

@@ -276,6 +276,7 @@ export const ACCESS: AccessTable = {
     cutTier: { permission: 'backup:create', processes: servers },
     readTier: { permission: 'backup:create', processes: servers },
     beginRestore: { permission: 'backup:restore' },
+    restoreSubjects: { permission: 'backup:restore' },
     restoreRanges: { permission: 'backup:restore' },
     endRestore: { permission: 'backup:restore' },
     restoreAccess: { permission: 'access:change' },

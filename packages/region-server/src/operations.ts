@@ -29,6 +29,7 @@ import { restartKind } from './jobs/restart-job.ts'
 import type { Feed } from './map/feed.ts'
 import { askLogPositions } from './nodes/node-positions.ts'
 import { placesIn, RangeLoads } from './nodes/range-loads.ts'
+import { schemaGate } from './nodes/schema-gate.ts'
 import { regionProbes, silenceQuestions } from './region-probes.ts'
 import { regionSights } from './region-sights.ts'
 import { Rollouts } from './rollouts/rollouts.ts'
@@ -174,6 +175,7 @@ export function composeOperations(sources: OperationSources): Operations {
   const { runBackupTask = noStorage } = sources
   const rollouts = new Rollouts({
     ...sources,
+    schemaGate: schemaGate(store, view, { pageOf: (range, of) => regionSights(sources)(of).page(range), nodesOf }),
     isLost: (lost) =>
       authority.regions().some((each) => each.region === lost && !['renewing', 'late'].includes(each.provenVerdict)),
   })

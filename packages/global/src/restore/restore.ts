@@ -26,6 +26,7 @@ import {
   RESTORE_KEY,
   restoreFloor,
   STAMP_KEY,
+  SUBJECT_PREFIX,
 } from '@meridian/topology'
 import type { Incarnation, Key, RangeDescriptor } from '@meridian/topology'
 import { BUDGET_HOLD_PREFIX } from '../region-lease/budget-hold.ts'
@@ -35,6 +36,7 @@ const MAP_PREFIXES = [
   RANGE_PREFIX,
   DELETED_PREFIX,
   JOB_PREFIX,
+  SUBJECT_PREFIX,
   OPENING_PREFIX,
   JOURNAL_PREFIX,
   EVACUATION_PREFIX,

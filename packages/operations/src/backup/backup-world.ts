@@ -18,6 +18,7 @@ import {
   REGION_STORE_PREFIX,
   regionId,
   RESTORE_KEY,
+  SUBJECT_PREFIX,
 } from '@meridian/topology'
 import type { Key, NodeRecord, Page, RangeDescriptor, RangeId, RegionId, RegionStoreRecord } from '@meridian/topology'
 import type { Manifest } from './manifest.ts'
@@ -41,6 +42,8 @@ export class BackupWorld {
   readonly #read = new Set<RegionId>()
   readonly #confined = new Set<number>()
   #isRestoring = false
+  /** It has schemas or parameters. */
+  hasSubjects = false
 
   static async read(
     files: BackupFiles,
@@ -54,6 +57,7 @@ export class BackupWorld {
     }
     world.#global.reset(global)
     for (const [key, value] of global) {
+      if (key.startsWith(SUBJECT_PREFIX)) world.hasSubjects = true
       if (key === RESTORE_KEY) world.#isRestoring = true
       if (key.startsWith(REGION_STORE_PREFIX))
         world.stores.set(regionId(key.slice(REGION_STORE_PREFIX.length)), decodeRegionStore(value))

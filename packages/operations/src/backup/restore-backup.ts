@@ -21,6 +21,7 @@ import {
 } from '@meridian/topology'
 import type { Incarnation, RangeDescriptor, RegionId } from '@meridian/topology'
 import { persistently } from '../context.ts'
+import { subjectBatches } from './backup-subjects.ts'
 import { BackupWorld } from './backup-world.ts'
 import { checksumOf, idOfStamp } from './manifest.ts'
 import type { Manifest } from './manifest.ts'
@@ -80,6 +81,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoredWo
   await checkPools(options, world)
   // A refusal must come before anything is written.
   plan(world, options, incarnation(1))
+  const subjects = await subjectBatches(files, manifest)
   const next = await nextIncarnation(options)
   const planned = plan(world, options, next)
   const { leases, settings } = await client.operations.settings({ timeoutMs: options.timeoutMs, signal })
@@ -90,6 +92,9 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoredWo
   const source = { backup: idOfStamp(manifest.stamp), checksum: checksumOf(manifest), without: [...without] }
   await despiteRestart(options, () => calls.beginRestore({ ...incarnationOf, source, ranges: planned.length }))
   const beganMs = clock.nowMs()
+  // Before the ranges, so that none is served below its schema version.
+  for (const batch of subjects)
+    await despiteRestart(options, () => calls.restoreSubjects({ ...incarnationOf, ...batch }))
   for (let at = 0; at < planned.length; at += RANGES_PER_CALL) {
     const ranges = planned
       .slice(at, at + RANGES_PER_CALL)
@@ -123,12 +128,12 @@ const outcomeOf = (world: BackupWorld, manifest: Manifest, planned: readonly Pla
 
 /** @throws MeridianError VERSION_MISMATCH if a server may run that would give a range of a pool to any node, or ignore a rule */
 async function checkPools({ client, timeoutMs, signal }: RestoreOptions, world: BackupWorld): Promise<void> {
-  if (world.ranges.every((range) => (range.pool ?? allowedRegions(range)) === undefined)) return
+  if (!world.hasSubjects && world.ranges.every((range) => (range.pool ?? allowedRegions(range)) === undefined)) return
   const { clusterVersion } = await client.calls.of(UpgradeServiceDefinition, { timeoutMs, signal }).getUpgrade({})
   if (clusterVersion < POOLS_VERSION)
     throw new MeridianError(
       'VERSION_MISMATCH',
-      'The backup has pools or residency rules. Finalize the upgrade of this cluster first: meridian upgrade status',
+      'The backup has pools, schemas, parameters or residency rules. Finalize the upgrade of this cluster first: meridian upgrade status',
     )
 }
 
