@@ -59,7 +59,7 @@ export async function compile(root: string, home: string, { lab }: { readonly la
       banner: `const PACKAGES = import.meta.dirname + '/packages/'`,
     })
     for (const folder of readers) {
-      for await (const file of glob('**/*.{proto,pbf}', { cwd: folder }))
+      for await (const file of glob('**/*.{proto,pbf,wasm}', { cwd: folder }))
         await cp(join(folder, file), join(made, 'packages', nameOf(folder), file))
     }
     const dist = join(home, 'dist')
@@ -92,7 +92,7 @@ function ownFiles(root: string): Plugin {
   }
 }
 
-/** Packages read proto files from their own folder. Workers of pino would be there too, but the program has none. */
+/** Packages read proto files and WebAssembly from their own folder. Workers of pino would be there too, but the program has none. */
 function filesOfPackages(readers: Set<string>): Plugin {
   return {
     name: 'files-of-packages',

@@ -34,7 +34,7 @@ export interface PlannedStep extends SqlStep {
   readonly stage: 'expand' | 'contract'
   /** Where its first statement stands, for messages: `V2__add_note.sql:3`. */
   readonly source: string
-  /** What takes this step back, in order. Null if that is not certain, and for `contract`. */
+  /** What takes this step back, in order. Null for `contract`, and only there. */
   readonly undo: readonly SqlStep[] | null
 }
 
@@ -52,18 +52,10 @@ export interface PlannedVersion {
   readonly description: string
   /** One file. A baseline has all files that the databases had applied before. */
   readonly files: readonly AppliedFile[]
-  /**
-   * Only the first version has it, and then no steps: the databases have these tables already. It is the digest of
-   * the real tables, as the agent computes it.
-   */
+  /** A baseline has no steps: it takes the tables as they are. This is the digest of their definitions. */
   readonly baseline?: string | undefined
   /** All of `expand`, then all of `contract`. Each is recorded by its position here. */
   readonly steps: readonly PlannedStep[]
-  /**
-   * From the folder's down file. It takes back all `expand` steps at once, so it fits only a database that has applied
-   * them all. Others use `undo`. Null if there is no such file, or if the version has `contract` steps.
-   */
-  readonly down: readonly SqlStep[] | null
 }
 
 const table = { schema: z.string(), name: z.string() }
@@ -84,7 +76,6 @@ const plannedVersion: z.ZodType<PlannedVersion> = z.object({
   steps: z.array(
     sqlStep.extend({ stage: z.enum(['expand', 'contract']), source: z.string(), undo: z.array(sqlStep).nullable() }),
   ),
-  down: z.array(sqlStep).nullable(),
 })
 
 /** @throws MeridianError INVALID_ARGUMENT if the text is no plan that this release can carry out. */

@@ -1,0 +1,78 @@
+/** What a schema version consists of: its plan, the names of other objects, and the pages of its tables. */
+import { makeVersion, NO_VERSION, pagesOf, schemaSubject, tablePages, tablesIn } from '@meridian/topology'
+import type { MadeVersion, Version, Versions } from '@meridian/topology'
+import { parsePlannedVersion, PLAN_TEXT } from './planned-version.ts'
+import type { AppliedFile, PlannedVersion } from './planned-version.ts'
+import { definitionOf, Schema } from './schema.ts'
+
+const OBJECTS_TEXT = 'objects'
+const DESCRIPTION_CHARACTERS_MAX = 200
+
+/** Where the next version begins. */
+export interface SchemaState {
+  readonly version: Version
+  readonly schema: Schema
+  /** Oldest first. */
+  readonly files: readonly AppliedFile[]
+}
+
+export interface Author {
+  /** RFC 3339 */
+  readonly createdAt: string
+  readonly createdBy: string
+}
+
+/** @throws MeridianError VALUE_TOO_LARGE */
+export function storedVersion(
+  keyspace: string,
+  parent: Version,
+  { version, schema }: { readonly version: PlannedVersion; readonly schema: Schema },
+  author: Author,
+): MadeVersion {
+  const { label, steps, baseline } = version
+  return makeVersion({
+    subject: schemaSubject(keyspace),
+    parent,
+    label,
+    texts: {
+      [PLAN_TEXT]: JSON.stringify(version),
+      [OBJECTS_TEXT]: JSON.stringify([...schema.objects].toSorted()),
+      ...tablePages(schema.tables().map(definitionOf)),
+    },
+    // New columns and tables open after the gate too.
+    contract: steps.length > 0,
+    facts: {
+      ...author,
+      description: version.description.slice(0, DESCRIPTION_CHARACTERS_MAX).toWellFormed(),
+      ...(baseline === undefined ? {} : { baseline: 'true' }),
+    },
+  })
+}
+
+/** The plans of the versions above the number `above`, oldest first. */
+export async function readPlans(
+  versions: Versions,
+  digest: string,
+  above: number,
+  signal: AbortSignal,
+): Promise<PlannedVersion[]> {
+  const digests = (await versions.history(digest, above, signal)).map(({ texts }) => texts[PLAN_TEXT] ?? '')
+  return (await versions.texts(digests, signal)).map((text) => parsePlannedVersion(text.toString()))
+}
+
+export async function readState(versions: Versions, version: Version, signal: AbortSignal): Promise<SchemaState> {
+  if (version.number === 0) return { version: NO_VERSION, schema: new Schema(), files: [] }
+  const plans = await readPlans(versions, version.digest, 0, signal)
+  const manifest = await versions.version(version.digest, signal)
+  const digests = pagesOf(manifest).map(({ digest }) => digest)
+  const tables = (await versions.texts(digests, signal)).flatMap(tablesIn)
+  const objects: string[] = JSON.parse((await versions.text(manifest.texts[OBJECTS_TEXT] ?? '', signal)).toString())
+  // A baseline lists all files before it anew.
+  const since = plans.slice(
+    Math.max(
+      0,
+      plans.findLastIndex(({ baseline }) => baseline !== undefined),
+    ),
+  )
+  return { version, schema: new Schema(tables, objects), files: since.flatMap(({ files }) => files) }
+}
