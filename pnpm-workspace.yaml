@@ -58,6 +58,7 @@ catalog:
   '@opentelemetry/exporter-trace-otlp-grpc': 0.223.2
   '@opentelemetry/exporter-trace-otlp-proto': 0.223.2
   '@bomb.sh/tab': 0.0.22
+  libpg-query: 18.3.0
   marked: 18.4.4
   knip: 6.56.0
   pg: 8.23.1
