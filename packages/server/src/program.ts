@@ -7,6 +7,7 @@ import { RELEASE } from '@meridian/topology'
 import { addNodeCommand } from './commands/node.ts'
 import { addPostgresCommands } from './commands/postgres.ts'
 import { addRouterCommand } from './commands/router.ts'
+import { addSchemaCommands } from './commands/schema.ts'
 import { addServerCommand } from './commands/server.ts'
 import { MAIN } from './paths.ts'
 
@@ -26,6 +27,8 @@ export function meridianProgram(
   addDrillCommand(program, labs)
   addWorkloadCommand(program)
   addClientCommands(program, async (text, context) => (await import('@meridian/operations')).placeOf(text, context))
+  program.commandsGroup('Talk to a running cluster:')
+  addSchemaCommands(program)
   addMachineCommands(program, MAIN)
   addServerCommand(program)
   addNodeCommand(program)

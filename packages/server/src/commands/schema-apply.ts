@@ -1,0 +1,149 @@
+import { confirm, connect, DRY_RUN_NOTE, followRollout, policyOf, printable } from '@meridian/cli'
+import type { CommandContext, MutationOptions, PolicyOptions } from '@meridian/cli'
+import { planFolder, readFolder, readPlans } from '@meridian/postgres/migrations'
+import type { Folder, FolderPlan } from '@meridian/postgres/migrations'
+import { EXIT_CODES } from '@meridian/protocol'
+import type { Rollout } from '@meridian/protocol'
+import { counted, MeridianError, schemaSubject, versionText } from '@meridian/topology'
+import type { KeyspaceName } from '@meridian/topology'
+import { planLines, problemLines } from './schema-lines.ts'
+import { noBaseline } from './schema-read.ts'
+import { readPresent, rollOut } from './schema-rollout.ts'
+import type { Present } from './schema-rollout.ts'
+
+export interface PlanOptions {
+  readonly to?: string
+  readonly placeholder?: ReadonlyMap<string, string>
+}
+
+export interface ApplyOptions extends PlanOptions, PolicyOptions, MutationOptions {
+  readonly dryRun?: boolean
+  readonly check?: boolean
+  readonly yes?: boolean
+}
+
+const isUnderWay = (rollout: Rollout | undefined): rollout is Rollout =>
+  ['running', 'paused', 'halted'].includes(rollout?.state ?? '')
+
+/** @throws MeridianError INVALID_ARGUMENT if it has nothing that looks like a migration */
+export function migrationsIn(path: string): Folder {
+  const folder = readFolder(path)
+  if (folder.migrations.length > 0 || folder.problems.length > 0) return folder
+  throw new MeridianError('INVALID_ARGUMENT', `${path} has no migration, such as 1_name.sql or V1__name.sql`)
+}
+
+function planned(present: Present, path: string, folder: Folder, { to, placeholder }: PlanOptions) {
+  const { keyspace, state } = present
+  if (state.version.number === 0) throw noBaseline(keyspace)
+  const plan = planFolder(folder, state, { to, placeholders: placeholder })
+  const { ok, plans, problems } = plan
+  const document = {
+    keyspace,
+    ok,
+    form: folder.form ?? null,
+    active: state.version,
+    problems: [...problems, ...plans.flatMap((each) => each.problems)],
+    versions: plans.map(({ version, statements, wayBack }) => ({
+      label: version.label,
+      file: version.files[0]?.name,
+      description: version.description,
+      wayBack,
+      creates: version.steps.flatMap(({ creates }) => creates),
+      statements,
+    })),
+  }
+  const left = plans.length === 0 ? 'nothing to apply' : `${counted(plans.length, 'migration')} to apply`
+  const lines = [
+    ...problemLines(path, problems),
+    ...plans.flatMap((each) => [...planLines(path, each), '']),
+    printable(`${keyspace} has ${versionText(state.version)}: ${ok ? left : 'the folder is refused'}`),
+  ]
+  return { plan, document, lines }
+}
+
+export async function runPlan(
+  context: CommandContext,
+  keyspace: KeyspaceName,
+  path: string,
+  options: PlanOptions,
+): Promise<void> {
+  const folder = migrationsIn(path)
+  await using connection = await connect(context, { need: 'nothing' })
+  const present = await readPresent(context, connection.client, keyspace)
+  const { plan, document, lines } = planned(present, path, folder, options)
+  context.terminal.show(
+    () => document,
+    () => lines,
+  )
+  if (isUnderWay(present.rollout))
+    context.terminal.note(`a rollout is ${present.rollout.state}: meridian schema status ${keyspace}`)
+  if (!plan.ok) context.exitWith(EXIT_CODES.findings)
+}
+
+export async function runApply(
+  context: CommandContext,
+  keyspace: KeyspaceName,
+  path: string,
+  options: ApplyOptions,
+): Promise<void> {
+  const { terminal } = context
+  const { dryRun = false, check = false, yes = false, wait } = options
+  const folder = migrationsIn(path)
+  await using connection = await connect(context, { need: 'nothing' })
+  const present = await readPresent(context, connection.client, keyspace)
+  const { plan, document, lines } = planned(present, path, folder, options)
+  if (!terminal.json) terminal.printAll(lines)
+
+  const last = present.rollout
+  // The stage stays `active` if a rollout was aborted behind its gate.
+  const hasWork = plan.plans.length > 0 || isUnderWay(last) || last?.stage === 'active'
+  let rollout: Rollout | undefined
+  if (plan.ok && hasWork && !dryRun) {
+    if (isUnderWay(last)) {
+      await checkSame(context, present, last, plan)
+      terminal.note(`following the rollout ${last.operation}, which has begun already`)
+      rollout = wait ? await followRollout(context, present.client, schemaSubject(keyspace), last.operation) : last
+    } else {
+      const risks = risksOf(plan)
+      await confirm(context, yes || check || risks === '', `This ${risks}.`, keyspace)
+      rollout = await rollOut(context, present, plan.plans, { ...options, policy: policyOf(options), checkOnly: check })
+    }
+  }
+  terminal.show(
+    () => ({ ...document, dryRun, rollout: rollout ?? null }),
+    () => (rollout === undefined ? [] : [printable(outcomeOf(keyspace, rollout, check))]),
+  )
+  if (!plan.ok) context.exitWith(EXIT_CODES.findings)
+  else if (dryRun) terminal.note(DRY_RUN_NOTE)
+}
+
+function risksOf({ plans }: FolderPlan): string {
+  const deletes = plans.some(({ problems }) => problems.some(({ code }) => code === 'loses-data'))
+  const freezes = plans.some(({ statements }) => statements.some(({ freeze }) => freeze))
+  return [...(deletes ? ['deletes data'] : []), ...(freezes ? ['pauses all writes to the keyspace'] : [])].join(
+    ', and ',
+  )
+}
+
+/** A command that is repeated follows its rollout. @throws MeridianError REGION_BUSY if that has other files */
+async function checkSame(
+  { signal }: CommandContext,
+  { keyspace, versions, state }: Present,
+  { wanted, state: phase, operation }: Rollout,
+  { plans }: FolderPlan,
+): Promise<void> {
+  const running = await readPlans(versions, wanted?.digest ?? '', state.version.number, signal)
+  if (JSON.stringify(running.map(({ files }) => files)) === JSON.stringify(plans.map(({ version }) => version.files)))
+    return
+  throw new MeridianError(
+    'REGION_BUSY',
+    `a rollout of other files is ${phase}. Let it end, or take it back first: meridian rollout rollback ${schemaSubject(keyspace)}`,
+    { details: { operation } },
+  )
+}
+
+function outcomeOf(keyspace: KeyspaceName, rollout: Rollout, checkOnly: boolean): string {
+  if (isUnderWay(rollout)) return `the rollout has begun: meridian schema status ${keyspace}`
+  if (checkOnly) return 'each database has checked the next migration; nothing was changed'
+  return `${keyspace} has ${rollout.active === undefined ? 'no version' : versionText(rollout.active)} now`
+}

@@ -1,0 +1,102 @@
+import { connect, DRY_RUN_NOTE, policyOf, printable } from '@meridian/cli'
+import type { CommandContext, MutationOptions } from '@meridian/cli'
+import type { MeridianClient } from '@meridian/client'
+import { baselineOf, definitionOf, filesUpTo, readSchema } from '@meridian/postgres/migrations'
+import type { Schema } from '@meridian/postgres/migrations'
+import { EXIT_CODES } from '@meridian/protocol'
+import { counted, MeridianError, versionText } from '@meridian/topology'
+import type { KeyspaceName } from '@meridian/topology'
+import { withDatabases } from './postgres-databases.ts'
+import type { DatabaseOptions } from './postgres-databases.ts'
+import { migrationsIn } from './schema-apply.ts'
+import { differenceLines, differences, problemLines } from './schema-lines.ts'
+import { readPresent, rollOut } from './schema-rollout.ts'
+
+export interface BaselineOptions extends DatabaseOptions, MutationOptions {
+  readonly at?: string
+  readonly database?: readonly string[]
+  readonly dryRun?: boolean
+}
+
+export async function runBaseline(
+  context: CommandContext,
+  keyspace: KeyspaceName,
+  path: string | undefined,
+  options: BaselineOptions,
+): Promise<void> {
+  const { terminal } = context
+  const { at, dryRun = false } = options
+  if ((path === undefined) !== (at === undefined)) {
+    const message =
+      'name a folder and, with --at, its last migration that the databases have. If they have none, leave out both'
+    throw new MeridianError('INVALID_ARGUMENT', message)
+  }
+  const folder = path === undefined ? undefined : migrationsIn(path)
+  const problems = folder?.problems.filter(({ severity }) => severity === 'refused') ?? []
+  const named = folder === undefined || at === undefined || problems.length > 0 ? undefined : filesUpTo(folder, at)
+
+  await using connection = await connect(context, { need: options.database === undefined ? 'map' : 'nothing' })
+  const present = await readPresent(context, connection.client, keyspace)
+  const found = await readAll(context, keyspace, options.database ?? [poolOf(connection.client, keyspace)], options)
+  const [first] = found
+  if (first === undefined) throw new MeridianError('INVALID_ARGUMENT', 'name at least one database')
+  const tablesOf = (schema: Schema) => schema.tables().map(definitionOf).toArray()
+  const tables = tablesOf(first.schema)
+  const databases = found.map(({ database, schema }) => ({
+    database,
+    digest: baselineOf(schema, []).baseline,
+    differences: differences(tables, tablesOf(schema)),
+  }))
+  const ok = problems.length === 0 && databases.every((each) => each.differences.length === 0)
+
+  const { state } = present
+  const version = baselineOf(first.schema, named ?? state.files)
+  const start = { ...options, policy: policyOf({ soak: '0' }), checkOnly: false, wait: true }
+  const rollout =
+    ok && !dryRun ? await rollOut(context, present, [{ version, schema: first.schema }], start) : undefined
+  const what = `${counted(tables.length, 'table')}, equal in ${counted(found.length, 'database')}; ${counted(version.files.length, 'file')} taken as applied`
+  terminal.show(
+    () => ({ keyspace, ok, dryRun, problems, databases, files: version.files, version: rollout?.active ?? null }),
+    () => [
+      ...problemLines(path ?? '', problems),
+      ...databases.flatMap(({ database, differences: own }) =>
+        own.length === 0
+          ? []
+          : [printable(`${database} (+) differs from ${first.database} (-)`), ...differenceLines(own), ''],
+      ),
+      printable(
+        ok
+          ? `${keyspace}${rollout?.active === undefined ? '' : ` has ${versionText(rollout.active)}`}: ${what}`
+          : 'No baseline was made. Correct the above, and run it again.',
+      ),
+    ],
+  )
+  if (!ok) context.exitWith(EXIT_CODES.findings)
+  else if (dryRun) terminal.note(DRY_RUN_NOTE)
+}
+
+function poolOf({ router }: MeridianClient, keyspace: KeyspaceName): string {
+  const [range] = router.map.global.ranges.list(keyspace)
+  if (range === undefined) throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`)
+  if (range.pool !== undefined) return range.pool
+  throw new MeridianError('INVALID_ARGUMENT', `keyspace ${keyspace} has keys and values, and no tables`)
+}
+
+function readAll(
+  context: CommandContext,
+  keyspace: KeyspaceName,
+  named: readonly string[],
+  options: DatabaseOptions,
+): Promise<{ database: string; schema: Schema }[]> {
+  return withDatabases(context, named, options, async (databases) => {
+    const found = []
+    for (const [database, db] of databases) {
+      context.terminal.progress(`reading ${database}`)
+      const read = await readSchema(db)
+      if (read.keyspace !== keyspace)
+        throw new MeridianError('INVALID_ARGUMENT', `${database} serves the keyspace ${read.keyspace}, not ${keyspace}`)
+      found.push({ database, schema: read.schema })
+    }
+    return found
+  })
+}
