@@ -108,6 +108,14 @@ export function addBenchCommands(program: Command): void {
       .option('--samples <n>', 'calls of each kind by each protocol (default 2000)'),
     async (options, signal) => (await import('./outage.ts')).benchApi(options, signal),
   )
+  outage(
+    bench
+      .command('definitions')
+      .summary('Compare the call for a table in a large schema and a small one.')
+      .option('--tables <n>', 'tables that are compared with 100; each has 10 versions (default 10000)')
+      .option('--samples <n>', 'calls of each kind for each schema (default 3000)'),
+    async (options, signal) => (await import('./outage.ts')).benchDefinitions(options, signal),
+  )
   addPostgresBench(bench)
   bench
     .command('scale')

@@ -7,6 +7,7 @@ import { systemClock } from '@meridian/loop'
 import { worldDefaults } from '@meridian/server'
 import { waitMsOf } from '@meridian/topology'
 import { speedFigures } from '../documents/speed-figures.ts'
+import { runDefinitionCost } from '../outage/definition-cost.ts'
 import { runFailover } from '../outage/failover.ts'
 import { runIdle } from '../outage/idle.ts'
 import type { OutageOptions } from '../outage/outage-world.ts'
@@ -32,6 +33,7 @@ export interface OutageBenchOptions {
   readonly transfers?: string
   readonly rounds?: string
   readonly keys?: string
+  readonly tables?: string
   readonly samples?: string
   readonly ranges?: string
   readonly withLeader?: boolean
@@ -126,6 +128,18 @@ export async function benchApi(options: OutageBenchOptions, signal: AbortSignal)
     ({ call, grpcMs, restMs, aboveMs }) => [call, { grpcMs: grpcMs.p50, restMs: restMs.p50, aboveMs }] as const,
   )
   return publish(options, 'api', lines, Object.fromEntries(medians))
+}
+
+/** `meridian bench definitions`. @returns the exit code */
+export async function benchDefinitions(options: OutageBenchOptions, signal: AbortSignal): Promise<number> {
+  const samples = number('--samples', options.samples, 3000, 100_000)
+  const tables = number('--tables', options.tables, 10_000, 20_000)
+  const lines = await runDefinitionCost({ ...(await common(options, signal)), samples, tables })
+  const medians = lines.map(
+    ({ asked, smallMs, largeMs, ratio, verdict }) =>
+      [asked, { smallMs: smallMs.p50, largeMs: largeMs.p50, ratio, verdict }] as const,
+  )
+  return publish(options, 'definitions', lines, Object.fromEntries(medians))
 }
 
 /** `meridian bench region-loss`. @returns the exit code */

@@ -16,6 +16,7 @@ export { RegionCalls } from './region-calls.ts'
 export type { AttemptOptions, CallOptions, CallsOf } from './region-calls.ts'
 export { STALENESS_MS_DEFAULT } from './reader.ts'
 export type { ReadMode, ReadOptions, Row } from './reader.ts'
+export type { SchemaOptions, Schemas } from './schemas.ts'
 export type { WriteIdentity } from './session.ts'
 export { silentBus } from './silent-bus.ts'
 export { RpcSnapshotSource } from './snapshot-source.ts'
@@ -24,6 +25,7 @@ export type { Write, WriteOptions, WriteOutcome } from './writer.ts'
 
 // What the methods of a client take and return: an application has no other package.
 export type { Logger } from '@meridian/loop'
+export type { SchemaTable, SchemaVersion } from '@meridian/protocol'
 export type { Route, RouteResult } from '@meridian/router'
 export {
   EMPTY_KEY,

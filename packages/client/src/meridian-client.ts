@@ -17,6 +17,7 @@ import { PositionReports } from './position-reports.ts'
 import { Processes } from './processes.ts'
 import { Reader } from './reader.ts'
 import type { ReadOptions, Row } from './reader.ts'
+import { Schemas } from './schemas.ts'
 import { ShardCalls } from './shard-calls.ts'
 import { Reroutes } from './reroutes.ts'
 import { RegionCalls } from './region-calls.ts'
@@ -61,6 +62,7 @@ export class MeridianClient implements AsyncDisposable {
   readonly calls: RegionCalls
   readonly control: Control
   readonly operations: Operations
+  readonly schemas: Schemas
   readonly nodes: NodeReports
   readonly processes: Processes
   /** Unique among all clients, past ones too. */
@@ -90,6 +92,7 @@ export class MeridianClient implements AsyncDisposable {
     )
     this.control = new Control(this.calls)
     this.operations = new Operations(this.calls)
+    this.schemas = new Schemas(this.calls, clock)
     this.nodes = new NodeReports(this.#pool)
     this.processes = new Processes(this.#pool)
     const calls = new ShardCalls(this.#pool, this.router, clock, observe)

@@ -196,6 +196,12 @@ export const ACCESS: AccessTable = {
     retryRollout: { permission: 'rollout:run' },
     rollBackRollout: { permission: 'rollout:run' },
   },
+  SchemaService: {
+    listSchemaVersions: { permission: 'map:read' },
+    listTables: { permission: 'map:read' },
+    getTable: { permission: 'map:read' },
+    waitForSchema: { permission: 'map:read' },
+  },
   SurveyService: {
     surveyRegion: { processes: servers },
   },

@@ -84,6 +84,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   NODE_UNKNOWN: row(GRPC.notFound, 'give-up', notFound, 'The region has no such node.'),
   OPERATION_UNKNOWN: row(GRPC.notFound, 'give-up', notFound, 'No running or recent operation has that id.'),
   WEBHOOK_UNKNOWN: row(GRPC.notFound, 'give-up', notFound, 'No webhook has that name.'),
+  SCHEMA_UNKNOWN: row(GRPC.notFound, 'give-up', notFound, 'The schema of the keyspace has no such version or table.'),
   KEY_OUTSIDE_RANGE: row(
     GRPC.outOfRange,
     'refresh',

@@ -21,6 +21,7 @@ import {
   ProbeServiceDefinition,
   RegionServiceDefinition,
   ResidencyServiceDefinition,
+  SchemaServiceDefinition,
   SettingsServiceDefinition,
   StandstillServiceDefinition,
   StatusServiceDefinition,
@@ -60,6 +61,8 @@ import { holdingHandlers, reportHandlers } from './residency/handlers.ts'
 import type { ReportParts } from './residency/handlers.ts'
 import { rolloutServices } from './rollouts/services.ts'
 import type { RolloutParts } from './rollouts/start-rollout.ts'
+import { schemaHandlers } from './schemas/handlers.ts'
+import type { SchemaParts } from './schemas/handlers.ts'
 import { mergeHandlers } from './shard-merge/handlers.ts'
 import type { MergeParts } from './shard-merge/handlers.ts'
 import { statusHandlers } from './status/handlers.ts'
@@ -97,6 +100,7 @@ export type ServerParts = GlobalParts &
   ReportParts &
   RestartParts &
   RolloutParts &
+  SchemaParts &
   SightParts &
   StatusParts &
   TaxParts &
@@ -142,6 +146,7 @@ export function servicesOf(parts: () => ServerParts, probed: () => ProbeParts = 
     implement(FaultServiceDefinition, faultHandlers(parts)),
     implement(JobServiceDefinition, { ...restartHandlers(parts), ...backupJobHandlers(parts) }),
     ...rolloutServices(parts),
+    implement(SchemaServiceDefinition, schemaHandlers(parts)),
     implement(LedgerServiceDefinition, ledgerHandlers(parts)),
     implement(MapServiceDefinition, mapHandlers(parts)),
     implement(StatusServiceDefinition, statusHandlers(parts)),

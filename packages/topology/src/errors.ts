@@ -21,6 +21,7 @@ export const ERROR_CODES = [
   'NODE_UNKNOWN',
   'OPERATION_UNKNOWN',
   'WEBHOOK_UNKNOWN',
+  'SCHEMA_UNKNOWN',
   'KEY_OUTSIDE_RANGE',
   // the current state does not allow it
   'RANGE_NOT_VACANT',
