@@ -13,6 +13,8 @@ import type { ClientObserver } from './client-event.ts'
 import { Control } from './control.ts'
 import { NodeReports } from './node-reports.ts'
 import { Operations } from './operations.ts'
+import { ParameterWatch } from './parameter-watch.ts'
+import type { ParameterOptions } from './parameter-watch.ts'
 import { PositionReports } from './position-reports.ts'
 import { Processes } from './processes.ts'
 import { Reader } from './reader.ts'
@@ -72,6 +74,8 @@ export class MeridianClient implements AsyncDisposable {
   readonly #reroutes: Reroutes
   readonly #pool: ChannelPool
   readonly #reports: PositionReports | undefined
+  readonly #watches = new Set<ParameterWatch>()
+  readonly #watch: (name: string, options: ParameterOptions) => ParameterWatch
 
   constructor(options: ClientOptions) {
     const clock = options.clock ?? systemClock
@@ -105,6 +109,8 @@ export class MeridianClient implements AsyncDisposable {
     }
     this.#writer = new Writer(this.router, calls, this.#reroutes, this.id, clock, random, home, observe)
     this.#reader = new Reader(this.router, calls, this.#reroutes, clock, random, home, observe)
+    const parts = { pool: this.#pool, servers: options.servers, clock, log, random }
+    this.#watch = (name, own) => new ParameterWatch(name, own, parts, this.#watches)
     if (options.name === null) return
     this.#reports = new PositionReports({
       pool: this.#pool,
@@ -143,7 +149,17 @@ export class MeridianClient implements AsyncDisposable {
     return this.#reader.count(keyspace, interval, options)
   }
 
+  /**
+   * Follows a parameter set. Resolves when `options.apply` has taken its present values: none, if it has no version yet.
+   *
+   * @throws MeridianError INVALID_ARGUMENT, FORBIDDEN, UNAVAILABLE; the error with which `options` refuse the active version
+   */
+  async watchParameters(name: string, options: ParameterOptions): Promise<ParameterWatch> {
+    return await this.#watch(name, options).started()
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([...this.#watches].map((watch) => watch.close()))
     await this.#reports?.[Symbol.asyncDispose]()
     this.#reroutes[Symbol.dispose]()
     await this.router[Symbol.asyncDispose]()

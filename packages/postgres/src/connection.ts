@@ -20,6 +20,8 @@ export interface ConnectOptions {
   readonly statementTimeoutMs?: number
   /** A connection for the commands of the replication protocol. */
   readonly replication?: boolean
+  /** Sets nothing but the search path, so the session shows what the server gives to others. */
+  readonly plain?: boolean
 }
 
 const CONNECT_TIMEOUT_MS = 10_000
@@ -56,7 +58,10 @@ export async function connect(address: DatabaseAddress, options: ConnectOptions 
       connectionTimeoutMillis: options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS,
       keepAlive: true,
       keepAliveInitialDelayMillis: KEEPALIVE_MS,
-      options: [...SESSION, `statement_timeout=${options.statementTimeoutMs ?? 0}`]
+      options: (options.plain
+        ? SESSION.slice(0, 1)
+        : [...SESSION, `statement_timeout=${options.statementTimeoutMs ?? 0}`]
+      )
         .map((each) => `-c ${each}`)
         .join(' '),
       ...(options.statementTimeoutMs ? { query_timeout: options.statementTimeoutMs + ANSWER_GRACE_MS } : {}),

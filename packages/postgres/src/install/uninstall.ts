@@ -6,6 +6,7 @@ import type { Database } from '../connection.ts'
 import { fenceSql, openFenceSql } from '../fence/fence-sql.ts'
 import { fencedShards, unclaimedRanges } from '../fence/fence.ts'
 import { rangeCondition } from '../keys.ts'
+import { PARAMETERS_SQL } from '../parameters/held.ts'
 import { formatTable, quoteName, quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import { countStreams, findInstallation } from './installation.ts'
@@ -94,7 +95,9 @@ export async function uninstallSteps(db: Database): Promise<Step[]> {
 /** Without CASCADE: a user's table in the schema, or a view on ours, stops it instead of vanishing. */
 async function dropSchema(db: Database): Promise<Step> {
   const ours = new Set(
-    [...(fenceSql('bigint') + AGENT_SQL).matchAll(/ (?:not exists|function) meridian\.(\w+)/g)].map(([, name]) => name),
+    [...(fenceSql('bigint') + PARAMETERS_SQL + AGENT_SQL).matchAll(/ (?:not exists|function) meridian\.(\w+)/g)].map(
+      ([, name]) => name,
+    ),
   )
   const objects = await rows<{ kind: string; name: string; id: string }>(
     db,

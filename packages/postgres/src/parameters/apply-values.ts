@@ -1,0 +1,87 @@
+import { MeridianError, messageOf, NO_VERSION } from '@meridian/topology'
+import type { Version } from '@meridian/topology'
+import { value } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { quoteName } from '../quoting.ts'
+import { readFiles } from './catalog.ts'
+import type { ByName } from './catalog.ts'
+import { isApplied, readHeld, serverOf, storeHeld } from './held.ts'
+import type { Held, Touched } from './held.ts'
+import { valueSql } from './value-syntax.ts'
+
+const WRITTEN_MAX = 16
+const RELOAD_POLLS_MAX = 1_000
+const NOTHING: Held = { version: NO_VERSION, values: [], touched: [], server: '', isSettled: true }
+
+/**
+ * Gives the server these values, and resets those of earlier versions. If PostgreSQL refuses one, it keeps the version
+ * that it had. After a crash, {@link restoreValues} goes back to that version.
+ */
+export async function applyValues(db: Database, version: Version, values: ByName<string>): Promise<void> {
+  try {
+    await converge(db, (await readHeld(db)) ?? NOTHING, version, values)
+  } catch (error) {
+    // A later reload must not find half of a version. If this fails too, the next session does it.
+    await restoreValues(db).catch(() => {})
+    throw error
+  }
+}
+
+/** Applies the last version again after a promotion, a restore or a crash. Otherwise it leaves changes by hand alone. */
+export async function restoreValues(db: Database): Promise<void> {
+  const held = await readHeld(db)
+  if (held === undefined || (await isApplied(db, held))) return
+  await converge(db, held, held.version, new Map(held.values))
+}
+
+async function converge(db: Database, held: Held, version: Version, values: ByName<string>): Promise<void> {
+  const server = await serverOf(db)
+  const reached = { version, values: [...values], server, isSettled: true }
+  // This needs no rights.
+  if (values.size + held.touched.length === 0) return storeHeld(db, { ...reached, touched: [] })
+  const { altered, fault } = await readFiles(db)
+  if (fault !== undefined)
+    throw new MeridianError('CONFIG_INVALID', `PostgreSQL cannot reload its configuration. Correct ${fault}`)
+  const known = held.server === server ? held.touched : held.touched.map((each) => onNewServer(each, altered))
+  const touched = claim(known, values, altered)
+  // `ALTER SYSTEM` is no part of a transaction, so the way back is stored first.
+  await storeHeld(db, { ...held, touched, server, isSettled: false })
+  for (const { name, before } of touched.filter(({ isOurs }) => isOurs)) {
+    const wanted = sqlOf(name, values.get(name) ?? before)
+    if (wanted === sqlOf(name, altered.get(name))) continue
+    const change = wanted === undefined ? `reset ${quoteName(name)}` : `set ${quoteName(name)} = ${wanted}`
+    await db.query(`alter system ${change}`).catch((error: unknown) => {
+      throw new MeridianError('CONFIG_INVALID', `${name}: ${messageOf(error)}`, { cause: error })
+    })
+  }
+  await reload(db)
+  await storeHeld(db, { ...reached, touched: touched.map((each) => ({ ...each, isOurs: values.has(each.name) })) })
+}
+
+const sqlOf = (name: string, text: string | null | undefined): string | undefined =>
+  typeof text === 'string' ? valueSql(name, text) : undefined
+
+/** The file of a promoted standby is as it was when the standby was cloned, with its own changes since. */
+function onNewServer(touched: Touched, altered: ByName<string>): Touched {
+  const found = sqlOf(touched.name, altered.get(touched.name))
+  return { ...touched, isOurs: found !== undefined && touched.written.includes(found) }
+}
+
+function claim(known: readonly Touched[], values: ByName<string>, altered: ByName<string>): Touched[] {
+  const all = new Map(known.map((each) => [each.name, each]))
+  for (const [name, text] of values) {
+    const old = all.get(name)
+    const written = [...new Set([valueSql(name, text), ...(old?.written ?? [])])].slice(0, WRITTEN_MAX)
+    all.set(name, { name, isOurs: true, before: old?.isOurs ? old.before : (altered.get(name) ?? null), written })
+  }
+  return [...all.values()]
+}
+
+/** The postmaster reads the files first, and then tells each session. So a new session has what this one has. */
+async function reload(db: Database): Promise<void> {
+  const loadedAt = (beside: string): Promise<unknown> =>
+    value(db, `select extract(epoch from pg_conf_load_time()), ${beside}`)
+  const before = await loadedAt('pg_reload_conf()')
+  for (let polls = 0; polls < RELOAD_POLLS_MAX; polls++) if ((await loadedAt('pg_sleep(0.01)')) !== before) return
+  throw new MeridianError('UNAVAILABLE', 'PostgreSQL has not reloaded its configuration. Read its log')
+}

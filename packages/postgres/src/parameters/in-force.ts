@@ -1,0 +1,59 @@
+import type { ValueInForce } from '@meridian/topology'
+import { rows } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { readFiles, readOverrides } from './catalog.ts'
+import type { Held } from './held.ts'
+import { valueSql } from './value-syntax.ts'
+
+interface Shown {
+  readonly name: string
+  readonly value: string
+  readonly source: string
+  readonly file: string | null
+  readonly isPending: boolean
+}
+
+/** These hide from the agent's session what applications get. */
+const HIDING = ['user', 'database user', 'client', 'session']
+
+/**
+ * The values of the held version as PostgreSQL has them, and removed ones that stay until a restart.
+ *
+ * @param db a new session without options of its own
+ */
+export async function valuesInForce(db: Database, held: Held): Promise<ValueInForce[]> {
+  if (held.touched.length === 0) return []
+  const found = await rows<Shown>(
+    db,
+    `select lower(name) as name, current_setting(name) as value, source, sourcefile as file, pending_restart as "isPending"
+     from pg_settings where lower(name) = any($1)`,
+    [held.touched.map(({ name }) => name)],
+  )
+  const { altered, fault } = await readFiles(db)
+  const overrides = await readOverrides(db)
+  const values = new Map(held.values)
+  const judged = (key: string, wanted: string): ValueInForce => {
+    const shown = found.find(({ name }) => name === key)
+    if (shown === undefined) return { key, value: '', state: 'differs', note: 'the server has no such parameter now' }
+    const isHidden = HIDING.includes(shown.source)
+    const inFile = altered.get(key)
+    const as = (state: ValueInForce['state'], note: string): ValueInForce => {
+      return { key, value: isHidden ? (inFile ?? '') : shown.value, state, note }
+    }
+    if (fault !== undefined) return as('differs', `PostgreSQL cannot read its configuration: ${fault}`)
+    if (inFile === undefined) return as('differs', 'removed by ALTER SYSTEM RESET, outside Meridian')
+    if (valueSql(key, inFile) !== valueSql(key, wanted))
+      return as('differs', `set to ${inFile} by ALTER SYSTEM, outside Meridian`)
+    if (shown.source === 'command line') return as('overridden', 'by the command line of the server')
+    if (shown.isPending) return as('pending-restart', `${wanted} after a restart of PostgreSQL`)
+    return overrides.has(key) ? as('overridden', overrides.get(key) ?? '') : as('applied', '')
+  }
+  // PostgreSQL keeps the flag of a value that was set and removed again between two starts.
+  const staying = found.filter(({ name, isPending, file }) => !values.has(name) && isPending && file !== null)
+  return [
+    ...held.values.map(([key, wanted]) => judged(key, wanted)),
+    ...staying.map(({ name, value }): ValueInForce => {
+      return { key: name, value, state: 'pending-restart', note: 'reset at the next restart of PostgreSQL' }
+    }),
+  ]
+}

@@ -1,0 +1,123 @@
+import type { Observation, Order, SubjectHandler } from '@meridian/agent'
+import { unlessAborted } from '@meridian/loop'
+import type { Clock, Logger } from '@meridian/loop'
+import {
+  inForceText,
+  MeridianError,
+  messageOf,
+  NO_VERSION,
+  parameterSubject,
+  readParameterSet,
+  valuesIn,
+} from '@meridian/topology'
+import type { PoolName } from '@meridian/topology'
+import type { DatabaseAddress } from '../address.ts'
+import type { Connections } from '../agent/connections.ts'
+import { value, withDatabase } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { applyValues, restoreValues } from './apply-values.ts'
+import type { ByName } from './catalog.ts'
+import { checkValues } from './check-values.ts'
+import type { Checked } from './check-values.ts'
+import { isApplied, readHeld } from './held.ts'
+import { valuesInForce } from './in-force.ts'
+
+export interface ParameterHandlerOptions {
+  readonly pool: PoolName
+  readonly database: DatabaseAddress
+  readonly connections: Connections
+  readonly clock: Clock
+  readonly log: Logger
+}
+
+const LOOK_EVERY_MS = 2_000
+const FRESH = { plain: true, connectTimeoutMs: 5_000, statementTimeoutMs: 10_000 }
+/** It changes with each reload, and with each value for a role or database. */
+const FINGERPRINT = `select concat(extract(epoch from pg_conf_load_time()),
+  (select sum(hashtext(concat(setdatabase, setrole, setconfig))) from pg_db_role_setting))`
+const FINDINGS_MAX = 30
+
+/** Gives a PostgreSQL server the parameter set of its pool, during one session of the agent. */
+export class ParameterHandler implements SubjectHandler {
+  readonly #options: ParameterHandlerOptions
+  readonly #subject: string
+  #turn: Promise<unknown> = Promise.resolve()
+  /** What the last check has found, for the details of reports. */
+  #findings: Readonly<Record<string, string>> = {}
+  readonly #hasValues = Promise.withResolvers<void>()
+
+  constructor(options: ParameterHandlerOptions) {
+    this.#options = options
+    this.#subject = parameterSubject(options.pool)
+  }
+
+  /**
+   * Applies the held version to a promoted server, which needs no control plane. Then it calls `changed` when the values in
+   * force may be others. Without values it asks nothing.
+   */
+  async run(changed: (subject: string) => void, signal: AbortSignal): Promise<void> {
+    const { connections, clock, log } = this.#options
+    await this.#inTurn(restoreValues).catch((error: unknown) =>
+      log.warn({ reason: messageOf(error) }, 'parameters were not applied again'),
+    )
+    await unlessAborted(this.#hasValues.promise, signal)
+    for (let seen: unknown; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
+      const now = await connections.use((db) => value(db, FINGERPRINT)).catch(() => undefined)
+      if (now !== seen) changed(this.#subject)
+      seen = now
+    }
+  }
+
+  async check(order: Order, signal: AbortSignal): Promise<void> {
+    const values = await this.#valuesOf(order, signal)
+    await this.#inTurn((db) => this.#check(db, order, values))
+  }
+
+  async reach(order: Order, signal: AbortSignal): Promise<void> {
+    const { version, subject } = order
+    const held = subject === this.#subject ? await this.#inTurn(readHeld) : undefined
+    if ((held?.version ?? NO_VERSION).digest === version.digest) return held && this.#inTurn(restoreValues)
+    const values = await this.#valuesOf(order, signal)
+    await this.#inTurn(async (db) => {
+      // A node that was down has missed the check.
+      await this.#check(db, order, values)
+      await applyValues(db, version, values)
+    })
+    this.#options.log.info({ version: version.number, keys: [...values.keys()] }, 'parameters applied')
+  }
+
+  async observe(subject: string): Promise<Observation> {
+    if (subject !== this.#subject) return { has: NO_VERSION }
+    return this.#inTurn(async (db) => {
+      const held = await readHeld(db)
+      const has = held?.version ?? NO_VERSION
+      if (held === undefined || held.touched.length === 0) return { has, details: { ...this.#findings, values: '[]' } }
+      this.#hasValues.resolve()
+      // A new session also shows that the server still takes one.
+      const values = await withDatabase(this.#options.database, (fresh) => valuesInForce(fresh, held), FRESH)
+      const unhealthy = (await isApplied(db, held)) ? undefined : 'its version is not applied to this server yet'
+      return { has, unhealthy, details: { ...this.#findings, values: inForceText(values) } }
+    })
+  }
+
+  async #valuesOf({ subject, versions, version, region }: Order, signal: AbortSignal): Promise<ByName<string>> {
+    if (subject !== this.#subject)
+      throw new MeridianError('INVALID_ARGUMENT', `this database takes only ${this.#subject}`)
+    const set = await readParameterSet(versions, version, signal)
+    return new Map(Object.entries(set ? valuesIn(set, region) : {}).map(([key, text]) => [key.toLowerCase(), text]))
+  }
+
+  async #check(db: Database, { version }: Order, values: ByName<string>): Promise<void> {
+    const checked = await checkValues(db, values, new Map((await readHeld(db))?.values))
+    const lines = (of: keyof Checked): string => checked[of].slice(0, FINDINGS_MAX).join('\n').slice(0, 4_000)
+    this.#findings = { checked: version.digest, problems: lines('problems'), warnings: lines('warnings') }
+    if (checked.problems.length > 0) throw new MeridianError('CONFIG_INVALID', checked.problems.join('; '))
+  }
+
+  /** One at a time, and never cut short: only the end of the session does that. */
+  #inTurn<T>(work: (db: Database) => Promise<T>): Promise<T> {
+    const done = this.#turn.then(() => this.#options.connections.use(work))
+    this.#turn = done.catch(() => {})
+    return done
+  }
+}
