@@ -8,6 +8,7 @@ export { MeridianClient } from './meridian-client.ts'
 export type { ClientOptions } from './meridian-client.ts'
 export { doubtedKeyspace, noRoute } from './no-route.ts'
 export { NodeReports } from './node-reports.ts'
+export type { ParameterOptions, ParameterWatch } from './parameter-watch.ts'
 export { toWireReport } from './position-reports.ts'
 export { Operations } from './operations.ts'
 export type { EvacuationOrder, PlanQuery, TransferOrder } from './operations.ts'
@@ -39,4 +40,4 @@ export {
   operationId,
   regionId,
 } from '@meridian/topology'
-export type { ErrorCode, Key, KeyRange, KeyspaceName, RegionId, Token } from '@meridian/topology'
+export type { ErrorCode, Key, KeyRange, KeyspaceName, ParameterValues, RegionId, Token } from '@meridian/topology'

@@ -27,6 +27,7 @@ export interface Problem {
  * runs when the schema refuses another part. So all problems are reported together, in the order of the file.
  *
  * @param file name of the file for messages.
+ * @param prepare changes scalars before they become values.
  * @throws MeridianError CONFIG_INVALID, one line `file:line:col path: message` per problem.
  */
 export function parseYaml<S extends z.ZodType>(
@@ -34,6 +35,7 @@ export function parseYaml<S extends z.ZodType>(
   text: string,
   file: string,
   crossCheck: (raw: unknown) => Problem[] = () => [],
+  prepare: (document: Document) => void = keepNamesAsWritten,
 ): z.output<S> {
   if (text.length > CONFIG_CHARS_MAX) {
     throw new MeridianError('CONFIG_INVALID', `${file}:1:1 longer than ${CONFIG_CHARS_MAX} characters`, {
@@ -65,7 +67,7 @@ export function parseYaml<S extends z.ZodType>(
   if (document.contents === null) return refuse([{ offset: 0, text: 'the file is empty' }])
   let raw: unknown
   try {
-    keepNamesAsWritten(document)
+    prepare(document)
     raw = document.toJS()
   } catch (error) {
     // Aliases that multiply beyond the parser's limit are detected only here.

@@ -44,6 +44,18 @@ export {
   serversUser,
 } from './identity.ts'
 export type { Identity, Role } from './identity.ts'
+export {
+  checkParameterSet,
+  parameterChanges,
+  parameterProblems,
+  parameterText,
+  valueOf,
+  valuesIn,
+} from './parameters/parameter-set.ts'
+export type { ParameterChange, ParameterSet, ParameterValues } from './parameters/parameter-set.ts'
+export { makeParameterVersion, parameterSubject, readParameterSet } from './parameters/parameter-version.ts'
+export { inForceText, parseInForce } from './parameters/value-in-force.ts'
+export type { ValueInForce } from './parameters/value-in-force.ts'
 export { formatByteSize, parseByteSize } from './text/byte-size.ts'
 export { counted, formatMs } from './text/figures.ts'
 export { loadPolicyOf, MERGE_BYTES_MAX } from './ranges/load-policy.ts'
