@@ -16,6 +16,7 @@ import { addLeader } from './commands/leader.ts'
 import { addLogin } from './commands/login.ts'
 import { addNode } from './commands/node.ts'
 import { addOps } from './commands/ops.ts'
+import { addParameters } from './commands/parameters.ts'
 import { addPlacement } from './commands/placement.ts'
 import { addQuarantine } from './commands/quarantine.ts'
 import { addRange } from './commands/range.ts'
@@ -49,6 +50,7 @@ export function addClientCommands(program: Command, openBucket?: OpenBucket): vo
   addKeyspace(program)
   addRange(program)
   addApply(program)
+  addParameters(program)
   addShard(program)
   addOps(program)
   addRollout(program)

@@ -117,6 +117,7 @@ test('the help lists these commands', () => {
     'route',
     'rtt',
     'scan',
+    'parameters',
     'shard',
     'shard hand-over',
     'shard list',

@@ -39,6 +39,7 @@ export const PERMISSIONS = [
   'drill:run',
   'rollout:run',
   'rollout:follow',
+  'parameters:change',
 ] as const
 
 export type Permission = (typeof PERMISSIONS)[number]
@@ -201,6 +202,15 @@ export const ACCESS: AccessTable = {
     listTables: { permission: 'map:read' },
     getTable: { permission: 'map:read' },
     waitForSchema: { permission: 'map:read' },
+  },
+  ParameterService: {
+    listParameterSets: { permission: 'map:read' },
+    getParameters: { permission: 'map:read' },
+    listParameterVersions: { permission: 'map:read' },
+    diffParameters: { permission: 'map:read' },
+    listParameterTargets: { permission: 'status:read' },
+    applyParameters: { permission: 'parameters:change' },
+    rollBackParameters: { permission: 'parameters:change' },
   },
   SurveyService: {
     surveyRegion: { processes: servers },

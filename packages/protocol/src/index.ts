@@ -16,6 +16,7 @@ export {
   toWireRecord,
   toWireToken,
 } from './mapping.ts'
+export { fromWireParameters, toWireParameters } from './parameter-mapping.ts'
 export { shardRecordOf } from './shard-record.ts'
 export { fromWireLoadPolicy, toWireLoadPolicy } from './load-policy.ts'
 export { compressRecords, recordsOfChunk } from './snapshot-chunk.ts'

@@ -18,6 +18,7 @@ import {
   NodeServiceDefinition,
   OperationServiceDefinition,
   OwnershipServiceDefinition,
+  ParameterServiceDefinition,
   ProbeServiceDefinition,
   RegionServiceDefinition,
   ResidencyServiceDefinition,
@@ -53,6 +54,7 @@ import type { RestartParts } from './jobs/restart-handlers.ts'
 import { ledgerHandlers } from './ledger/handlers.ts'
 import type { LedgerParts } from './ledger/handlers.ts'
 import { mapHandlers } from './map/handlers.ts'
+import { parameterHandlers } from './parameters/handlers.ts'
 import type { MapParts } from './map/handlers.ts'
 import { explainWithPause } from './paused-takeovers.ts'
 import { healthHandlers } from './region-health/handlers.ts'
@@ -147,6 +149,7 @@ export function servicesOf(parts: () => ServerParts, probed: () => ProbeParts = 
     implement(JobServiceDefinition, { ...restartHandlers(parts), ...backupJobHandlers(parts) }),
     ...rolloutServices(parts),
     implement(SchemaServiceDefinition, schemaHandlers(parts)),
+    implement(ParameterServiceDefinition, parameterHandlers(parts)),
     implement(LedgerServiceDefinition, ledgerHandlers(parts)),
     implement(MapServiceDefinition, mapHandlers(parts)),
     implement(StatusServiceDefinition, statusHandlers(parts)),

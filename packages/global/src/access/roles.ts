@@ -47,6 +47,7 @@ export const BUILT_IN_ROLES: readonly WorldRole[] = [
       'drill:*',
       'webhook:*',
       'rollout:*',
+      'parameters:*',
     ],
   },
   { name: 'security-officer', permissions: [...VIEWS, 'access:*', 'audit:*', 'residency:*'] },
