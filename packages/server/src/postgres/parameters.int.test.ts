@@ -41,7 +41,7 @@ it('rolls out parameters of PostgreSQL, halts at a canary that fails, and goes b
   await shop.run('apply', 'values: { work_mem: 32MB }', 0, '--reason sorts')
   expect(await workMem()).toEqual([{ work_mem: '32MB' }, { work_mem: '32MB' }])
   await world.us.sql(`alter role app set work_mem = '1MB'`)
-  await expect.poll(shop.status, WAIT).toContain('us-pg v2 done work_mem=32MB(overridden)')
+  await expect.poll(() => shop.status(), WAIT).toContain('us-pg v2 done work_mem=32MB(overridden)')
   await world.us.sql('alter role app reset work_mem')
 
   // An agent that was down catches up.
