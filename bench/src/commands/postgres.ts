@@ -8,10 +8,11 @@ export function addPostgresBench(bench: Command): void {
     .summary('Measure PostgreSQL behind Meridian, beside plain solutions.')
     .description(
       'Each part starts three regions with PostgreSQL. proxy: CPU and memory beside PgBouncer. fence: TPC-B with and without it. ' +
-        'transfer: the pause of a tenant, and what others notice. copy: a first copy beside CREATE SUBSCRIPTION. tenants: what ' +
-        'grows with tenants and ranges. Takes about 18 minutes. Needs Linux, pgbench and PgBouncer, 8 GB of memory and 8 GB of disk.',
+        'transfer: the pause of a tenant, and what others notice. schema: what an application notices of a new column, table and index, and of a dropped column. ' +
+        'copy: a first copy beside CREATE SUBSCRIPTION. tenants: what ' +
+        'grows with tenants and ranges. Takes about 20 minutes. Needs Linux, pgbench and PgBouncer, 8 GB of memory and 8 GB of disk.',
     )
-    .option('--only <part,...>', 'run only some of proxy, fence, transfer, copy, tenants')
+    .option('--only <part,...>', 'run only some of proxy, fence, transfer, schema, copy, tenants')
     .option('--quick', 'small sizes, to try it; its results are not kept with the others')
     .option('--out <dir>', 'folder for results (default bench/results)')
     .option('--base-port <port>', 'first port; the other ports follow from it')

@@ -11,6 +11,7 @@ import { runFirstCopy } from '../postgres/first-copy.ts'
 import { runManyTenants } from '../postgres/many-tenants.ts'
 import { findPgBouncer } from '../postgres/pgbouncer.ts'
 import { runProxyCost } from '../postgres/proxy-cost.ts'
+import { runSchemaChange } from '../postgres/schema-change.ts'
 import type { ShopOptions } from '../postgres/shop.ts'
 import { runTransferPause } from '../postgres/transfer-pause.ts'
 import type { SpeedLine } from '../speed-line.ts'
@@ -53,6 +54,7 @@ const PARTS = new Map<string, (options: ShopOptions & typeof FULL) => Promise<Sp
   ['proxy', runProxyCost],
   ['fence', runFenceCost],
   ['transfer', runTransferPause],
+  ['schema', runSchemaChange],
   ['copy', runFirstCopy],
   ['tenants', runManyTenants],
 ])

@@ -4,9 +4,10 @@ import type { KeyType } from '@meridian/postgres'
 import type { NoRouteReason, Route } from '@meridian/router'
 import { compareTokens, messageOf, token } from '@meridian/topology'
 import type { Key, KeyspaceName, Token } from '@meridian/topology'
+import { PauseListeners } from './pause-listeners.ts'
 import type { Routes } from './routes.ts'
 import { statement } from './server-connection.ts'
-import type { ServerConnection } from './server-connection.ts'
+import type { ServerConnection, ServerLogin } from './server-connection.ts'
 import { SqlError, SQLSTATE } from './wire/sql-error.ts'
 
 /** Between two looks at a closed fence, ms. */
@@ -39,6 +40,7 @@ export class Destinations implements Disposable {
   readonly keyspace: ServedKeyspace
   /** Rises whenever a destination or a fence may have changed. */
   version = 0
+  readonly listeners = new PauseListeners((address) => this.#forget(address))
   readonly #routes: Routes
   readonly #unsubscribe: () => void
   readonly #waiting = new Set<() => void>()
@@ -46,6 +48,7 @@ export class Destinations implements Disposable {
   readonly #opened = new Map<string, Token>()
   /** When the latest look that has no answer yet began. */
   readonly #askedAtMs = new Map<string, number>()
+  #pauses = 0
 
   constructor(keyspace: ServedKeyspace, routes: Routes) {
     this.keyspace = keyspace
@@ -90,15 +93,21 @@ export class Destinations implements Disposable {
    *
    * @throws as `ask`; SqlError if the database has another keyspace
    */
-  async lookAtFence(destination: Destination, server: ServerConnection, signal: AbortSignal): Promise<void> {
-    const id = fenceId(destination)
+  async lookAtFence(
+    destination: Destination,
+    server: ServerConnection,
+    login: ServerLogin,
+    signal: AbortSignal,
+  ): Promise<void> {
+    this.listeners.listen(destination.clientAddress, login)
+    const [id, pauses] = [fenceId(destination), this.#pauses]
     const nowMs = systemClock.nowMs()
     if (nowMs - (this.#askedAtMs.get(id) ?? -Infinity) < FENCE_EVERY_MS) return
     this.#askedAtMs.set(id, nowMs)
     const seen = await this.#readFence(destination, server, signal).finally(() => {
       if (this.#askedAtMs.get(id) === nowMs) this.#askedAtMs.delete(id)
     })
-    if (seen === undefined) return
+    if (seen === undefined || pauses !== this.#pauses) return
     if (this.#opened.size >= FENCES_MAX) this.#opened.clear()
     this.#opened.set(id, seen)
     if (this.isOpen(destination)) this.#wake()
@@ -127,6 +136,14 @@ export class Destinations implements Disposable {
 
   [Symbol.dispose](): void {
     this.#unsubscribe()
+    this.listeners.close()
+  }
+
+  /** All sessions of that database wait until their fence is seen open again. */
+  #forget(address: string): void {
+    for (const id of this.#opened.keys()) if (id.startsWith(`${address} `)) this.#opened.delete(id)
+    this.#pauses++
+    this.version++
   }
 
   async #readFence(

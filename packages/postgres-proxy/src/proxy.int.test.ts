@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import { createSecureContext } from 'node:tls'
-import { value } from '@meridian/postgres'
+import { PAUSE_CHANNEL, value } from '@meridian/postgres'
 import { selfSigned, startPostgres, TEST_PASSWORD } from '@meridian/postgres/testing'
 import { seededRandom, seedOf, tempDir, waitFor } from '@meridian/testkit'
 import { keyspaceName } from '@meridian/topology'
@@ -150,6 +150,26 @@ describe('a move', () => {
     await regions.openFence()
     expect([await written, await write(begun)]).toEqual(['west', 'west'])
     await Promise.all([held, begun, neighbour].map((client) => client.end()))
+  })
+
+  it('holds a new transaction while the database pauses for a change of its schema', async () => {
+    await using proxy = await regions.startProxy()
+    const client = await proxy.connect({ application_name: 'paused' })
+    await write(client)
+    const agent = await regions.east.database.connect('postgres')
+    await agent.query(`select setval('meridian.paused_until', meridian.now_ms() + 600000)`)
+    // The proxy may not listen yet, and a statement may overtake the notification.
+    let answer: Promise<unknown> | undefined
+    await waitFor('a transaction is held', async () => {
+      await agent.query(`notify ${PAUSE_CHANNEL}`)
+      answer ??= here(client).finally(() => (answer = undefined))
+      const sql = `select 1 from pg_stat_activity where application_name = 'paused' and query like '%open_token%'`
+      return answer !== undefined && (await value(agent, sql))
+    })
+    const held = answer
+    await agent.query(`select setval('meridian.paused_until', 0)`)
+    expect(await held).toBe('east')
+    await Promise.all([client.end(), agent.end()])
   })
 
   it('repeats the state of a held session during the freeze, and needs the former owner no more', async () => {

@@ -221,6 +221,7 @@ export class PostgresProxy implements AsyncDisposable {
   }
 
   async #review(): Promise<void> {
+    if (this.#sessions.size === 0) return this.#destinations.listeners.close()
     if (this.#isReviewing) return
     this.#isReviewing = true
     const sessions = this.#sessions.values()

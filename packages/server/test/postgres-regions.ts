@@ -62,6 +62,8 @@ export interface Site {
   readonly steps: string[]
   /** Called when a step begins. */
   onStep: ((step: string) => void) | undefined
+  /** Called right after its last commit. */
+  onStepDone: ((step: string) => void) | undefined
   positions(): readonly ShardPosition[]
   /** How often its agents have done this step. */
   count(step: string): number
@@ -169,6 +171,7 @@ export async function startPostgresRegions(options: RegionsOptions): Promise<Pos
         clock: systemClock,
         log: logger(nodeOf(name), (fields, event) => {
           if (event === 'step begun') site.onStep?.(String(Reflect.get(fields, 'step')))
+          if (event === 'step done') site.onStepDone?.(String(Reflect.get(fields, 'step')))
           if (event === 'step done') site.steps.push(String(Reflect.get(fields, 'step')))
         }),
         onBroken: (error) => void broken.push(messageOf(error)),
@@ -186,6 +189,7 @@ export async function startPostgresRegions(options: RegionsOptions): Promise<Pos
         stopAgent: (): Promise<void> => site.agent[Symbol.asyncDispose](),
         steps: [] as string[],
         onStep: undefined as Site['onStep'],
+        onStepDone: undefined as Site['onStepDone'],
         count: (step: string): number => site.steps.filter((each) => each === step).length,
         positions: (): readonly ShardPosition[] => site.agent.status().positions,
       }

@@ -129,7 +129,7 @@ export class Placement {
           `the connection to the database at ${this.server.address} was lost`,
         )
       if (!destinations.isOpen(destination))
-        await step((limited) => destinations.lookAtFence(destination, this.server, limited))
+        await step((limited) => destinations.lookAtFence(destination, this.server, this.#options.login, limited))
       return this.isSettled ? this.server : { why: 'its owner has not opened the fence', pauseMs: FENCE_EVERY_MS }
     })
     for (const address of warmed) this.#drop(address)

@@ -1,12 +1,13 @@
-import { Membership, MEMBERSHIP_LIMITS, RegionApi } from '@meridian/agent'
+import { Membership, MEMBERSHIP_LIMITS, RegionApi, RolloutTarget } from '@meridian/agent'
 import type { Assignments, LagMeter } from '@meridian/agent'
 import { LeaseClock } from '@meridian/agent/fence'
 import type { RangeGeneration } from '@meridian/agent/fence'
 import type { ClockGuardLoop } from '@meridian/hlc'
 import { InterruptibleSleep, unlessAborted } from '@meridian/loop'
 import type { ChannelPool, FaultGate } from '@meridian/rpc'
-import { keyBytes, MeridianError, RELEASE } from '@meridian/topology'
+import { keyBytes, keyspaceName, MeridianError, RELEASE } from '@meridian/topology'
 import type { NodeEpoch } from '@meridian/topology'
+import { ParameterHandler } from '../parameters/parameter-handler.ts'
 import type { PostgresAgentConfig } from './agent-config.ts'
 import { shared } from './connections.ts'
 import { Duties, pairOf } from './duties.ts'
@@ -17,6 +18,7 @@ import { AGENT_LIMITS } from './plan/step.ts'
 import type { Duty } from './plan/step.ts'
 import type { Reported } from './positions.ts'
 import { Reconciler } from './reconciler.ts'
+import { SchemaTarget } from './schema/schema-target.ts'
 import type { Session } from './session.ts'
 import { overlapping } from './state.ts'
 import type { Copy, DatabaseState, Term } from './state.ts'
@@ -44,9 +46,12 @@ export interface RunParts {
 export class AgentRun {
   readonly session: Session
   readonly reconciler: Reconciler
+  readonly schema: SchemaTarget
   readonly nodeLease = new LeaseClock()
   readonly #parts: RunParts
   readonly #membership: Membership
+  readonly #parameters: ParameterHandler
+  readonly #target: RolloutTarget
   readonly #leases: WatchedLeases
   readonly #leaseSleep: InterruptibleSleep
   /** The most bytes seen of each table of each first copy. */
@@ -56,12 +61,14 @@ export class AgentRun {
   readonly #passLeasesOn: () => Promise<void>
   #lost: Reported['lost'] = new Map()
   #duties: Duties | undefined
+  #toldSchema: string | undefined
   /** Until a lease is granted or dropped, the fence keeps that of an earlier run. */
   #hasLeases = false
 
   constructor(parts: RunParts, session: Session, signal: AbortSignal) {
     const { config } = parts
     const { clock, log } = config
+    const limits = { ...AGENT_LIMITS, ...config.limits }
     this.#parts = parts
     this.session = session
     this.#countLost = shared(async () => (this.#lost = await session.connections.use(countLost)))
@@ -81,7 +88,7 @@ export class AgentRun {
       peers: config.peers,
       duties: () => this.duties,
       synchronousStandby: config.synchronousStandby,
-      limits: { ...AGENT_LIMITS, ...config.limits },
+      limits,
       leaseLeft: (duty) => this.#leaseLeft(duty),
       isReleased: (copy) => this.#isReleased(copy, signal),
       clock,
@@ -89,6 +96,18 @@ export class AgentRun {
       random: Math.random,
     })
     this.#membership = this.#join()
+    this.schema = new SchemaTarget({ config, limits, session, changed: () => this.#schemaChanged() })
+    const { pool, database } = config
+    this.#parameters = new ParameterHandler({ pool, database, connections: session.connections, clock, log })
+    this.#target = new RolloutTarget({
+      as: { nodeId: config.nodeId },
+      kinds: { schema: this.schema, parameters: this.#parameters },
+      pool: parts.pool,
+      servers: config.regionServers,
+      clock,
+      log,
+      random: Math.random,
+    })
   }
 
   get life(): NodeEpoch | undefined {
@@ -111,6 +130,8 @@ export class AgentRun {
       database: (signal) => this.session.watch(clock, signal),
       membership: (signal) => this.#membership.run(signal),
       reconciler: (signal) => this.reconciler.run(signal),
+      rollouts: (signal) => this.#target.run(signal),
+      parameters: (signal) => this.#parameters.run((subject) => this.#target.changed(subject), signal),
       leases: async (signal) => {
         for (;;) {
           await this.#leaseSleep.wait(LEASES_EVERY_MS, signal)
@@ -171,6 +192,13 @@ export class AgentRun {
     return state
   }
 
+  async #schemaChanged(): Promise<void> {
+    this.reconciler.wake()
+    const { digest } = (await this.#observe()).schema
+    if (digest !== this.#toldSchema) this.#membership.schemasChanged()
+    this.#toldSchema = digest
+  }
+
   #leaseLeft(of: Duty | Term): number {
     const { guard, config } = this.#parts
     guard.look()
@@ -221,6 +249,7 @@ export class AgentRun {
       leasesFromMs: () => gate.leasesFromMs,
       guard,
       ledPairs: () => this.#ledPairs(),
+      schemas: () => new Map([[keyspaceName(session.state.keyspace), session.state.schema]]),
       onLife: (epoch) => {
         // A repeated registration keeps its first address. The next session makes a new one.
         if (hasMembers && attempt !== '' && !attempt.endsWith(session.boot))

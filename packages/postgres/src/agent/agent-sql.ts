@@ -1,3 +1,5 @@
+import { SCHEMA_SQL } from './schema/schema-sql.ts'
+
 /** Has every sharded table without a row filter. The list of lost transactions is decoded with it. */
 export const ALL_ROWS = 'meridian_all'
 
@@ -31,6 +33,9 @@ create table if not exists meridian.mark (
   columns text not null,
   synchronous text,
   timeline text,
+  level integer not null default 0,
+  freezes integer not null default 0,
+  frozen_at text,
   primary key (shard, term)
 ) with (fillfactor = 10);
 create table if not exists meridian.lost (
@@ -80,7 +85,7 @@ exception when others or query_canceled then
   raise exception using errcode = sqlstate, message = sqlerrm;
 end $$;
 revoke all on function meridian.secretly from public;
-`
+${SCHEMA_SQL}`
 
 /**
  * Makes the fence's unlogged sequences again if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was

@@ -52,6 +52,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
         ? `${on}: ${obstacle}`
         : !positions.some((each) => each.obstacle === obstacle) && `${formatKeyRange(on)}: ${obstacle}`,
     ),
+    run.schema.note !== undefined && `the schema changes: it ${run.schema.note}`,
     streams > STREAMS_ADVISED_MAX &&
       `${streams} streams each decode all WAL of this database. Above ${STREAMS_ADVISED_MAX} that slows writes: use fewer ranges or standbys`,
     slotBytes > limits.slotBytesMax / 2 &&

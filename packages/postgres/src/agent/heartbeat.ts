@@ -67,10 +67,10 @@ export async function writeMarks(
       db.query({
         name: 'meridian marks',
         // A step that has a mark locked may wait for a standby. The other marks go on.
-        text: `update meridian.mark set n = n + 1, wall_ms = meridian.now_ms(), tables = $2, columns = $3,
+        text: `update meridian.mark set n = n + 1, wall_ms = meridian.now_ms(), tables = $2, columns = $3, level = $6,
                  synchronous = case when term = any($4) then $5 end
                where term in (select term from meridian.mark where term = any($1) and barrier is null for update skip locked)`,
-        values: [terms, state.tables, state.columns, terms.filter(isAwaited), synchronousStandby],
+        values: [terms, state.tables, state.columns, terms.filter(isAwaited), synchronousStandby, state.schema.level],
       }),
     )
   }

@@ -38,14 +38,18 @@ select json_build_object(
   'columns', case when exists (select from meridian.listed_table where tenant_column is not null and relation not in (select oid from listed))
                 or exists (select from parts where not exists (select from pg_trigger where tgrelid = parts.oid and tgname = '${TRUNCATE_TRIGGER}'))
               then '${UNFENCED}' else (select left(encode(sha256(convert_to(string_agg(format('%s %I %s', name, attname, format_type(atttypid, atttypmod)), ',' order by name, attname), 'UTF8')), 'hex'), 16)
-              from listed join pg_attribute on attrelid = listed.oid and attnum > 0 and not attisdropped) end,
+              from listed join pg_attribute on attrelid = listed.oid and attnum > 0 and not attisdropped
+              where (attrelid, attnum) not in (select relation::oid, number from meridian.hidden)) end,
+  'schema', (select json_build_object('version', expanded, 'digest', coalesce(digest, ''), 'level', expanded + completed, 'freezes', freezes,
+               'isPaused', coalesce(pg_sequence_last_value('meridian.paused_until'), 0) > meridian.now_ms())
+             from meridian.schema left join meridian.schema_version on version = expanded),
   'failoverSlots', coalesce(current_setting('synchronized_standby_slots', true), '') <> '',
   'synchronousNames', current_setting('synchronous_standby_names'),
   'maySynchronize', has_parameter_privilege('synchronous_standby_names', 'alter system')
                     and has_function_privilege('pg_reload_conf()', 'execute'),
   'copies', (select coalesce(json_agg(document order by start_key), '[]') from meridian.copy),
   'terms', (select coalesce(json_agg(document), '[]') from meridian.term),
-  'marks', ${all('select term, epoch, n, wall_ms as "wallMs", barrier, ended, tables, columns, synchronous, timeline from meridian.mark')},
+  'marks', ${all('select term, epoch, n, wall_ms as "wallMs", barrier, ended, tables, columns, synchronous, timeline, level, freezes, frozen_at as "frozenAt" from meridian.mark')},
   'slots', ${all(`select * from slots where name <> ${SPARE_SQL}`)},
   'spare', (select to_json(slots) from slots where name = ${SPARE_SQL}),
   'subscriptions', ${all(`

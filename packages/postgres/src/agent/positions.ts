@@ -1,7 +1,7 @@
 import type { Barrier, ReplicaSync, ShardPosition } from '@meridian/protocol'
 import { keyBytes, rangesOverlap } from '@meridian/topology'
 import type { KeyRange, NodeId, OperationId, ShardId } from '@meridian/topology'
-import { isDutyOf, isOpenFor } from './plan/owner.ts'
+import { isDutyOf, isFrozenFor, isOpenFor, isToFreeze } from './plan/owner.ts'
 import { peerState } from './plan/step.ts'
 import type { Duty, Facts } from './plan/step.ts'
 import type { Obstacle } from './reconciler.ts'
@@ -40,7 +40,7 @@ function markOfDuty(local: DatabaseState, duty: Duty): Mark | undefined {
 export function barriersOf({ local, duties }: Facts, operation: OperationId): Barrier[] {
   return duties.flatMap((duty) => {
     const mark = markOfDuty(local, duty)
-    if (duty.role !== 'leader' || duty.freeze !== operation || !mark?.barrier || mark.epoch !== duty.epoch) return []
+    if (duty.role !== 'leader' || duty.freeze !== operation || mark === undefined || !isFrozenFor(mark, duty)) return []
     return [{ shardId: duty.shard, token: tokenOf(duty), index: BigInt(mark.n) }]
   })
 }
@@ -106,7 +106,8 @@ function assigned(reported: Reported, duty: Duty): ShardPosition {
   }
   if (duty.role === 'standby') return following(reported, copy, { ...position, ...reached(local, copy) })
   const mark = markOfDuty(local, duty)
-  const serves = duty.freeze === undefined ? isOpenFor(local, duty) : mark?.barrier && mark.epoch === duty.epoch
+  const serves =
+    (duty.freeze === undefined && isOpenFor(local, duty)) || (isToFreeze(local, duty) && isFrozenFor(mark, duty))
   return {
     ...position,
     ...reached(local, copy),

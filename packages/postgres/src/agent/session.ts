@@ -11,6 +11,7 @@ import { REPAIR_SEQUENCES } from './agent-sql.ts'
 import { Connections, connectUntil, shared } from './connections.ts'
 import { digestOf } from './names.ts'
 import { observe } from './observe.ts'
+import { resumePauseSql } from './schema/pause.ts'
 import type { DatabaseState } from './state.ts'
 import { durably } from './steps/context.ts'
 
@@ -18,6 +19,7 @@ import { durably } from './steps/context.ts'
 export const AGENT_LOCK = GATE_LOCKS + 2
 const APPLICATION = 'meridian agent'
 const ANSWER_MS_MAX = 5_000
+const RESUMED_PAUSE_MS = 5_000
 const PING_EVERY_MS = 500
 /** An agent that is paused or cut off loses its lock after this time. */
 const SILENCE_MAX = '15s'
@@ -38,10 +40,18 @@ export class Session {
   identity: NodeIdentity
   /** Stands for this start of the server, and this table of the identity. No restored copy has the same. */
   readonly boot: string
+  /** A connection for one long piece of work. It is cut when the signal aborts. */
+  readonly connect: (signal: AbortSignal) => Promise<Client>
   readonly #control: Client
 
-  private constructor(control: Client, open: () => Promise<Client>, state: DatabaseState, stored: Stored) {
+  private constructor(
+    control: Client,
+    open: (signal?: AbortSignal) => Promise<Client>,
+    state: DatabaseState,
+    stored: Stored,
+  ) {
     this.#control = control
+    this.connect = open
     this.connections = new Connections(open)
     this.forSteps = new Connections(open)
     this.state = state
@@ -73,8 +83,9 @@ export class Session {
       where application_name = $1 and datname = current_database() and pid <> pg_backend_pid()`
     while ((await value(control, earlier, [APPLICATION])) !== 0) await control.query('select pg_sleep(0.01)')
     await control.query(REPAIR_SEQUENCES)
-    const open = async (): Promise<Client> => {
-      const client = await connectUntil(address, options, signal)
+    await control.query(resumePauseSql(RESUMED_PAUSE_MS))
+    const open = async (until?: AbortSignal): Promise<Client> => {
+      const client = await connectUntil(address, options, until ? AbortSignal.any([signal, until]) : signal)
       const holds = `select true from pg_locks where locktype = 'advisory' and classid = $1 and pid = $2 and granted`
       if (await value(client, holds, [AGENT_LOCK, stored.pid])) return client
       await client.end()

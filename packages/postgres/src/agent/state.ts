@@ -42,6 +42,8 @@ export interface Term extends KeyRange {
   /** Its publication can decode everything after `lsn`, so a standby that is at `base` needs no copy. */
   readonly continuable: boolean
   readonly tables: string
+  /** Of its database when it began. See {@link SchemaState}. */
+  readonly freezes?: number
   /** The last epoch under which it took writes. */
   readonly openedEpoch: number
   /** Its commits wait for the synchronous standby. */
@@ -78,6 +80,8 @@ export interface StreamCopy extends Filled {
   readonly source: NodeId
   /** Its slot is to survive a failover of the source. */
   readonly failover: boolean
+  /** Of its owner where it began. See {@link SchemaState}. */
+  readonly freezes?: number
 }
 
 /**
@@ -107,6 +111,11 @@ export interface Mark {
   readonly synchronous: NodeId | null
   /** Of this database when a barrier arrived. */
   readonly timeline: string | null
+  /** The owner's, see {@link SchemaState}. */
+  readonly level: number
+  readonly freezes: number
+  /** The barrier at which the last of these changes ran. */
+  readonly frozenAt: string | null
 }
 
 export interface Slot {
@@ -145,6 +154,18 @@ export interface Publication {
 /** In place of the digest of the columns: a table was dropped, or has a partition that `install` has not seen. Streams may lack rows. */
 export const UNFENCED = 'unfenced'
 
+export interface SchemaState {
+  /** The last version whose steps before the gate have all run, with the digest of its manifest. */
+  readonly version: number
+  readonly digest: string
+  /** Twice that version if its other steps have run too, and else one less. */
+  readonly level: number
+  /** How many changes ran inside a freeze. Rows travel only between databases with the same count. */
+  readonly freezes: number
+  /** All shards are to be frozen for such a change. */
+  readonly isPaused: boolean
+}
+
 export interface DatabaseState {
   /** Whose agent runs here. Null before the first one. */
   readonly node: NodeId | null
@@ -158,9 +179,10 @@ export interface DatabaseState {
   readonly timeline: string
   readonly nowMs: number
   readonly lsn: number
-  /** Digests of the names of the sharded tables, and of their columns with types. */
+  /** Digests of the names of the sharded tables, and of their columns with types. What is hidden does not count. */
   readonly tables: string
   readonly columns: string
+  readonly schema: SchemaState
   /** Streams wait for the standbys inside the region, so their slots may survive a failover. */
   readonly failoverSlots: boolean
   readonly synchronousNames: string
@@ -207,13 +229,19 @@ export function positionOf(state: DatabaseState, copy: FilledCopy): Position {
   return { ...copy.position, epoch: mark.epoch, n: mark.n, wallMs: mark.wallMs, barrier: mark.barrier ?? undefined }
 }
 
+/** Of the owner, as far as the stream has come. */
+export const freezesOf = (state: DatabaseState, copy: StreamCopy): number =>
+  markOf(state, copy.position.term)?.freezes ?? copy.freezes ?? 0
+
 /**
  * Whether a stream may have left something out. A promoted database may lack commits that the old primary has confirmed,
- * and PostgreSQL does not send them again. It also skips tables that the subscription does not know.
+ * and PostgreSQL does not send them again. It also skips tables that the subscription does not know. And rows from before
+ * a freeze fit no table that has changed since.
  */
 export function isDoubted(state: DatabaseState, copy: StreamCopy): boolean {
   const mark = markOf(state, copy.position.term)
   if (mark !== undefined && mark.tables !== copy.tables) return true
+  if (freezesOf(state, copy) < state.schema.freezes && !mark?.barrier) return true
   return copy.timeline !== state.timeline && !(mark?.barrier && mark.timeline === copy.timeline)
 }
 

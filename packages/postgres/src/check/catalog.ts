@@ -1,6 +1,7 @@
 import { rows } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { ROW_TRIGGERS } from '../fence/fence-sql.ts'
+import { quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 
 export interface Column {
@@ -107,8 +108,8 @@ const FOREIGN_KEYS = `
          ${columnsAt('k.confrelid', 'k.confkey')} as "targetColumns"
   from pg_constraint k where k.conrelid = c.oid and k.contype = 'f' and k.conparentid = 0 order by 1`
 
-/** Everything outside the schemas of PostgreSQL and Meridian, by name. */
-export function readRelations(db: Database): Promise<Relation[]> {
+/** Everything outside the schemas of PostgreSQL and Meridian, by name. @param only these, with their partitions */
+export function readRelations(db: Database, only?: readonly QualifiedName[]): Promise<Relation[]> {
   return rows<Relation>(
     db,
     `select n.nspname as schema, c.relname as name, c.relkind as kind, r.rolname as owner,
@@ -126,6 +127,8 @@ export function readRelations(db: Database): Promise<Relation[]> {
             ${list('select tgname as name, tgenabled as enabled from pg_trigger where tgrelid = c.oid and not tgisinternal')} as triggers
      from pg_class c join pg_namespace n on n.oid = c.relnamespace join pg_roles r on r.oid = c.relowner
      where c.relkind in ('r', 'p', 'v', 'm', 'f') and n.nspname !~ '^pg_' and n.nspname not in ('information_schema', 'meridian')
+       and ($1::text[] is null or coalesce(pg_partition_root(c.oid), c.oid) in (select to_regclass(unnest($1::text[]))))
      order by 1, 2`,
+    [only?.map(quoteTable)],
   )
 }

@@ -53,8 +53,10 @@ create table if not exists meridian.shard (
 );
 create sequence if not exists meridian.openings;
 create unlogged sequence if not exists meridian.layout_floor;
+-- Until this time, the shards are frozen for a change of the schema, or about to be.
+create unlogged sequence if not exists meridian.paused_until minvalue 0;
 grant usage on schema meridian to public;
-grant select on meridian.installation, meridian.shard, meridian.layout_floor to public;
+grant select on meridian.installation, meridian.shard, meridian.layout_floor, meridian.paused_until to public;
 
 create or replace function meridian.now_ms() returns bigint language sql volatile
   return (date_part('epoch', clock_timestamp()) * 1000)::bigint;
@@ -138,7 +140,8 @@ end $$;
 -- The token under which writes of a tenant are admitted now, or NULL.
 create or replace function meridian.open_token(tenant text) returns text language sql volatile
   return (select case when meridian.gauge('meridian.open_', gate) = opening
-                       and meridian.gauge('meridian.until_', gate) > meridian.now_ms() then token end
+                       and meridian.gauge('meridian.until_', gate) > meridian.now_ms()
+                       and coalesce(pg_sequence_last_value('meridian.paused_until'), 0) <= meridian.now_ms() then token end
           from meridian.shard where gate is not null and ${holds(`tenant::${type}`)});
 
 grant execute on function meridian.now_ms, meridian.gauge, meridian.refuse, meridian.admit, meridian.open_token to public;

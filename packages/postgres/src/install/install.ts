@@ -7,7 +7,7 @@ import { tenantAtOrAbove } from '../keys.ts'
 import type { KeyType } from '../keys.ts'
 import { formatTable, quoteTable, quoteText } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
-import type { Tables } from '../tables-file.ts'
+import type { ShardedTable, Tables } from '../tables-file.ts'
 import { findInstallation, SCHEMA_VERSION } from './installation.ts'
 import { runSteps } from './steps.ts'
 import type { Step, StepOptions } from './steps.ts'
@@ -42,16 +42,7 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
       sql: [fenceSql(keyType), AGENT_SQL, ...(before ? [] : adopt ? [first, unclaimed] : [first])].join('\n'),
     },
   ]
-  for (const table of file.tables) {
-    const triggers = rowTriggerSql(keyType, table)
-    const parts = await partsOf(db, table)
-    const missing = [
-      ...ROW_TRIGGERS.filter((name) => !parts[0]?.triggers.includes(name)).map((name) => triggers[name]),
-      ...parts.filter((part) => !part.triggers.includes(TRUNCATE_TRIGGER)).map(truncateTriggerSql),
-    ]
-    if (missing.length > 0)
-      steps.push({ title: `fence ${formatTable(table)}`, sql: `${missing.join(';\n')};`, locks: quoteTable(table) })
-  }
+  for (const table of file.tables) steps.push(...(await fenceSteps(db, keyType, table)))
   const listed = [
     ...file.tables.map((table) => `(${quoteText(quoteTable(table))}, ${quoteText(table.column)})`),
     ...file.shared.map((table) => `(${quoteText(quoteTable(table))}, null)`),
@@ -63,6 +54,18 @@ insert into meridian.listed_table values ${listed.join(', ')};
 update meridian.installation set complete = true;`,
   })
   return steps
+}
+
+/** None if the table and its partitions have all their triggers. */
+export async function fenceSteps(db: Database, keyType: KeyType, table: ShardedTable): Promise<Step[]> {
+  const triggers = rowTriggerSql(keyType, table)
+  const parts = await partsOf(db, table)
+  const missing = [
+    ...ROW_TRIGGERS.filter((name) => !parts[0]?.triggers.includes(name)).map((name) => triggers[name]),
+    ...parts.filter((part) => !part.triggers.includes(TRUNCATE_TRIGGER)).map(truncateTriggerSql),
+  ]
+  if (missing.length === 0) return []
+  return [{ title: `fence ${formatTable(table)}`, sql: `${missing.join(';\n')};`, locks: quoteTable(table) }]
 }
 
 /** The table, and then its partitions at all levels. */

@@ -1,3 +1,4 @@
+import { isPauseBarrier } from '../schema/pause.ts'
 import { chainOf, intersection, isBefore, ledTerms, overlapping, spareReaches, usableSlot } from '../state.ts'
 import type { DatabaseState, Position, StillCopy, Term } from '../state.ts'
 import { reachable, waitForPeers } from './step.ts'
@@ -32,7 +33,8 @@ function lossOf(local: DatabaseState, copy: StillCopy, successor: Term): Loss {
   const doubt = taken?.doubted
     ? 'the copy of the new owner may lack earlier transactions: its database was promoted, or lacked a table'
     : undefined
-  if (taken !== undefined && last !== undefined && (taken.barrier === undefined || taken.epoch < last.openedEpoch)) {
+  const isOpenEnded = taken?.barrier === undefined || isPauseBarrier(taken.barrier)
+  if (taken !== undefined && last !== undefined && (isOpenEnded || taken.epoch < last.openedEpoch)) {
     const isThere = taken.slot === undefined ? false : usableSlot(local, taken.slot) !== undefined
     if (!isThere) return { from: undefined, unchanged: undefined, gap: NO_SLOT }
     return { from: { slot: taken.slot, lsn: taken.lsn ?? last.lsn }, unchanged: taken, gap: doubt }

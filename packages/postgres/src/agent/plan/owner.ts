@@ -1,4 +1,5 @@
 import { publicationName, streamName, tagOf } from '../names.ts'
+import { isPauseBarrier } from '../schema/pause.ts'
 import {
   covers,
   isBefore,
@@ -10,7 +11,7 @@ import {
   termOf,
   usableSlot,
 } from '../state.ts'
-import type { DatabaseState, StillCopy, StreamCopy, Term } from '../state.ts'
+import type { DatabaseState, Mark, StillCopy, StreamCopy, Term } from '../state.ts'
 import { peerState, reachable, waitForPeers } from './step.ts'
 import type { Duty, Facts, Planned } from './step.ts'
 import { canSynchronize } from './synchronous.ts'
@@ -24,6 +25,14 @@ export const isDutyOf = (duty: Duty, term: Term): boolean =>
 export const isOpenFor = ({ open }: DatabaseState, duty: Duty): boolean =>
   open?.[duty.shard] === `g${duty.generation}.e${duty.epoch}`
 
+export const isToFreeze = ({ schema }: DatabaseState, duty: Duty): boolean =>
+  duty.freeze !== undefined || schema.isPaused
+
+export const isFrozenFor = (mark: Mark | undefined, duty: Duty): boolean =>
+  typeof mark?.barrier === 'string' &&
+  mark.epoch === duty.epoch &&
+  (duty.freeze === undefined || !isPauseBarrier(mark.barrier))
+
 /** The next step for a term of this database. */
 export function planTerm(facts: Facts, copy: StillCopy, term: Term): Planned[] {
   const { local, duties, limits, synchronousStandby } = facts
@@ -35,8 +44,7 @@ export function planTerm(facts: Facts, copy: StillCopy, term: Term): Planned[] {
   }
   if (duty.role === 'none') return local.open?.[duty.shard] === undefined ? [] : [{ kind: 'close', on: copy, copy }]
   const mark = markOf(local, term.id)
-  if (duty.freeze !== undefined)
-    return mark?.barrier && mark.epoch === duty.epoch ? [] : [{ kind: 'freeze', on: copy, duty, term }]
+  if (isToFreeze(local, duty)) return isFrozenFor(mark, duty) ? [] : [{ kind: 'freeze', on: copy, duty, term }]
   if (isOpenFor(local, duty)) return []
   if (!duty.leased) return [{ kind: 'wait', on: copy }]
   if (term.synchronous && synchronousStandby !== undefined && canSynchronize(local)) {
@@ -107,18 +115,18 @@ export function claim({ local }: Facts, { shard }: Duty, keys: Pick<Duty, 'start
 }
 
 function planFetch(facts: Facts, duty: Duty): Planned[] {
-  const held = reachable(facts).flatMap(({ node, copies }) =>
-    overlapping(copies, duty).flatMap((copy) => (node === null ? [] : [{ node, copy }])),
+  const held = reachable(facts).flatMap(({ node, copies, schema }) =>
+    overlapping(copies, duty).flatMap((copy) => (node === null ? [] : [{ node, copy, schema }])),
   )
   const [best] = held
-    .flatMap(({ node, copy }) => (standsStill(copy) && covers(copy, duty) ? [{ node, copy }] : []))
+    .flatMap(({ copy, ...of }) => (standsStill(copy) && covers(copy, duty) ? [{ ...of, copy }] : []))
     .toSorted(
       (a, b) => Number(isBefore(a.copy.position, b.copy.position)) - Number(isBefore(b.copy.position, a.copy.position)),
     )
   const isMoving = held.some(({ copy }) => copy.state === 'leading' || copy.state === 'following')
   const isNewest =
     best?.copy.position.generation === duty.generation - 1 || reachable(facts).length === facts.peers.size
-  if (best !== undefined && isNewest && !isMoving)
+  if (best !== undefined && isNewest && !isMoving && best.schema.freezes === facts.local.schema.freezes)
     return [{ kind: 'fetch', on: duty, duty, peer: best.node, from: best.copy }]
   const what = 'the range stays closed: this database has no complete copy, and waits for one that has'
   return [{ obstacle: what, ...waitForPeers(facts, duty, what) }]
@@ -131,6 +139,7 @@ function planFetching(facts: Facts, copy: StreamCopy): Planned[] {
     subscription === undefined ||
     subscription.missing > 0 ||
     copy.timeline !== facts.local.timeline ||
+    [facts.local, source ?? facts.local].some(({ schema }) => schema.freezes !== (copy.freezes ?? 0)) ||
     (source !== undefined && (usableSlot(source, copy.stream) === undefined || !stillHas(source, copy)))
   if (isUseless) return [{ kind: 'abandon', on: copy, copy, why: 'its source has changed' }]
   if (!subscription.enabled) return [{ kind: 'start', on: copy, copy }]

@@ -72,6 +72,9 @@ const mark = (more: Partial<Mark> = {}): Mark => ({
   columns: 'c',
   synchronous: null,
   timeline: null,
+  level: 0,
+  freezes: 0,
+  frozenAt: null,
   ...more,
 })
 const slot = (name: string, more: Partial<Slot> = {}): Slot => ({
@@ -106,6 +109,7 @@ const database = (more: Partial<DatabaseState> = {}): DatabaseState => ({
   lsn: 1_000,
   tables: 't',
   columns: 'c',
+  schema: { version: 0, digest: '', level: 0, freezes: 0, isPaused: false },
   failoverSlots: false,
   synchronousNames: '',
   maySynchronize: true,
@@ -124,6 +128,7 @@ const database = (more: Partial<DatabaseState> = {}): DatabaseState => ({
   })),
   ...more,
 })
+const schema = (more: Partial<DatabaseState['schema']>) => ({ schema: { ...database().schema, ...more } })
 /** A database that leads the last of these terms. */
 function leading(terms: readonly Term[], more: Partial<DatabaseState> = {}): DatabaseState {
   const { id, node, generation, shard, start, end } = terms.at(-1) ?? term()
@@ -161,6 +166,7 @@ describe('a leader', () => {
   const OPEN = { open: { [SHARD.shard]: 'g1.e1' } }
   const frozen = duty('leader', 1, { epoch: 2, freeze: operationId('move') })
   const left = duty('leader', 2, LEFT)
+  const paused = (epoch: number) => ({ marks: [mark({ barrier: 'pause-x', epoch })] })
   const unsettled = { publications: [{ name: publicationName(LEFT), current: true, settled: false }] }
   it.each<[string, Duty, DatabaseState, Peer, string]>([
     ['begins a range that no database knows', duty('leader', 3), database(), database(), 'begin'],
@@ -206,6 +212,15 @@ describe('a leader', () => {
       'freeze',
     ],
     ['rests at its barrier', frozen, leading([term()], { marks: [mark({ barrier: 'x', epoch: 2 })] }), 'down', ''],
+    [
+      'freezes for its schema',
+      duty('leader', 1),
+      leading([term()], { ...OPEN, ...schema({ isPaused: true }) }),
+      'down',
+      'freeze',
+    ],
+    ['opens when that pause is over', duty('leader', 1), leading([term()], paused(1)), 'down', 'open'],
+    ['takes no barrier of a pause for a transfer', frozen, leading([term()], paused(2)), 'down', 'freeze'],
     ['ends the term at a split', left, leading([term()], OPEN), 'down', 'retire'],
     ['first waits for older transactions', left, leading([term()], unsettled), 'down', 'retire later'],
   ])('%s', (_, wanted, local, peer, expected) => {
@@ -276,6 +291,42 @@ describe('a standby', () => {
     expect(onKeys(planned(EU, [duty('standby', generation)], local, peer))).toBe(expected)
   })
 
+  const changed = schema({ freezes: 1 })
+  const changedAt = (frozenAt: string) => ({ ...owner, ...changed, marks: [mark({ freezes: 1, frozenAt })] })
+  const atPause = following('following', { ...changed, marks: [mark({ barrier: 'pause-x', wallMs: 1e6 })] })
+  const failing = { subscriptions: [subscription({ errors: 3, running: false })], ...schema({ level: 4 }) }
+  it.each<[string, DatabaseState, Peer, string]>([
+    ['goes on if both changed their tables at one barrier', atPause, changedAt('pause-x'), 'wait'],
+    ['copies again if the owner did at another', atPause, changedAt('pause-y'), 'abandon'],
+    ['copies again if it did at none', following('following', changed), changedAt('pause-x'), 'abandon'],
+    ['keeps its rows until the owner has changed', following('following', changed), owner, 'obstacle'],
+    [
+      'gives up a first copy that a change has crossed',
+      following('copying', { ...changed, marks: [] }),
+      changedAt('x'),
+      'abandon',
+    ],
+    ['copies no rows of another form', database({ copies: [VOID] }), changedAt('pause-x'), 'obstacle'],
+    [
+      'copies again if an old row breaks a new constraint',
+      following('following', failing),
+      { ...owner, ...schema({ level: 4 }) },
+      'abandon later, start later',
+    ],
+    ['but not before the owner has that version', following('following', failing), owner, 'start later'],
+  ])('%s', (_, local, peer, expected) => {
+    expect(onKeys(planned(EU, [duty('standby', 1)], local, peer))).toBe(expected)
+  })
+
+  it('continues a term from before a change only with rows from before it', () => {
+    const ahead = { ...next(AT_BARRIER), ...changed }
+    const steps = (local: DatabaseState) => onKeys(planned(EU, [duty('standby', 2)], local, ahead))
+    expect([steps(sealedAt(AT_BARRIER)), steps({ ...sealedAt(AT_BARRIER), ...changed })]).toEqual([
+      'continue',
+      'abandon',
+    ])
+  })
+
   it('goes through the terms of two splits one by one', () => {
     const terms = [after(AT_BARRIER), after({ ...AT_BARRIER, term: NEW }, { ...LEFT, id: NEWER, generation: 3 })]
     const [step] = planned(EU, [duty('standby', 3, LEFT)], sealedAt(AT_BARRIER), leading(terms)).filter(
@@ -308,6 +359,13 @@ describe('a former owner', () => {
       'lists after a barrier that was taken back',
       [term({ openedEpoch: 3 })],
       AT_BARRIER,
+      {},
+      { from: { slot: STREAM } },
+    ],
+    [
+      'lists after the barrier of a pause',
+      [term()],
+      { ...AT_MARK, barrier: 'pause-x' },
       {},
       { from: { slot: STREAM } },
     ],

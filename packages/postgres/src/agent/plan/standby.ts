@@ -3,6 +3,7 @@ import { publicationName } from '../names.ts'
 import {
   chainOf,
   covers,
+  freezesOf,
   hasStream,
   intersection,
   isSamePosition,
@@ -10,12 +11,13 @@ import {
   ledTerms,
   markOf,
   overlapping,
+  positionOf,
   spareReaches,
   subscriptionOf,
   usableSlot,
   without,
 } from '../state.ts'
-import type { Copy, DatabaseState, StillCopy, StreamCopy, Term } from '../state.ts'
+import type { Copy, DatabaseState, Mark, StillCopy, StreamCopy, Subscription, Term } from '../state.ts'
 import { claim } from './owner.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Duty, Facts, Planned } from './step.ts'
@@ -52,6 +54,8 @@ export function planFollow(facts: Facts, duty: Duty): Planned[] {
   if (streamed !== undefined) return planStream(facts, duty, streamed, owner)
   if (copies.some(({ state }) => state === 'leading' || state === 'retired' || state === 'kept')) return []
   if (owner === undefined) return [waitForPeers(facts, duty, 'the owner is not known')]
+  if (owner.state.schema.freezes !== local.schema.freezes && !mayCatchUp(local, copies, owner))
+    return [otherSchema(duty)]
   if (owner.state.tables !== local.tables) return [otherTables(duty)]
   const sealed = copies.find((copy): copy is StillCopy => copy.state === 'sealed')
   if (sealed !== undefined) return planSealed(facts, duty, sealed, owner)
@@ -76,12 +80,43 @@ const otherTables = (on: KeyRange): Planned => ({
   obstacle: 'the owner has other tables. Run `meridian postgres install` with the same file in every region',
 })
 
+const otherSchema = (on: KeyRange): Planned => ({
+  kind: 'wait',
+  on,
+  obstacle: 'the owner has another version of the schema. See `meridian schema status`',
+})
+
+/** Sealed rows may follow an owner that has changed its tables since: their stream stops at that change. */
+const mayCatchUp = (local: DatabaseState, copies: readonly Copy[], { state }: Owner): boolean =>
+  state.schema.freezes > local.schema.freezes && copies.some((copy) => copy.state === 'sealed')
+
+/** Whether this database changed its tables at another place of the stream than the owner did. */
+function hasMissedFreeze(local: DatabaseState, copy: StreamCopy, { state, term }: Owner): boolean {
+  const { freezes } = local.schema
+  if (copy.state === 'copying') return (copy.freezes ?? 0) < freezes
+  if (freezesOf(local, copy) >= freezes || state.schema.freezes < freezes) return false
+  const barrier = markOf(local, term.id)?.barrier
+  if (state.schema.freezes > freezes) return !barrier
+  return freezesOf(local, copy) < freezes - 1 || !barrier || barrier !== markOf(state, term.id)?.frozenAt
+}
+
+/** Whether the stream fails at a row that the owner wrote under an earlier version, and has changed or deleted since. */
+const isOutdated = (local: DatabaseState, mark: Mark, subscription: Subscription, { state }: Owner): boolean =>
+  subscription.errors > 0 &&
+  !subscription.running &&
+  local.schema.level % 2 === 0 &&
+  mark.level < local.schema.level &&
+  state.schema.level >= local.schema.level &&
+  state.schema.freezes === local.schema.freezes &&
+  state.columns === local.columns
+
 function planSealed({ duties, local }: Facts, duty: Duty, copy: StillCopy, { state, term }: Owner): Planned[] {
   // After two quick splits, the next term is not the last one.
   const next = chainOf(state, term.id).findLast(({ base }) => isSamePosition(base, copy.position))
   const continues =
     next !== undefined &&
     next.continuable &&
+    (next.freezes ?? 0) >= local.schema.freezes &&
     spareReaches(state, next.lsn) &&
     covers(copy, next) &&
     [next.tables, state.tables].every((tables) => tables === copy.tables) &&
@@ -117,7 +152,15 @@ function planStream(facts: Facts, duty: Duty, copy: StreamCopy, owner: Owner | u
   if (owner !== undefined) {
     if (usableSlot(owner.state, copy.stream) === undefined) return abandon(copy, 'its slot at the owner is gone')
     if (copy.timeline !== local.timeline) return abandon(copy, 'this database was promoted, and may lack changes')
-    if (owner.state.tables !== local.tables) planned.push(otherTables(copy))
+    if (hasMissedFreeze(local, copy, owner)) return abandon(copy, 'it has missed a change of the schema')
+    if (mark !== undefined && isOutdated(local, mark, subscription, owner)) {
+      const why = 'it has a row that the present schema refuses'
+      planned.push({ kind: 'abandon', on: copy, copy, why, afterMs: limits.idleMs, progress: mark.n })
+    }
+    const isSameForm = [owner.state.schema.freezes, freezesOf(local, copy)].every((n) => n === local.schema.freezes)
+    const isStalled = local.nowMs - positionOf(local, copy).wallMs > limits.idleMs
+    if (!isSameForm) planned.push(isStalled ? otherSchema(copy) : { kind: 'wait', on: copy })
+    else if (owner.state.tables !== local.tables) planned.push(otherTables(copy))
     else if ((copy.tables !== local.tables || subscription.missing > 0) && isPublished(owner.state, owner.term))
       return [{ kind: 'refresh', on: copy, copy }]
   }

@@ -27,6 +27,10 @@ export interface AgentLimits {
   readonly idleMs: number
   /** How long a split waits for transactions that are older than its publications, ms. */
   readonly settleMs: number
+  /** How long a step of a schema tries to get its locks, ms. */
+  readonly lockWaitMs: number
+  /** How long a change of the schema may pause writes, ms. */
+  readonly pauseMs: number
 }
 
 export const AGENT_LIMITS: AgentLimits = {
@@ -35,6 +39,8 @@ export const AGENT_LIMITS: AgentLimits = {
   synchronousWaitMs: 15_000,
   idleMs: 10_000,
   settleMs: 1_000,
+  lockWaitMs: 30_000,
+  pauseMs: 10_000,
 }
 
 /** All that the plan depends on. */

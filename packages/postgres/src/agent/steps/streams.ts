@@ -61,6 +61,7 @@ export async function follow(
     stream,
     source: node,
     failover,
+    freezes: copies ? local.schema.freezes : (term.freezes ?? 0),
   })
 }
 
@@ -87,6 +88,7 @@ export async function fetchRows(context: StepContext, action: Extract<Action, { 
     stream,
     source: peer,
     failover: false,
+    freezes: local.schema.freezes,
   })
 }
 
@@ -116,9 +118,10 @@ export async function start(context: StepContext, copy: StreamCopy): Promise<voi
 
 /** Copies the tables that were added. Until they are there, the copy is not complete. */
 export async function refresh({ db, local }: StepContext, copy: StreamCopy): Promise<void> {
-  await durably(db, () => storeCopy(db, copy, { ...copy, state: 'copying' }))
+  const copying = { ...copy, state: 'copying', freezes: local.schema.freezes } as const
+  await durably(db, () => storeCopy(db, copy, copying))
   await db.query(`alter subscription ${quoteName(copy.stream)} refresh publication`)
-  await durably(db, () => storeCopy(db, copy, { ...copy, state: 'copying', tables: local.tables }))
+  await durably(db, () => storeCopy(db, copy, { ...copying, tables: local.tables }))
 }
 
 /** Stops the stream of a complete copy, and commits how far it came. That also flushes what was applied. */
@@ -147,7 +150,7 @@ export async function seal({ db }: StepContext, copy: StreamCopy): Promise<void>
 }
 
 function sealed(
-  { stream: _stream, source: _source, failover: _failover, ...copy }: StreamCopy,
+  { stream: _stream, source: _source, failover: _failover, freezes: _freezes, ...copy }: StreamCopy,
   position: Position,
 ): Copy {
   return { ...copy, state: 'sealed', position }

@@ -3,6 +3,7 @@ import { rows, value } from '../../connection.ts'
 import { freezeShard, openShard, removeShard } from '../../fence/fence.ts'
 import { newId } from '../names.ts'
 import type { Action, Duty } from '../plan/step.ts'
+import { isPauseBarrier, newPauseBarrier } from '../schema/pause.ts'
 import { keysOf } from '../state.ts'
 import type { Position, StillCopy, Term } from '../state.ts'
 import { changeTerm, durably, storeCopy } from './context.ts'
@@ -22,6 +23,7 @@ export async function begin(
   const history = { ...from?.history, ...(base && { [base.node]: base }) }
   const position = { node: self, term: newId(), generation, epoch: 0, n: (base?.n ?? 0) + 1, wallMs: nowMs }
   await durably(db, async () => {
+    const freezes = (await value<number>(db, 'select freezes from meridian.schema for share')) ?? 0
     const lsn = Number(await value(db, `select pg_current_wal_insert_lsn() - '0/0'`))
     const term: Term = {
       ...keysOf(duty),
@@ -36,14 +38,15 @@ export async function begin(
       beganMs: nowMs,
       continuable,
       tables,
+      freezes,
       openedEpoch: 0,
       synchronous,
     }
     await db.query('insert into meridian.term values ($1, $2)', [term.id, JSON.stringify(term)])
     await db.query(
-      `insert into meridian.mark (shard, term, generation, epoch, n, wall_ms, tables, columns)
-       values ($1, $2, $3, 0, $4, meridian.now_ms(), $5, $6)`,
-      [shard, term.id, generation, position.n, tables, columns],
+      `insert into meridian.mark (shard, term, generation, epoch, n, wall_ms, tables, columns, freezes)
+       values ($1, $2, $3, 0, $4, meridian.now_ms(), $5, $6, $7)`,
+      [shard, term.id, generation, position.n, tables, columns, freezes],
     )
     await storeCopy(db, duty, { ...keysOf(duty), state: 'leading', shard, position, history, tables, timeline })
   })
@@ -65,11 +68,15 @@ export async function open({ db, leaseLeft }: StepContext, duty: Duty, term: Ter
 export async function freeze(context: StepContext, duty: Duty, term: Term): Promise<void> {
   const { db, local } = context
   await drain(context, duty)
+  // A transfer takes no barrier of a pause for its own.
+  const stored = await value<string>(db, 'select barrier from meridian.mark where term = $1', [term.id])
+  const isPause = duty.freeze === undefined
+  const kept = isPause || !isPauseBarrier(stored) ? stored : undefined
   await durably(db, () =>
     db.query(
-      `update meridian.mark set epoch = $2, n = n + 1, wall_ms = meridian.now_ms(), barrier = coalesce(barrier, $3),
+      `update meridian.mark set epoch = $2, n = n + 1, wall_ms = meridian.now_ms(), barrier = $3,
          tables = $4, columns = $5 where term = $1`,
-      [term.id, duty.epoch, newId(), local.tables, local.columns],
+      [term.id, duty.epoch, kept ?? (isPause ? newPauseBarrier() : newId()), local.tables, local.columns],
     ),
   )
 }

@@ -1,0 +1,25 @@
+import { hasStream, positionOf, subscriptionOf } from '../state.ts'
+import type { DatabaseState } from '../state.ts'
+
+/** A lost connection counts as one error. A row that is refused fails again after each restart of the worker. */
+const ERRORS = 2
+
+/** Finds a stream that fails again and again at the same place. */
+export class BrokenStreams {
+  #seen = new Map<string, { readonly n: number; readonly errors: number }>()
+
+  /** @returns which one, for people */
+  look(local: DatabaseState): string | undefined {
+    const before = this.#seen
+    this.#seen = new Map()
+    for (const copy of local.copies.filter(hasStream)) {
+      const now = { n: positionOf(local, copy).n, errors: subscriptionOf(local, copy)?.errors ?? 0 }
+      const known = before.get(copy.stream)
+      const since = known?.n === now.n ? known : now
+      if (now.errors - since.errors >= ERRORS)
+        return `this database refuses a row of shard ${copy.shard} from ${copy.source} (its log says why)`
+      this.#seen.set(copy.stream, since)
+    }
+    return undefined
+  }
+}

@@ -1,0 +1,89 @@
+import { MeridianError } from '@meridian/topology'
+import { readRelations } from '../../check/catalog.ts'
+import { refused } from '../../check/finding.ts'
+import type { Finding } from '../../check/finding.ts'
+import { foreignKeyFindings } from '../../check/foreign-key-findings.ts'
+import { SEQUENCE_STEP } from '../../check/sequence-findings.ts'
+import { findSharded, tableFindings } from '../../check/table-findings.ts'
+import { value } from '../../connection.ts'
+import type { Database } from '../../connection.ts'
+import { fenceSteps } from '../../install/install.ts'
+import { readInstallation } from '../../install/installation.ts'
+import { formatTable, quoteTable, quoteText } from '../../quoting.ts'
+import type { QualifiedName } from '../../quoting.ts'
+import type { SchemaContext } from './context.ts'
+import { dropGuardsSql, readHidden, republishSql } from './hidden.ts'
+import type { Hidden } from './hidden.ts'
+import { briefly, patiently } from './locks.ts'
+
+/** @throws MeridianError INVALID_ARGUMENT if `postgres check` would refuse one of the new tables */
+export async function assertJoinable(db: Database): Promise<void> {
+  const added = (await readHidden(db)).filter(({ isNew }) => isNew)
+  if (added.length === 0) return
+  const [installation, relations] = [await readInstallation(db), await readRelations(db, added)]
+  const role = (await value<string>(db, 'select current_user')) ?? ''
+  const tables = added.flatMap(({ column, ...table }) => (column === null ? [] : [{ ...table, column }]))
+  const file = {
+    ...installation,
+    tables: [...installation.tables, ...tables],
+    shared: [...installation.shared, ...added.filter(({ column }) => column === null)],
+  }
+  const findings: Finding[] = await foreignKeyFindings(db, relations, file, [])
+  for (const table of tables.map((each) => findSharded(relations, each))) {
+    if ('severity' in table) findings.push(table)
+    else if (table.keyType === installation.keyType) findings.push(...(await tableFindings(db, table, role)))
+    else {
+      const message = `has a tenant of ${table.tenant.type}, and the keyspace has ${installation.keyType} keys.`
+      findings.push(refused('tenant-column', formatTable(table), message))
+    }
+  }
+  const first = findings.find(({ severity }) => severity === 'refused')
+  if (first === undefined) return
+  const fix = first.fix.length === 0 ? '' : ` Add to the migration: ${first.fix.join('; ')}`
+  throw new MeridianError('INVALID_ARGUMENT', `the new table ${first.subject}: ${first.message}${fix}`)
+}
+
+/** Opens what is hidden. A new table gets the fence here; the reconciler then adds it to the streams. */
+export async function reveal(context: SchemaContext): Promise<void> {
+  const { db } = context
+  const hidden = await readHidden(db)
+  if (hidden.length === 0) return
+  // Tables that refer to each other must join the streams together.
+  const added = hidden.filter(({ isNew }) => isNew)
+  for (const tables of [added, ...hidden.filter(({ isNew }) => !isNew).map((table) => [table])]) {
+    await patiently(context, tables, () =>
+      briefly(db, tables, async () => {
+        for (const table of tables) await db.query((await revealSql(context, table)).join(';\n'))
+      }),
+    )
+  }
+  await context.changed()
+}
+
+async function revealSql(context: SchemaContext, table: Hidden): Promise<string[]> {
+  const { db } = context
+  const { oid, isNew, column } = table
+  const opened = [...dropGuardsSql(table), `delete from meridian.hidden where relation = ${oid}::oid`]
+  if (!isNew) return [...opened, republishSql(oid)]
+  if (column === null) return [...opened, `insert into meridian.listed_table values (${oid}, null)`]
+  await interleave(context, [table])
+  const fence = await fenceSteps(db, (await readInstallation(db)).keyType, { ...table, column })
+  return [
+    ...opened,
+    ...fence.map(({ sql }) => sql),
+    `insert into meridian.listed_table values (${oid}, ${quoteText(column)})`,
+  ]
+}
+
+/** Lets each sequence of these sharded tables that is new draw every 16th value, from this database's own offset. */
+export async function interleave({ db, self, peers }: SchemaContext, tables: readonly QualifiedName[]): Promise<void> {
+  if (tables.length === 0) return
+  const offset = [self, ...peers].toSorted().indexOf(self)
+  const sequences = (await readRelations(db, tables)).flatMap(({ columns }) => columns.flatMap((c) => c.sequence ?? []))
+  for (const name of new Set(sequences.map(quoteTable))) {
+    const isDone = `select seqincrement % ${SEQUENCE_STEP} = 0 and is_called from ${name}, pg_sequence where seqrelid = $1::regclass`
+    if ((await value(db, isDone, [name])) === true) continue
+    await db.query(`alter sequence ${name} increment by ${SEQUENCE_STEP};
+      select setval(${quoteText(name)}, (last_value / ${SEQUENCE_STEP} + 1) * ${SEQUENCE_STEP} + ${offset}) from ${name}`)
+  }
+}
