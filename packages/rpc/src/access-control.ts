@@ -11,7 +11,7 @@ import { callRefusal, regionRefusal, senderRefusal } from './refusal.ts'
 import type { Caller } from './service.ts'
 
 /**
- * Decides whether a person or application has a permission. The answer is who it is, because a token in the metadata may
+ * Decides whether a person or application has a permission, or a server of another region `backup:create`. The answer is who it is, because a token in the metadata may
  * tell more than the certificate. If it has none, the answer is a sentence that says why, and what to do.
  */
 export type Authorize = (
@@ -55,7 +55,10 @@ export class AccessControl {
     const caller = certificate === undefined ? this.#nobody(headers) : this.#speaker(path, certificate, headers)
     const refusal = callRefusal(path.slice(path.lastIndexOf('.') + 1), rule, caller, this.#own)
     if (refusal !== undefined) throw forbidden(refusal)
-    if (caller.role !== 'client' || rule?.permission === undefined) {
+    // A server reads for a backup job what else only people may read. Not every region runs jobs.
+    const isForJob =
+      caller.role === 'server' && caller.region !== this.#own.region && rule?.permission === 'backup:create'
+    if (rule?.permission === undefined || (caller.role !== 'client' && !isForJob)) {
       this.#limitProcess(caller, path)
       return caller
     }

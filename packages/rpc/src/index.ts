@@ -1,4 +1,4 @@
-export { unknownCaller } from './access-control.ts'
+export { AccessControl, unknownCaller } from './access-control.ts'
 export type { Authorize } from './access-control.ts'
 export type { Admitted, CallGate, Visit } from './call-gate.ts'
 export { withLimits } from './caller-limits.ts'

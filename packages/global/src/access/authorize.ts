@@ -20,11 +20,12 @@ export const authorizeBy =
   (access: () => AccessRecord | 'unreadable'): Authorize =>
   async (client, permission, metadata) => {
     const known = access()
-    const { forwardedFrom } = client
-    if (
-      forwardedFrom !== undefined &&
-      (known === 'unreadable' || known.confined?.some((each) => each === forwardedFrom))
-    )
+    const isConfined = (region: string): boolean =>
+      known === 'unreadable' || (known.confined ?? []).some((each) => each === region)
+    const { role, region, forwardedFrom } = client
+    if (role === 'server')
+      return isConfined(region) ? `${region} is confined, so its servers read no backup of other regions` : client
+    if (forwardedFrom !== undefined && isConfined(forwardedFrom))
       return `${forwardedFrom} is confined, so its servers speak for nobody in other regions: ask a server of this region`
     const issuer = known === 'unreadable' ? undefined : known.issuer
     const [header = ''] = metadata.get('authorization')
