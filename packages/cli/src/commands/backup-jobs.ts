@@ -88,16 +88,16 @@ function addStart(backup: Command): void {
         const answer = dryRun
           ? await jobs.startBackup({ ...request, operation: '' })
           : (await mutate(context, options, begin)).result
-        const { url, confinedKeyspaces } = answer
+        const { url, restrictedKeyspaces } = answer
         let job = answer.operation
         if (job !== undefined && options.wait) job = await untilDone(context, operations, operationId(job.operation))
         const { places = [] } = job?.ended === true ? await persistently(context, () => jobs.listBackupPlaces({})) : {}
         const good = places.find(({ lastGood }) => lastGood?.operation === job?.operation)?.lastGood
-        const leftOut = confinedKeyspaces.map(
+        const leftOut = restrictedKeyspaces.map(
           (keyspace) => `left out because of their residency: ranges of ${keyspace}`,
         )
         context.terminal.show(
-          () => ({ place, url, dryRun, confinedKeyspaces, job: job ? operationJson(job) : null, made: good ?? null }),
+          () => ({ place, url, dryRun, restrictedKeyspaces, job: job ? operationJson(job) : null, made: good ?? null }),
           () => {
             if (job === undefined) return [`a server can list ${url}`, ...leftOut].map(printable)
             return (job.ended ? [job.note] : [`begun: meridian ops wait ${job.operation}`, ...leftOut]).map(printable)
@@ -130,7 +130,7 @@ function showRemoval({ terminal }: CommandContext, what: string, removed: boolea
 interface PlaceOptions extends DryRun {
   readonly in: string
   readonly encrypted?: boolean
-  readonly leaveOutConfined?: boolean
+  readonly leaveOutRestricted?: boolean
 }
 
 function addPlaceSet(group: Command): void {
@@ -144,12 +144,12 @@ function addPlaceSet(group: Command): void {
     .argument('<url>', 's3://BUCKET/PREFIX')
     .requiredOption('--in <region>', 'the region whose servers make the backups; the data counts as stored there')
     .option('--encrypted', 'encrypt with the key file of the place on the servers')
-    .option('--leave-out-confined', 'leave out ranges whose residency does not allow the region, instead of failing')
+    .option('--leave-out-restricted', 'leave out ranges whose residency does not allow the region, instead of failing')
     .option('--dry-run', DRY_RUN)
     .action(async (place: string, url: string, options: PlaceOptions, self: Command) => {
       const context = contextOf(self)
-      const { in: region, encrypted = false, leaveOutConfined = false, dryRun = false } = options
-      const request = { place, url, region, encrypted, leaveOutConfined, validateOnly: dryRun }
+      const { in: region, encrypted = false, leaveOutRestricted = false, dryRun = false } = options
+      const request = { place, url, region, encrypted, leaveOutRestricted, validateOnly: dryRun }
       showPlace(context, (await ask(context, (jobs) => jobs.setBackupPlace(request))).place, dryRun)
     })
   withExamples(command, 'meridian backup place set main s3://my-bucket/meridian --in eu-west')

@@ -363,7 +363,7 @@ function backupJson(id: string, manifest: Manifest | undefined) {
     bytes: sizeOf(manifest),
     lostRanges: lost,
     ...(manifest.leftOut && { leftOut: manifest.leftOut }),
-    ...(manifest.confined && { confined: manifest.confined }),
+    ...(manifest.restricted && { restricted: manifest.restricted }),
   }
 }
 
@@ -380,7 +380,7 @@ const sizeOf = ({ global, regions, data }: Manifest): number =>
     .reduce((sum, { bytes }) => sum + bytes, 0)
 
 function leftOutLines(manifest: Manifest | undefined): string[] {
-  const confined = [...Map.groupBy(manifest?.confined ?? [], ({ keyspace }) => keyspace)].map(
+  const restricted = [...Map.groupBy(manifest?.restricted ?? [], ({ keyspace }) => keyspace)].map(
     ([keyspace, ranges]) =>
       `left out: the data of keyspace ${printable(keyspace)} (${counted(ranges.length, 'range')}). Its residency does not allow this place`,
   )
@@ -390,7 +390,7 @@ function leftOutLines(manifest: Manifest | undefined): string[] {
     ([what, ranges]) =>
       `left out: the data of ${printable(what)} (${counted(ranges.length, 'range')}). Back it up with the tools of its database`,
   )
-  return [...confined, ...ofPools]
+  return [...restricted, ...ofPools]
 }
 
 export function lostLines(manifest: Manifest | undefined): string[] {

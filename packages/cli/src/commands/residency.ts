@@ -91,12 +91,12 @@ export function addResidency(program: Command): void {
           `Exits with ${EXIT_CODES.findings} if a forbidden region has data, or could not be asked.`,
       )
       .argument('[keyspace]', 'only this keyspace', keyspaceName)
-      .option('--confined', 'only ranges that have a rule')
-      .action((keyspace: KeyspaceName | undefined, options: { confined?: boolean }, self: Command) =>
-        report(contextOf(self), keyspace ?? '', options.confined ?? false),
+      .option('--restricted', 'only ranges that have a rule')
+      .action((keyspace: KeyspaceName | undefined, options: { restricted?: boolean }, self: Command) =>
+        report(contextOf(self), keyspace ?? '', options.restricted ?? false),
       ),
     'meridian residency report',
-    'meridian residency report cities --confined --json',
+    'meridian residency report cities --restricted --json',
   )
 }
 
@@ -152,14 +152,14 @@ async function show(context: CommandContext, scope: Scope | undefined): Promise<
   )
 }
 
-async function report(context: CommandContext, keyspace: string, confinedOnly: boolean): Promise<void> {
+async function report(context: CommandContext, keyspace: string, restrictedOnly: boolean): Promise<void> {
   const { terminal } = context
   await using connection = await connect(context, { need: 'nothing' })
   const ranges: RangeResidency[] = []
   const unasked = new Map<string, UnaskedPlace>()
   for (let pageToken = ''; ;) {
     const calls = connection.client.calls.of(ResidencyServiceDefinition, callOptions(context))
-    const page = await calls.reportResidency({ keyspace, confinedOnly, pageSize: 0, pageToken })
+    const page = await calls.reportResidency({ keyspace, restrictedOnly, pageSize: 0, pageToken })
     ranges.push(...page.ranges)
     for (const place of page.unasked) unasked.set(`${place.region} ${place.name}`, place)
     pageToken = page.nextPageToken
@@ -167,7 +167,7 @@ async function report(context: CommandContext, keyspace: string, confinedOnly: b
       terminal.progress(`${counted(ranges.length, 'range')} checked`)
       continue
     }
-    const whole = { ranges, unasked: [...unasked.values()], notConfined: page.notConfined }
+    const whole = { ranges, unasked: [...unasked.values()], notRestricted: page.notRestricted }
     terminal.show(
       () => reportJson(whole),
       () => reportLines(whole, terminal.layout),

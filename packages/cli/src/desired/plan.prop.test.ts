@@ -31,7 +31,7 @@ const file = fc
     fc.array(entry, { minLength: 5, maxLength: 5 }),
     fc.boolean(),
   )
-  .map(([starts, entries, confined]) => {
+  .map(([starts, entries, restricted]) => {
     const used = entries.slice(0, starts.length + 1)
     const ranges = used.map(({ copies, alsoAllowed, rest }, at) => ({
       start: starts[at - 1] ?? '',
@@ -40,7 +40,7 @@ const file = fc
       residency: alsoAllowed ? [...copies, ...alsoAllowed] : 'none',
       ...rest,
     }))
-    const residency = confined ? [...new Set(used.flatMap(({ copies }) => copies))] : 'none'
+    const residency = restricted ? [...new Set(used.flatMap(({ copies }) => copies))] : 'none'
     return read({ keyspaces: [{ name: 'towns', residency, ranges }] })
   })
 
@@ -59,14 +59,14 @@ test('from any state, a plan converges wherever it is interrupted, and lifts no 
         expect([range.owner, range.standbys]).toEqual([wanted?.owner, wanted?.standbys])
         expect(new Set(range.residency)).toEqual(new Set(wanted?.residency === 'none' ? [] : wanted?.residency))
       }
-      const isConfined = (ranges: typeof end, key: string) =>
+      const isRestricted = (ranges: typeof end, key: string) =>
         allowedRegions(ranges.findLast(({ start }) => start <= key) ?? {}) !== undefined
-      const kept = end.filter(({ start }) => isConfined(from.list(), start) && isConfined(end, start))
+      const kept = end.filter(({ start }) => isRestricted(from.list(), start) && isRestricted(end, start))
       let map = from
       for (const [at, { change }] of steps.entries()) {
         map = changed(map, change)
         const ranges = map.list()
-        expect(kept.filter(({ start }) => !isConfined(ranges, start))).toEqual([])
+        expect(kept.filter(({ start }) => !isRestricted(ranges, start))).toEqual([])
         if (at === stop % steps.length)
           expect(exported(after(map, planOf(second, ranges, REGIONS).steps).list())).toEqual(exported(end))
       }

@@ -50,13 +50,13 @@ test('an error names file and line', () => {
 
 const tenant = (range: string, keyspace = '') =>
   parseDesired(`keyspaces: [{name: t, ${keyspace} ranges: [{start: '', open: true, ${range}}]}]`, 'f.yaml', () => [])
-const confined = planOf(tenant('owner: us-east, residency: [us-east]'), [], REGIONS).steps.reduce(
+const restricted = planOf(tenant('owner: us-east, residency: [us-east]'), [], REGIONS).steps.reduce(
   (next, { change }) => changed(next, change),
   RangeMap.empty,
 )
 
-test('a confined range moves under a rule that allows both regions', () => {
-  const { steps } = planOf(tenant('owner: eu-west, standbys: [], residency: [eu-west]'), confined.list(), REGIONS)
+test('a restricted range moves under a rule that allows both regions', () => {
+  const { steps } = planOf(tenant('owner: eu-west, standbys: [], residency: [eu-west]'), restricted.list(), REGIONS)
   expect(steps.map(({ text }) => text)).toEqual([
     expect.stringContaining('residency eu-west,us-east, until'),
     expect.stringContaining('transfer from us-east to eu-west'),
@@ -71,12 +71,12 @@ test.each([
   ['owner: us-east', 'residency: [eu-west],', 'us-east is outside the residency'],
   ['owner: us-east, residency: [us-east, mars]', '', 'no region mars'],
 ])('a file against a rule is refused: %s %s', (range, keyspace, says) => {
-  const { problems } = planOf(tenant(range, keyspace), confined.list(), REGIONS)
+  const { problems } = planOf(tenant(range, keyspace), restricted.list(), REGIONS)
   expect(problems.map(({ message }) => message)).toEqual([expect.stringContaining(says)])
 })
 
 test('a rule waits for a range that a takeover moved', () => {
-  const taken = confined.list().map((range) => ({ ...range, returnTo: regionId('eu-west') }))
+  const taken = restricted.list().map((range) => ({ ...range, returnTo: regionId('eu-west') }))
   const { held, problems } = planOf(tenant('owner: eu-west, standbys: [], residency: [eu-west]'), taken, REGIONS)
   expect(problems).toEqual([])
   expect(held).toEqual([expect.stringContaining('takeover'), expect.stringContaining('waits')])

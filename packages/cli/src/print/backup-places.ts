@@ -26,18 +26,18 @@ function ageText(time: string, wallMs: number): string {
 }
 
 export function backupPlaceLines(record: BackupPlace, wallMs: number, { width, paint }: Layout): string[] {
-  const { place, url, region, encrypted, leaveOutConfined, schedule, lastGood: good, lastJob: job, overdue } = record
+  const { place, url, region, encrypted, leaveOutRestricted, schedule, lastGood: good, lastJob: job, overdue } = record
   const fact = (label: string, text: string): string[] =>
     wrapText(printable(text), width - LABEL_WIDTH - 3).map(
       (line, at) => `  ${(at === 0 ? label : '').padEnd(LABEL_WIDTH)} ${line}`,
     )
-  const options = [encrypted && 'encrypted', leaveOutConfined && 'leaves out confined ranges'].filter(Boolean)
-  const confined = good?.confinedRanges ? `, without ${counted(good.confinedRanges, 'confined range')}` : ''
+  const options = [encrypted && 'encrypted', leaveOutRestricted && 'leaves out restricted ranges'].filter(Boolean)
+  const restricted = good?.restrictedRanges ? `, without ${counted(good.restrictedRanges, 'restricted range')}` : ''
   return [
     paint('title', printable(place)) + (overdue ? `  ${paint('bad', 'overdue')}` : ''),
     ...fact('stored in', [url, region, ...options].join(', ')),
     ...fact('schedule', schedule === undefined ? 'none' : scheduleText(schedule)),
-    ...fact('last good', good === undefined ? 'none' : `${ageText(good.time, wallMs)} old${confined}`),
+    ...fact('last good', good === undefined ? 'none' : `${ageText(good.time, wallMs)} old${restricted}`),
     // Never wrapped: people copy it.
     ...(good === undefined ? [] : [`  ${''.padEnd(LABEL_WIDTH)} ${printable(good.backup)}`]),
     ...(job === undefined ? [] : fact('last job', `${job.operation} ${job.phase}${job.note && `: ${job.note}`}`)),

@@ -42,7 +42,7 @@ export function ruleLines(ranges: readonly RangeDescriptor[], layout: Layout): s
 export interface ResidencyReport {
   readonly ranges: readonly RangeResidency[]
   readonly unasked: readonly UnaskedPlace[]
-  readonly notConfined: readonly string[]
+  readonly notRestricted: readonly string[]
 }
 
 const described = ({ ranges }: ResidencyReport) =>
@@ -57,7 +57,7 @@ export const reportJson = (report: ResidencyReport) => ({
   met: countIn(report, 'met'),
   ranges: described(report).map(({ range, ...found }) => ({ ...ruleJson(range), ...found })),
   unasked: report.unasked,
-  notConfined: report.notConfined,
+  notRestricted: report.notRestricted,
 })
 
 const TONES: Readonly<Record<string, Tone>> = { met: 'good', violated: 'bad', unknown: 'bad' }
@@ -101,16 +101,16 @@ export function reportLines(report: ResidencyReport, layout: Layout): string[] {
     ...remedies.map(([kind, remedy]) => `${kind}: ${remedy}`),
     conclusion(report),
     '',
-    'Not confined:',
-    ...report.notConfined.map((line) => `  ${printable(line)}`),
+    'Not restricted:',
+    ...report.notRestricted.map((line) => `  ${printable(line)}`),
   ]
 }
 
 const minuteOf = (wallMs: number): string => `${new Date(wallMs).toISOString().slice(0, 16)}Z`
 
 function conclusion(report: ResidencyReport): string {
-  const confined = report.ranges.length - countIn(report, 'unconfined')
-  if (confined === 0) return 'no range has a rule'
+  const restricted = report.ranges.length - countIn(report, 'unrestricted')
+  if (restricted === 0) return 'no range has a rule'
   const counts = ['met', 'violated', 'unknown'].map((state) => `${countIn(report, state)} ${state}`)
-  return `${counted(confined, 'range')} with a rule: ${counts.join(', ')}`
+  return `${counted(restricted, 'range')} with a rule: ${counts.join(', ')}`
 }

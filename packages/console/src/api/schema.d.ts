@@ -2498,7 +2498,7 @@ export interface components {
             /** @description Its servers make the backups, and the data counts as stored there. */
             region: string;
             encrypted: boolean;
-            leaveOutConfined: boolean;
+            leaveOutRestricted: boolean;
             schedule?: components["schemas"]["BackupSchedule"];
             /** @description The newest backup that a job has made and verified. */
             lastGood?: components["schemas"]["GoodBackup"];
@@ -3261,7 +3261,7 @@ export interface components {
              * Format: int64
              * @description Ranges that it leaves out because of their residency.
              */
-            confinedRanges: number;
+            restrictedRanges: number;
             operation: string;
         };
         Grant: {
@@ -4068,7 +4068,7 @@ export interface components {
         };
         RangeResidency: {
             range?: components["schemas"]["Range"];
-            /** @description "unconfined": it has no rule. "violated": a forbidden region has data of it. "unknown": none was found, but a place in a forbidden region could not be asked. "met": all such places were asked. */
+            /** @description "unrestricted": it has no rule. "violated": a forbidden region has data of it. "unknown": none was found, but a place in a forbidden region could not be asked. "met": all such places were asked. */
             state: string;
             copies: components["schemas"]["DataCopy"][];
             /** @description Regions that were its owner or standby, and are neither now. */
@@ -4366,8 +4366,8 @@ export interface components {
             ranges: components["schemas"]["RangeResidency"][];
             /** @description What could not be asked. Copies there are missing in `ranges`. */
             unasked: components["schemas"]["UnaskedPlace"][];
-            /** @description What no rule confines, and what the report cannot see. */
-            notConfined: string[];
+            /** @description What no rule restricts, and what the report cannot see. */
+            notRestricted: string[];
             /** @description Empty: this is the last page. */
             nextPageToken: string;
         };
@@ -4531,7 +4531,7 @@ export interface components {
             /** @description Encrypt with the key file of the place on the servers. */
             encrypted?: boolean;
             /** @description Leave out ranges whose residency does not allow `region`. Otherwise such a range makes each backup fail. */
-            leaveOutConfined?: boolean;
+            leaveOutRestricted?: boolean;
             validateOnly?: boolean;
         };
         SetBackupPlaceResponse: {
@@ -4814,7 +4814,7 @@ export interface components {
             operation?: components["schemas"]["Operation"];
             url: string;
             /** @description Keyspaces with ranges that are left out because of their residency. */
-            confinedKeyspaces: string[];
+            restrictedKeyspaces: string[];
         };
         StartFaultRequest: {
             /** @description Chosen by the caller, and never used again: 1 to 63 lower-case letters, digits and hyphens. */
@@ -8157,7 +8157,7 @@ export interface operations {
                 /** @description Empty: all keyspaces. */
                 keyspace?: string;
                 /** @description Only ranges that have a rule. */
-                confinedOnly?: boolean;
+                restrictedOnly?: boolean;
                 /** @description Ranges in the answer. 0 or more than 1,000: 1,000. */
                 pageSize?: number;
                 /** @description `next_page_token` of the page before. Empty: the first page. */

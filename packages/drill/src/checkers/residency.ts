@@ -47,12 +47,12 @@ export function checkResidency(history: readonly HistoryEvent[]): Verdict {
 
   const writes = eventsOf(history, 'req.inv').filter(({ tier, f }) => tier === 'data' && f === 'write')
   const writtenAt = new Map(writes.map(({ value, t }) => [value, t]))
-  let confined = 0
+  let restricted = 0
   for (const { replica, region, keyspace, key, value, t } of eventsOf(history, 'disk.value')) {
     const known = commitsOf(keyspace, key).filter((commit) => commit.t <= t)
     const now = known.at(-1)
     if (now?.rules === undefined) continue
-    confined += 1
+    restricted += 1
     if (allows(now, region)) continue
     const held = known.findLastIndex((commit) => commit.status !== 'vacant' && regionsOf(commit).includes(region))
     const leftAt = held < 0 ? -Infinity : (known[held + 1]?.t ?? t)
@@ -61,7 +61,7 @@ export function checkResidency(history: readonly HistoryEvent[]): Verdict {
         `${replica} stored a value of ${keyspace}/${key}, although revision ${now.rev} forbids ${region}`,
       )
   }
-  if (confined === 0) findings.gap('no disk got a value of a range with a rule')
+  if (restricted === 0) findings.gap('no disk got a value of a range with a rule')
   const ruled = commits.filter(({ rules }) => rules !== undefined).length
-  return findings.verdict(`${ruled} commits and ${confined} stored values kept their rules`, { ruled, confined })
+  return findings.verdict(`${ruled} commits and ${restricted} stored values kept their rules`, { ruled, restricted })
 }

@@ -22,7 +22,7 @@ export interface GoodBackupRecord {
   readonly checksum: string
   readonly bytes: number
   /** Ranges that it leaves out because of their residency. */
-  readonly confined: number
+  readonly restricted: number
   readonly operation: OperationId
 }
 
@@ -34,7 +34,7 @@ export interface BackupPlaceRecord {
   /** Only its servers make the backups, so the data passes no third region. */
   readonly region: RegionId
   readonly encrypted: boolean
-  readonly leaveOutConfined: boolean
+  readonly leaveOutRestricted: boolean
   /**
    * Scheduled backups have it in their manifest, and retention deletes no others. So a cluster that was rebuilt after a
    * disaster does not replace the backups of the lost one by its own, empty ones.
@@ -53,7 +53,7 @@ export const backupPlaceCodec = new RecordCodec<BackupPlaceRecord>('backup place
   url: text(),
   region: text(regionId),
   encrypted: flag,
-  leaveOutConfined: flag,
+  leaveOutRestricted: flag,
   mark: text(),
   schedule: optional(
     object<BackupScheduleRecord>({
@@ -72,7 +72,7 @@ export const backupPlaceCodec = new RecordCodec<BackupPlaceRecord>('backup place
       wallMs: integer(),
       checksum: text(),
       bytes: integer(),
-      confined: integer(),
+      restricted: integer(),
       operation: text(operationId),
     }),
   ),

@@ -48,6 +48,6 @@ test('one step changes one batch of one keyspace', () => {
 })
 
 test('a spare outside the residency of the range is passed over', () => {
-  const confined = range('us: eu / sa af', { residency: regions('af eu us') })
-  expect(replaced([confined], 'eu')?.assignments[0]?.standbys).toEqual(['af'])
+  const restricted = range('us: eu / sa af', { residency: regions('af eu us') })
+  expect(replaced([restricted], 'eu')?.assignments[0]?.standbys).toEqual(['af'])
 })

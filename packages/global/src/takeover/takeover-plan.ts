@@ -114,8 +114,8 @@ function judge(range: RangeDescriptor, right: TakeRight, world: TakeWorld): Take
   if (waits !== undefined) return { kind: 'leave', why: waits, person: range.failover === 'manual' && !right.forced }
   // Every standby is within the residency of its range (T13), so only the reason needs the rules.
   const allowed = allowedRegions(range)
-  const confined = allowed === undefined ? '' : `; its residency allows only ${allowed.join(', ')}`
-  if (range.standbys.length === 0) return { kind: 'leave', why: `it has no standby${confined}`, person: true }
+  const restricted = allowed === undefined ? '' : `; its residency allows only ${allowed.join(', ')}`
+  if (range.standbys.length === 0) return { kind: 'leave', why: `it has no standby${restricted}`, person: true }
   const objections: string[] = []
   let isBeyondLimit = false
   const fit: { region: RegionId; doubt: string | undefined }[] = []
@@ -137,7 +137,12 @@ function judge(range: RangeDescriptor, right: TakeRight, world: TakeWorld): Take
     .map(({ region, doubt }) => `${region} ${doubt}`)
   const against = [...objections, ...passedOver]
   if (best === undefined)
-    return { kind: 'leave', why: against.join(', ') + confined, person: false, ...(isBeyondLimit && { isBeyondLimit }) }
+    return {
+      kind: 'leave',
+      why: against.join(', ') + restricted,
+      person: false,
+      ...(isBeyondLimit && { isBeyondLimit }),
+    }
   const place = best.region === range.standbys[0] ? 'its first standby' : against.join(', ')
   return {
     kind: 'take',

@@ -39,15 +39,15 @@ export class BackupWorld {
   readonly #nodes: NodeRecord[] = []
   /** Regions whose records are in the backup. */
   readonly #read = new Set<RegionId>()
-  readonly #confined = new Set<number>()
+  readonly #restricted = new Set<number>()
   #isRestoring = false
 
   static async read(
     files: BackupFiles,
-    tiers: Pick<Manifest, 'global' | 'regions' | 'confined'>,
+    tiers: Pick<Manifest, 'global' | 'regions' | 'restricted'>,
   ): Promise<BackupWorld> {
     const world = new BackupWorld()
-    for (const { rangeId } of tiers.confined ?? []) world.#confined.add(rangeId)
+    for (const { rangeId } of tiers.restricted ?? []) world.#restricted.add(rangeId)
     const global: [string, Uint8Array][] = []
     for await (const { records } of readPart(files, tiers.global.records, ReadTierResponse)) {
       for (const { key, value = Buffer.of() } of records) global.push([key, Buffer.from(value)])
@@ -92,7 +92,7 @@ export class BackupWorld {
 
   /** True if the backup has only the range's place in the map: its nodes give no data, or its residency forbids the copy. */
   isLeftOut(range: RangeDescriptor): boolean {
-    return rangeIsOpen(range) && (this.#confined.has(range.rangeId) || !poolCan(this.#nodes, range, 'backup'))
+    return rangeIsOpen(range) && (this.#restricted.has(range.rangeId) || !poolCan(this.#nodes, range, 'backup'))
   }
 
   /**

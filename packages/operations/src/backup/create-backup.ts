@@ -27,7 +27,7 @@ export interface CreateBackupOptions {
   /** Regions that are gone. Ranges that no other region has taken over from them are in the backup without data. */
   readonly without: readonly RegionId[]
   /** Where the place is, and what becomes of ranges that may not be there. Absent: nobody knows, and all are copied. */
-  readonly storedIn?: { readonly region: RegionId; readonly leaveOutConfined: boolean }
+  readonly storedIn?: { readonly region: RegionId; readonly leaveOutRestricted: boolean }
   /** Goes into the manifest. */
   readonly mark?: string | undefined
   /** Timeout of a call, and how long to look for the leader of a shard, ms. */
@@ -75,20 +75,20 @@ export async function createBackup(options: CreateBackupOptions): Promise<Create
   const global = await readTier(options, files, undefined, cut)
   const regions: Record<string, TierPart> = {}
   const map = await BackupWorld.read(files, { global, regions })
-  const confined = confinedRanges(options, map)
-  const isConfined = new Set(confined.map(({ rangeId }) => rangeId))
+  const restricted = restrictedRanges(options, map)
+  const isRestricted = new Set(restricted.map(({ rangeId }) => rangeId))
   const known = map.regions.filter((region) => !options.without.includes(region))
   await Promise.all(
     known.map(async (region) => {
       regions[region] = await readTier(options, files, region, await cutTier(options, region, cut.stamp))
     }),
   )
-  const world = await BackupWorld.read(files, { global, regions, confined })
+  const world = await BackupWorld.read(files, { global, regions, restricted })
   const [complaint] = world.complaints()
   if (complaint !== undefined)
     throw new MeridianError('UNAVAILABLE', `The map cannot be copied now; try again later: ${complaint}`)
   const leftOut = world.ranges
-    .filter((range) => world.isLeftOut(range) && !isConfined.has(range.rangeId))
+    .filter((range) => world.isLeftOut(range) && !isRestricted.has(range.rangeId))
     .map(({ rangeId, keyspace, pool = '' }) => ({ rangeId, keyspace, pool }))
   const manifest: Manifest = {
     ...NEW_MANIFEST,
@@ -102,7 +102,7 @@ export async function createBackup(options: CreateBackupOptions): Promise<Create
       .filter((range) => rangeIsOpen(range) && world.isLost(range) && !world.isLeftOut(range))
       .map(({ rangeId }) => rangeId),
     ...(leftOut.length > 0 && { leftOut }),
-    ...(confined.length > 0 && { confined }),
+    ...(restricted.length > 0 && { restricted }),
     ...(options.mark !== undefined && { mark: options.mark }),
   }
   await writeManifest(files, manifest)
@@ -127,16 +127,19 @@ export async function createBackup(options: CreateBackupOptions): Promise<Create
   return { id, manifest, warnings: [...warnings] }
 }
 
-function confinedRanges({ storedIn }: CreateBackupOptions, { ranges }: BackupWorld): NonNullable<Manifest['confined']> {
+function restrictedRanges(
+  { storedIn }: CreateBackupOptions,
+  { ranges }: BackupWorld,
+): NonNullable<Manifest['restricted']> {
   if (storedIn === undefined) return []
-  const confined = ranges.filter((range) => rangeIsOpen(range) && !mayHold(range, storedIn.region))
-  const [first] = confined
-  if (first !== undefined && !storedIn.leaveOutConfined)
+  const restricted = ranges.filter((range) => rangeIsOpen(range) && !mayHold(range, storedIn.region))
+  const [first] = restricted
+  if (first !== undefined && !storedIn.leaveOutRestricted)
     throw new MeridianError(
       'RESIDENCY_VIOLATION',
       `${storedIn.region} may not hold range ${first.rangeId} of ${first.keyspace}`,
     )
-  return confined.map(({ rangeId, keyspace }) => ({ rangeId, keyspace }))
+  return restricted.map(({ rangeId, keyspace }) => ({ rangeId, keyspace }))
 }
 
 type Cut = Omit<TierPart, 'records'> & { readonly stamp: string }

@@ -30,7 +30,7 @@ const manifest = z.object({
   /** Open ranges whose pool lacks the ability `backup`. Absent: none. */
   leftOut: z.array(z.object({ rangeId: z.int(), keyspace: z.string(), pool: z.string() })).optional(),
   /** Open ranges without data, because their residency does not allow the region of the place. Absent: none. */
-  confined: z.array(z.object({ rangeId: z.int(), keyspace: z.string() })).optional(),
+  restricted: z.array(z.object({ rangeId: z.int(), keyspace: z.string() })).optional(),
   /** Of the place whose schedule made the backup. Absent: a person did. */
   mark: z.string().optional(),
 })

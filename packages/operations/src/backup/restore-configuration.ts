@@ -98,7 +98,7 @@ function commandsFor(key: string, value: Buffer): readonly string[] {
   if (key.startsWith(BACKUP_PLACE_PREFIX)) return placeCommands(backupPlaceCodec.decode(value))
   if (key !== ACCESS_KEY) return []
   const access = decodeAccess(value)
-  return [...(access.confined ?? []).map((region) => command('access', 'confine', region)), ...roleCommands(access)]
+  return [...(access.restricted ?? []).map((region) => command('access', 'restrict', region)), ...roleCommands(access)]
 }
 
 function placeCommands({
@@ -106,10 +106,10 @@ function placeCommands({
   url,
   region,
   encrypted,
-  leaveOutConfined,
+  leaveOutRestricted,
   schedule,
 }: BackupPlaceRecord): readonly string[] {
-  const options = [...(encrypted ? ['--encrypted'] : []), ...(leaveOutConfined ? ['--leave-out-confined'] : [])]
+  const options = [...(encrypted ? ['--encrypted'] : []), ...(leaveOutRestricted ? ['--leave-out-restricted'] : [])]
   const place = command('backup', 'place', 'set', name, url, '--in', region, ...options)
   if (schedule === undefined) return [place]
   const { every, at, keep, maxAge } = scheduleTexts(schedule)

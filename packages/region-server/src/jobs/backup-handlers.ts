@@ -6,7 +6,14 @@ import type { HandlersOf } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
 import { MeridianError, parseS3Url, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
-import { backupOrder, checkIdle, confinedKeyspaces, firstBackupStep, latestJobOf, placeWritten } from './backup-job.ts'
+import {
+  backupOrder,
+  checkIdle,
+  restrictedKeyspaces,
+  firstBackupStep,
+  latestJobOf,
+  placeWritten,
+} from './backup-job.ts'
 import { ageOf, checkedSchedule } from './backup-schedule.ts'
 import { nextBackupWallMs } from './backup-scheduler.ts'
 import type { RunBackupTask } from './backup-storage.ts'
@@ -40,16 +47,16 @@ export function backupJobHandlers(
     setBackupPlace: async (request, { signal }) => {
       const server = parts()
       const { globalView: view, wallMs } = server
-      const { place: name, encrypted, leaveOutConfined } = request
+      const { place: name, encrypted, leaveOutRestricted } = request
       const [url, region] = [checkedUrl(request.url), knownRegion(server, request.region)]
       const { next } = await changePlace(server, request, signal, (held) => {
         checkJobsVersion(view, 'backups by the servers')
         checkRunsJobs(server, region)
         checkBesideOthers(view, name, url)
-        const wanted = { name, url, region, encrypted, leaveOutConfined }
+        const wanted = { name, url, region, encrypted, leaveOutRestricted }
         if (held === undefined) return { ...wanted, mark: `${name}@${new Date(wallMs()).toISOString()}` }
         const isSame = held.url === url && held.region === region
-        if (isSame && held.encrypted === encrypted && held.leaveOutConfined === leaveOutConfined) return held
+        if (isSame && held.encrypted === encrypted && held.leaveOutRestricted === leaveOutRestricted) return held
         checkIdle(view, held)
         if (held.url === url) return { ...held, ...wanted }
         // The other bucket has no backup yet.
@@ -96,7 +103,7 @@ export function backupJobHandlers(
       const asked = request.validateOnly ? undefined : askedBy(request, caller)
       await ownership.catchUp(signal)
       const place = knownPlace(view, request.place)
-      let confined: string[] = []
+      let restricted: string[] = []
       const check = (): void => {
         checkIdle(view, knownPlace(view, place.name))
         if (view.backupPlaces.get(place.name) !== place)
@@ -105,7 +112,7 @@ export function backupJobHandlers(
         if (without.includes(place.region))
           throw invalidField('without', `${place.region} makes the backups of this place`)
         checkRunsJobs(server, place.region)
-        confined = confinedKeyspaces(view, place)
+        restricted = restrictedKeyspaces(view, place)
       }
       if (asked === undefined) {
         check()
@@ -114,14 +121,14 @@ export function backupJobHandlers(
           throw new MeridianError('NOT_OWNER_REGION', message, { details: { owner: place.region } })
         }
         await runBackupTask({ kind: 'probe', place, url: place.url }, () => {}, signal)
-        return { operation: undefined, url: place.url, confinedKeyspaces: confined }
+        return { operation: undefined, url: place.url, restrictedKeyspaces: restricted }
       }
       const first = () => {
         check()
         return firstBackupStep(view, { ...place, latest: asked.operation })
       }
       const job = await jobs.begin({ ...asked, ...backupOrder(place, 'request', without) }, first, signal)
-      return { operation: toWireJob(job), url: place.url, confinedKeyspaces: confined }
+      return { operation: toWireJob(job), url: place.url, restrictedKeyspaces: restricted }
     },
   }
 }
@@ -193,21 +200,21 @@ function checkRunsJobs({ confinement, globalView }: BackupJobParts, region: Regi
 }
 
 function toWirePlace({ globalView: view, wallMs }: BackupJobParts, record: BackupPlaceRecord): BackupPlace {
-  const { name: place, url, region, encrypted, leaveOutConfined, schedule, lastGood: good } = record
+  const { name: place, url, region, encrypted, leaveOutRestricted, schedule, lastGood: good } = record
   const [age, job] = [ageOf(record, wallMs()), latestJobOf(view, record)]
   return {
     place,
     url,
     region,
     encrypted,
-    leaveOutConfined,
+    leaveOutRestricted,
     schedule: schedule && { ...scheduleTexts(schedule), next: timeText(nextBackupWallMs(view, record) ?? 0) },
     lastGood: good && {
       backup: good.backup,
       time: timeText(good.wallMs),
       checksum: good.checksum,
       bytes: BigInt(good.bytes),
-      confinedRanges: good.confined,
+      restrictedRanges: good.restricted,
       operation: good.operation,
     },
     lastJob: job && toWireJob(job),

@@ -9,7 +9,7 @@ import { backupKind } from './backup-job.ts'
 import { runBackupSchedules } from './backup-scheduler.ts'
 
 const HOUR_MS = 3_600_000
-const MAIN = { place: 'main', url: 's3://bucket/world', region: 'eu', encrypted: false, leaveOutConfined: false }
+const MAIN = { place: 'main', url: 's3://bucket/world', region: 'eu', encrypted: false, leaveOutRestricted: false }
 const { signal } = call
 
 /** Servers over one global tier in memory. The test answers their tasks, and sets the wall clock. */
@@ -76,7 +76,7 @@ async function openCluster(clusterVersion = 4) {
         wallMs: time.wallMs,
         checksum: 'c',
         bytes: 1,
-        confined: 0,
+        restricted: 0,
         remarks: [],
       }),
     until: (phase) =>
@@ -191,7 +191,7 @@ it('a range that may not be in the region of the place stops its backups, unless
   await cluster.setSchedule()
   expect((await cluster.until('failed')).lastJob.note).toContain('may not hold 1 range of cities')
   expect(cluster.tasks).toEqual([])
-  await cluster.setPlace({ leaveOutConfined: true })
-  expect((await cluster.backUp('b1')).confinedKeyspaces).toEqual(['cities'])
-  expect((await cluster.nextTask()).place).toMatchObject({ region: EU, leaveOutConfined: true })
+  await cluster.setPlace({ leaveOutRestricted: true })
+  expect((await cluster.backUp('b1')).restrictedKeyspaces).toEqual(['cities'])
+  expect((await cluster.nextTask()).place).toMatchObject({ region: EU, leaveOutRestricted: true })
 })

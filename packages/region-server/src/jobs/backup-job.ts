@@ -32,14 +32,17 @@ export function checkIdle(view: GlobalView, place: BackupPlaceRecord): void {
  *
  * @throws MeridianError RESIDENCY_VIOLATION if there are some, and the place must have all
  */
-export function confinedKeyspaces(view: GlobalView, { name, region, leaveOutConfined }: BackupPlaceRecord): string[] {
+export function restrictedKeyspaces(
+  view: GlobalView,
+  { name, region, leaveOutRestricted }: BackupPlaceRecord,
+): string[] {
   const ranges = view.ranges.list().filter((range) => rangeIsOpen(range) && !mayHold(range, region))
   const keyspaces = [...new Set(ranges.map(({ keyspace }) => keyspace))]
-  if (leaveOutConfined || keyspaces.length === 0) return keyspaces
+  if (leaveOutRestricted || keyspaces.length === 0) return keyspaces
   throw new MeridianError(
     'RESIDENCY_VIOLATION',
     `${name} is in ${region}, which may not hold ${counted(ranges.length, 'range')} of ${keyspaces.slice(0, 4).join(', ')}. ` +
-      'Use a place in an allowed region, or set this one with --leave-out-confined',
+      'Use a place in an allowed region, or set this one with --leave-out-restricted',
   )
 }
 
@@ -125,7 +128,7 @@ async function make({ globalView: view, runBackupTask, clock }: BackupSources, j
   await commit({ phase: 'copy' })
   const made = await outcomeOf(job, () => {
     // Before anything is written. The task decides again, by the map that it copies.
-    confinedKeyspaces(view, place)
+    restrictedKeyspaces(view, place)
     return withProgress(job, clock, (tell) => runBackupTask(task, (phase, note) => tell({ phase, note }), signal))
   })
   if (isMeridianError(made)) return commit({ phase: 'failed', note: made.message })

@@ -4,7 +4,7 @@ import type { KeyRange, KeyspaceName, RegionId } from '@meridian/topology'
 
 /** Work on the bucket of a place. */
 export type BackupTask = {
-  readonly place: Pick<BackupPlaceRecord, 'name' | 'region' | 'encrypted' | 'leaveOutConfined'>
+  readonly place: Pick<BackupPlaceRecord, 'name' | 'region' | 'encrypted' | 'leaveOutRestricted'>
   /** That of the place, or its folder for scheduled backups. */
   readonly url: string
 } & (

@@ -12,7 +12,7 @@ import { backupContents } from '../jobs/backup-job.ts'
 import type { RunBackupTask } from '../jobs/backup-storage.ts'
 import { findCopies } from './find-copies.ts'
 import type { Holder } from './find-copies.ts'
-import { judgeResidency, NOT_CONFINED } from './report.ts'
+import { judgeResidency, NOT_RESTRICTED } from './report.ts'
 
 export interface ReportParts {
   readonly region: RegionId
@@ -32,7 +32,7 @@ export function reportHandlers(
   parts: () => ReportParts,
 ): Pick<HandlersOf<typeof ResidencyServiceDefinition>, 'reportResidency'> {
   return {
-    reportResidency: async ({ keyspace, confinedOnly, pageSize, pageToken }, { signal }) => {
+    reportResidency: async ({ keyspace, restrictedOnly, pageSize, pageToken }, { signal }) => {
       const server = parts()
       const { globalView, ownership, clock } = server
       const name = keyspace === '' ? undefined : keyspaceName(keyspace)
@@ -44,7 +44,7 @@ export function reportHandlers(
       const all = globalView.ranges.list(name)
       if (name !== undefined && all.length === 0)
         throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${name}`)
-      const rest = all.filter((range) => isBehind(range, after) && !(confinedOnly && !allowedRegions(range)))
+      const rest = all.filter((range) => isBehind(range, after) && !(restrictedOnly && !allowedRegions(range)))
       const ranges = rest.slice(0, Math.min(pageSize || PAGE_MAX, PAGE_MAX))
       const spans = ranges.map(spanOf)
       // A witness has no servers, and no data.
@@ -59,7 +59,7 @@ export function reportHandlers(
       return {
         ranges: judgeResidency(ranges, answers, unasked),
         unasked,
-        notConfined: NOT_CONFINED,
+        notRestricted: NOT_RESTRICTED,
         nextPageToken: last === undefined || rest.length === ranges.length ? '' : tokenOf(last),
       }
     },

@@ -39,7 +39,7 @@ it.each([
   ['unknown', ['eu'], 'eu', [{ region: 'us', pool: '' }]],
   ['unknown', ['eu'], 'eu', [{ region: '' }]],
   ['met', ['eu'], 'eu', [{ region: 'eu' }, { region: 'us', pool: 'other' }]],
-  ['unconfined', undefined, 'us', [{ region: 'ap' }]],
+  ['unrestricted', undefined, 'us', [{ region: 'ap' }]],
 ])('a range is %s with the rule %j, a copy in %s and no answer of %j', (state, residency, region, unasked) => {
   const range = { ...rangeSample(1), owner: 'eu', standbys: [], residency }
   const answer = { copies: [{ span: 0, kind: 'replica', holders: ['n1'], holderCount: 1 }], unasked: [] }

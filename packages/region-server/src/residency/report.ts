@@ -3,7 +3,7 @@ import type { DataCopy, FindCopiesResponse, RangeResidency, UnaskedPlace } from 
 import { allowedRegions, mayHold, regionId } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
 
-export const NOT_CONFINED = [
+export const NOT_RESTRICTED = [
   'The bounds of ranges and shards are keys. They are in all regions and routers.',
   'Audit records, logs, metrics and traces may name such bounds. They are in all regions.',
   'What a client reads is wherever that client is. So are backups and exports that a command writes on its own machine.',
@@ -42,7 +42,7 @@ const roleOf = ({ owner, standbys }: RangeDescriptor, region: RegionId): string 
   region === owner ? 'owner' : standbys.includes(region) ? 'standby' : 'leftover'
 
 function stateOf(range: RangeDescriptor, copies: readonly DataCopy[], unasked: readonly UnaskedPlace[]): string {
-  if (allowedRegions(range) === undefined) return 'unconfined'
+  if (allowedRegions(range) === undefined) return 'unrestricted'
   if (copies.some(({ forbidden }) => forbidden)) return 'violated'
   const mayHide = ({ region, pool }: UnaskedPlace): boolean =>
     region === '' || (!mayHold(range, regionId(region)) && (pool === undefined || pool === (range.pool ?? '')))

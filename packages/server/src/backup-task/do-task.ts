@@ -91,14 +91,14 @@ async function make(
   const lost = manifest.lost.length === 0 ? [] : [`it lacks the data of range ${manifest.lost.join(', ')}`]
   if (problems.length > 0 || lost.length > 0)
     throw new MeridianError('UNAVAILABLE', `${backup} is stored, and is not good: ${[...problems, ...lost].join('; ')}`)
-  const { confined = [], leftOut = [] } = manifest
+  const { restricted = [], leftOut = [] } = manifest
   return {
     backup,
     wallMs: parseTimestamp(manifest.stamp).wallMs,
     checksum: checksumOf(manifest),
     bytes: sizeOf(manifest),
-    confined: confined.length,
-    remarks: [...leftOutText(confined, 'their residency'), ...leftOutText(leftOut, 'their pool'), ...warnings],
+    restricted: restricted.length,
+    remarks: [...leftOutText(restricted, 'their residency'), ...leftOutText(leftOut, 'their pool'), ...warnings],
   }
 }
 

@@ -11,7 +11,8 @@ describe('a residency rule', () => {
       agent: () => ({ limits: { deleteAfterMs: 1000, idleMs: 500 } }),
     })
     const { us, eu } = regions
-    const report = async () => JSON.parse(await regions.command('residency report --confined --json', [0, 6])).ranges[0]
+    const report = async () =>
+      JSON.parse(await regions.command('residency report --restricted --json', [0, 6])).ranges[0]
     await regions.open()
     await using bank = await startBank(regions, [1, 42])
     await regions.settled()

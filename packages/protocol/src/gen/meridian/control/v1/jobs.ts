@@ -52,7 +52,7 @@ export interface BackupPlace {
   /** Its servers make the backups, and the data counts as stored there. */
   region: string;
   encrypted: boolean;
-  leaveOutConfined: boolean;
+  leaveOutRestricted: boolean;
   schedule:
     | BackupSchedule
     | undefined;
@@ -86,7 +86,7 @@ export interface GoodBackup {
   checksum: string;
   bytes: bigint;
   /** Ranges that it leaves out because of their residency. */
-  confinedRanges: number;
+  restrictedRanges: number;
   operation: string;
 }
 
@@ -107,7 +107,7 @@ export interface SetBackupPlaceRequest {
   /** Encrypt with the key file of the place on the servers. */
   encrypted: boolean;
   /** Leave out ranges whose residency does not allow `region`. Otherwise such a range makes each backup fail. */
-  leaveOutConfined: boolean;
+  leaveOutRestricted: boolean;
   validateOnly: boolean;
 }
 
@@ -143,7 +143,7 @@ export interface StartBackupResponse {
   operation: Operation | undefined;
   url: string;
   /** Keyspaces with ranges that are left out because of their residency. */
-  confinedKeyspaces: string[];
+  restrictedKeyspaces: string[];
 }
 
 export interface SetBackupScheduleRequest {
@@ -476,7 +476,7 @@ function createBaseBackupPlace(): BackupPlace {
     url: "",
     region: "",
     encrypted: false,
-    leaveOutConfined: false,
+    leaveOutRestricted: false,
     schedule: undefined,
     lastGood: undefined,
     lastJob: undefined,
@@ -498,8 +498,8 @@ export const BackupPlace: MessageFns<BackupPlace> = {
     if (message.encrypted !== false) {
       writer.uint32(32).bool(message.encrypted);
     }
-    if (message.leaveOutConfined !== false) {
-      writer.uint32(40).bool(message.leaveOutConfined);
+    if (message.leaveOutRestricted !== false) {
+      writer.uint32(40).bool(message.leaveOutRestricted);
     }
     if (message.schedule !== undefined) {
       BackupSchedule.encode(message.schedule, writer.uint32(50).fork()).join();
@@ -566,7 +566,7 @@ export const BackupPlace: MessageFns<BackupPlace> = {
               break;
             }
 
-            message.leaveOutConfined = reader.bool();
+            message.leaveOutRestricted = reader.bool();
             continue;
           }
           case 6: {
@@ -705,7 +705,7 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
 };
 
 function createBaseGoodBackup(): GoodBackup {
-  return { backup: "", time: "", checksum: "", bytes: 0n, confinedRanges: 0, operation: "" };
+  return { backup: "", time: "", checksum: "", bytes: 0n, restrictedRanges: 0, operation: "" };
 }
 
 export const GoodBackup: MessageFns<GoodBackup> = {
@@ -725,8 +725,8 @@ export const GoodBackup: MessageFns<GoodBackup> = {
       }
       writer.uint32(32).uint64(message.bytes);
     }
-    if (message.confinedRanges !== 0) {
-      writer.uint32(40).uint32(message.confinedRanges);
+    if (message.restrictedRanges !== 0) {
+      writer.uint32(40).uint32(message.restrictedRanges);
     }
     if (message.operation !== "") {
       writer.uint32(50).string(message.operation);
@@ -784,7 +784,7 @@ export const GoodBackup: MessageFns<GoodBackup> = {
               break;
             }
 
-            message.confinedRanges = reader.uint32();
+            message.restrictedRanges = reader.uint32();
             continue;
           }
           case 6: {
@@ -890,7 +890,7 @@ export const ListBackupPlacesResponse: MessageFns<ListBackupPlacesResponse> = {
 };
 
 function createBaseSetBackupPlaceRequest(): SetBackupPlaceRequest {
-  return { place: "", url: "", region: "", encrypted: false, leaveOutConfined: false, validateOnly: false };
+  return { place: "", url: "", region: "", encrypted: false, leaveOutRestricted: false, validateOnly: false };
 }
 
 export const SetBackupPlaceRequest: MessageFns<SetBackupPlaceRequest> = {
@@ -907,8 +907,8 @@ export const SetBackupPlaceRequest: MessageFns<SetBackupPlaceRequest> = {
     if (message.encrypted !== false) {
       writer.uint32(32).bool(message.encrypted);
     }
-    if (message.leaveOutConfined !== false) {
-      writer.uint32(40).bool(message.leaveOutConfined);
+    if (message.leaveOutRestricted !== false) {
+      writer.uint32(40).bool(message.leaveOutRestricted);
     }
     if (message.validateOnly !== false) {
       writer.uint32(48).bool(message.validateOnly);
@@ -966,7 +966,7 @@ export const SetBackupPlaceRequest: MessageFns<SetBackupPlaceRequest> = {
               break;
             }
 
-            message.leaveOutConfined = reader.bool();
+            message.leaveOutRestricted = reader.bool();
             continue;
           }
           case 6: {
@@ -1241,7 +1241,7 @@ export const StartBackupRequest: MessageFns<StartBackupRequest> = {
 };
 
 function createBaseStartBackupResponse(): StartBackupResponse {
-  return { operation: undefined, url: "", confinedKeyspaces: [] };
+  return { operation: undefined, url: "", restrictedKeyspaces: [] };
 }
 
 export const StartBackupResponse: MessageFns<StartBackupResponse> = {
@@ -1252,7 +1252,7 @@ export const StartBackupResponse: MessageFns<StartBackupResponse> = {
     if (message.url !== "") {
       writer.uint32(18).string(message.url);
     }
-    for (const v of message.confinedKeyspaces) {
+    for (const v of message.restrictedKeyspaces) {
       writer.uint32(26).string(v!);
     }
     return writer;
@@ -1292,7 +1292,7 @@ export const StartBackupResponse: MessageFns<StartBackupResponse> = {
               break;
             }
 
-            message.confinedKeyspaces.push(reader.string());
+            message.restrictedKeyspaces.push(reader.string());
             continue;
           }
         }

@@ -56,7 +56,7 @@ export interface ReportResidencyRequest {
   /** Empty: all keyspaces. */
   keyspace: string;
   /** Only ranges that have a rule. */
-  confinedOnly: boolean;
+  restrictedOnly: boolean;
   /** Ranges in the answer. 0 or more than 1,000: 1,000. */
   pageSize: number;
   /** `next_page_token` of the page before. Empty: the first page. */
@@ -68,8 +68,8 @@ export interface ReportResidencyResponse {
   ranges: RangeResidency[];
   /** What could not be asked. Copies there are missing in `ranges`. */
   unasked: UnaskedPlace[];
-  /** What no rule confines, and what the report cannot see. */
-  notConfined: string[];
+  /** What no rule restricts, and what the report cannot see. */
+  notRestricted: string[];
   /** Empty: this is the last page. */
   nextPageToken: string;
 }
@@ -79,7 +79,7 @@ export interface RangeResidency {
     | Range
     | undefined;
   /**
-   * "unconfined": it has no rule. "violated": a forbidden region has data of it. "unknown": none was found, but a place in
+   * "unrestricted": it has no rule. "violated": a forbidden region has data of it. "unknown": none was found, but a place in
    * a forbidden region could not be asked. "met": all such places were asked.
    */
   state: string;
@@ -490,7 +490,7 @@ export const ClearResidencyResponse: MessageFns<ClearResidencyResponse> = {
 };
 
 function createBaseReportResidencyRequest(): ReportResidencyRequest {
-  return { keyspace: "", confinedOnly: false, pageSize: 0, pageToken: "" };
+  return { keyspace: "", restrictedOnly: false, pageSize: 0, pageToken: "" };
 }
 
 export const ReportResidencyRequest: MessageFns<ReportResidencyRequest> = {
@@ -498,8 +498,8 @@ export const ReportResidencyRequest: MessageFns<ReportResidencyRequest> = {
     if (message.keyspace !== "") {
       writer.uint32(10).string(message.keyspace);
     }
-    if (message.confinedOnly !== false) {
-      writer.uint32(16).bool(message.confinedOnly);
+    if (message.restrictedOnly !== false) {
+      writer.uint32(16).bool(message.restrictedOnly);
     }
     if (message.pageSize !== 0) {
       writer.uint32(24).uint32(message.pageSize);
@@ -536,7 +536,7 @@ export const ReportResidencyRequest: MessageFns<ReportResidencyRequest> = {
               break;
             }
 
-            message.confinedOnly = reader.bool();
+            message.restrictedOnly = reader.bool();
             continue;
           }
           case 3: {
@@ -569,7 +569,7 @@ export const ReportResidencyRequest: MessageFns<ReportResidencyRequest> = {
 };
 
 function createBaseReportResidencyResponse(): ReportResidencyResponse {
-  return { ranges: [], unasked: [], notConfined: [], nextPageToken: "" };
+  return { ranges: [], unasked: [], notRestricted: [], nextPageToken: "" };
 }
 
 export const ReportResidencyResponse: MessageFns<ReportResidencyResponse> = {
@@ -580,7 +580,7 @@ export const ReportResidencyResponse: MessageFns<ReportResidencyResponse> = {
     for (const v of message.unasked) {
       UnaskedPlace.encode(v!, writer.uint32(18).fork()).join();
     }
-    for (const v of message.notConfined) {
+    for (const v of message.notRestricted) {
       writer.uint32(26).string(v!);
     }
     if (message.nextPageToken !== "") {
@@ -623,7 +623,7 @@ export const ReportResidencyResponse: MessageFns<ReportResidencyResponse> = {
               break;
             }
 
-            message.notConfined.push(reader.string());
+            message.notRestricted.push(reader.string());
             continue;
           }
           case 4: {
