@@ -10,7 +10,8 @@ import {
   zoneId,
 } from '@meridian/topology'
 import { z } from 'zod'
-import { parseYaml } from './yaml-document.ts'
+import { readConfig } from './topology-file.ts'
+import { CONFIG_CHARS_MAX, parseYaml } from './yaml-document.ts'
 import type { Problem } from './yaml-document.ts'
 
 export { yamlText } from './yaml-text.ts'
@@ -88,16 +89,19 @@ const desiredFile = z.strictObject({
         ranges: z.array(range).min(1),
       }),
     )
-    .default([]),
+    .optional(),
 })
 
 export type Desired = z.output<typeof desiredFile>
 
 export const desiredSchema = (): object => z.toJSONSchema(desiredFile, { io: 'input' })
 
-/** @param check finds what the cluster would refuse @throws MeridianError CONFIG_INVALID with line and column */
-export const parseDesired = (text: string, file: string, check: (desired: Desired) => Problem[]): Desired =>
-  parseYaml(desiredFile, text, file, (raw) => {
-    const { data } = desiredFile.safeParse(raw)
-    return data === undefined ? [] : check(data)
-  })
+/** Of the usual limits of a file. It is enough for the export of 50,000 ranges. */
+const LIMITS_TIMES = 16
+
+/** @throws MeridianError CONFIG_INVALID */
+export const readDesired = (file: string): Promise<string> => readConfig(file, LIMITS_TIMES * CONFIG_CHARS_MAX)
+
+/** @param problems what the cluster would refuse @throws MeridianError CONFIG_INVALID with line and column */
+export const parseDesired = (text: string, file: string, problems: Problem[] = []): Desired =>
+  parseYaml(desiredFile, text, file, () => problems, LIMITS_TIMES)

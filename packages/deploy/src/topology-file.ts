@@ -206,9 +206,9 @@ export async function loadDeployedTopology(path: string, ...folders: readonly st
 }
 
 /** The text of a configuration file. @throws MeridianError CONFIG_INVALID when it cannot be read. */
-export async function readConfig(path: string): Promise<string> {
+export async function readConfig(path: string, bytesMax?: number): Promise<string> {
   try {
-    return configText(await readFileUpTo(path), path)
+    return configText(await readFileUpTo(path, bytesMax), path)
   } catch (error) {
     throw error instanceof MeridianError ? error : fileRefusal(path, 'read', error)
   }

@@ -27,6 +27,7 @@ export interface Problem {
  * runs when the schema refuses another part. So all problems are reported together, in the order of the file.
  *
  * @param file name of the file for messages.
+ * @param times multiplies the limits of length and tokens, for a file that grows with the cluster.
  * @throws MeridianError CONFIG_INVALID, one line `file:line:col path: message` per problem.
  */
 export function parseYaml<S extends z.ZodType>(
@@ -34,14 +35,15 @@ export function parseYaml<S extends z.ZodType>(
   text: string,
   file: string,
   crossCheck: (raw: unknown) => Problem[] = () => [],
+  times = 1,
 ): z.output<S> {
-  if (text.length > CONFIG_CHARS_MAX) {
-    throw new MeridianError('CONFIG_INVALID', `${file}:1:1 longer than ${CONFIG_CHARS_MAX} characters`, {
+  if (text.length > times * CONFIG_CHARS_MAX) {
+    throw new MeridianError('CONFIG_INVALID', `${file}:1:1 longer than ${times * CONFIG_CHARS_MAX} characters`, {
       details: { file, problems: '1' },
     })
   }
   const { document, faults, lines } = parseYamlTree(text.replace(/\r(?!\n)/g, '\n'), {
-    tokensMax: TOKENS_MAX,
+    tokensMax: times * TOKENS_MAX,
     advice: 'check that it is the right file',
     strict: true,
   })
@@ -82,10 +84,12 @@ export function parseYaml<S extends z.ZodType>(
   return parsed.data
 }
 
-/** What a copy from a web page or a chat leaves. The parser's own messages do not name it. */
+/** What an editor, or a copy from a web page or a chat, leaves. The parser's own messages do not name it. */
 function pastedIn(text: string): { offset: number; text: string }[] | undefined {
   const fence = text.search(/^```/m)
   if (fence >= 0) return [{ offset: fence, text: 'a code fence of Markdown: remove the lines with ```' }]
+  const tab = text.search(/(?<=^ *)\t[ \t]*[^\s#]/m)
+  if (tab >= 0) return [{ offset: tab, text: 'YAML allows no tabs as indentation: replace them with spaces' }]
   const space = /^([ -]*(?:\w+:)?)\u00a0/m.exec(text)
   if (space === null) return undefined
   return [{ offset: space.index + space[0].length - 1, text: 'a no-break space: replace it with a normal space' }]

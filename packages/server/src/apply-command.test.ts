@@ -9,8 +9,8 @@ import { startRegions } from '../test/two-regions.ts'
 const FILE = `
 settings: { regionLease: 12s }
 keyspaces:
+  - { name: thin, residency: [eu-west, us-east], ranges: [{ start: '', owner: eu-west }] }
   - name: towns
-    residency: [eu-west, us-east]
     ranges:
       - { start: '', owner: us-east, standbys: [] }
       - { start: FR, owner: eu-west, standbys: [], residency: [eu-west] }
@@ -39,9 +39,13 @@ test('apply makes rules, settings and roles as the file says, and export reads t
   expect(await given(FILE.replace('viewer', 'king'), 'apply')).toMatchObject({
     error: { message: expect.stringMatching(/cluster\.yaml:10:.*no role king/) },
   })
-  const { exit, steps } = await given(FILE, 'diff')
+  const { exit, steps, unlisted } = await given(FILE, 'diff')
   expect([exit, steps[0].kind]).toEqual([6, 'set-settings'])
-  expect(await given(FILE, 'apply')).toEqual({ exit: 0, dryRun: false, steps, held: [] })
+  expect(unlisted).toEqual([expect.stringContaining('wide')])
+  expect(await given(FILE, 'apply --prune')).toMatchObject({
+    error: { message: expect.stringMatching(/of wide will be deleted.*--yes/) },
+  })
+  expect(await given(FILE, 'apply')).toEqual({ exit: 0, dryRun: false, steps, held: [], unlisted })
   expect(await given(FILE, 'diff')).toMatchObject({ exit: 0, steps: [] })
   const { stdout } = await run(regions.east, 'export')
   for (const part of ['regionLease: 12s', 'residency', 'Domain Admins']) expect(stdout).toContain(part)

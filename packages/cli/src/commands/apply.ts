@@ -1,17 +1,23 @@
+import { randomBytes } from 'node:crypto'
 import type { Command } from 'commander'
 import type { MeridianClient } from '@meridian/client'
-import { EXIT_CODES, ResidencyServiceDefinition } from '@meridian/protocol'
-import { isMeridianError, keyBytes, MeridianError } from '@meridian/topology'
-import type { OperationId } from '@meridian/topology'
+import { EXIT_CODES, OwnershipServiceDefinition, ResidencyServiceDefinition } from '@meridian/protocol'
+import { counted, isMeridianError, keyBytes, MeridianError, operationId } from '@meridian/topology'
+import type { KeyspaceName, OperationId, RangeDescriptor } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
+import { confirm } from '../confirm.ts'
 import { connect } from '../connection.ts'
+import type { Action } from '../desired/cluster-state.ts'
 import { exported, planOf } from '../desired/plan.ts'
 import type { Change } from '../desired/plan.ts'
+import { unlistedIn } from '../desired/unlisted.ts'
+import { DRY_RUN_NOTE } from '../dry-run.ts'
 import { followTransfer, persistently } from '../following.ts'
-import { mutate } from '../mutation.ts'
 import { printable } from '../printable.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
+import { requester } from '../requester.ts'
+import { untilDone } from './ops-wait.ts'
 import { callOptions } from './range-results.ts'
 
 interface Options {
@@ -19,6 +25,8 @@ interface Options {
   readonly dryRun?: boolean
   readonly failBack?: boolean
   readonly revoke?: boolean
+  readonly prune?: boolean
+  readonly yes?: boolean
 }
 
 export function addApply(program: Command): void {
@@ -26,12 +34,14 @@ export function addApply(program: Command): void {
     .command('apply')
     .summary('Make the cluster as a file says.')
     .description(
-      'Shows its plan and carries it out. Deletes nothing, and can be repeated. Exits with 6 if a difference stays.',
+      'Shows its plan and carries it out. Deletes nothing without --prune, and can be repeated. Exits with 6 if a difference stays.',
     )
     .requiredOption('-f, --file <file>', 'the desired state, in YAML')
     .option('--dry-run', 'only show the plan')
     .option('--fail-back', 'also move back ranges that a takeover or an evacuation moved')
     .option('--revoke', 'also take from those in the file the roles that it does not list')
+    .option('--prune', 'also delete the keyspaces, roles and grants that the file does not name')
+    .option('--yes', 'do not ask before keyspaces are deleted')
     .action((options: Options, self: Command) => run(contextOf(self), options, false))
   withExamples(apply, 'meridian apply -f cluster.yaml --dry-run')
   const diff = program
@@ -39,7 +49,8 @@ export function addApply(program: Command): void {
     .summary('Compare the cluster with a file.')
     .description('Shows what apply would change. Exits with 6 if the cluster differs from the file.')
     .requiredOption('-f, --file <file>', 'the desired state, in YAML')
-    .action((options: Options, self: Command) => run(contextOf(self), { ...options, dryRun: true }, true))
+    .option('--prune', 'also count the keyspaces, roles and grants that the file does not name')
+    .action((options: Options, self: Command) => run(contextOf(self), options, true))
   withExamples(diff, 'meridian diff -f cluster.yaml')
   const exporting = program
     .command('export')
@@ -51,7 +62,7 @@ export function addApply(program: Command): void {
       if (schema === true) return context.terminal.document(desiredSchema())
       await using connection = await connect(context, { need: 'nothing' })
       const { exportedCluster } = await import('../desired/cluster-state.ts')
-      const { ranges } = await connection.client.control.list(undefined, false, callOptions(context))
+      const ranges = await describedRanges(context, connection.client)
       const file = { ...exported(ranges), ...(await exportedCluster(context, connection.client)) }
       context.terminal.show(
         () => file,
@@ -61,45 +72,58 @@ export function addApply(program: Command): void {
   withExamples(exporting, 'meridian export', 'meridian export --schema')
 }
 
-async function run(
-  context: CommandContext,
-  { file, dryRun = false, failBack, revoke = false }: Options,
-  isDiff: boolean,
-): Promise<void> {
+async function run(context: CommandContext, options: Options, isDiff: boolean): Promise<void> {
+  const { file, dryRun = isDiff, failBack, revoke = false, prune = false, yes = false } = options
   const { terminal } = context
-  const [{ readConfig }, { parseDesired }, { accessActions, settingsActions }] = await Promise.all([
-    import('@meridian/deploy'),
+  const [{ parseDesired, readDesired }, { accessActions, settingsActions }] = await Promise.all([
     import('@meridian/deploy/desired'),
     import('../desired/cluster-state.ts'),
   ])
-  const text = await readConfig(file)
-  const desired = parseDesired(text, file, () => [])
+  const text = await readDesired(file)
+  const desired = parseDesired(text, file)
   await using connection = await connect(context, { need: 'map' })
   const { client } = connection
-  const { ranges } = await client.control.list(undefined, false, callOptions(context))
-  const regions = [...client.router.map.global.regions.keys()]
-  const plan = planOf(desired, ranges, regions, failBack)
-  const access = await accessActions(context, client, desired, { regions, revoke })
+  const { map } = client.router
+  const ranges = await describedRanges(context, client)
+  const regions = [...map.global.regions.keys()]
+  const nodes = regions.flatMap((region) => [...map.region(region).nodes.values()])
+  const plan = planOf(desired, ranges, regions, { failBack, nodes })
+  const access = await accessActions(context, client, desired, { regions, revoke, prune })
   const problems = [...plan.problems, ...access.problems]
   // Throws, with the line of each problem.
-  if (problems.length > 0) parseDesired(text, file, () => problems)
+  if (problems.length > 0) parseDesired(text, file, problems)
+  const others = unlistedIn(desired, ranges)
+  const deleted = prune ? others.keyspaces : []
   // Only a server can check settings, so they come first. Grants can end the rights of the caller, so they come last.
-  const steps = [
+  const steps: Action[] = [
     ...(await settingsActions(context, client, desired)),
     ...plan.steps.map(({ change, text: says }) => ({
       kind: change.kind,
       keyspace: change.keyspace,
       text: says,
-      take: () => mutate(context, {}, (operation) => carryOut(context, client, operation, change)),
+      take: () => carryOut(context, client, newOperation(), change),
+    })),
+    ...deleted.map((keyspace) => ({
+      kind: 'delete-keyspace',
+      keyspace,
+      text: `${keyspace}: DELETE the keyspace`,
+      take: () => deleteKeyspace(context, client, keyspace),
     })),
     ...access.actions,
   ]
   const held = [...plan.held, ...access.held]
-  const lines = [...steps.map((step) => step.text), ...held.map((line) => `left alone: ${line}`)].map(printable)
+  const unlisted = [
+    ...(prune ? [] : others.keyspaces.map((keyspace) => `keyspace ${keyspace}; --prune deletes it`)),
+    ...others.bounds,
+    ...access.unlisted,
+  ]
+  const planned = steps.map((step) => printable(step.text))
+  if (dryRun && !isDiff) for (const step of steps) await step.check?.()
   if (!dryRun) {
-    for (const line of lines) terminal.note(line)
+    if (steps.length > 1) for (const line of ['plan:', ...planned.map((each) => `  ${each}`)]) terminal.note(line)
+    await confirm(context, yes || deleted.length === 0, `All data of ${deleted.join(', ')} will be deleted.`, 'delete')
     for (const [at, step] of steps.entries()) {
-      terminal.note(`step ${at + 1} of ${steps.length}: ${printable(step.text)}`)
+      terminal.note(`step ${at + 1} of ${steps.length}: ${planned[at]}`)
       await step.take()
     }
   }
@@ -108,15 +132,44 @@ async function run(
       dryRun,
       steps: steps.map(({ kind, keyspace, text: says }) => ({ kind, keyspace, text: says })),
       held,
+      unlisted,
     }),
-    () =>
-      lines.length === 0
-        ? ['the cluster is as the file says']
-        : dryRun
-          ? lines
-          : [`steps done: ${steps.length}; left alone: ${held.length}`],
+    () => [
+      ...(dryRun || steps.length === 0 ? planned : [`${counted(steps.length, 'step')} done`]),
+      ...(steps.length + held.length === 0 ? ['the cluster is as the file says'] : []),
+      ...held.map((line) => printable(`left alone: ${line}`)),
+      ...unlisted.map((line) => printable(`not in the file: ${line}`)),
+    ],
   )
+  if (dryRun && !isDiff) terminal.note(DRY_RUN_NOTE)
   if (held.length > 0 || (isDiff && steps.length > 0)) context.exitWith(EXIT_CODES.findings)
+}
+
+/** Nobody needs to know it: `apply` is repeated from the state, not by an id. */
+const newOperation = (): OperationId => operationId(`apply-${randomBytes(8).toString('hex')}`)
+
+/** All ranges, except those that a drill makes for itself. */
+async function describedRanges(context: CommandContext, { control }: MeridianClient): Promise<RangeDescriptor[]> {
+  const { ranges } = await control.list(undefined, false, callOptions(context))
+  return ranges.filter(({ keyspace }) => !/^drill-[0-9a-f]{8}$/.test(keyspace))
+}
+
+async function deleteKeyspace(
+  context: CommandContext,
+  { calls, operations }: MeridianClient,
+  keyspace: KeyspaceName,
+): Promise<void> {
+  const request = {
+    operation: newOperation(),
+    keyspace,
+    reason: context.options.reason,
+    requester: requester(),
+    dryRun: false,
+  }
+  const { job } = await persistently(context, () =>
+    calls.of(OwnershipServiceDefinition, callOptions(context)).deleteKeyspace(request),
+  )
+  if (job?.ended === false) await untilDone(context, operations, operationId(job.operation))
 }
 
 async function carryOut(
@@ -129,10 +182,11 @@ async function carryOut(
   const call = callOptions(context)
   const send = <T>(request: () => Promise<T>): Promise<T> => persistently(context, request)
   switch (change.kind) {
-    case 'create-keyspace':
-      return send(() =>
-        control.createKeyspace(id, keyspace, change.owner, change.standbys, { ...call, ...change.placement }),
-      )
+    case 'create-keyspace': {
+      const { pool, keyspaceResidency: residency } = change.placement ?? {}
+      const how = { ...call, ...(pool && { pool }), ...(residency && { residency }) }
+      return send(() => control.createKeyspace(id, keyspace, change.owner, change.standbys, how))
+    }
     case 'split':
       return send(() => control.split(id, keyspace, change.at, [], call)).catch(async (error: unknown) => {
         if (!isMeridianError(error, 'SPLIT_NOT_AT_SHARD_BOUND')) throw error
@@ -156,9 +210,7 @@ async function carryOut(
       )
     }
     case 'set-policy':
-      return send(() =>
-        operations.setPolicy(id, { keyspace, key: change.start }, { ...change, maxLagMs: change.maxLagMs }, call),
-      )
+      return send(() => operations.setPolicy(id, { keyspace, key: change.start }, change, call))
     case 'activate':
       return send(() =>
         control.open(

@@ -5,10 +5,10 @@ import { expect, test } from 'vitest'
 import { accessPlan, changedAccess, exportedAccess, exportedSettings, settingsSteps } from './cluster-plan.ts'
 
 const NOBODY: AccessRecord = { grants: [], roles: [], secondPerson: true }
-const NOTHING = { steps: [], held: [], problems: [] }
-const read = (text: string) => parseDesired(text, 'f.yaml', () => [])
-const plan = (text: string, record: AccessRecord, revoke = false) =>
-  accessPlan(read(text), record, { regions: ['us-east'], caller: ['client:admin'], revoke })
+const NOTHING = { steps: [], held: [], unlisted: [], problems: [] }
+const read = (text: string) => parseDesired(text, 'f.yaml')
+const plan = (text: string, record: AccessRecord, revoke = false, prune = false) =>
+  accessPlan(read(text), record, { regions: ['us-east'], caller: ['client:admin'], revoke, prune })
 const applied = (text: string, record: AccessRecord, count = Infinity) =>
   plan(text, record)
     .steps.slice(0, count)
@@ -43,6 +43,18 @@ test('roles are revoked only on request, and never those of the last officer', (
   expect(plan(one, record, true).steps).toMatchObject([{ change: { kind: 'revoke', roles: ['security-officer'] } }])
   const both = one.replace('[{', "[{ who: 'client:admin', roles: [] }, {")
   expect(plan(both, record, true).problems).toMatchObject([{ path: ['grants', 0] }])
+})
+
+test('what a section does not name is told, and removed only with prune', () => {
+  const record = applied(FILE, NOBODY)
+  const fewer = "roles: []\ngrants: [{ who: 'client:admin', roles: [security-officer] }]"
+  expect(plan(fewer, record)).toMatchObject({ steps: [], held: [], unlisted: { length: 3 } })
+  expect(plan(fewer, record, false, true).steps.map(({ text }) => text)).toEqual([
+    'client:alice: revoke security-officer',
+    'group:Domain Admins: revoke mover region-operator@us-east',
+    'role mover: delete',
+  ])
+  expect(plan('keyspaces: []', record, false, true)).toEqual(NOTHING)
 })
 
 test.each([

@@ -13,8 +13,8 @@ import {
   splitRole,
 } from '@meridian/global'
 import type { AccessRecord } from '@meridian/global'
-import { isMeridianError, MeridianError } from '@meridian/topology'
 import type { SharedSettings } from '@meridian/topology'
+import { checkKnown, collecting, refuse } from './problems.ts'
 
 // The parts of the file that belong to no keyspace: settings, roles and grants.
 
@@ -30,6 +30,8 @@ export type AccessChange =
 export interface AccessPlan {
   readonly steps: { readonly change: AccessChange; readonly text: string }[]
   readonly held: string[]
+  /** What the cluster has and the file does not name. */
+  readonly unlisted: string[]
   readonly problems: Problem[]
 }
 
@@ -39,6 +41,8 @@ export interface AccessOptions {
   readonly caller: readonly string[]
   /** Also take the roles that a grant of the file does not list. */
   readonly revoke: boolean
+  /** Also remove the roles and subjects that their section of the file does not name. */
+  readonly prune: boolean
 }
 
 /** At most one step: settings limit each other, so they change together. */
@@ -67,21 +71,11 @@ export function changedAccess(record: AccessRecord, change: AccessChange): Acces
 }
 
 /** Roles, then grants, then revocations. What can end the caller's own rights comes as late as it can. Pure. */
-export function accessPlan(
-  { roles = [], grants = [] }: Desired,
-  present: AccessRecord,
-  options: AccessOptions,
-): AccessPlan {
-  const plan: AccessPlan = { steps: [], held: [], problems: [] }
+export function accessPlan(desired: Desired, present: AccessRecord, options: AccessOptions): AccessPlan {
+  const { roles = [], grants = [] } = desired
+  const plan: AccessPlan = { steps: [], held: [], unlisted: [], problems: [] }
   const wanted: (AccessPlan['steps'][number] & { readonly path: Problem['path'] })[] = []
-  const at = (path: Problem['path'], work: () => void): void => {
-    try {
-      work()
-    } catch (error) {
-      if (!isMeridianError(error)) throw error
-      plan.problems.push({ path, message: error.message })
-    }
-  }
+  const at = collecting(plan.problems)
   for (const [index, { name, permissions }] of roles.entries()) {
     const path = ['roles', index]
     const before = present.roles.find((role) => role.name === name)?.permissions ?? []
@@ -97,17 +91,14 @@ export function accessPlan(
   for (const [index, { who: subject, roles: given }] of grants.entries()) {
     const path = ['grants', index]
     at(path, () => {
-      if (grants.findIndex(({ who }) => who === subject) < index)
-        throw new MeridianError('INVALID_ARGUMENT', `${subject} is named twice`)
+      if (grants.findIndex(({ who }) => who === subject) < index) refuse(`${subject} is named twice`)
       const before = grantOf(present, parseSubject(subject)).roles
       const missing = given.filter((role) => !before.includes(role))
       const extra = before.filter((role) => !given.includes(role))
-      for (const { region } of missing.map(splitRole))
-        if (region !== undefined && !options.regions.includes(region))
-          throw new MeridianError(
-            'INVALID_ARGUMENT',
-            `there is no region ${region}; there are: ${options.regions.join(', ')}`,
-          )
+      checkKnown(
+        missing.flatMap((role) => splitRole(role).region ?? []),
+        options.regions,
+      )
       if (missing.length > 0)
         wanted.push({
           path,
@@ -115,7 +106,7 @@ export function accessPlan(
           text: `${subject}: grant ${missing.join(' ')}`,
         })
       if (extra.length === 0) return
-      if (options.revoke)
+      if (options.revoke || options.prune)
         wanted.push({
           path,
           change: { kind: 'revoke', subject, roles: extra },
@@ -123,6 +114,26 @@ export function accessPlan(
         })
       else plan.held.push(`${subject} also has ${extra.join(' ')}; --revoke takes that away`)
     })
+  }
+  for (const { subject, roles: held } of desired.grants ? present.grants : []) {
+    if (grants.some(({ who }) => who === subject)) continue
+    if (options.prune)
+      wanted.push({
+        path: ['grants'],
+        change: { kind: 'revoke', subject, roles: [...held] },
+        text: `${subject}: revoke ${held.join(' ')}`,
+      })
+    else plan.unlisted.push(`${subject} with ${held.join(' ')}; --prune revokes that`)
+  }
+  for (const { name } of desired.roles ? present.roles : []) {
+    if (roles.some((role) => role.name === name)) continue
+    if (options.prune)
+      wanted.push({
+        path: ['roles'],
+        change: { kind: 'set-role', name, permissions: [] },
+        text: `role ${name}: delete`,
+      })
+    else plan.unlisted.push(`role ${name}; --prune deletes it`)
   }
 
   let record = present
@@ -132,16 +143,19 @@ export function accessPlan(
       plan.steps.push({ change, text })
     })
   const rank = (change: AccessChange): number => {
-    if (change.kind === 'set-role') return 0
+    // A role can be deleted once nobody has it.
+    if (change.kind === 'set-role') return change.permissions.length > 0 ? 0 : 6
     const isOwn = options.caller.includes(change.subject)
     if (change.kind === 'revoke') return isOwn ? 5 : 4
     // The first certificate that can grant roles ends the rights of client:admin.
     const alone = { ...record, grants: [{ subject: parseSubject(change.subject), roles: change.roles }] }
     return isOpen(alone) ? 1 : isOwn ? 2 : 3
   }
-  wanted.filter(({ change }) => change.kind === 'set-role').forEach(take)
+  // The rank of a grant depends on the new roles.
+  const isFirst = ({ change }: (typeof wanted)[number]): boolean => change.kind === 'set-role' && rank(change) === 0
+  wanted.filter(isFirst).forEach(take)
   wanted
-    .filter(({ change }) => change.kind !== 'set-role')
+    .filter((step) => !isFirst(step))
     .toSorted((a, b) => rank(a.change) - rank(b.change))
     .forEach(take)
   return plan

@@ -1,5 +1,4 @@
 import type { MeridianClient } from '@meridian/client'
-import type { Problem } from '@meridian/deploy'
 import type { Desired } from '@meridian/deploy/desired'
 import { toAccess } from '@meridian/global'
 import { AccessServiceDefinition } from '@meridian/protocol'
@@ -8,7 +7,7 @@ import { callOptions } from '../commands/range-results.ts'
 import { persistently } from '../following.ts'
 import type { CommandContext } from '../program.ts'
 import { accessPlan, exportedAccess, exportedSettings, settingsSteps } from './cluster-plan.ts'
-import type { AccessChange } from './cluster-plan.ts'
+import type { AccessChange, AccessOptions, AccessPlan } from './cluster-plan.ts'
 
 /** A step of any part of the file, ready to be taken. */
 export interface Action {
@@ -16,6 +15,8 @@ export interface Action {
   readonly keyspace: string | null
   readonly text: string
   readonly take: () => Promise<unknown>
+  /** Asks a server whether it would refuse, where the plan cannot tell. */
+  readonly check?: () => Promise<unknown>
 }
 
 export async function settingsActions(
@@ -29,6 +30,7 @@ export async function settingsActions(
     kind,
     keyspace: null,
     text,
+    check: () => operations.changeSettings(changes, revision, true, callOptions(context)),
     take: async () => {
       await operations.changeSettings(changes, revision, false, callOptions(context))
       if (changes.maxClockOffsetMs !== undefined || changes.moratorium !== undefined)
@@ -42,9 +44,9 @@ export async function accessActions(
   context: CommandContext,
   client: MeridianClient,
   desired: Desired,
-  options: { readonly regions: readonly string[]; readonly revoke: boolean },
-): Promise<{ actions: Action[]; held: string[]; problems: Problem[] }> {
-  if (!desired.roles?.length && !desired.grants?.length) return { actions: [], held: [], problems: [] }
+  options: Omit<AccessOptions, 'caller'>,
+): Promise<Omit<AccessPlan, 'steps'> & { actions: Action[] }> {
+  if ((desired.roles ?? desired.grants) === undefined) return { actions: [], held: [], unlisted: [], problems: [] }
   const server = () => client.calls.of(AccessServiceDefinition, callOptions(context))
   const [access, { subjects }] = await Promise.all([server().getAccess({}), server().getIdentity({})])
   const { steps, ...others } = accessPlan(desired, toAccess(access), { ...options, caller: subjects })

@@ -7,7 +7,7 @@ import type { Step } from './plan.ts'
 
 const REGIONS = Array.from({ length: STANDBYS_MAX + 2 }, (_, at) => `r${at}`)
 const NOTHING = { steps: [], held: [], problems: [] }
-const read = (file: object) => parseDesired(yamlText(file), 'f.yaml', () => [])
+const read = (file: object) => parseDesired(yamlText(file), 'f.yaml')
 const after = (map: RangeMap, steps: Step[]) => steps.reduce((next, { change }) => changed(next, change), map)
 
 const entry = fc.record({
@@ -55,7 +55,7 @@ test('from any state, a plan converges wherever it is interrupted, and lifts no 
       expect(planOf(second, end, REGIONS)).toEqual(NOTHING)
       expect(planOf(read(exported(end)), end, REGIONS)).toEqual(NOTHING)
       for (const range of end) {
-        const wanted = second.keyspaces[0]?.ranges.findLast(({ start }) => start <= range.start)
+        const wanted = second.keyspaces?.[0]?.ranges.findLast(({ start }) => start <= range.start)
         expect([range.owner, range.standbys]).toEqual([wanted?.owner, wanted?.standbys])
         expect(new Set(range.residency)).toEqual(new Set(wanted?.residency === 'none' ? [] : wanted?.residency))
       }

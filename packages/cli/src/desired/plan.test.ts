@@ -3,11 +3,12 @@ import { parseDesired, yamlText } from '@meridian/deploy/desired'
 import { keyspaceName, RangeMap, regionId } from '@meridian/topology'
 import { expect, test } from 'vitest'
 import { changed, exported, planOf } from './plan.ts'
+import { unlistedIn } from './unlisted.ts'
 
 const REGIONS = ['us-east', 'eu-west']
 const page = readFileSync(new URL('../../../../docs/operating/desired-state.md', import.meta.url), 'utf8')
 const EXAMPLE = /```yaml\n([^`]+)/.exec(page)?.[1] ?? ''
-const read = (text: string) => parseDesired(text, 'f.yaml', (each) => planOf(each, [], REGIONS).problems)
+const read = (text: string) => parseDesired(text, 'f.yaml', planOf(parseDesired(text, 'f.yaml'), [], REGIONS).problems)
 const applied = (map: RangeMap, text: string, count = Infinity) =>
   planOf(read(text), map.list(), REGIONS)
     .steps.slice(0, count)
@@ -41,15 +42,43 @@ test('a takeover is reported, and undone only on request', () => {
     steps: [],
     held: [expect.stringContaining('takeover')],
   })
-  expect(planOf(read(EXAMPLE), taken, REGIONS, true).steps.map(({ change }) => change.kind)).toEqual(['transfer'])
+  expect(planOf(read(EXAMPLE), taken, REGIONS, { failBack: true }).steps.map(({ change }) => change.kind)).toEqual([
+    'transfer',
+  ])
 })
 
 test('an error names file and line', () => {
   expect(() => read(EXAMPLE.replace('owner: eu-west', 'owner: mars'))).toThrow(/^f\.yaml:8:\d+ .*no region mars/)
 })
 
+test('tabs are named as the cause', () => {
+  expect(() => read(EXAMPLE.replaceAll(/^ +/gm, '\t'))).toThrow(/^f\.yaml:2:1 [^\n]*tabs[^\n]*spaces$/)
+})
+
+test('an export changes nothing after a region that a rule names was removed', () => {
+  const ranges = world
+    .list()
+    .map((range) => ({ ...range, spares: ['gone'], keyspaceResidency: ['eu-west', 'gone', 'us-east'] })) as never
+  expect(planOf(parseDesired(yamlText(exported(ranges)), 'f.yaml'), ranges, REGIONS)).toEqual(NOTHING)
+})
+
+test('keyspaces and bounds that the file lacks are told, unless it has no such section', () => {
+  const unlisted = (text: string) => unlistedIn(read(text), world.list())
+  expect(unlisted(EXAMPLE)).toEqual({ keyspaces: [], bounds: [] })
+  expect(unlisted('roles: []')).toEqual({ keyspaces: [], bounds: [] })
+  expect(unlisted(EXAMPLE.replace('towns', 'other')).keyspaces).toEqual(['towns'])
+  expect(unlisted(EXAMPLE.replace('FR', 'GB')).bounds).toEqual([expect.stringContaining('towns/FR')])
+})
+
+test('a new keyspace of a pool reads numbers as its nodes do', () => {
+  const file = parseDesired(EXAMPLE.replace('ranges:', 'pool: shop\n    ranges:').replace('FR', "'50'"), 'f.yaml')
+  const nodes = [{ pool: 'shop', abilities: ['integer-keys'], status: 'up', duty: 'serving' }] as never
+  expect(planOf(file, [], REGIONS, { nodes }).steps[1]?.change).toMatchObject({ at: ['50'.padStart(19, '0')] })
+  expect(planOf(file, [], REGIONS).problems).toMatchObject([{ message: expect.stringContaining('no node of pool') }])
+})
+
 const tenant = (range: string, keyspace = '') =>
-  parseDesired(`keyspaces: [{name: t, ${keyspace} ranges: [{start: '', open: true, ${range}}]}]`, 'f.yaml', () => [])
+  parseDesired(`keyspaces: [{name: t, ${keyspace} ranges: [{start: '', open: true, ${range}}]}]`, 'f.yaml')
 const restricted = planOf(tenant('owner: us-east, residency: [us-east]'), [], REGIONS).steps.reduce(
   (next, { change }) => changed(next, change),
   RangeMap.empty,

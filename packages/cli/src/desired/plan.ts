@@ -5,12 +5,13 @@ import {
   decideOwnership,
   EMPTY_KEY,
   formatKey,
-  isMeridianError,
-  MeridianError,
+  lastAtOrBelow,
   operationId,
+  poolCan,
   rangeId,
   RangeMap,
   replicasOf,
+  residencyRule,
   sameReplication,
   STANDBYS_MAX,
   withResidency,
@@ -18,16 +19,18 @@ import {
 import type {
   Key,
   KeyspaceName,
+  NodeRecord,
   OwnershipCommand,
   OwnershipContext,
   RangeDescriptor,
   RegionId,
   ReplicationPolicy,
 } from '@meridian/topology'
+import { checkKnown, collecting, refuse } from './problems.ts'
 import { copiesOutside, ruleName, ruleStep, stepBeforeMoves } from './residency-plan.ts'
 import type { WantedRule } from './residency-plan.ts'
 
-type Entry = Desired['keyspaces'][number]['ranges'][number]
+type Entry = NonNullable<Desired['keyspaces']>[number]['ranges'][number]
 type Ordinary = 'set-residency' | 'create-keyspace' | 'split' | 'assign' | 'activate' | 'set-policy' | 'set-replication'
 export type Change =
   | Extract<OwnershipCommand, { kind: Ordinary }>
@@ -82,12 +85,19 @@ function decided(map: RangeMap, command: OwnershipCommand): RangeMap {
   return map.apply(decision.puts)
 }
 
-/** The changes that make the ranges as the file says. Pure. @param failBack also undo takeovers and evacuations */
+export interface PlanOptions {
+  /** Also undo takeovers and evacuations. */
+  readonly failBack?: boolean | undefined
+  /** They tell how a new keyspace of a pool reads its keys. */
+  readonly nodes?: readonly NodeRecord[]
+}
+
+/** The changes that make the ranges as the file says. Pure. */
 export function planOf(
-  desired: Desired,
+  { keyspaces = [] }: Desired,
   ranges: readonly RangeDescriptor[],
   regions: readonly string[],
-  failBack = false,
+  { failBack = false, nodes = [] }: PlanOptions = {},
 ): Plan {
   const plan: Plan = { steps: [], held: [], problems: [] }
   let map = RangeMap.empty.apply(ranges)
@@ -100,43 +110,53 @@ export function planOf(
     heldRanges.add(range.rangeId)
     plan.held.push(text)
   }
-  const at = (path: Problem['path'], work: () => void): void => {
-    try {
-      work()
-    } catch (error) {
-      if (!isMeridianError(error)) throw error
-      plan.problems.push({ path, message: error.message })
-    }
-  }
-  for (const [index, { name: keyspace, pool, residency, ranges: given }] of desired.keyspaces.entries()) {
+  const at = collecting(plan.problems)
+  // A rule or policy keeps the name of a region that was removed, so an export has it.
+  const named = new Set(ranges.flatMap(regionsNamedBy))
+  const checkNamed = (list: readonly RegionId[]): void =>
+    checkKnown(
+      list.filter((each) => !named.has(each)),
+      regions,
+    )
+  for (const [index, { name: keyspace, pool, residency, ranges: given }] of keyspaces.entries()) {
     at(['keyspaces', index], () => {
-      if (desired.keyspaces.findIndex(({ name }) => name === keyspace) < index) refuse(`${keyspace} is named twice`)
-      checkKnown(residency === 'none' ? [] : (residency ?? []))
+      if (keyspaces.findIndex(({ name }) => name === keyspace) < index) refuse(`${keyspace} is named twice`)
+      const shared = residency === 'none' ? undefined : residency
+      checkNamed(shared ?? [])
       const problemsBefore = plan.problems.length
       const [present] = map.list(keyspace)
-      const entries = given.map((each) => (present?.integerKeys ? { ...each, start: asIntegerKey(each.start) } : each))
+      const integerKeys = present ? present.integerKeys : poolCan(nodes, { ...(pool && { pool }) }, 'integer-keys')
+      const entries = given.map((each) => (integerKeys ? { ...each, start: asIntegerKey(each.start) } : each))
       const [first] = entries
       if (first?.start !== EMPTY_KEY) return refuse("the first range must have start: ''")
-      if (present === undefined && pool !== undefined && entries.some(({ start }) => asIntegerKey(start) !== start))
-        refuse('in a new keyspace of a pool, write integer keys with all 19 digits')
+      // Without a node, "1000" might be taken for text.
+      if (present === undefined && pool !== undefined && !nodes.some((node) => node.pool === pool))
+        refuse(`no node of pool ${pool} is known: start its nodes first`)
       if (present === undefined) {
         const { owner, standbys = [] } = first
-        add(`${keyspace}: create in ${owner}`, {
+        const placement = { ...(pool && { pool }), ...(shared && { keyspaceResidency: residencyRule(shared) }) }
+        const facts = [
+          pool && `pool ${pool}`,
+          standbys.length > 0 && `standbys ${standbys.join()}`,
+          shared && `residency ${shared.join()}`,
+        ]
+        add([`${keyspace}: create in ${owner}`, ...facts.filter(Boolean)].join(', '), {
           kind: 'create-keyspace',
           keyspace,
           owner,
           standbys,
-          ...(pool && { placement: { pool } }),
+          placement,
         })
       } else if (pool !== undefined && pool !== present.pool) refuse('the pool of a keyspace cannot change')
       // All bounds first, so that a transfer moves only the keys of its entry.
       for (const [number, entry] of entries.entries()) {
         const { start, owner, standbys = [], spares = [], demandRegions = [] } = entry
         at(['keyspaces', index, 'ranges', number], () => {
-          checkKnown([owner, ...standbys, ...spares, ...demandRegions])
+          checkKnown([owner, ...standbys], regions)
+          checkNamed([...spares, ...demandRegions])
           for (const rule of [entry.residency, residency]) {
             if (rule === undefined || rule === 'none') continue
-            checkKnown(rule)
+            checkNamed(rule)
             const forbidden = [owner, ...standbys].find((region) => !rule.includes(region))
             if (forbidden !== undefined) refuse(`${forbidden} is outside the residency ${rule.join(', ')}`)
           }
@@ -150,11 +170,6 @@ export function planOf(
   }
   return plan
 
-  function checkKnown(named: readonly RegionId[]): void {
-    const unknown = named.find((region) => !regions.includes(region))
-    if (unknown !== undefined) refuse(`there is no region ${unknown}; there are: ${regions.join(', ')}`)
-  }
-
   /** Rules that admit the new regions, then the moves, then the final rules. */
   function planKeyspace(
     path: Problem['path'],
@@ -162,12 +177,9 @@ export function planOf(
     residency: Entry['residency'],
     entries: readonly Entry[],
   ): void {
-    const parts = entries.flatMap((entry, number) => {
-      const end = entries[number + 1]?.start
-      return map
-        .list(keyspace)
-        .filter(({ start }) => start >= entry.start && (end === undefined || start < end))
-        .map((range) => ({ range, entry, place: [...path, 'ranges', number] }))
+    const parts = map.list(keyspace).map((range) => {
+      const number = lastAtOrBelow(entries, range.start)
+      return { range, entry: entries[number] as Entry, place: [...path, 'ranges', number] }
     })
     const rules: { place: Problem['path']; rule: WantedRule }[] = [
       ...parts.flatMap(({ range, entry, place }) =>
@@ -257,12 +269,17 @@ export function planOf(
       })
     if (entry.open === true && range.status === 'vacant')
       add(`${name}: open`, { kind: 'activate', keyspace, openings: [{ start, bounds: [] }] })
+    if (entry.open === false && range.status !== 'vacant')
+      plan.held.push(`${name} is open, and no range is ever closed`)
   }
 }
 
-function refuse(message: string): never {
-  throw new MeridianError('INVALID_ARGUMENT', message)
-}
+const regionsNamedBy = ({
+  residency = [],
+  keyspaceResidency = [],
+  spares = [],
+  demandRegions = [],
+}: RangeDescriptor): RegionId[] => [...residency, ...keyspaceResidency, ...spares, ...demandRegions]
 
 const durationText = (ms: number): string => (ms === 0 ? 'none' : ms % 1000 === 0 ? `${ms / 1000}s` : `${ms}ms`)
 

@@ -66,6 +66,7 @@ const TONES: Readonly<Record<string, Tone>> = { met: 'good', violated: 'bad', un
 const REMEDIES: Readonly<Record<string, string>> = {
   leftover: 'a node deletes it 10 minutes after its last use, while the range is served elsewhere',
   log: 'the neighbouring shard drops these writes when it has had one leader for 10 minutes',
+  backup: 'older backups there may have it too. Delete them, or let the retention of the place do it',
   quarantine: 'save what you need, then: meridian quarantine drop',
 }
 

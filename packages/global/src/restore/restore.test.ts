@@ -1,6 +1,7 @@
 import { MemoryCluster } from '@meridian/store/memory'
 import {
   encodeRegionStore,
+  decodeRange,
   decodeRegionStore,
   EMPTY_KEY,
   generation,
@@ -13,7 +14,7 @@ import {
 } from '@meridian/topology'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { CITIES, EAST, nextOperation, openGlobalServer, WEST } from '../../test/world.ts'
-import { beginRestore, endRestore, restoreRanges } from './restore.ts'
+import { beginRestore, endRestore, KEPT_RULE_PREFIX, restoreRanges } from './restore.ts'
 
 let opened: AsyncDisposableStack
 let server: Awaited<ReturnType<typeof openGlobalServer>>
@@ -103,6 +104,18 @@ it('no range is restored while its owner still has its old store', async () => {
   await store.txn({ guards: [], operations: [{ kind: 'put', key, value }] })
   await restore()
   expect(await keys('/range/')).toHaveLength(1)
+})
+
+it('residency rules outlast any number of interrupted restores, until one ends', async () => {
+  const { store, service, hlc, signal } = server
+  await service.mutate(nextOperation(), { kind: 'set-residency', keyspace: CITIES, regions: [WEST, EAST] }, signal)
+  await begin(4)
+  await begin(5)
+  await restoreRanges(store, hlc, incarnation(5), [range(5)], signal)
+  const { records } = await store.list(KEPT_RULE_PREFIX)
+  expect(records.map(({ value }) => decodeRange(value).keyspaceResidency)).toEqual([[WEST, EAST]])
+  await endRestore(store, incarnation(5), signal)
+  expect(await keys(KEPT_RULE_PREFIX)).toEqual([])
 })
 
 it('a later restore ends an earlier one', async () => {

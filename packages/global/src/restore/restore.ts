@@ -1,7 +1,8 @@
 import type { HybridClock } from '@meridian/hlc'
 import { StampedWriter, stampedTxn, TXN_OPERATIONS_MAX } from '@meridian/store'
-import type { Guard, Operation, Store, StoreRecord } from '@meridian/store'
+import type { Guard, Operation, Store, StoreRecord, Txn } from '@meridian/store'
 import {
+  allowedRegions,
   checkResidency,
   decodeIncarnation,
   decodeRange,
@@ -26,6 +27,7 @@ import {
   RESTORE_KEY,
   restoreFloor,
   STAMP_KEY,
+  UnreadableRecords,
 } from '@meridian/topology'
 import type { Incarnation, Key, RangeDescriptor } from '@meridian/topology'
 import { BUDGET_HOLD_PREFIX } from '../region-lease/budget-hold.ts'
@@ -41,6 +43,11 @@ const MAP_PREFIXES = [
   BUDGET_HOLD_PREFIX,
   '/op/',
 ]
+/**
+ * From the beginning of a restore to its end: the deleted ranges that had a residency rule, by their id. The command that repeats
+ * an interrupted restore finds the rules only here.
+ */
+export const KEPT_RULE_PREFIX = '/kept-rule/'
 const ATTEMPTS_MAX = 16
 
 /** A range of a backup. */
@@ -116,12 +123,25 @@ export async function beginRestore(
   for (const prefix of MAP_PREFIXES) {
     const { records } = await store.list(prefix, { signal })
     const old = records.filter(({ modRevision }) => modRevision < since)
-    for (let at = 0; at < old.length; at += TXN_OPERATIONS_MAX - 1) {
-      const some = old.slice(at, at + TXN_OPERATIONS_MAX - 1)
-      const operations = some.map(({ key }): Operation => ({ kind: 'delete', key }))
-      await writer.commit({ guards: [isRestoring(next)], operations }, undefined, signal)
-    }
+    const kept = prefix === RANGE_PREFIX ? old.flatMap(keptRule) : []
+    await commitAll((txn) => writer.commit(txn, undefined, signal), next, [...kept, ...old.map(deleted)])
   }
+}
+
+function keptRule({ key, value }: StoreRecord): Operation[] {
+  const range = new UnreadableRecords().read(key, value, decodeRange)
+  return range && allowedRegions(range) ? [put(KEPT_RULE_PREFIX + range.rangeId, value)] : []
+}
+
+/** In their order, in as many transactions as they need. */
+async function commitAll(
+  commit: (txn: Txn) => Promise<unknown>,
+  of: Incarnation,
+  operations: readonly Operation[],
+): Promise<void> {
+  // One place is for the stamp.
+  for (let at = 0; at < operations.length; at += TXN_OPERATIONS_MAX - 1)
+    await commit({ guards: [isRestoring(of)], operations: operations.slice(at, at + TXN_OPERATIONS_MAX - 1) })
 }
 
 /**
@@ -178,6 +198,9 @@ export async function endRestore(store: Store, of: Incarnation, signal: AbortSig
       if (rangeIsOpen(range) && range.generation !== restoreFloor(of) + 1n)
         throw new MeridianError('RANGE_BUSY', `${key} has changed since it was restored. Restore the backup again.`)
     }
+    // The restored ranges have the rules now.
+    const { records: kept } = await store.list(KEPT_RULE_PREFIX, { signal })
+    await commitAll((txn) => store.txn(txn, signal), of, kept.map(deleted))
     const guards = [restoring, ...(stamp === undefined ? [] : [stamp])].map(unchanged)
     const txn = { guards, operations: [{ kind: 'delete', key: RESTORE_KEY } as const] }
     if ((await store.txn(txn, signal)).committed) return
@@ -186,6 +209,7 @@ export async function endRestore(store: Store, of: Incarnation, signal: AbortSig
 }
 
 const put = (key: string, value: Uint8Array | string): Operation => ({ kind: 'put', key, value: Buffer.from(value) })
+const deleted = ({ key }: StoreRecord): Operation => ({ kind: 'delete', key })
 const unchanged = ({ key, modRevision }: StoreRecord): Guard => ({ kind: 'mod-revision', key, equals: modRevision })
 const isRestoring = (of: Incarnation): Guard => ({
   kind: 'value-equals',

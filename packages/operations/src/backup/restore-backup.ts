@@ -2,6 +2,8 @@ import type { MeridianClient } from '@meridian/client'
 import { pollUntil } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { BackupServiceDefinition, UpgradeServiceDefinition } from '@meridian/protocol'
+import type { ReadTierResponse } from '@meridian/protocol'
+import { clientOf } from '@meridian/rpc'
 import {
   allowedRegions,
   encodeRange,
@@ -25,7 +27,7 @@ import { BackupWorld } from './backup-world.ts'
 import { checksumOf, idOfStamp } from './manifest.ts'
 import type { Manifest } from './manifest.ts'
 import type { BackupFiles, Part } from './part.ts'
-import { underPresentRules } from './restore-residency.ts'
+import { restrictedRanges, underPresentRules } from './restore-residency.ts'
 import { writeRange } from './shard-writer.ts'
 
 /** Beside the backups: the incarnation of the last restore. */
@@ -78,10 +80,11 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoredWo
   const world = await BackupWorld.read(files, manifest)
   await regionsOf(options, world)
   await checkPools(options, world)
+  const restricted = restrictedRanges(await presentRecords(options))
   // A refusal must come before anything is written.
-  plan(world, options, incarnation(1))
+  plan(world, restricted, options, incarnation(1))
   const next = await nextIncarnation(options)
-  const planned = plan(world, options, next)
+  const planned = plan(world, restricted, options, next)
   const { leases, settings } = await client.operations.settings({ timeoutMs: options.timeoutMs, signal })
   const waitMs = waitMsOf(Math.max(settings.regionLeaseMs, ...leases.map(({ leaseMs }) => leaseMs)))
   const calls = client.calls.of(BackupServiceDefinition, { timeoutMs: options.timeoutMs, signal })
@@ -104,7 +107,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoredWo
 }
 
 /**
- * What `restoreBackup` would bring back. It writes nothing, neither to the cluster nor beside the backup.
+ * What `restoreBackup` would bring back. It changes nothing, neither in the cluster nor beside the backup.
  *
  * @throws MeridianError REGION_UNKNOWN, as `restoreBackup`
  */
@@ -113,7 +116,8 @@ export async function planRestore(options: RestoreOptions): Promise<RestorePlan>
   const world = await BackupWorld.read(files, manifest)
   await regionsOf(options, world)
   await checkPools(options, world)
-  return outcomeOf(world, manifest, plan(world, options, incarnation(1)))
+  const restricted = restrictedRanges(await presentRecords(options))
+  return outcomeOf(world, manifest, plan(world, restricted, options, incarnation(1)))
 }
 
 const outcomeOf = (world: BackupWorld, manifest: Manifest, planned: readonly Planned[]): RestorePlan => ({
@@ -175,7 +179,8 @@ async function regionsOf(
  */
 function plan(
   world: BackupWorld,
-  { client, manifest, without }: RestoreOptions,
+  restricted: readonly RangeDescriptor[],
+  { manifest, without }: RestoreOptions,
   next: Incarnation,
 ): readonly Planned[] {
   const floor = restoreFloor(next)
@@ -187,7 +192,7 @@ function plan(
     )
     return {
       range: {
-        ...underPresentRules({ ...withoutMerge(range), owner, standbys }, client.router.map.global.ranges),
+        ...underPresentRules({ ...withoutMerge(range), owner, standbys }, restricted, without),
         rangeId: rangeId(Number(floor) + at + 1),
         generation: generation(floor + 1n),
         status: isOpen ? 'active' : 'vacant',
@@ -257,8 +262,31 @@ async function nextIncarnation(options: RestoreOptions): Promise<Incarnation> {
   return next
 }
 
+/** The records of a global tier, by key. */
+export type Records = ReadonlyMap<string, Buffer>
+
+/** What the running cluster has. A restore changes neither its roles nor its settings. */
+export function presentRecords(options: RestoreOptions): Promise<Records> {
+  const { client, timeoutMs, signal } = options
+  return despiteRestart(options, async () => {
+    const calls = client.calls.of(BackupServiceDefinition, { timeoutMs, signal })
+    const { revision } = await calls.cutTier({ regional: false, stamp: '' })
+    return client.calls.call({ signal }, (address) => {
+      const server = clientOf(BackupServiceDefinition, client.calls.pool.channel(address))
+      return recordsOf(server.readTier({ regional: false, revision }, { signal }))
+    })
+  })
+}
+
+export async function recordsOf(messages: AsyncIterable<ReadTierResponse>): Promise<Records> {
+  const found = new Map<string, Buffer>()
+  for await (const { records } of messages)
+    for (const { key, value } of records) if (value !== undefined) found.set(key, Buffer.from(value))
+  return found
+}
+
 /** Repeats a call while the servers restart. */
-export function despiteRestart<T>({ clock, signal, onProgress }: RestoreOptions, call: () => Promise<T>): Promise<T> {
+function despiteRestart<T>({ clock, signal, onProgress }: RestoreOptions, call: () => Promise<T>): Promise<T> {
   // Silence is expected here, so it is worth no note.
   const report = { note: onProgress, progress: onProgress }
   return persistently({ clock, signal, report, timeoutMs: RESTART_MS_MAX }, call)

@@ -10,15 +10,11 @@ import {
   PREFERENCE_KEY,
 } from '@meridian/global'
 import type { AccessRecord, BackupPlaceRecord } from '@meridian/global'
-import { BackupServiceDefinition, ReadTierResponse } from '@meridian/protocol'
-import { clientOf } from '@meridian/rpc'
+import { ReadTierResponse } from '@meridian/protocol'
 import { decodeSettings, DRAIN_PREFIX, messageOf, SETTINGS_KEY } from '@meridian/topology'
 import { readPart } from './part.ts'
-import { despiteRestart } from './restore-backup.ts'
-import type { RestoreOptions } from './restore-backup.ts'
-
-/** The records of a global tier, by key. */
-export type Records = ReadonlyMap<string, Buffer>
+import { recordsOf } from './restore-backup.ts'
+import type { Records, RestoreOptions } from './restore-backup.ts'
 
 export interface RestoredConfiguration {
   /** `kept`: the cluster has roles of its own. `none`: neither it nor the backup has any. */
@@ -29,28 +25,8 @@ export interface RestoredConfiguration {
   readonly leftOut: readonly string[]
 }
 
-/** What the running cluster has. A restore changes neither its roles nor its settings. */
-export function presentRecords(options: RestoreOptions): Promise<Records> {
-  const { client, timeoutMs, signal } = options
-  return despiteRestart(options, async () => {
-    const calls = client.calls.of(BackupServiceDefinition, { timeoutMs, signal })
-    const { revision } = await calls.cutTier({ regional: false, stamp: '' })
-    return client.calls.call({ signal }, (address) => {
-      const server = clientOf(BackupServiceDefinition, client.calls.pool.channel(address))
-      return recordsOf(server.readTier({ regional: false, revision }, { signal }))
-    })
-  })
-}
-
 export const recordsOfBackup = ({ files, manifest }: RestoreOptions): Promise<Records> =>
   recordsOf(readPart(files, manifest.global.records, ReadTierResponse))
-
-async function recordsOf(messages: AsyncIterable<ReadTierResponse>): Promise<Records> {
-  const found = new Map<string, Buffer>()
-  for await (const { records } of messages)
-    for (const { key, value } of records) if (value !== undefined) found.set(key, Buffer.from(value))
-  return found
-}
 
 /**
  * Restores the roles into a cluster that has none, and finds what else differs. Settings stay, because the files of the
@@ -98,7 +74,7 @@ function commandsFor(key: string, value: Buffer): readonly string[] {
   if (key.startsWith(BACKUP_PLACE_PREFIX)) return placeCommands(backupPlaceCodec.decode(value))
   if (key !== ACCESS_KEY) return []
   const access = decodeAccess(value)
-  return [...(access.restricted ?? []).map((region) => command('access', 'restrict', region)), ...roleCommands(access)]
+  return [...(access.confined ?? []).map((region) => command('access', 'confine', region)), ...roleCommands(access)]
 }
 
 function placeCommands({

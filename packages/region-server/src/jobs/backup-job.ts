@@ -3,7 +3,7 @@ import type { BackupPlaceRecord, GlobalView, JobKind, JobRecord, JobRun, JobStep
 import type { Clock } from '@meridian/loop'
 import { counted, isMeridianError, mayHold, MeridianError, rangeIsOpen, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
-import type { BackupTaskResults, RunBackupTask } from './backup-storage.ts'
+import type { RunBackupTask } from './backup-storage.ts'
 import { withProgress } from './job-progress.ts'
 import { busyWith } from './job-request.ts'
 
@@ -11,7 +11,7 @@ export const BACKUP = 'backup'
 const PRUNE = 'prune'
 
 /** Scheduled backups have a folder of their own, so that they and those of people do not remove each other's files. */
-const scheduledUrl = ({ url }: BackupPlaceRecord): string => `${url}/scheduled`
+export const scheduledUrl = ({ url }: BackupPlaceRecord): string => `${url}/scheduled`
 
 export const placeWritten = (view: GlobalView, place: BackupPlaceRecord) => ({
   guards: [asApplied(view, backupPlaceKey(place.name))],
@@ -85,16 +85,6 @@ export function backupKind(sources: BackupSources): JobKind {
       if (sources.globalView.jobs.get(job.record.operation)?.phase === PRUNE) await prune(sources, job)
     },
   }
-}
-
-/** Which ranges have data in the bucket of a place. For a server of its region. @throws MeridianError if it cannot be read */
-export async function backupContents(
-  runBackupTask: RunBackupTask,
-  place: BackupPlaceRecord,
-  signal: AbortSignal,
-): Promise<BackupTaskResults['contents']> {
-  const at = (url: string) => runBackupTask({ kind: 'contents', place, url }, () => {}, signal)
-  return [...(await at(place.url)), ...(await at(scheduledUrl(place)))]
 }
 
 function placeOfJob(view: GlobalView, { order }: JobRecord): BackupPlaceRecord {

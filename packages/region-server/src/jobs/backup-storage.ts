@@ -9,7 +9,8 @@ export type BackupTask = {
   readonly url: string
 } & (
   | { readonly kind: 'probe' }
-  | { readonly kind: 'contents' }
+  /** Also of the folder `scheduled`. */
+  | { readonly kind: 'contents'; readonly scheduled: string }
   /** Makes a backup and verifies it. */
   | { readonly kind: 'make'; readonly without: readonly RegionId[]; readonly mark: string | undefined }
   /** Of the backups with the mark, up to the one with the id `good`, the newest `keep` stay. */
@@ -18,8 +19,12 @@ export type BackupTask = {
 
 export interface BackupTaskResults {
   readonly probe: object
-  /** The ranges whose data is in any complete backup at the address, each with the newest such backup. */
-  readonly contents: readonly (KeyRange & { readonly backup: string; readonly keyspace: KeyspaceName })[]
+  readonly contents: {
+    /** The ranges whose data is in a complete backup, each with the newest such backup of each folder. */
+    readonly ranges: readonly (KeyRange & { readonly backup: string; readonly keyspace: KeyspaceName })[]
+    /** Backups that have data and no manifest, which would tell the keys. */
+    readonly incomplete: readonly string[]
+  }
   readonly make: Omit<GoodBackupRecord, 'operation'> & {
     /** What it leaves out, and what is wrong with other backups; for people. */
     readonly remarks: readonly string[]

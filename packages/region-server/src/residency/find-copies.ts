@@ -1,15 +1,21 @@
 import type { FindCopiesResponse, Holding, KeySpan, UnaskedPlace } from '@meridian/protocol'
-import { getOrInsert, messageOf } from '@meridian/topology'
-import type { RegionId } from '@meridian/topology'
+import { getOrInsert, keyBytes, messageOf } from '@meridian/topology'
+import type { RangeDescriptor, RegionId } from '@meridian/topology'
 
 /** Something of a region that stores data: a node or a backup place. */
 export interface Holder {
   readonly name: string
   /** See `UnaskedPlace`. */
   readonly pool?: string
-  /** @returns what it has; `name` tells its parts apart @throws why it cannot tell */
+  /** @returns what it has; `name` tells its parts apart, or why a part has no keyspace @throws why it cannot tell */
   readonly ask: () => Promise<readonly (Holding & { readonly name?: string })[]>
 }
+
+export const spanOf = ({ keyspace, start, end }: Pick<RangeDescriptor, 'keyspace' | 'start' | 'end'>): KeySpan => ({
+  keyspace,
+  start: Buffer.from(keyBytes(start)),
+  end: Buffer.from(keyBytes(end)),
+})
 
 /** Holders that are asked at once. */
 const LANES = 64
@@ -38,8 +44,9 @@ export async function findCopies(
               holding.name ?? name,
             )
         }
-        if (holdings.some(({ keyspace }) => keyspace === ''))
-          unasked.push({ region, name, pool, reason: 'it has data whose keys it does not know' })
+        const unknown = holdings.find(({ keyspace }) => keyspace === '')
+        if (unknown !== undefined)
+          unasked.push({ region, name, pool, reason: unknown.name ?? 'it has data whose keys it does not know' })
       } catch (error) {
         unasked.push({ region, name, pool, reason: messageOf(error) })
       }

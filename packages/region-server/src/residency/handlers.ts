@@ -6,11 +6,11 @@ import type { FindCopiesResponse, KeySpan, ResidencyServiceDefinition, UnaskedPl
 import type { RegionView } from '@meridian/region'
 import { clientOf, shardClient } from '@meridian/rpc'
 import type { ChannelPool, HandlersOf } from '@meridian/rpc'
-import { allowedRegions, keyBytes, keyspaceName, MeridianError, messageOf } from '@meridian/topology'
+import { allowedRegions, keyspaceName, MeridianError, messageOf } from '@meridian/topology'
 import type { NodeRecord, RangeDescriptor, RegionId } from '@meridian/topology'
-import { backupContents } from '../jobs/backup-job.ts'
 import type { RunBackupTask } from '../jobs/backup-storage.ts'
-import { findCopies } from './find-copies.ts'
+import { backupHolders } from './backup-holders.ts'
+import { findCopies, spanOf } from './find-copies.ts'
 import type { Holder } from './find-copies.ts'
 import { judgeResidency, NOT_RESTRICTED } from './report.ts'
 
@@ -105,20 +105,8 @@ function askHere(server: ReportParts, spans: readonly KeySpan[], signal: AbortSi
   const untilMs = server.clock.nowMs() + WAIT_MS.holders
   const nodes = server.regionView.nodeRecords().filter(({ duty }) => duty !== 'decommissioned')
   const holders = nodes.map((node) => nodeHolder(server, node, untilMs, signal))
-  return findCopies(server.region, [...backupHolders(server, signal), ...holders], spans)
+  return findCopies(server.region, [...backupHolders(server, WAIT_MS.holders), ...holders], spans)
 }
-
-const backupHolders = ({ region, globalView, runBackupTask, clock }: ReportParts, signal: AbortSignal): Holder[] =>
-  [...globalView.backupPlaces.values()]
-    .filter((place) => place.region === region)
-    .map((place) => ({
-      name: place.name,
-      ask: async () => {
-        const list = (late: AbortSignal) => backupContents(runBackupTask, place, late)
-        const ranges = await withTimeLimit(clock, WAIT_MS.holders, list, signal)
-        return ranges.map((range) => ({ ...spanOf(range), kind: 'backup', name: `${place.name}/${range.backup}` }))
-      },
-    }))
 
 const nodeHolder = ({ pool, clock }: ReportParts, node: NodeRecord, untilMs: number, signal: AbortSignal): Holder => ({
   name: node.nodeId,
@@ -132,12 +120,6 @@ const nodeHolder = ({ pool, clock }: ReportParts, node: NodeRecord, untilMs: num
     if (holdings === undefined) throw new Error('its version does not tell what it stores')
     return holdings.items
   },
-})
-
-const spanOf = ({ keyspace, start, end }: Pick<RangeDescriptor, 'keyspace' | 'start' | 'end'>): KeySpan => ({
-  keyspace,
-  start: Buffer.from(keyBytes(start)),
-  end: Buffer.from(keyBytes(end)),
 })
 
 /** Where the page before has ended. */

@@ -34,8 +34,14 @@ export async function doTask(order: TaskOrder, onProgress: OnProgress): Promise<
     case 'probe':
       await place.list()
       return {}
-    case 'contents':
-      return contents({ place, secret })
+    case 'contents': {
+      const places = [place, placeOf(task.scheduled, { clock, signal })]
+      const found = await Promise.all(places.map((each) => contents({ place: each, secret })))
+      return {
+        ranges: found.flatMap(({ ranges }) => ranges),
+        incomplete: found.flatMap(({ incomplete }) => incomplete),
+      }
+    }
     case 'make':
       return make(order, task, { place, secret }, onProgress, signal)
     case 'prune': {
@@ -48,19 +54,20 @@ export async function doTask(order: TaskOrder, onProgress: OnProgress): Promise<
 }
 
 async function contents({ place, secret }: Omit<BackupFiles, 'id'>): Promise<BackupTaskResults['contents']> {
-  const found = new Map<string, BackupTaskResults['contents'][number]>()
-  for (const { id, manifest, problem } of (await backupsIn(place)).backups) {
+  const found = new Map<string, BackupTaskResults['contents']['ranges'][number]>()
+  const { backups, unused } = await backupsIn(place)
+  for (const { id, manifest, problem } of backups) {
     if (manifest === undefined && problem !== undefined) throw new MeridianError('CONFIG_INVALID', problem)
     if (manifest === undefined) continue
     const files = { place, id, secret: manifest.encrypted ? secret : undefined }
     checkKey(manifest, files)
     const withData = new Set(manifest.data.map(({ rangeId }) => rangeId))
-    for (const { rangeId, keyspace, start, end } of (await BackupWorld.read(files, { ...manifest, regions: {} }))
-      .ranges)
-      if (withData.has(rangeId))
-        found.set(JSON.stringify([keyspace, start, end]), { backup: `${place.name}/${id}`, keyspace, start, end })
+    const { ranges } = await BackupWorld.read(files, { ...manifest, regions: {} })
+    for (const { keyspace, start, end } of ranges.filter(({ rangeId }) => withData.has(rangeId)))
+      found.set(JSON.stringify([keyspace, start, end]), { backup: `${place.name}/${id}`, keyspace, start, end })
   }
-  return [...found.values()]
+  const incomplete = unused.flatMap((file) => /^(.+)\/range-\d+\.data/.exec(file)?.[1] ?? [])
+  return { ranges: [...found.values()], incomplete: [...new Set(incomplete)].map((id) => `${place.name}/${id}`) }
 }
 
 async function make(
