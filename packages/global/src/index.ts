@@ -54,7 +54,7 @@ export type { Bar, RegionLeaseRecord, Renewal } from './region-lease/region-leas
 export { RegionRemoval } from './membership/region-removal.ts'
 export { registerRegion, removedIn, removedText, wasRemoved } from './region-lease/region-registry.ts'
 export { raiseGenerations } from './restore/raise.ts'
-export { beginRestore, endRestore, restoreRanges } from './restore/restore.ts'
+export { beginRestore, endRestore, KEPT_RULE_PREFIX, restoreRanges } from './restore/restore.ts'
 export type { RestoredRange } from './restore/restore.ts'
 export { checkRangeCan } from './ownership/pool-checks.ts'
 export { keepSpares } from './spares/spare-keeper.ts'
