@@ -96,7 +96,7 @@ export type Desired = z.output<typeof desiredFile>
 
 export const desiredSchema = (): object => z.toJSONSchema(desiredFile, { io: 'input' })
 
-/** Of the usual limits of a file. It is enough for the export of 50,000 ranges. */
+/** Of the usual limits of a file. An export has an entry for each range. */
 const LIMITS_TIMES = 16
 
 /** @throws MeridianError CONFIG_INVALID */

@@ -54,6 +54,7 @@ describe('a day of shifting demand', () => {
   it.each<[string, Demand, string, Partial<RangeDescriptor>?]>([
     ['follows the sun', sun, 'ap eu us'],
     ['stays in the regions of its policy', sun, 'us', { demandRegions: REGIONS.slice(1) }],
+    ['stays within its residency', sun, 'us', { residency: REGIONS.slice(1) }],
     ['stays without a policy', sun, '', { demandRegions: [] }],
     ['stays while it waits for its return', sun, '', { returnTo: regionId('us') }],
     ['stays if two regions write about as much', () => ({ eu: 45, us: 55 }), ''],
