@@ -20,6 +20,9 @@ import { requester } from '../requester.ts'
 import { untilDone } from './ops-wait.ts'
 import { callOptions } from './range-results.ts'
 
+const SETTLE_MS_MAX = 60_000
+const AGAIN_AFTER_MS = 500
+
 interface Options {
   readonly file: string
   readonly dryRun?: boolean
@@ -172,6 +175,17 @@ async function deleteKeyspace(
   if (job?.ended === false) await untilDone(context, operations, operationId(job.operation))
 }
 
+/** The step before may have left a shard whose leader does not serve yet. */
+async function onceSettled<T>({ clock, signal }: CommandContext, request: () => Promise<T>): Promise<T> {
+  for (const untilMs = clock.nowMs() + SETTLE_MS_MAX; ; await clock.sleep(AGAIN_AFTER_MS, signal)) {
+    try {
+      return await request()
+    } catch (error) {
+      if (!isMeridianError(error, 'NOT_SERVING') || clock.nowMs() > untilMs) throw error
+    }
+  }
+}
+
 async function carryOut(
   context: CommandContext,
   { calls, control, operations }: MeridianClient,
@@ -180,7 +194,7 @@ async function carryOut(
 ): Promise<unknown> {
   const { keyspace } = change
   const call = callOptions(context)
-  const send = <T>(request: () => Promise<T>): Promise<T> => persistently(context, request)
+  const send = <T>(request: () => Promise<T>): Promise<T> => persistently(context, () => onceSettled(context, request))
   switch (change.kind) {
     case 'create-keyspace': {
       const { pool, keyspaceResidency: residency } = change.placement ?? {}
