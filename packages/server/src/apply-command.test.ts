@@ -2,9 +2,10 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { openSettings } from '@meridian/global'
 import { tempDir } from '@meridian/testkit'
+import { encodeRange, keyspaceName, rangeKey } from '@meridian/topology'
 import { expect, test } from 'vitest'
 import { run } from '../test/run-command.ts'
-import { startRegions } from '../test/two-regions.ts'
+import { EAST, startRegions } from '../test/two-regions.ts'
 
 const FILE = `
 settings: { regionLease: 12s }
@@ -19,7 +20,9 @@ grants: [{ who: 'group:Domain Admins', roles: [mover, viewer] }]
 `
 
 test('apply makes rules, settings and roles as the file says, and export reads them back', async () => {
+  let thin
   await using regions = await startRegions(undefined, async ({ store, globalView }) => {
+    thin = () => globalView.ranges.list(keyspaceName('thin'))[0]
     const settings = { regionLeaseMs: 9000, nodeLeaseMs: 3000, maxClockOffsetMs: 500, moratorium: false }
     await openSettings(store, settings, new AbortController().signal)
     return {
@@ -60,4 +63,12 @@ test('apply makes rules, settings and roles as the file says, and export reads t
   expect(await given(moved, 'apply')).toMatchObject({ exit: 6, held: [expect.stringContaining('viewer')] })
   expect(await given(moved, 'apply --revoke')).toMatchObject({ exit: 0, steps: [{ kind: 'revoke' }] })
   expect(await given(moved, 'diff')).toMatchObject({ exit: 0, steps: [] })
+
+  await regions.commit('put', rangeKey(thin().keyspace, thin().start), encodeRange({ ...thin(), returnTo: EAST }))
+  const before = "keyspaces: [{ name: thin, ranges: [{ start: '', owner: us-east }] }]"
+  expect(await given(before, 'apply')).toMatchObject({
+    exit: 6,
+    steps: [],
+    held: [expect.stringContaining('takeover')],
+  })
 })

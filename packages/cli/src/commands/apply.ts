@@ -87,7 +87,9 @@ async function run(context: CommandContext, options: Options, isDiff: boolean): 
   await using connection = await connect(context, { need: 'map' })
   const { client } = connection
   const { map } = client.router
-  const ranges = await describedRanges(context, client)
+  const ranges = (await describedRanges(context, client)).map((range) =>
+    withReturnTo(range, map.global.ranges.find(range.keyspace, range.start)),
+  )
   const regions = [...map.global.regions.keys()]
   const nodes = regions.flatMap((region) => [...map.region(region).nodes.values()])
   const plan = planOf(desired, ranges, regions, { failBack, nodes })
@@ -146,6 +148,12 @@ async function run(context: CommandContext, options: Options, isDiff: boolean): 
   )
   if (dryRun && !isDiff) terminal.note(DRY_RUN_NOTE)
   if (held.length > 0 || (isDiff && steps.length > 0)) context.exitWith(EXIT_CODES.findings)
+}
+
+/** A listing lacks `returnTo`, and the map has it. If the map is behind, a move that it has not seen may be a takeover. */
+function withReturnTo(listed: RangeDescriptor, mapped: RangeDescriptor | undefined): RangeDescriptor {
+  const returnTo = mapped?.returnTo ?? (mapped?.owner === listed.owner ? undefined : mapped?.owner)
+  return returnTo === undefined ? listed : { ...listed, returnTo }
 }
 
 /** Nobody needs to know it: `apply` is repeated from the state, not by an id. */
