@@ -16,16 +16,19 @@ export interface SpeedRun {
   readonly cpu: string
   readonly shards?: number
   readonly nodes?: number
+  /** The load average of the machine, over the last minute of the run. */
+  readonly load?: number
 }
 
 /**
  * `better`: the peer's figure divided by ours. `rate`: the same, for the time of one operation. `within`: ours divided by
- * the peer's. `most`: ours, in its unit.
+ * the peer's. `above`: ours less the peer's. `most`: ours, in its unit.
  */
 export type SpeedGoal =
   | { readonly better: number }
   | { readonly rate: number }
   | { readonly within: number }
+  | { readonly above: number }
   | { readonly most: number }
 export type Peer = readonly [name: string, figure: number]
 
@@ -42,6 +45,7 @@ export function speedLine(what: string, unit: string, ours: number, goal?: Speed
   })
   if ('most' in goal) return judged(`at most ${goal.most} ${unit}`, goal.most)
   if (peer === undefined) throw new Error(`assertion: the goal of ${what} needs a peer`)
+  if ('above' in goal) return judged(`at most ${goal.above} ${unit} more`, peer[1] + goal.above)
   if ('rate' in goal) return judged(`at least ${goal.rate} of its rate`, peer[1] / goal.rate)
   return 'better' in goal
     ? judged(`${goal.better} times better`, peer[1] / goal.better)
@@ -60,7 +64,7 @@ export function linesOf<Line extends { readonly bench: string }>(jsonl: string, 
 /** For people: `1,230`, `0.5`. */
 export const figure = (value: number): string => value.toLocaleString('en')
 
-export function runText({ date, cores, cpu, shards, nodes }: SpeedRun): string {
+export function runText({ date, cores, cpu, shards, nodes, load }: SpeedRun): string {
   const sizes = Object.entries({ shards, nodes }).map(([what, count]) => (count ? `, ${figure(count)} ${what}` : ''))
-  return `Run of ${date.slice(0, 10)} on ${cores} cores (${cpu})${sizes.join('')}.`
+  return `Run of ${date.slice(0, 10)} on ${cores} cores (${cpu})${sizes.join('')}${load === undefined ? '' : `, at a load average of ${load}`}.`
 }

@@ -1,4 +1,5 @@
 import type { DescField } from '@bufbuild/protobuf'
+import { beginsWork } from '../../packages/gateway/src/api/long-operations.ts'
 import type { ApiMethod } from '../../packages/gateway/src/api/methods.ts'
 import { PAGE_SIZE } from '../../packages/gateway/src/api/paging.ts'
 import { gatewayParameters, queryFields, TIMEOUT_MS, WAIT_MS_MAX } from '../../packages/gateway/src/api/parameters.ts'
@@ -34,7 +35,7 @@ const PARAMETERS = {
     { type: 'integer', minimum: 0, maximum: 2 ** 31 - 1 },
   ),
   pageToken: parameter('query', 'pageToken', 'The `nextPageToken` of the page before.', text),
-  waitMs: parameter('query', 'waitMs', 'Answers when the operation has ended, or after this time.', {
+  waitMs: parameter('query', 'waitMs', 'Answers when it has ended, or after this time.', {
     type: 'integer',
     minimum: 0,
     maximum: WAIT_MS_MAX,
@@ -188,7 +189,8 @@ function parametersOf(method: ApiMethod, schemas: Schemas): readonly Schema[] {
   ]
 }
 
-function answersOf({ desc, list, isStream, begins }: ApiMethod, schemas: Schemas): Schema {
+function answersOf(method: ApiMethod, schemas: Schemas): Schema {
+  const { desc, list, isStream } = method
   const nextPageToken = { ...text, description: 'For `pageToken`. Empty on the last page.' }
   const schema = schemas.message(desc.output, 'answer', [], list && { nextPageToken })
   if (isStream) {
@@ -196,9 +198,9 @@ function answersOf({ desc, list, isStream, begins }: ApiMethod, schemas: Schemas
     return { 200: { description, content: { 'text/event-stream': { schema: text, 'x-event': schema } } } }
   }
   const content = { 'application/json': { schema } }
-  const headers = { Location: { description: 'The operation, to poll, wait for or abort.', schema: text } }
+  const headers = { Location: { description: 'The operation or move, to poll, wait for or abort.', schema: text } }
   return {
     200: { description: 'Done.', content },
-    ...(begins && { 202: { description: 'Begun. It goes on by itself.', headers, content } }),
+    ...(beginsWork(method) && { 202: { description: 'Begun. It goes on by itself.', headers, content } }),
   }
 }

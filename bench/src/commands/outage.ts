@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto'
+import { loadavg } from 'node:os'
 import { join, relative } from 'node:path'
 import { STATE, wholeNumber } from '@meridian/cli'
 import { makeFolder } from '@meridian/deploy'
@@ -122,10 +123,7 @@ export async function benchTls(options: OutageBenchOptions, signal: AbortSignal)
 export async function benchApi(options: OutageBenchOptions, signal: AbortSignal): Promise<number> {
   const samples = number('--samples', options.samples, 2000, 100_000)
   const lines = await runApiCost({ ...(await common(options, signal)), samples })
-  const medians = lines.map(
-    ({ call, grpcMs, restMs, aboveMs }) => [call, { grpcMs: grpcMs.p50, restMs: restMs.p50, aboveMs }] as const,
-  )
-  return publish(options, 'api', lines, Object.fromEntries(medians))
+  return publishSpeed(options, 'api', resultsText({ load: Number(loadavg()[0]?.toFixed(1)) }, lines))
 }
 
 /** `meridian bench region-loss`. @returns the exit code */
@@ -163,9 +161,12 @@ export async function benchRepair(options: OutageBenchOptions, signal: AbortSign
 /** `meridian bench idle`. @returns the exit code */
 export async function benchIdle(options: OutageBenchOptions, signal: AbortSignal): Promise<number> {
   const idleMs = 1000 * number('--seconds', options.seconds, 30, 3600)
-  const text = resultsText({}, await runIdle({ ...(await common(options, signal)), idleMs }))
-  await writeResults(options.out ?? RESULTS_DIR, new Map([['idle.jsonl', text]]))
-  process.stdout.write(options.json === true ? text : `${speedFigures('idle', text)}\n`)
+  return publishSpeed(options, 'idle', resultsText({}, await runIdle({ ...(await common(options, signal)), idleMs })))
+}
+
+async function publishSpeed({ json, out }: OutageBenchOptions, name: string, text: string): Promise<number> {
+  await writeResults(out ?? RESULTS_DIR, new Map([[`${name}.jsonl`, text]]))
+  process.stdout.write(json === true ? text : `${speedFigures(name, text)}\n`)
   return 0
 }
 

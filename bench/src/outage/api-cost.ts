@@ -6,21 +6,10 @@ import { waitUntil } from '@meridian/drill/wait-until'
 import { ClusterServiceDefinition, OwnershipServiceDefinition } from '@meridian/protocol'
 import { ChannelPool, clientOf } from '@meridian/rpc'
 import { httpAddressOf, keyOfText } from '@meridian/topology'
-import { distributionOf } from '../distribution.ts'
-import type { Distribution } from '../distribution.ts'
+import { speedLine } from '../speed-line.ts'
+import type { SpeedLine } from '../speed-line.ts'
 import { KEYSPACE, OutageWorld } from './outage-world.ts'
 import type { OutageOptions } from './outage-world.ts'
-
-/** One call by both protocols, ms. */
-export interface ApiCostLine {
-  readonly bench: 'api-cost'
-  readonly call: string
-  readonly tls: boolean
-  readonly grpcMs: Distribution
-  readonly restMs: Distribution
-  /** The median by REST, less that by gRPC. */
-  readonly aboveMs: number
-}
 
 /** Pairs that are not counted: the server loads its routes at the first request, and code is compiled while it runs. */
 const WARM_UP = 300
@@ -29,10 +18,10 @@ const PAUSE_MS = 2
 const SHARDS = 100
 const CALL = { timeoutMs: 10_000 }
 
-const round = (ms: number): number => Math.round(ms * 100) / 100
+const median = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0
 
 /** Asks one server the same by gRPC and by REST, in turns, each over one open connection. */
-export async function runApiCost(options: OutageOptions & { readonly samples: number }): Promise<ApiCostLine[]> {
+export async function runApiCost(options: OutageOptions & { readonly samples: number }): Promise<SpeedLine[]> {
   const { clock, signal, samples } = options
   await using world = await OutageWorld.open(options)
   const [home] = world.world.regions
@@ -57,25 +46,24 @@ export async function runApiCost(options: OutageOptions & { readonly samples: nu
   const ownership = clientOf(OwnershipServiceDefinition, pool.channel(server))
   const cluster = clientOf(ClusterServiceDefinition, pool.channel(server))
 
-  const compare = async (call: string, path: string, grpc: () => Promise<unknown>): Promise<ApiCostLine> => {
+  const compare = async (call: string, path: string, grpc: () => Promise<unknown>): Promise<SpeedLine> => {
     const byGrpc = { send: grpc, tookMs: [] as number[] }
     const byRest = { send: () => rest(path), tookMs: [] as number[] }
     for (let pair = -WARM_UP; pair < samples; pair += 1) {
       for (const { send, tookMs } of pair % 2 === 0 ? [byGrpc, byRest] : [byRest, byGrpc]) {
         const fromMs = clock.nowMs()
         await send()
-        if (pair >= 0) tookMs.push(round(clock.nowMs() - fromMs))
+        if (pair >= 0) tookMs.push(clock.nowMs() - fromMs)
       }
       await clock.sleep(PAUSE_MS, signal)
     }
-    const [grpcMs, restMs] = [distributionOf(byGrpc.tookMs), distributionOf(byRest.tookMs)]
-    return { bench: 'api-cost', call, tls: tls !== undefined, grpcMs, restMs, aboveMs: round(restMs.p50 - grpcMs.p50) }
+    return speedLine(`${call} by REST, p50`, 'ms', median(byRest.tookMs), { above: 1 }, ['gRPC', median(byGrpc.tookMs)])
   }
   return [
-    await compare('LookupRange', `/v1/keyspaces/${KEYSPACE}/ranges:lookup?key=key&local=true`, () =>
+    await compare('the range of a key', `/v1/keyspaces/${KEYSPACE}/ranges:lookup?key=key&local=true`, () =>
       ownership.lookupRange({ keyspace: KEYSPACE, key: Buffer.from('key'), local: true }, CALL),
     ),
-    await compare('ListShards', `/shards?page_size=${SHARDS}`, () =>
+    await compare(`${SHARDS} shards`, `/shards?page_size=${SHARDS}`, () =>
       cluster.listShards({ keyspace: '', region: '', nodeId: '', pageSize: SHARDS, pageToken: '' }, CALL),
     ),
   ]

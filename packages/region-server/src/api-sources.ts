@@ -1,6 +1,6 @@
 import type { CallGate, ChannelPool } from '@meridian/rpc'
 import { EMPTY_KEY } from '@meridian/topology'
-import type { KeyspaceName, NodeRecord, RangeId, RegionId } from '@meridian/topology'
+import type { KeyspaceName, NodeRecord, RangeId, RegionId, ShardId } from '@meridian/topology'
 import type { ServerParts } from './services.ts'
 
 /** What the HTTP API takes from its server. The functions throw MeridianError UNAVAILABLE while the server starts. */
@@ -11,6 +11,7 @@ export interface ApiSources {
   readonly serversOf: (region: string) => readonly string[] | undefined
   readonly nodeOf: (id: string) => NodeRecord | undefined
   readonly ownerOf: (range: number) => RegionId | undefined
+  readonly ownerOfShard: (id: string) => RegionId | undefined
   readonly hasIntegerKeys: (keyspace: string) => boolean
   readonly issuer: () => Exclude<ServerParts['globalView']['access'], string>['issuer']
 }
@@ -31,6 +32,7 @@ export const apiSources = (gate: CallGate, pool: ChannelPool, parts: () => Serve
     return undefined
   },
   ownerOf: (range) => parts().globalView.range(range as RangeId)?.owner,
+  ownerOfShard: (id) => parts().inventory.findShard(id as ShardId)?.range.owner,
   hasIntegerKeys: (keyspace) =>
     parts().globalView.ranges.find(keyspace as KeyspaceName, EMPTY_KEY)?.integerKeys === true,
   issuer: () => {

@@ -9,7 +9,8 @@ import { methodPath } from './definition.ts'
 import { INSIDE_HEADER, REASON_HEADER, TRACE_HEADER } from './headers.ts'
 import type { CallHeaders } from './headers.ts'
 import { RefusalLog } from './refusal-log.ts'
-import type { AnyHandler, Caller } from './service.ts'
+import { refusalService } from './refusal-service.ts'
+import type { AnyHandler, Caller, Service } from './service.ts'
 import type { ServeOptions } from './transport.ts'
 
 /** Where a call comes from, whatever has carried it. */
@@ -36,12 +37,16 @@ interface Served {
 /** The only way to the handlers of a process: roles, limits, the origin for the audit log, traces. Methods go by `methodPath`. */
 export class CallGate {
   readonly refusals: RefusalLog
+  /** Those of the process, and the one that lists its refusals. */
+  readonly services: readonly Service[]
   readonly #methods = new Map<string, Served>()
   readonly #access: AccessControl | undefined
   readonly #log: Logger
 
-  constructor({ services, tls, log, authorize, refusals }: ServeOptions) {
-    for (const { definition, handlers } of services) {
+  constructor({ services, tls, log, authorize }: ServeOptions) {
+    this.refusals = new RefusalLog(log, () => systemClock.nowMs())
+    this.services = [...services, refusalService(this.refusals)]
+    for (const { definition, handlers } of this.services) {
       for (const [name, method] of Object.entries(definition.methods)) {
         const handler = handlers[name]
         if (handler === undefined) throw new Error(`${definition.fullName} has no handler for ${name}`)
@@ -49,7 +54,6 @@ export class CallGate {
       }
     }
     this.#access = tls && new AccessControl(tls, authorize)
-    this.refusals = refusals ?? new RefusalLog(log, () => systemClock.nowMs())
     this.#log = log
   }
 

@@ -1,4 +1,5 @@
 import type { Logger } from '@meridian/loop'
+import type { RefusedCall } from '@meridian/protocol'
 import { cutText, identityText } from '@meridian/topology'
 import type { Identity, MeridianError } from '@meridian/topology'
 import type { Visit } from './call-gate.ts'
@@ -10,21 +11,6 @@ const KEPT_MAX = 1000
 /** A refusal that repeats within this time is counted in its first record, ms. */
 const REPEAT_MS = 60_000
 const TEXT_CHARS_MAX = 400
-
-export interface RefusedCall {
-  readonly sequence: number
-  readonly wallMs: number
-  /** Such as `OperationService/TransferRange`, or the method and path of a request that reached none. */
-  readonly method: string
-  /** Empty: not known. */
-  readonly caller: string
-  /** The IP address. */
-  readonly peer: string
-  readonly via: 'grpc' | 'http'
-  readonly code: string
-  readonly text: string
-  count: number
-}
 
 /** The calls that a process has refused lately, in memory and in its log. Those beyond its rate are only counted. */
 export class RefusalLog {
@@ -46,7 +32,7 @@ export class RefusalLog {
   }
 
   /** The newest first. */
-  list(): readonly RefusedCall[] {
+  list(): RefusedCall[] {
     return this.#kept.map(({ call }) => call).toReversed()
   }
 
@@ -54,9 +40,9 @@ export class RefusalLog {
     const atMs = this.#nowMs()
     const facts = {
       method: cutText(path.replace(/^\/meridian\.[\w.]*\./, ''), TEXT_CHARS_MAX),
-      caller: error.details['caller'] ?? (who === undefined ? '' : identityText(who)),
+      caller: who === undefined ? '' : identityText(who),
       peer: visit.peer.replace(/:\d+$/, ''),
-      via: visit.via ?? ('grpc' as const),
+      via: visit.via ?? 'grpc',
       code: error.code,
       text: cutText(error.message, TEXT_CHARS_MAX),
     }
@@ -66,7 +52,11 @@ export class RefusalLog {
     if (earlier !== undefined && atMs - earlier.atMs < REPEAT_MS) earlier.call.count += 1
     else if (!this.#allows(facts.peer, atMs)) this.dropped += 1
     else {
-      const entry = { key, atMs, call: { ...facts, sequence: this.total, wallMs: Date.now(), count: 1 } }
+      const entry = {
+        key,
+        atMs,
+        call: { ...facts, sequence: BigInt(this.total), wallMs: BigInt(Date.now()), count: 1 },
+      }
       this.#latest.set(key, entry)
       const oldest = this.#kept.push(entry) > KEPT_MAX ? this.#kept.shift() : undefined
       if (oldest !== undefined && this.#latest.get(oldest.key) === oldest) this.#latest.delete(oldest.key)

@@ -49,11 +49,11 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
   const closing = new AbortController()
   // Every running call adds a listener to it.
   setMaxListeners(0, closing.signal)
-  for (const service of options.services) {
+  for (const service of gate.services) {
     const { definitions, implementation } = bind(service, { gate, callers, hlc: options.hlc, closing: closing.signal })
     server.addService(definitions, implementation)
   }
-  const names = options.services.map((service) => service.definition.fullName)
+  const names = gate.services.map((service) => service.definition.fullName)
   const health = healthService(names)
   health.addTo(server)
   if (options.protoDir !== undefined) addReflection(server, options.protoDir, names)

@@ -4,7 +4,6 @@ import type { Authorize } from './access-control.ts'
 import type { CallGate } from './call-gate.ts'
 import type { Channel } from './channel.ts'
 import type { ConnectionLimits } from './connection-limits.ts'
-import type { RefusalLog } from './refusal-log.ts'
 import type { Service } from './service.ts'
 
 export interface ServeOptions {
@@ -24,8 +23,6 @@ export interface ServeOptions {
   readonly authorize?: Authorize
   /** Used only with TLS. Default: `CONNECTION_LIMITS`. */
   readonly limits?: Partial<ConnectionLimits>
-  /** Default: one that only the log shows. */
-  readonly refusals?: RefusalLog
 }
 
 export interface RpcServer extends AsyncDisposable {

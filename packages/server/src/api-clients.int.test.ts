@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { startApiWorld } from '../test/api-world.ts'
 import type { ApiWorld } from '../test/api-world.ts'
+import { fuzzedDocument } from '../test/fuzzed-document.ts'
 import { obtainPythonTools } from '../test/python-tools.ts'
 
 // Programs of others that know only the OpenAPI document, against a real cluster.
@@ -10,19 +11,6 @@ import { obtainPythonTools } from '../test/python-tools.ts'
 const ROOT = new URL('../../..', import.meta.url).pathname
 const DOCUMENT = join(ROOT, 'proto/openapi.json')
 const PATIENCE = { timeout: 60_000, interval: 200 }
-
-/**
- * The changes that may get generated input. A new one is left out until it is listed here. Never list one that takes an address,
- * ends a process, causes a fault, or can take the rights of the caller.
- */
-const HARMLESS = `
-  createKeyspace deleteKeyspace assignRanges markRangeLost mergeRanges openRanges setRangePolicy setReplication splitRange
-  transferRange mergeShards splitShard preferLeader abortMove dropQuarantine drainNode undrainNode balanceRegion abortOperation
-  approveOperation drainRegion undrainRegion readmitRegion changeSettings handOverShard moveReplica finalizeUpgrade setRole
-  decommissionNode rebalanceShards moveShard updateReplicationConfig electShardLeader setResidency clearResidency pauseTakeovers
-  resumeTakeovers`
-  .trim()
-  .split(/\s+/)
 
 const CHECKS = [
   'not_a_server_error',
@@ -57,27 +45,24 @@ it('a generated Python client plans a transfer, begins it and waits for it', asy
   expect(await api.curl('/v1/keyspaces/shop/ranges:lookup?key=a')).toMatchObject({ range: { owner: 'eu-west' } })
 }, 300_000)
 
-it('schemathesis gets no server error, and only answers that the document describes', async () => {
-  const { paths } = JSON.parse(readFileSync(DOCUMENT, 'utf8'))
-  const calls = Object.values<Record<string, { operationId: string; responses: object }>>(paths)
-    .flatMap((verbs) => Object.entries(verbs))
-    .filter(([verb, { operationId, responses }]) =>
-      verb === 'get' ? !JSON.stringify(responses).includes('text/event-stream') : HARMLESS.includes(operationId),
-    )
-  expect(calls.length).toBeGreaterThan(50)
+it('schemathesis gets only answers that the document describes; a refusal names its field and changes nothing', async () => {
+  await api.curl('/v1/keyspaces', '--json', '{"keyspace": "fuzzed", "owner": "us-east"}')
+  const { document, calls } = fuzzedDocument(DOCUMENT)
+  expect(calls).toBeGreaterThan(70)
+  writeFileSync(join(api.folder, 'fuzzed.json'), JSON.stringify(document))
   // With another verb, a path may be a call that is left out.
   writeFileSync(join(api.folder, 'schemathesis.toml'), '[phases.coverage]\nunexpected-methods = []\n')
   const { certificate } = api
-  const said = await api.run(join(bin, 'schemathesis'), [
+  const args = [
     'run',
-    DOCUMENT,
+    'fuzzed.json',
     `--url=${api.url}`,
     `--tls-verify=${certificate}/ca.crt`,
     `--request-cert=${certificate}/tls.crt`,
     `--request-cert-key=${certificate}/tls.key`,
     `--checks=${CHECKS.join()}`,
     '--phases=coverage,fuzzing',
-    '--max-examples=10',
+    '--max-examples=5',
     '--max-redirects=0',
     // Below the limit for changes: a 429 would hide what the input does.
     '--rate-limit=45/s',
@@ -86,8 +71,23 @@ it('schemathesis gets no server error, and only answers that the document descri
     '--no-shrink',
     '--suppress-health-check=all',
     '--continue-on-failure',
-    ...calls.map(([, { operationId }]) => `--include-operation-id=${operationId}`),
-  ])
-  expect(said).toContain(`Tested: ${calls.length}`)
+  ]
+  const hooks = {
+    SCHEMATHESIS_HOOKS: join(import.meta.dirname, '../test/schemathesis-hooks.py'),
+    PYTHONDONTWRITEBYTECODE: '1',
+  }
+  expect
+    .soft(await api.run(join(bin, 'schemathesis'), args, hooks).catch(String))
+    .toMatch(/No issues found|= \d+ warnings? in/)
+  const lines = readFileSync(join(api.folder, 'answers.jsonl'), 'utf8').trimEnd().split('\n')
+  const answers = lines.map((line) => JSON.parse(line))
+  expect(new Set(answers.map(({ call }) => call)).size).toBe(calls)
+  const unnamed = answers.filter(({ status, field }) => status === 400 && field === undefined)
+  expect.soft([...new Set(unnamed.map(({ call, detail }) => `${call}: ${detail}`))]).toEqual([])
+  const logOf = (regional) => api.run('curl', [...api.tls, `${api.url}/v1/audit/lines?regional=${regional}`])
+  const log = (await logOf(false)) + (await logOf(true))
+  const changes = answers.filter(({ reason }) => log.includes(reason))
+  expect(changes.length).toBeGreaterThan(10)
+  expect(changes.filter(({ status }) => status >= 400)).toEqual([])
   expect(await api.curl('/v1/status')).toMatchObject({ region: 'us-east', unreadable: [], failingDuties: [] })
-}, 1_200_000)
+}, 900_000)

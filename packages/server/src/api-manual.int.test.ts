@@ -1,7 +1,9 @@
 import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { readPems } from '@meridian/loop'
 import { startApiWorld } from '../test/api-world.ts'
 import type { ApiWorld } from '../test/api-world.ts'
+import { httpApi } from '../test/http-api.ts'
 
 const MANUAL = readFileSync(new URL('../../../docs/building/admin-api.md', import.meta.url), 'utf8')
 const PATIENCE = { timeout: 60_000, interval: 200 }
@@ -99,6 +101,50 @@ it('a dry run changes nothing, and a pending node can be taken off the list', as
   expect(await state()).toEqual(before)
   expect(await api.curl('/cluster/nodes/node-101', '-X', 'DELETE')).toMatchObject({ status: 'success' })
   await expect.poll(() => api.curl('/cluster/nodes?status=PENDING'), PATIENCE).toMatchObject({ nodes: [] })
+})
+
+it('a transfer begins only if If-Match holds', async () => {
+  const { call } = httpApi(api.server, await readPems(api.certificate))
+  await call('POST /v1/keyspaces', { body: { keyspace: 'match', owner: 'us-east', standbys: ['eu-west'] } })
+  const etagOf = async () => (await call('GET /v1/keyspaces/match/ranges:lookup?key=a')).headers.etag
+  const stale = await etagOf()
+  await call('POST /v1/keyspaces/match/ranges:open', { body: { openings: [{}] } })
+  const transfer = (etag, query = '') =>
+    call(`POST /v1/keyspaces/match/ranges:transfer${query}`, {
+      body: { key: 'a', target: 'eu-west' },
+      headers: { 'if-match': etag, 'idempotency-key': 'match' },
+    })
+  const etag = await etagOf()
+  await expect
+    .poll(() => transfer(etag, '?validateOnly=true'), PATIENCE)
+    .toMatchObject({ body: { plan: { obstacles: [] } } })
+  expect([(await transfer(stale)).status, (await transfer(stale, '?validateOnly=true')).status]).toEqual([412, 412])
+  expect(await transfer(etag)).toMatchObject({ status: 202, headers: { location: '/v1/operations/match' } })
+  expect((await call('GET /v1/operations/match?waitMs=60000')).body.operation).toMatchObject({ phase: 'done' })
+  // The transfer has changed the generation, and a retry still finds it.
+  expect(await transfer(etag)).toMatchObject({ status: 200, body: { operation: { phase: 'done' } } })
+})
+
+it('a move answers 202, with a location at which a server of another region waits for it', async () => {
+  const { call } = httpApi(api.server, await readPems(api.certificate))
+  await call('POST /v1/keyspaces', { body: { keyspace: 'single', owner: 'eu-west' } })
+  await call('PUT /replication/config', { body: { keyspace: 'single', replication_factor: 1 } })
+  await call('POST /v1/keyspaces/single/ranges:open', { body: { openings: [{}] } })
+  const shard = async () => (await call('GET /shards?keyspace=single')).body.shards[0]
+  await expect.poll(shard, PATIENCE).toMatchObject({ leader: expect.stringContaining('eu-west') })
+  const { shard_id: id, leader } = await shard()
+  const other = leader === 'eu-west-n1' ? 'eu-west-n2' : 'eu-west-n1'
+  for (const [key, line, body] of [
+    ['there', `POST /shards/${id}/move`, { target_node_id: other }],
+    ['back', `POST /v1/shards/${id}:moveReplica`, { from: other, to: leader }],
+  ] as const) {
+    const move = () => call(line, { body, headers: { 'idempotency-key': key } })
+    const location = `/v1/regions/eu-west/moves/${key}`
+    expect(await move()).toMatchObject({ status: 202, headers: { location } })
+    expect((await call(`GET ${location}?waitMs=60000`)).body.move).toMatchObject({ phase: 'done' })
+    expect(await move()).toMatchObject({ status: 200, headers: { location } })
+    expect((await call(`POST ${location}:abort`)).body.code).not.toBe('OPERATION_UNKNOWN')
+  }
 })
 
 it('calls no node healthy whose region is silent', async () => {

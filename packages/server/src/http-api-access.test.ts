@@ -1,9 +1,12 @@
+import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { loadTopology } from '@meridian/deploy'
 import { initCerts, issueCerts, issueClient } from '@meridian/deploy/certs'
 import { startIssuer } from '@meridian/global/lab-issuer'
-import { silentLogger, TlsIdentity } from '@meridian/loop'
+import { readPems, silentLogger, TlsIdentity } from '@meridian/loop'
+import { OwnershipServiceDefinition, RefusalServiceDefinition } from '@meridian/protocol'
+import { ChannelPool, clientOf } from '@meridian/rpc'
 import { tempDir, waitFor } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { httpApi } from '../test/http-api.ts'
@@ -11,7 +14,7 @@ import { RECEIVERS, REGION, startMemoryRegion } from '../test/memory-region.ts'
 
 const TOPOLOGY = fileURLToPath(new URL('../../../regions/topology.yaml', import.meta.url))
 const stack = new AsyncDisposableStack()
-let issuer, admin, anybody
+let issuer, admin, anybody, region, stranger, renew
 
 const bearer = async (name, claims = {}) => ({
   authorization: `Bearer ${await issuer.sign({ email: `${name}@example.com`, groups: [], ...claims })}`,
@@ -34,9 +37,16 @@ beforeAll(async () => {
   await initCerts(path, topology, life.nowMs)
   await issueCerts(path, topology, REGION, life)
   await issueClient(path, topology, { region: REGION, name: 'admin' }, life)
-  const open = async (name) => stack.use(await TlsIdentity.open(join(path, 'issued', name), silentLogger))
+  const open = async (name) => stack.use(await TlsIdentity.open(join(path, 'issued', name), silentLogger, 100))
   const tls = { server: await open('eu/eu-s1'), node: await open('eu/eu-n1') }
-  const { address } = stack.use(await startMemoryRegion(undefined, tls)).server
+  region = stack.use(await startMemoryRegion(undefined, tls))
+  const { address } = region.server
+  await issueClient(path, topology, { region: REGION, name: 'stranger' }, life)
+  stranger = stack.use(new ChannelPool({ tls: await open('clients/stranger') }))
+  renew = async () => {
+    await issueCerts(path, topology, REGION, { nowMs: Date.now(), lifeMs: 2 * life.lifeMs })
+    return new X509Certificate((await readPems(tls.server.folder)).cert).serialNumber
+  }
   const { pems } = await open('clients/admin')
   admin = httpApi(address, pems)
   anybody = httpApi(address, { ca: pems.ca })
@@ -47,6 +57,14 @@ beforeAll(async () => {
   await grant('viewer', 'viewer')
 }, 90_000)
 afterAll(() => stack.disposeAsync())
+
+// First, while this address has records left.
+it('a certificate without a role is refused by gRPC', async () => {
+  const { deleteKeyspace } = OwnershipServiceDefinition.methods
+  const request = { ...deleteKeyspace.requestType.decode(new Uint8Array()), keyspace: 'none' }
+  const ownership = clientOf(OwnershipServiceDefinition, stranger.channel(region.server.address))
+  await expect(ownership.deleteKeyspace(request, { timeoutMs: 30_000 })).rejects.toMatchObject({ code: 'FORBIDDEN' })
+})
 
 it('a certificate or a token says who calls, and a token comes first', async () => {
   expect((await admin.call('GET /v1/identity')).body.subjects).toEqual(['client:admin'])
@@ -111,4 +129,39 @@ it('an open stream ends when the role of its caller is revoked', async () => {
   expect((await events.next()).value).toMatchObject({ event: undefined })
   expect(await admin.call('POST /v1/access:revoke', { body })).toMatchObject({ status: 200 })
   expect((await Array.fromAsync(events)).at(-1)).toMatchObject({ event: 'problem', data: { status: 403 } })
+}, 60_000)
+
+it('an auditor lists what was refused by gRPC and by HTTP, at the server or at the node in Meridian-Node', async () => {
+  await grant('auditor', 'auditor')
+  const listed = async (more = {}) =>
+    (await anybody.call('GET /v1/audit/refusals', { headers: { ...(await bearer('auditor')), ...more } })).body.calls
+  const ask = (definition, { address }) => clientOf(definition, stranger.channel(address))
+  const [options, refused] = [{ timeoutMs: 30_000 }, { code: 'FORBIDDEN' }]
+  await expect(ask(RefusalServiceDefinition, region.node).listRefusedCalls({}, options)).rejects.toMatchObject(refused)
+  expect(await callAs('viewer', 'GET /v1/audit/refusals')).toMatchObject({ status: 403 })
+  const ofNode = { method: 'RefusalService/ListRefusedCalls', via: 'grpc', caller: expect.stringContaining('stranger') }
+  await expect.poll(() => listed({ 'meridian-node': 'eu-n1' }), { timeout: 30_000 }).toMatchObject([ofNode])
+  expect(await listed()).toContainEqual(
+    expect.objectContaining({ ...refused, via: 'http', text: expect.stringContaining('viewer@example.com') }),
+  )
+  expect(await listed()).toContainEqual(
+    expect.objectContaining({ ...refused, method: 'OwnershipService/DeleteKeyspace', via: 'grpc', peer: '127.0.0.1' }),
+  )
+}, 60_000)
+
+it('the port shows a renewed certificate, and an open stream goes on', async () => {
+  const shown = async () => {
+    const answer = await admin.open('GET /v1/identity')
+    const { serialNumber } = answer.socket.getPeerX509Certificate()
+    answer.resume()
+    return [answer.statusCode, serialNumber]
+  }
+  const events = admin.events('GET /v1/overview:watch')
+  await events.next()
+  const [before, renewed] = [await shown(), await renew()]
+  expect(before).not.toContain(renewed)
+  await expect.poll(shown, { timeout: 30_000 }).toEqual([200, renewed])
+  await admin.call('POST /v1/keyspaces', { body: { keyspace: 'renewed', owner: 'eu' } })
+  expect((await events.next()).value).toMatchObject({ event: undefined })
+  await events.return()
 }, 60_000)

@@ -3,6 +3,7 @@ import { waitFor } from '@meridian/testkit'
 import { httpApi } from '../test/http-api.ts'
 import { startMemoryRegion } from '../test/memory-region.ts'
 import type { MemoryRegion } from '../test/memory-region.ts'
+import { run } from '../test/run-command.ts'
 
 let region: MemoryRegion
 let api: ReturnType<typeof httpApi>
@@ -34,6 +35,12 @@ describe('bad input', () => {
   const SPLIT = 'POST /v1/keyspaces/shop/ranges:split'
   it.each([
     ['owner', 400, 'POST /v1/keyspaces', { ...NEW, owner: 7 }],
+    ['owner', 400, 'POST /v1/keyspaces', { keyspace: 'new' }],
+    ['keyspace', 400, 'POST /v1/keyspaces', { ...NEW, keyspace: 'New' }],
+    ['standbys[1]', 400, 'POST /v1/keyspaces', { ...NEW, standbys: ['us', 'A B'] }],
+    ['shardId', 400, 'POST /v1/shards/one:moveReplica', { from: 'eu-n1' }],
+    ['Meridian-Node', 400, 'POST /v1/keyspaces', NEW, { 'meridian-node': 'eu-n1' }],
+    ['Meridian-Node', 404, 'GET /v1/audit/refusals', undefined, { 'meridian-node': 'eu-n9' }],
     ['standbyz', 400, 'POST /v1/keyspaces', { ...NEW, standbyz: [] }],
     ['standbys', 400, 'POST /v1/keyspaces', { ...NEW, standbys: 'eu' }],
     ['the body', 400, 'POST /v1/keyspaces', '{"keyspace":'],
@@ -189,5 +196,15 @@ describe('web pages', () => {
     expect(logged()).toBeGreaterThan(before)
     // One address has 20 records at once, and another every 5 s.
     expect(logged() - before).toBeLessThanOrEqual(21 + (performance.now() - beganMs) / 5000)
+  })
+
+  it('are shown by `audit refused`, which counts those without a record', async () => {
+    const refused = (more = '') => run(region.server.address, `audit refused${more}`)
+    const { calls, dropped, silent } = JSON.parse((await refused(' --json')).stdout)
+    expect(calls[0]).toMatchObject({ region: 'eu', method: 'POST /v1/keyspaces', via: 'http', caller: null, count: 4 })
+    expect([calls.reduce((sum, { count }) => sum + count, dropped), silent]).toEqual([106, []])
+    expect(await refused()).toMatchObject({ exit: 0, stdout: expect.stringContaining('GET /v1/0') })
+    expect(await refused(' --node eu-n1')).toMatchObject({ exit: 0, stdout: 'no refused calls\n' })
+    expect((await refused(' --node eu-n9')).stderr).toContain('no node eu-n9')
   })
 })

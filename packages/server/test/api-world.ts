@@ -10,7 +10,10 @@ export async function startApiWorld(nodes: readonly number[]) {
   await using started = new AsyncDisposableStack()
   const { path: folder } = started.use(await tempDir('api-'))
   const world = started.use(await startTestWorld(folder, { nodes, moratorium: false, tls: true }))
-  const url = `https://${httpAddressOf(world.regions[0]?.servers[0] ?? '').replace(/^.*:/, '127.0.0.1:')}`
+  /** The gRPC address of the first server of each region, as this machine reaches it. */
+  const servers = world.regions.map((region) => (region.servers[0] ?? '').replace(/^.*:/, '127.0.0.1:'))
+  const [server = ''] = servers
+  const url = `https://${httpAddressOf(server)}`
   const certificate = join(world.dataDir, 'certs/issued/local')
   /** Runs a program in the folder of this cluster. No proxy of the environment applies. @returns its standard output */
   const run = async (file: string, args: readonly string[], more: object = {}): Promise<string> => {
@@ -33,7 +36,18 @@ export async function startApiWorld(nodes: readonly number[]) {
   const curl = async (path: string, ...args: readonly string[]) =>
     JSON.parse(await run('curl', [...tls, url + path, ...args]))
   const owned = started.move()
-  return { world, folder, url, certificate, run, curl, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  return {
+    world,
+    folder,
+    server,
+    servers,
+    url,
+    certificate,
+    tls,
+    run,
+    curl,
+    [Symbol.asyncDispose]: () => owned.disposeAsync(),
+  }
 }
 
 export type ApiWorld = Awaited<ReturnType<typeof startApiWorld>>

@@ -14,6 +14,7 @@ import { parseKeyPath } from '../key-path.ts'
 import type { KeyPath } from '../key-path.ts'
 import { auditJson, auditLines, verifiedLines } from '../print/audit.ts'
 import { contextOf } from '../program.ts'
+import { addRefused } from './audit-refused.ts'
 import { callOptions } from './range-results.ts'
 
 const CA = '--ca <file>'
@@ -33,6 +34,7 @@ export function addAudit(program: Command, openBucket: OpenBucket | undefined): 
     )
   withExamples(group, 'meridian audit log --key cities/FR', 'meridian audit verify')
   addLog(group)
+  addRefused(group)
   addVerify(group, open)
   addExport(group, open)
 }

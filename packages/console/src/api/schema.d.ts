@@ -362,6 +362,28 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/audit/refusals": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List refused calls
+         * @description The calls that the process has refused lately for who made them, or for their rate, by gRPC or HTTP. It keeps the last 1,000 records, in memory.
+         *
+         *     Needs the permission `audit:read`.
+         */
+        get: operations["listRefusedCalls"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/backupPlaces": {
         parameters: {
             query?: never;
@@ -1618,6 +1640,50 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/regions/{region}/moves/{operation}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get move
+         * @description One move of a replica that runs, or has ended lately.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["getMove"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/regions/{region}/moves/{operation}:abort": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Abort move
+         * @description Takes a move of a replica back.
+         *
+         *     Needs the permission `shard:move`.
+         */
+        post: operations["abortMove2"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/regions/{region}:confine": {
         parameters: {
             query?: never;
@@ -1925,7 +1991,7 @@ export interface paths {
         head?: never;
         /**
          * Change settings
-         * @description Changes settings in one commit. If the caller names the revision that it saw, refused unless they still have it.
+         * @description Changes settings in one commit. Refused unless they still have the revision that the caller saw.
          *
          *     Needs the permission `settings:change`.
          */
@@ -2415,7 +2481,10 @@ export interface components {
             /** @description The place in the manual that says what to do, such as "operating/runbooks.md#meridiannodedown". */
             runbook: string;
         };
-        AbortMoveRequest: Record<string, never>;
+        AbortMoveRequest: {
+            /** @description Absent: the region that is asked. */
+            region?: string;
+        };
         AbortMoveResponse: {
             move?: components["schemas"]["ReplicaMove"];
         };
@@ -2593,7 +2662,10 @@ export interface components {
         };
         BeginRestoreResponse: Record<string, never>;
         ChangeSettingsRequest: {
-            /** Format: uint64 */
+            /**
+             * Format: uint64
+             * @description Over gRPC it is needed, and a dry run ignores it. Over HTTP it is `If-Match`: optional, and compared in a dry run too.
+             */
             expectedRevision?: string;
             /** @description Check and change nothing. */
             dryRun?: boolean;
@@ -3140,6 +3212,10 @@ export interface components {
             /** @description In key order. */
             segments: components["schemas"]["KeySegment"][];
         };
+        GetMoveResponse: {
+            move?: components["schemas"]["ReplicaMove"];
+            region: string;
+        };
         GetOperationResponse: {
             operation?: components["schemas"]["Operation"];
         };
@@ -3448,6 +3524,22 @@ export interface components {
             /** @description For `pageToken`. Empty on the last page. */
             nextPageToken: string;
         };
+        ListRefusedCallsResponse: {
+            /** @description The newest first. */
+            calls: components["schemas"]["RefusedCall"][];
+            /**
+             * Format: uint64
+             * @description All refusals since the start of the process.
+             */
+            total: string;
+            /**
+             * Format: uint64
+             * @description Those of them that came too fast to get a record.
+             */
+            dropped: string;
+            /** @description For `pageToken`. Empty on the last page. */
+            nextPageToken: string;
+        };
         ListRegionsResponse: {
             regions: components["schemas"]["RegionHealth"][];
             /** @description For `pageToken`. Empty on the last page. */
@@ -3656,6 +3748,8 @@ export interface components {
         };
         MoveReplicaResponse: {
             move?: components["schemas"]["ReplicaMove"];
+            /** @description In which it moves. */
+            region?: string;
         };
         MoveShardRequest: {
             target_node_id?: string;
@@ -3674,6 +3768,8 @@ export interface components {
             /** @description Under this id the move is listed among the moves of its region. Empty if nothing moves. */
             operation: string;
             region: string;
+            /** @description False while the replica moves. */
+            ended: boolean;
         };
         NodeStatus: {
             nodeId: string;
@@ -4135,6 +4231,32 @@ export interface components {
         Record: {
             key: string;
             value?: string;
+        };
+        RefusedCall: {
+            /**
+             * Format: uint64
+             * @description Its place among all refusals since the start of the process, from 1.
+             */
+            sequence: string;
+            /** Format: uint64 */
+            wallMs: string;
+            /** @description Such as "OperationService/TransferRange", or the verb and path of a request that reached no method. */
+            method: string;
+            /** @description The name in the certificate, or that of the login if its roles let the call in. Empty: neither. `text` names other logins. */
+            caller: string;
+            /** @description The IP address. Of a forwarded call, that of the server. */
+            peer: string;
+            /** @description "grpc" or "http". */
+            via: string;
+            /** @description "FORBIDDEN" or "OVERLOADED". */
+            code: string;
+            /** @description What the caller was told. */
+            text: string;
+            /**
+             * Format: int64
+             * @description How often the same happened within a minute.
+             */
+            count: number;
         };
         RegionCounts: {
             /** Format: int64 */
@@ -5110,7 +5232,7 @@ export interface components {
         pageSize: number;
         /** @description The `nextPageToken` of the page before. */
         pageToken: string;
-        /** @description Answers when the operation has ended, or after this time. */
+        /** @description Answers when it has ended, or after this time. */
         waitMs: number;
         /** @description A server of this region answers. */
         region: string;
@@ -5451,6 +5573,17 @@ export interface operations {
                     "application/json": components["schemas"]["MoveShardResponse"];
                 };
             };
+            /** @description Begun. It goes on by itself. */
+            202: {
+                headers: {
+                    /** @description The operation or move, to poll, wait for or abort. */
+                    Location?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MoveShardResponse"];
+                };
+            };
             "4XX": components["responses"]["Refused"];
             "5XX": components["responses"]["Failed"];
         };
@@ -5712,6 +5845,40 @@ export interface operations {
             "5XX": components["responses"]["Failed"];
         };
     };
+    listRefusedCalls: {
+        parameters: {
+            query?: {
+                /** @description At most so many items. Without it or with 0: 500. More than 1000 counts as 1000. */
+                pageSize?: components["parameters"]["pageSize"];
+                /** @description The `nextPageToken` of the page before. */
+                pageToken?: components["parameters"]["pageToken"];
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description The node with this id answers. */
+                "Meridian-Node"?: components["parameters"]["node"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListRefusedCallsResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
     listBackupPlaces: {
         parameters: {
             query?: {
@@ -5928,7 +6095,7 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
@@ -6037,7 +6204,7 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
@@ -6454,7 +6621,7 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
@@ -6802,7 +6969,7 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
@@ -7446,7 +7613,7 @@ export interface operations {
     getOperation: {
         parameters: {
             query?: {
-                /** @description Answers when the operation has ended, or after this time. */
+                /** @description Answers when it has ended, or after this time. */
                 waitMs?: components["parameters"]["waitMs"];
             };
             header?: {
@@ -7825,12 +7992,82 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
                 content: {
                     "application/json": components["schemas"]["BeginEvacuationResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    getMove: {
+        parameters: {
+            query?: {
+                /** @description Answers when it has ended, or after this time. */
+                waitMs?: components["parameters"]["waitMs"];
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                region: string;
+                operation: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GetMoveResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    abortMove2: {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                /** @description Absent: the region that is asked. */
+                region: string;
+                operation: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["AbortMoveRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AbortMoveResponse"];
                 };
             };
             "4XX": components["responses"]["Refused"];
@@ -7946,7 +8183,7 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
@@ -8104,7 +8341,7 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
@@ -8446,6 +8683,17 @@ export interface operations {
             /** @description Done. */
             200: {
                 headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MoveReplicaResponse"];
+                };
+            };
+            /** @description Begun. It goes on by itself. */
+            202: {
+                headers: {
+                    /** @description The operation or move, to poll, wait for or abort. */
+                    Location?: string;
                     [name: string]: unknown;
                 };
                 content: {

@@ -1,24 +1,16 @@
 import { systemClock } from '@meridian/loop'
-import { OperationServiceDefinition } from '@meridian/protocol'
-import type {
-  GetOperationResponse,
-  LookupRangeResponse,
-  Operation,
-  PlanTransfersResponse,
-  TransferRangeRequest,
-} from '@meridian/protocol'
-import { MeridianError } from '@meridian/topology'
-import { targetOf } from './api-call.ts'
-import type { ApiCall } from './api-call.ts'
+import type { LookupRangeResponse } from '@meridian/protocol'
+import type { ApiCall, CallLimits } from './api-call.ts'
+import { callIfMatching } from './conditional-calls.ts'
 import { toJson } from './json.ts'
 import type { Fields } from './json.ts'
+import { beginsWork, progressReader } from './long-operations.ts'
 import type { ApiMethod } from './methods.ts'
 import { pageAnswer } from './paging.ts'
 import type { ApiRequest } from './read-request.ts'
 
 /** How often an operation is read while somebody waits for it, ms. */
 const LOOK_MS = 200
-const PLAN = targetOf(OperationServiceDefinition, 'PlanTransfers')
 
 export interface Answer {
   readonly status: 200 | 202
@@ -31,27 +23,23 @@ export async function answerOf(
   method: ApiMethod,
   call: ApiCall,
   request: ApiRequest,
-  signal: AbortSignal,
-  timeoutMs: number,
+  limits: CallLimits,
 ): Promise<Answer> {
   const { message, validateOnly, page, waitMs } = request
   const untilMs = systemClock.nowMs() + waitMs
-  let response =
-    validateOnly && method.dryRun === undefined
-      ? await plannedTransfer(call, message, signal, timeoutMs)
-      : await call.unary(message, signal, timeoutMs)
-  while (systemClock.nowMs() < untilMs && (response as Partial<GetOperationResponse>).operation?.ended === false) {
-    await systemClock.sleep(Math.min(LOOK_MS, untilMs - systemClock.nowMs()), signal)
-    response = await (await call.another()).unary(message, signal, timeoutMs)
+  const progressOf = progressReader(method)
+  let response = await callIfMatching(method, call, request, limits)
+  while (systemClock.nowMs() < untilMs && progressOf?.(response)?.hasEnded === false) {
+    await systemClock.sleep(Math.max(0, Math.min(LOOK_MS, untilMs - systemClock.nowMs())), limits.signal)
+    response = await (await call.another()).unary(message, limits)
   }
   const json = toJson(method.desc.output, response)
-  const begun =
-    method.begins && !validateOnly ? (response[method.begins.localName] as Operation | undefined) : undefined
+  const begun = beginsWork(method) && !validateOnly ? progressOf?.(response) : undefined
   const version = versionOf(method, response)
   return {
-    status: begun?.ended === false ? 202 : 200,
+    status: begun?.hasEnded === false ? 202 : 200,
     headers: {
-      ...(begun === undefined ? {} : { location: `/v1/operations/${encodeURIComponent(begun.operation)}` }),
+      ...(begun === undefined ? {} : { location: begun.location }),
       ...(version === undefined ? {} : { etag: `"${version}"` }),
     },
     json: page === undefined ? json : pageAnswer(method, page, json),
@@ -63,20 +51,4 @@ function versionOf({ desc }: ApiMethod, { range, revision }: Fields): bigint | u
   return desc.parent.name === 'SettingsService'
     ? (revision as bigint)
     : (range as LookupRangeResponse['range'])?.generation
-}
-
-async function plannedTransfer(
-  call: ApiCall,
-  message: Fields,
-  signal: AbortSignal,
-  timeoutMs: number,
-): Promise<Fields> {
-  const { keyspace, key, target, expectedGeneration } = message as unknown as TransferRangeRequest
-  const asked = { keyspace, key, target, evacuate: '', returnTo: '' }
-  const planned: Partial<PlanTransfersResponse> = await (await call.another(PLAN)).unary(asked, signal, timeoutMs)
-  const [plan] = planned.transfers ?? []
-  const generation = plan?.range?.generation
-  if (expectedGeneration !== 0n && generation !== expectedGeneration)
-    throw new MeridianError('GENERATION_MISMATCH', `the range has generation ${generation}, not ${expectedGeneration}`)
-  return { plan }
 }

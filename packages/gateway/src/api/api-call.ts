@@ -25,6 +25,11 @@ export function targetOf(service: ServiceDefinition, methodName: string): Target
   return { service, method, path: methodPath(service, method), rule: ruleOf(service.fullName, name) }
 }
 
+export interface CallLimits {
+  readonly signal: AbortSignal
+  readonly timeoutMs: number
+}
+
 /** One call that the gate has let in. It is answered here, or by the process that it belongs to, which decides again. */
 export class ApiCall {
   readonly caller: Caller | undefined
@@ -52,7 +57,7 @@ export class ApiCall {
     return ApiCall.admit(this.#host, target, this.visitor, this.#headers)
   }
 
-  async unary(request: Fields, signal: AbortSignal, timeoutMs: number): Promise<Fields> {
+  async unary(request: Fields, { signal, timeoutMs }: CallLimits): Promise<Fields> {
     const { gate, pool, advertise } = this.#host
     const { service, method, path } = this.#target
     const { caller, visitor } = this
@@ -121,14 +126,16 @@ export class ApiCall {
     throw new MeridianError('REGION_UNKNOWN', `the cluster has no region ${quoted(region)}`, { details })
   }
 
-  /** Calls about a whole region are decided in the global tier, and must work while that region is lost. */
+  /** Other calls about a whole region are decided in the global tier, and must work while that region is lost. */
   #namedRegion({ from, nodeId = from, shardId, rangeId, region }: Fields): RegionId | undefined {
-    const { nodeOf, ownerOf, serversOf } = this.#host
+    const { nodeOf, ownerOf, ownerOfShard, serversOf } = this.#host
     const { service, rule } = this.#target
-    if (service.fullName.endsWith('.FaultService'))
-      return typeof region === 'string' && serversOf(region) !== undefined ? (region as RegionId) : undefined
-    if (rule?.region !== 'own' && !service.fullName.endsWith('.NodeOperationService')) return undefined
-    const range = typeof shardId === 'string' && shardId !== '' ? Number.parseInt(shardId, 10) : Number(rangeId)
-    return (typeof nodeId === 'string' ? nodeOf(nodeId)?.region : undefined) ?? (range > 0 ? ownerOf(range) : undefined)
+    if (rule?.region !== 'own' && !/\.(Fault|NodeOperation)Service$/.test(service.fullName)) return undefined
+    if (typeof region === 'string' && serversOf(region) !== undefined) return region as RegionId
+    if (service.fullName.endsWith('.FaultService')) return undefined
+    const ofNode = typeof nodeId === 'string' && nodeId !== '' ? nodeOf(nodeId)?.region : undefined
+    if (ofNode !== undefined) return ofNode
+    if (typeof shardId === 'string' && shardId !== '') return ownerOfShard(shardId)
+    return typeof rangeId === 'number' ? ownerOf(rangeId) : undefined
   }
 }

@@ -18,6 +18,7 @@ export interface ApiHost {
   /** Undefined if it is not known here. */
   readonly nodeOf: (id: string) => { readonly region: RegionId; readonly address: string } | undefined
   readonly ownerOf: (range: number) => RegionId | undefined
+  readonly ownerOfShard: (id: string) => RegionId | undefined
   readonly hasIntegerKeys: (keyspace: string) => boolean
   readonly issuer: () => LoginIssuer | undefined
 }

@@ -8,7 +8,7 @@ import { toJson } from './json.ts'
 import type { Fields } from './json.ts'
 import { problemOf } from './problem.ts'
 
-export const STREAM_LIMITS = {
+const LIMITS = {
   streams: 512,
   streamsPerCaller: 64,
   /** A comment keeps proxies from closing the stream. The right of the caller is checked as often. */
@@ -19,8 +19,6 @@ export const STREAM_LIMITS = {
   firstMs: 200,
 }
 
-export type StreamLimits = typeof STREAM_LIMITS
-
 /**
  * Streaming methods as server-sent events. Each message is one event without a name. The last event is `end` or `problem`; a
  * stream that stops without one was cut, and can be asked for again.
@@ -28,11 +26,6 @@ export type StreamLimits = typeof STREAM_LIMITS
 export class EventStreams {
   readonly #open = new Map<string, number>()
   #count = 0
-  readonly #limits: StreamLimits
-
-  constructor(limits: StreamLimits) {
-    this.#limits = limits
-  }
 
   /**
    * Resolves when the stream has ended.
@@ -52,7 +45,7 @@ export class EventStreams {
     const messages = call.stream(request, signal)
     const take = () => (signal.aborted ? Promise.reject(signal.reason) : unlessAborted(messages.next(), signal))
     const first = take()
-    await Promise.race([first, systemClock.sleep(this.#limits.firstMs, signal)])
+    await Promise.race([first, systemClock.sleep(LIMITS.firstMs, signal)])
     outgoing.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
     outgoing.flushHeaders()
     const beat = setInterval(() => {
@@ -60,7 +53,7 @@ export class EventStreams {
       call.another().catch((error: unknown) => {
         if (!isMeridianError(error, 'OVERLOADED')) ended.abort(error)
       })
-    }, this.#limits.heartbeatMs)
+    }, LIMITS.heartbeatMs)
     try {
       for (let each = await first; each.done !== true; each = await take()) {
         if (!outgoing.write(eventOf(toJson(type, each.value)))) await this.#read(outgoing, signal)
@@ -79,13 +72,13 @@ export class EventStreams {
 
   /** No further message is taken meanwhile, so a slow reader holds one. */
   async #read(outgoing: ServerResponse, signal: AbortSignal): Promise<void> {
-    const cut = setTimeout(() => outgoing.destroy(), this.#limits.readMs)
+    const cut = setTimeout(() => outgoing.destroy(), LIMITS.readMs)
     await once(outgoing, 'drain', { signal }).finally(() => clearTimeout(cut))
   }
 
   #place({ caller, visitor }: ApiCall): Disposable {
     const who = caller === undefined ? visitor.peer.replace(/:\d+$/, '') : identityText(caller)
-    const { streams, streamsPerCaller } = this.#limits
+    const { streams, streamsPerCaller } = LIMITS
     if ((this.#open.get(who) ?? 0) >= streamsPerCaller)
       throw new MeridianError('OVERLOADED', `${who} has ${streamsPerCaller} streams open: close one`)
     if (this.#count >= streams)

@@ -7,7 +7,7 @@ import type { TlsIdentity } from '@meridian/loop'
 import { CONNECTION_LIMITS, limitHandshakes } from '@meridian/rpc'
 import { hostOf, httpAddressOf, MeridianError, messageOf } from '@meridian/topology'
 import type { ApiHost } from './api-host.ts'
-import type { AppOptions } from './app.ts'
+import type { ApiServing } from './method-handler.ts'
 
 /** Anybody can connect, also without a certificate. The server must keep sockets for its other work. */
 const CONNECTIONS = { all: 4096, perAddress: 256 } as const
@@ -31,13 +31,13 @@ export interface ApiListener extends AsyncDisposable {
  * Serves the HTTP API of a region server. If its port is taken, the server runs without it, says so, and tries again. The routes
  * are loaded at the first request, so that a start takes no longer.
  */
-export async function listenApi(host: ApiHost, streamLimits?: AppOptions['streamLimits']): Promise<ApiListener> {
+export async function listenApi(host: ApiHost): Promise<ApiListener> {
   const { log, tls } = host
   const address = httpAddressOf(host.listen)
   const [stopping, stopped] = [new AbortController(), new AbortController()]
   let loaded: Promise<RequestListener> | undefined
   const server = httpServer(tls, (incoming, outgoing) => {
-    loaded ??= load({ host, stopping: stopping.signal, stopped: stopped.signal, streamLimits })
+    loaded ??= load({ host, stopping: stopping.signal, stopped: stopped.signal })
     if (stopping.signal.aborted) outgoing.setHeader('connection', 'close')
     loaded
       .then((answer) => answer(incoming, outgoing))
@@ -85,7 +85,7 @@ export async function listenApi(host: ApiHost, streamLimits?: AppOptions['stream
   }
 }
 
-async function load(options: AppOptions): Promise<RequestListener> {
+async function load(options: ApiServing): Promise<RequestListener> {
   const [{ getRequestListener }, { apiApp }] = await Promise.all([import('@hono/node-server'), import('./app.ts')])
   const answer = getRequestListener((await apiApp(options)).fetch, { overrideGlobalObjects: false })
   return (incoming, outgoing) => void answer(incoming, outgoing)

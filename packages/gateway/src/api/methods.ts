@@ -23,8 +23,6 @@ export interface ApiMethod {
   readonly expected: DescField | undefined
   /** `Last-Event-ID` */
   readonly lastEventId: DescField | undefined
-  /** The field of the answer with the operation that the call begins. */
-  readonly begins: DescField | undefined
   /** The field of the answer that the gateway cuts into pages, because the method has no `page_token`. */
   readonly list: DescField | undefined
 }
@@ -36,7 +34,6 @@ interface HttpRule {
 }
 
 const VERBS: readonly Verb[] = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE']
-const OPERATION = 'meridian.control.v1.Operation'
 
 /** @param descriptors a FileDescriptorSet, as `buf build` writes it */
 export const registryOf = (descriptors: Uint8Array): FileRegistry =>
@@ -87,7 +84,6 @@ function apiMethod(desc: DescMethod, { pattern, body }: HttpRule): ApiMethod {
     )
   const isChange = verb !== 'GET'
   const isStream = desc.methodKind === 'server_streaming'
-  const isAboutOperation = variables.some(({ name }) => name === 'operation')
   const isList = !isChange && !isStream && desc.name.startsWith('List') && !fieldOf(desc.input, 'page_token')
   return {
     desc,
@@ -100,10 +96,6 @@ function apiMethod(desc: DescMethod, { pattern, body }: HttpRule): ApiMethod {
     operationId: isChange ? free(ScalarType.STRING, 'operation') : undefined,
     expected: isChange ? free(ScalarType.UINT64, 'expected_generation', 'expected_revision') : undefined,
     lastEventId: isStream ? fieldOf(desc.input, 'last_event_id') : undefined,
-    begins:
-      isChange && !isAboutOperation
-        ? desc.output.fields.find((field) => field.fieldKind === 'message' && field.message.typeName === OPERATION)
-        : undefined,
     list: isList ? desc.output.fields.find((field) => field.fieldKind === 'list') : undefined,
   }
 }

@@ -1,5 +1,6 @@
 import { ScalarType } from '@bufbuild/protobuf'
 import type { DescField, DescMessage } from '@bufbuild/protobuf'
+import { canWait } from './long-operations.ts'
 import type { ApiMethod } from './methods.ts'
 import { ownCursorOf } from './paging.ts'
 
@@ -37,7 +38,7 @@ const flattened = (message: DescMessage, outer: readonly DescField[]): readonly 
 export const gatewayParameters = (method: ApiMethod): readonly GatewayParameter[] => [
   ...(hasDryRun(method) ? (['validateOnly'] as const) : []),
   ...(method.list === undefined ? [] : (['pageSize', 'pageToken'] as const)),
-  ...(method.desc.name === 'GetOperation' ? (['waitMs'] as const) : []),
+  ...(canWait(method) ? (['waitMs'] as const) : []),
 ]
 
 /** That of a transfer is another method, PlanTransfers. */

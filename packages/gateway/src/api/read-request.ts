@@ -2,16 +2,15 @@ import { randomBytes } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { ScalarType } from '@bufbuild/protobuf'
 import type { DescField } from '@bufbuild/protobuf'
-import { MESSAGE_BYTES_MAX } from '@meridian/rpc'
-import { asIntegerKey, isShortNumber, MeridianError, messageOf, operationId } from '@meridian/topology'
-import { badField, fromJson, isFields, unknownField } from './json.ts'
+import { asIntegerKey, isShortNumber, messageOf, operationId } from '@meridian/topology'
+import { badField, fromJson, unknownField } from './json.ts'
 import type { Fields } from './json.ts'
 import type { ApiMethod } from './methods.ts'
 import { pageOf, pageRequest } from './paging.ts'
 import type { Page } from './paging.ts'
 import { gatewayParameters, hasDryRun, queryFields, typed, WAIT_MS_MAX } from './parameters.ts'
 import type { QueryField } from './parameters.ts'
-import { HttpError } from './problem.ts'
+import { readBody } from './read-body.ts'
 
 export interface ApiRequest {
   /** As the handler takes it. */
@@ -24,8 +23,6 @@ export interface ApiRequest {
 
 /** @param variables of the path, decoded. @throws MeridianError that names the field */
 export type ReadRequest = (incoming: IncomingMessage, variables: readonly string[]) => Promise<ApiRequest>
-
-const UTF8 = new TextDecoder('utf-8', { fatal: true })
 
 /** Puts a request together from path, query, headers and body. What is said in two places must be the same in both. */
 export function requestReader(method: ApiMethod, hasIntegerKeys: (keyspace: string) => boolean): ReadRequest {
@@ -142,45 +139,4 @@ function idempotencyKey(header: string): string {
   } catch (error) {
     throw badField('Idempotency-Key', messageOf(error))
   }
-}
-
-async function readBody(incoming: IncomingMessage, isExpected: boolean): Promise<Fields> {
-  const { 'content-type': type, 'content-length': length = '0', 'transfer-encoding': chunked } = incoming.headers
-  if (length === '0' && chunked === undefined) return {}
-  const bytes = await bodyBytes(incoming, Number(length))
-  if (bytes.length === 0) return {}
-  // A page of another origin can send the other types without asking.
-  if (!/^application\/json\s*(;\s*charset="?utf-8"?\s*)?$/i.test(type ?? ''))
-    throw new HttpError(415, badField('Content-Type', 'must be application/json'))
-  let json: unknown
-  try {
-    json = JSON.parse(UTF8.decode(bytes))
-  } catch (error) {
-    throw badField('the body', `is not JSON in UTF-8: ${messageOf(error)}`)
-  }
-  if (!isFields(json)) throw badField('the body', 'must be a JSON object')
-  const [first] = isExpected ? [] : Object.keys(json)
-  if (first !== undefined) throw badField(first, 'belongs into the query: this call has no body')
-  return json
-}
-
-function bodyBytes(incoming: IncomingMessage, announced: number): Promise<Buffer> {
-  return new Promise((resolve, reject) => {
-    const refuse = (): void => {
-      const text = `the body has more than ${MESSAGE_BYTES_MAX} bytes`
-      reject(new MeridianError('REQUEST_TOO_LARGE', text, { details: { field: 'the body' } }))
-    }
-    const cut = (): void => reject(badField('the body', 'ended before it was complete'))
-    if (announced > MESSAGE_BYTES_MAX) return refuse()
-    if (incoming.destroyed) return cut()
-    const chunks: Buffer[] = []
-    let bytes = 0
-    incoming.on('data', (chunk: Buffer) => {
-      bytes += chunk.length
-      if (bytes <= MESSAGE_BYTES_MAX) chunks.push(chunk)
-      else if (bytes - chunk.length <= MESSAGE_BYTES_MAX) refuse()
-    })
-    incoming.once('end', () => resolve(Buffer.concat(chunks)))
-    incoming.once('error', cut)
-  })
 }

@@ -27,6 +27,10 @@ it('a change of the settings compares what the caller saw, changes only the name
   const { revision } = await change({ nodeLeaseMs: 4000 })
   expect(revision).toBeGreaterThan(expectedRevision)
   await expect(change({ nodeLeaseMs: 5000 })).rejects.toMatchObject({ code: 'RANGE_BUSY' })
+  // A dry run compares no revision, and a change without one is refused.
+  expect(await change({ nodeLeaseMs: 5000 }, true)).toEqual({ revision })
+  const blind = server.changeSettings({ nodeLeaseMs: 5000, expectedRevision: 0n, dryRun: false }, call)
+  await expect(blind).rejects.toMatchObject({ code: 'RANGE_BUSY' })
   expect(await server.getSettings({}, call)).toMatchObject({
     settings: { ...BEGUN, nodeLeaseMs: 4000 },
     revision,

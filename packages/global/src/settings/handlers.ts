@@ -38,11 +38,10 @@ export function settingsHandlers(parts: () => SettingsParts): HandlersOf<typeof 
       const wanted = { regionLeaseMs, nodeLeaseMs, maxClockOffsetMs, moratorium }
       const complaint = settingsComplaint(wanted)
       if (complaint !== undefined) throw new MeridianError('INVALID_ARGUMENT', complaint)
-      // The caller decided by the settings at this revision. With 0, it sets no condition.
-      if (request.expectedRevision !== 0n && revision(request.expectedRevision) !== modRevision)
-        throw new MeridianError('RANGE_BUSY', 'somebody else changed the settings; look at them and try again')
       if (request.dryRun) return { revision: modRevision }
-      return { revision: (await writeSettings(globalStore, { record, modRevision }, wanted, call.signal)).modRevision }
+      // The caller decided by the settings at this revision.
+      const seen = { record, modRevision: revision(request.expectedRevision) }
+      return { revision: (await writeSettings(globalStore, seen, wanted, call.signal)).modRevision }
     },
   }
 }

@@ -3,8 +3,9 @@ import type { ClusterServiceDefinition } from '@meridian/protocol'
 import type { RegionView } from '@meridian/region'
 import type { HandlersOf } from '@meridian/rpc'
 import type { StampedWriter } from '@meridian/store'
-import { isMeridianError, keyspaceName, MeridianError, regionId } from '@meridian/topology'
+import { keyspaceName, MeridianError, regionId } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
+import { optionalField } from '../request-fields.ts'
 import type { Inventory } from './inventory.ts'
 
 export interface ClusterParts {
@@ -19,22 +20,6 @@ export type ClusterHandlers<Names extends keyof (typeof ClusterServiceDefinition
   HandlersOf<typeof ClusterServiceDefinition>,
   Names
 >
-
-/** Reads one field of a request. A refusal names the field. */
-export function field<Value>(name: string, text: string, parse: (text: string) => Value): Value {
-  if (text === '') throw badField(name, 'it is missing')
-  try {
-    return parse(text)
-  } catch (error) {
-    throw isMeridianError(error, 'INVALID_ARGUMENT') ? badField(name, error.message) : error
-  }
-}
-
-export const optionalField = <Value>(name: string, text: string, parse: (text: string) => Value): Value | undefined =>
-  text === '' ? undefined : field(name, text, parse)
-
-export const badField = (name: string, why: string): MeridianError =>
-  new MeridianError('INVALID_ARGUMENT', `${name}: ${why}`, { details: { field: name } })
 
 /** The field `region`, if it is given. @throws MeridianError REGION_UNKNOWN */
 export function namedRegion({ inventory }: ClusterParts, text: string): RegionId | undefined {

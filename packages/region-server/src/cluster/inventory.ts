@@ -2,7 +2,7 @@ import type { GlobalView } from '@meridian/global'
 import { ShardCounts } from '@meridian/region'
 import type { NodeHoldings, RegionView } from '@meridian/region'
 import type { Router } from '@meridian/router'
-import { EXPECTED_PREFIX, expectedNodeCodec, MeridianError, packedOf, regionStream } from '@meridian/topology'
+import { EXPECTED_PREFIX, expectedNodeCodec, packedOf, regionStream, shardIdParts } from '@meridian/topology'
 import type {
   ExpectedNode,
   NodeId,
@@ -19,7 +19,7 @@ const SILENT_MS = 5000
 
 export interface InventorySources {
   readonly region: RegionId
-  readonly globalView: Pick<GlobalView, 'ranges' | 'regions'>
+  readonly globalView: Pick<GlobalView, 'range' | 'ranges' | 'regions'>
   readonly regionView: Pick<RegionView, 'pages' | 'nodeRecords' | 'counts' | 'expected' | 'ageMs'>
   readonly router: Pick<Router, 'map' | 'follower'>
 }
@@ -101,14 +101,19 @@ export class Inventory {
     return page?.generation === generation ? page : undefined
   }
 
-  /** Looks at every range: a shard keeps its id when its range is split. @throws MeridianError SHARD_UNKNOWN */
-  findShard(id: ShardId): OwnedShard {
-    for (const range of this.#sources.globalView.ranges.list()) {
-      const page = this.page(range)
-      const index = page && packedOf(page).indexOf(id)
-      if (page !== undefined && index !== undefined) return { range, shard: packedOf(page).shard(index) }
+  /** A shard keeps its id when its range is split or merged, so any range may have it. Most are in the one that their id names. */
+  findShard(id: ShardId): OwnedShard | undefined {
+    const { globalView } = this.#sources
+    const among = (ranges: readonly RangeDescriptor[]): OwnedShard | undefined => {
+      for (const range of ranges) {
+        const page = this.page(range)
+        const index = page && packedOf(page).indexOf(id)
+        if (page !== undefined && index !== undefined) return { range, shard: packedOf(page).shard(index) }
+      }
+      return undefined
     }
-    throw new MeridianError('SHARD_UNKNOWN', `no shard ${id} is known; GET /shards lists all`)
+    const first = globalView.range(shardIdParts(id).range)
+    return (first && among([first])) ?? among(globalView.ranges.list())
   }
 }
 

@@ -1,7 +1,8 @@
 import type { ClusterNode, ClusterShard } from '@meridian/protocol'
 import { factsOf, hostOf, keyBytes, nodeId, packedOf, rangeIsOpen, zoneId } from '@meridian/topology'
 import type { ExpectedNode, Key, NodeRecord, RegionId } from '@meridian/topology'
-import { badField, namedRanges, namedRegion, optionalField } from './cluster-parts.ts'
+import { badField, optionalField } from '../request-fields.ts'
+import { namedRanges, namedRegion } from './cluster-parts.ts'
 import type { ClusterHandlers, ClusterParts } from './cluster-parts.ts'
 
 const PAGE_SIZE_DEFAULT = 100

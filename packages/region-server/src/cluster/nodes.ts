@@ -14,7 +14,8 @@ import {
   zoneId,
 } from '@meridian/topology'
 import type { ExpectedNode, NodeId } from '@meridian/topology'
-import { badField, field, namedRegion, requireHere, succeeded, validated } from './cluster-parts.ts'
+import { badField, field } from '../request-fields.ts'
+import { namedRegion, requireHere, succeeded, validated } from './cluster-parts.ts'
 import type { ClusterHandlers, ClusterParts } from './cluster-parts.ts'
 
 /** Nodes of one region that may be registered without having started. */

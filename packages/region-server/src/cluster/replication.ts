@@ -14,7 +14,8 @@ import {
   spreadOf,
 } from '@meridian/topology'
 import type { RangeDescriptor, ReplicationPolicy } from '@meridian/topology'
-import { badField, namedRanges, optionalField, succeeded, validated } from './cluster-parts.ts'
+import { badField, optionalField } from '../request-fields.ts'
+import { namedRanges, succeeded, validated } from './cluster-parts.ts'
 import type { ClusterHandlers, ClusterParts } from './cluster-parts.ts'
 
 const strategyOf = (policy: ReplicationPolicy): string => `${spreadOf(policy)[0]}-aware`

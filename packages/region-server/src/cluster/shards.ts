@@ -10,7 +10,8 @@ import {
   spreadOf,
 } from '@meridian/topology'
 import type { NodeId, NodeRecord } from '@meridian/topology'
-import { badField, field, optionalField, requireHere, succeeded, validated } from './cluster-parts.ts'
+import { badField, field, optionalField } from '../request-fields.ts'
+import { requireHere, succeeded, validated } from './cluster-parts.ts'
 import type { ClusterHandlers, ClusterParts } from './cluster-parts.ts'
 import type { OwnedShard } from './inventory.ts'
 
@@ -43,30 +44,22 @@ export function shardHandlers(
       const found = ownShard(server, request.shardId)
       const { shardId, replicas } = found.shard
       const { region } = server
+      const noMove = { sourceNodeId: '', operation: '', region, ended: true }
       // A call that is repeated must name the same source, although the replicas have changed.
       const earlier = server.regionView.moves.get(operation)?.move
       if (earlier === undefined && replicas.includes(to) && !replicas.includes(named ?? ('' as NodeId)))
-        return {
-          ...succeeded(`Shard ${shardId} has a replica on ${to} already`),
-          sourceNodeId: '',
-          operation: '',
-          region,
-        }
+        return { ...succeeded(`Shard ${shardId} has a replica on ${to} already`), ...noMove }
       const from = earlier === undefined ? sourceOf(server, found, to, named) : (named ?? earlier.from)
       if (request.validateOnly)
-        return {
-          ...validated(`Shard ${shardId} would move from ${from} to ${to}`),
-          sourceNodeId: from,
-          operation: '',
-          region,
-        }
+        return { ...validated(`Shard ${shardId} would move from ${from} to ${to}`), ...noMove, sourceNodeId: from }
       const { move } = await moveReplica({ operation, shardId, from, to }, call)
       if (move?.phase === 'aborted')
         throw new MeridianError('TRANSFER_ENDED', `move ${operation} was aborted: ${move.note}`, {
           details: { operation },
         })
-      const state = move?.phase === 'done' ? 'was moved' : 'is being moved'
-      return { ...succeeded(`Shard ${shardId} ${state} to ${to}`), sourceNodeId: from, operation, region }
+      const ended = move?.phase === 'done'
+      const state = ended ? 'was moved' : 'is being moved'
+      return { ...succeeded(`Shard ${shardId} ${state} to ${to}`), sourceNodeId: from, operation, region, ended }
     },
 
     electShardLeader: async (request, call) => {
@@ -91,7 +84,9 @@ export function shardHandlers(
 }
 
 function ownShard(server: ClusterParts, text: string): OwnedShard {
-  const found = server.inventory.findShard(field('shard_id', text, parseShardId))
+  const id = field('shard_id', text, parseShardId)
+  const found = server.inventory.findShard(id)
+  if (found === undefined) throw new MeridianError('SHARD_UNKNOWN', `no shard ${id} is known; GET /shards lists all`)
   requireHere(server, `shard ${found.shard.shardId}`, found.range.owner)
   return found
 }

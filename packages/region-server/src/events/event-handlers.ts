@@ -4,6 +4,7 @@ import type { EventServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import type { Mirror } from '@meridian/store/mirror'
 import { MeridianError, quoted } from '@meridian/topology'
+import { badField } from '../request-fields.ts'
 import type { EventLog } from './event-log.ts'
 import { isAfter, parsePosition } from './event-position.ts'
 import type { Position } from './event-position.ts'
@@ -79,9 +80,7 @@ export function eventHandlers(parts: () => EventParts): HandlersOf<typeof EventS
 function given(field: string, id: string): Position {
   const position = parsePosition(id)
   if (position !== undefined) return position
-  throw new MeridianError('INVALID_ARGUMENT', `${field}: ${quoted(id)} is no id of an event; pass one as you got it`, {
-    details: { field },
-  })
+  throw badField(field, `${quoted(id)} is no id of an event; pass one as you got it`)
 }
 
 /** @throws MeridianError INVALID_ARGUMENT; COMPACTED; UNAVAILABLE if this server is behind and cannot catch up */

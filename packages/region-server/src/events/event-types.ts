@@ -1,4 +1,5 @@
-import { MeridianError, quoted } from '@meridian/topology'
+import { quoted } from '@meridian/topology'
+import { badField } from '../request-fields.ts'
 
 /** What the audit log of the global tier tells. */
 const GLOBAL_TYPES = [
@@ -49,11 +50,12 @@ export const typeFilter =
  * @throws MeridianError INVALID_ARGUMENT
  */
 export function checkedTypes(patterns: readonly string[]): string[] {
-  const refusal = (why: string): MeridianError =>
-    new MeridianError('INVALID_ARGUMENT', `types: ${why}`, { details: { field: 'types' } })
-  if (patterns.length > PATTERNS_MAX) throw refusal(`name at most ${PATTERNS_MAX}`)
+  if (patterns.length > PATTERNS_MAX) throw badField('types', `name at most ${PATTERNS_MAX}`)
   const unknown = patterns.find((pattern) => !EVENT_TYPES.some((type) => matches(pattern, type)))
   if (unknown !== undefined)
-    throw refusal(`${quoted(unknown)} is no type of event; write region.* or one of ${EVENT_TYPES.join(', ')}`)
+    throw badField(
+      'types',
+      `${quoted(unknown)} is no type of event; write region.* or one of ${EVENT_TYPES.join(', ')}`,
+    )
   return [...new Set(patterns)].toSorted()
 }

@@ -33,12 +33,16 @@ export class PendingEvents {
     for (let at = this.#events.length - 1; at >= 0; at -= 1) {
       const other = this.#events[at]
       if (other === undefined || thingsOf(other) !== things) continue
-      if (other.type !== event.type || other.operation !== event.operation) return undefined
+      if (other.type !== event.type || !haveOneCause(other, event)) return undefined
       if (other.from === event.from && other.to === event.to) return at
     }
     return undefined
   }
 }
+
+/** Assignments have no kind, and each batch of them has its own operation. No range leaves a region twice without a return. */
+const haveOneCause = (a: EventFacts, b: EventFacts): boolean =>
+  a.kind === b.kind && (a.kind === undefined ? a.from === b.from : a.operation === b.operation)
 
 const thingsOf = (event: EventFacts): string | undefined =>
   (['ranges', 'shards', 'nodes'] as const).find((name) => event[name] !== undefined)
@@ -46,6 +50,7 @@ const thingsOf = (event: EventFacts): string | undefined =>
 function summed(earlier: EventFacts | undefined, event: EventFacts): EventFacts {
   return {
     ...event,
+    operation: earlier === undefined || earlier.operation === event.operation ? event.operation : undefined,
     count: earlier === undefined ? event.count : (earlier.count ?? 0) + (event.count ?? 0),
     more: earlier?.more === true || event.more === true ? true : undefined,
     ranges: firstOf(earlier?.ranges, event.ranges),

@@ -6,9 +6,10 @@ import { MeridianError, operationId, WEBHOOKS_VERSION } from '@meridian/topology
 import type { Revision } from '@meridian/topology'
 import { checkedTypes } from '../events/event-types.ts'
 import { toWireEvent } from '../events/wire-event.ts'
+import { badField } from '../request-fields.ts'
 import { sendEvent } from './send-event.ts'
 import type { PostWebhook, SendMeans } from './send-event.ts'
-import { checkedName, checkedUrl, refusal, secretFrom } from './webhook-inputs.ts'
+import { checkedName, checkedUrl, secretFrom } from './webhook-inputs.ts'
 import { stateCodec, stateKey, storedWebhook, webhookCodec, webhookKey } from './webhook-records.ts'
 import type { DeliveryState, StoredWebhook, WebhookRecord } from './webhook-records.ts'
 import { listWebhooks, nextDelivery, toWireWebhook } from './webhook-state.ts'
@@ -45,7 +46,7 @@ export function webhookHandlers(parts: () => WebhookParts): HandlersOf<typeof We
           return { record: { origin, secretUrl, types, secret }, state: now }
         }
         if (request.secret !== '' && secret !== old.record.secret)
-          throw refusal('secret', `${old.name} has another one; change it with: meridian webhooks rotate ${old.name}`)
+          throw badField('secret', `${old.name} has another one; change it with: meridian webhooks rotate ${old.name}`)
         const record = { ...old.record, origin, secretUrl, types }
         // Without this, a type that is added would bring all its old events.
         const isIdle = nextDelivery(server.events, old, 0) === undefined
@@ -58,7 +59,7 @@ export function webhookHandlers(parts: () => WebhookParts): HandlersOf<typeof We
     rotateWebhookSecret: async (request, { signal }) => {
       const server = parts()
       const { overlapMs = OVERLAP_MS } = request
-      if (overlapMs > OVERLAP_MS_MAX) throw refusal('overlapMs', 'it is longer than 7 days')
+      if (overlapMs > OVERLAP_MS_MAX) throw badField('overlapMs', 'it is longer than 7 days')
       const secret = secretFrom(request.secret)
       const decide = (old: StoredWebhook | undefined): Decision => {
         const { record } = old ?? unknown(request.name)
@@ -166,7 +167,7 @@ function checkRoom({ clusterVersion, webhookNames }: WebhookParts): void {
       `webhooks need cluster version ${WEBHOOKS_VERSION}: older servers would not call them. See: meridian upgrade status`,
     )
   if (webhookNames.all.length >= WEBHOOKS_MAX)
-    throw refusal('name', `a cluster has at most ${WEBHOOKS_MAX} webhooks; remove one first`)
+    throw badField('name', `a cluster has at most ${WEBHOOKS_MAX} webhooks; remove one first`)
 }
 
 function unknown(name: string): never {

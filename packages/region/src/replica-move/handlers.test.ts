@@ -18,6 +18,13 @@ it('a replica is moved to another node, and never to the same node', async () =>
     handlers.moveReplica({ operation: 'm-1', shardId: '1.0', from: 'c', to: '', ...change }, call)
   expect((await move({})).move).toMatchObject({ to: 'd', phase: 'joining' })
   expect((await handlers.listMoves({}, call)).moves).toMatchObject([{ operation: 'm-1', shardId: '1.0' }])
+  expect(await handlers.getMove({ region: EU, operation: 'm-1' }, call)).toMatchObject({ move: { to: 'd' } })
+  for (const name of ['getMove', 'abortMove'])
+    for (const request of [
+      { region: EU, operation: 'x' },
+      { region: 'other', operation: 'm-1' },
+    ])
+      await expect(handlers[name](request, call)).rejects.toMatchObject({ code: 'OPERATION_UNKNOWN' })
   await expect(move({ from: 'a', to: 'a' })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   await expect(move({ shardId: '12' })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   await expect(move({ to: 'n9' })).rejects.toMatchObject({ code: 'NODE_UNKNOWN' })

@@ -1,6 +1,7 @@
-import type { NodeOperationServiceDefinition, ReplicaMove as WireMove } from '@meridian/protocol'
+import type { AbortMoveRequest, NodeOperationServiceDefinition, ReplicaMove as WireMove } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
-import { MeridianError, nodeId, operationId, parseShardId } from '@meridian/topology'
+import { MeridianError, nodeId, operationId, parseShardId, regionId } from '@meridian/topology'
+import type { OperationId, RegionId } from '@meridian/topology'
 import type { RegionController } from '../controller/controller.ts'
 import { knownNode } from '../known-node.ts'
 import type { KnownNodes } from '../known-node.ts'
@@ -18,7 +19,7 @@ export interface MoveParts extends KnownNodes {
 
 export function moveHandlers(
   parts: () => MoveParts,
-): Pick<HandlersOf<typeof NodeOperationServiceDefinition>, 'moveReplica' | 'listMoves' | 'abortMove'> {
+): Pick<HandlersOf<typeof NodeOperationServiceDefinition>, 'moveReplica' | 'listMoves' | 'getMove' | 'abortMove'> {
   return {
     moveReplica: async (request, call) => {
       const server = parts()
@@ -28,17 +29,33 @@ export function moveHandlers(
       const to = request.to === '' ? undefined : knownNode(server, request.to)
       if (from === to) throw new MeridianError('INVALID_ARGUMENT', `a replica cannot move from ${from} to itself`)
       const order = { operation, shardId, from, to }
-      return { move: toWireMove(await server.controller.acting(({ moves }) => moves.begin(order, call.signal))) }
+      const move = await server.controller.acting(({ moves }) => moves.begin(order, call.signal))
+      return { move: toWireMove(move), region: server.region }
     },
 
     /** Any server can answer, not only the controller. */
     listMoves: () => Promise.resolve({ moves: movesOf(parts().regionView).slice(0, MOVES_MAX).map(toWireMove) }),
 
+    getMove: async (request) => {
+      const { region, regionView, controller } = parts()
+      const operation = ownMove(region, request)
+      const known = (): ReplicaMove | undefined => regionView.moves.get(operation)?.move
+      // Only the controller is sure to know a move that has just begun.
+      const move = known() ?? (await controller.acting(() => Promise.resolve(known())))
+      if (move === undefined) throw new MeridianError('OPERATION_UNKNOWN', `${region} knows no move ${operation}`)
+      return { move: toWireMove(move), region }
+    },
+
     abortMove: async (request, call) => {
-      const operation = operationId(request.operation)
+      const operation = ownMove(parts().region, request)
       return { move: toWireMove(await parts().controller.acting(({ moves }) => moves.abort(operation, call.signal))) }
     },
   }
+}
+
+function ownMove(own: RegionId, { operation, region = own }: AbortMoveRequest): OperationId {
+  if (regionId(region) === own) return operationId(operation)
+  throw new MeridianError('OPERATION_UNKNOWN', `this is a server of ${own}, which knows no moves of ${region}`)
 }
 
 const toWireMove = ({ operation, shardId, from, to, phase, note, startedWallMs }: ReplicaMove): WireMove => ({

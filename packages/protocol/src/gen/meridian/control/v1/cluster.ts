@@ -139,6 +139,8 @@ export interface MoveShardResponse {
   /** Under this id the move is listed among the moves of its region. Empty if nothing moves. */
   operation: string;
   region: string;
+  /** False while the replica moves. */
+  ended: boolean;
 }
 
 export interface GetReplicationConfigRequest {
@@ -1291,7 +1293,7 @@ export const MoveShardRequest: MessageFns<MoveShardRequest> = {
 };
 
 function createBaseMoveShardResponse(): MoveShardResponse {
-  return { status: "", message: "", sourceNodeId: "", operation: "", region: "" };
+  return { status: "", message: "", sourceNodeId: "", operation: "", region: "", ended: false };
 }
 
 export const MoveShardResponse: MessageFns<MoveShardResponse> = {
@@ -1310,6 +1312,9 @@ export const MoveShardResponse: MessageFns<MoveShardResponse> = {
     }
     if (message.region !== "") {
       writer.uint32(42).string(message.region);
+    }
+    if (message.ended !== false) {
+      writer.uint32(48).bool(message.ended);
     }
     return writer;
   },
@@ -1365,6 +1370,14 @@ export const MoveShardResponse: MessageFns<MoveShardResponse> = {
             }
 
             message.region = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.ended = reader.bool();
             continue;
           }
         }

@@ -441,7 +441,11 @@ export interface MoveReplicaRequest {
 }
 
 export interface MoveReplicaResponse {
-  move: ReplicaMove | undefined;
+  move:
+    | ReplicaMove
+    | undefined;
+  /** In which it moves. */
+  region?: string | undefined;
 }
 
 export interface ReplicaMove {
@@ -462,8 +466,20 @@ export interface ListMovesResponse {
   moves: ReplicaMove[];
 }
 
+export interface GetMoveRequest {
+  region: string;
+  operation: string;
+}
+
+export interface GetMoveResponse {
+  move: ReplicaMove | undefined;
+  region: string;
+}
+
 export interface AbortMoveRequest {
   operation: string;
+  /** Absent: the region that is asked. */
+  region?: string | undefined;
 }
 
 export interface AbortMoveResponse {
@@ -4453,13 +4469,16 @@ export const MoveReplicaRequest: MessageFns<MoveReplicaRequest> = {
 };
 
 function createBaseMoveReplicaResponse(): MoveReplicaResponse {
-  return { move: undefined };
+  return { move: undefined, region: undefined };
 }
 
 export const MoveReplicaResponse: MessageFns<MoveReplicaResponse> = {
   encode(message: MoveReplicaResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.move !== undefined) {
       ReplicaMove.encode(message.move, writer.uint32(10).fork()).join();
+    }
+    if (message.region !== undefined) {
+      writer.uint32(18).string(message.region);
     }
     return writer;
   },
@@ -4483,6 +4502,14 @@ export const MoveReplicaResponse: MessageFns<MoveReplicaResponse> = {
             }
 
             message.move = ReplicaMove.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.region = reader.string();
             continue;
           }
         }
@@ -4694,14 +4721,131 @@ export const ListMovesResponse: MessageFns<ListMovesResponse> = {
   },
 };
 
+function createBaseGetMoveRequest(): GetMoveRequest {
+  return { region: "", operation: "" };
+}
+
+export const GetMoveRequest: MessageFns<GetMoveRequest> = {
+  encode(message: GetMoveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.region !== "") {
+      writer.uint32(10).string(message.region);
+    }
+    if (message.operation !== "") {
+      writer.uint32(18).string(message.operation);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetMoveRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetMoveRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.region = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.operation = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseGetMoveResponse(): GetMoveResponse {
+  return { move: undefined, region: "" };
+}
+
+export const GetMoveResponse: MessageFns<GetMoveResponse> = {
+  encode(message: GetMoveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.move !== undefined) {
+      ReplicaMove.encode(message.move, writer.uint32(10).fork()).join();
+    }
+    if (message.region !== "") {
+      writer.uint32(18).string(message.region);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetMoveResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetMoveResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.move = ReplicaMove.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.region = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseAbortMoveRequest(): AbortMoveRequest {
-  return { operation: "" };
+  return { operation: "", region: undefined };
 }
 
 export const AbortMoveRequest: MessageFns<AbortMoveRequest> = {
   encode(message: AbortMoveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.operation !== "") {
       writer.uint32(10).string(message.operation);
+    }
+    if (message.region !== undefined) {
+      writer.uint32(18).string(message.region);
     }
     return writer;
   },
@@ -4725,6 +4869,14 @@ export const AbortMoveRequest: MessageFns<AbortMoveRequest> = {
             }
 
             message.operation = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.region = reader.string();
             continue;
           }
         }
@@ -6497,6 +6649,63 @@ export const NodeOperationServiceDefinition = {
         _unknownFields: { 578365826: [Buffer.from([11, 18, 9, 47, 118, 49, 47, 109, 111, 118, 101, 115]) as Buffer] },
       },
     },
+    /** One move of a replica that runs, or has ended lately. */
+    getMove: {
+      name: "GetMove",
+      requestType: GetMoveRequest as typeof GetMoveRequest,
+      requestStream: false,
+      responseType: GetMoveResponse as typeof GetMoveResponse,
+      responseStream: false,
+      options: {
+        _unknownFields: {
+          578365826: [
+            Buffer.from([
+              40,
+              18,
+              38,
+              47,
+              118,
+              49,
+              47,
+              114,
+              101,
+              103,
+              105,
+              111,
+              110,
+              115,
+              47,
+              123,
+              114,
+              101,
+              103,
+              105,
+              111,
+              110,
+              125,
+              47,
+              109,
+              111,
+              118,
+              101,
+              115,
+              47,
+              123,
+              111,
+              112,
+              101,
+              114,
+              97,
+              116,
+              105,
+              111,
+              110,
+              125,
+            ]) as Buffer,
+          ],
+        },
+      },
+    },
     /** Takes a move of a replica back. */
     abortMove: {
       name: "AbortMove",
@@ -6508,10 +6717,61 @@ export const NodeOperationServiceDefinition = {
         _unknownFields: {
           578365826: [
             Buffer.from([
-              32,
+              83,
               58,
               1,
               42,
+              90,
+              49,
+              58,
+              1,
+              42,
+              34,
+              44,
+              47,
+              118,
+              49,
+              47,
+              114,
+              101,
+              103,
+              105,
+              111,
+              110,
+              115,
+              47,
+              123,
+              114,
+              101,
+              103,
+              105,
+              111,
+              110,
+              125,
+              47,
+              109,
+              111,
+              118,
+              101,
+              115,
+              47,
+              123,
+              111,
+              112,
+              101,
+              114,
+              97,
+              116,
+              105,
+              111,
+              110,
+              125,
+              58,
+              97,
+              98,
+              111,
+              114,
+              116,
               34,
               27,
               47,

@@ -33,6 +33,7 @@ export interface RegionLeaseLength {
 }
 
 export interface ChangeSettingsRequest {
+  /** Over gRPC it is needed, and a dry run ignores it. Over HTTP it is `If-Match`: optional, and compared in a dry run too. */
   expectedRevision: bigint;
   /** Check and change nothing. */
   dryRun: boolean;
@@ -480,7 +481,7 @@ export const SettingsServiceDefinition = {
         },
       },
     },
-    /** Changes settings in one commit. If the caller names the revision that it saw, refused unless they still have it. */
+    /** Changes settings in one commit. Refused unless they still have the revision that the caller saw. */
     changeSettings: {
       name: "ChangeSettings",
       requestType: ChangeSettingsRequest as typeof ChangeSettingsRequest,
