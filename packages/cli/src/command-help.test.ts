@@ -29,6 +29,7 @@ test('the help lists these commands', () => {
     'audit',
     'audit export',
     'audit log',
+    'audit refused',
     'audit verify',
     'complete',
     'completion',

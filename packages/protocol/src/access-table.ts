@@ -152,6 +152,7 @@ export const ACCESS: AccessTable = {
     undrainNode: inOwnRegion('node:drain'),
     moveReplica: inOwnRegion('shard:move'),
     listMoves: { permission: 'status:read' },
+    getMove: { permission: 'status:read' },
     abortMove: inOwnRegion('shard:move'),
     balanceRegion: inOwnRegion('shard:move'),
     explain: { permission: 'status:read' },
@@ -248,6 +249,9 @@ export const ACCESS: AccessTable = {
   AuditService: {
     readAudit: { permission: 'audit:read' },
   },
+  RefusalService: {
+    listRefusedCalls: { permission: 'audit:read' },
+  },
   BackupService: {
     cutTier: { permission: 'backup:create', processes: servers },
     readTier: { permission: 'backup:create', processes: servers },
@@ -333,6 +337,7 @@ const SERVED_BY: Partial<Record<string, readonly Role[]>> = {
   ReplicaService: ['node'],
   ShardService: ['node'],
   ProcessService: ['server', 'node'],
+  RefusalService: ['server', 'node'],
   FaultTargetService: ['server', 'node'],
   RouteService: ['client'],
 } satisfies Partial<Record<keyof Services, readonly Role[]>>
