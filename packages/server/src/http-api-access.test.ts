@@ -5,7 +5,7 @@ import { loadTopology } from '@meridian/deploy'
 import { initCerts, issueCerts, issueClient } from '@meridian/deploy/certs'
 import { startIssuer } from '@meridian/global/lab-issuer'
 import { readPems, silentLogger, TlsIdentity } from '@meridian/loop'
-import { OwnershipServiceDefinition, RefusalServiceDefinition } from '@meridian/protocol'
+import { OwnershipServiceDefinition, ReplicaServiceDefinition } from '@meridian/protocol'
 import { ChannelPool, clientOf } from '@meridian/rpc'
 import { tempDir, waitFor } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
@@ -137,9 +137,10 @@ it('an auditor lists what was refused by gRPC and by HTTP, at the server or at t
     (await anybody.call('GET /v1/audit/refusals', { headers: { ...(await bearer('auditor')), ...more } })).body.calls
   const ask = (definition, { address }) => clientOf(definition, stranger.channel(address))
   const [options, refused] = [{ timeoutMs: 30_000 }, { code: 'FORBIDDEN' }]
-  await expect(ask(RefusalServiceDefinition, region.node).listRefusedCalls({}, options)).rejects.toMatchObject(refused)
+  const request = ReplicaServiceDefinition.methods.hasEntry.requestType.decode(new Uint8Array())
+  await expect(ask(ReplicaServiceDefinition, region.node).hasEntry(request, options)).rejects.toMatchObject(refused)
   expect(await callAs('viewer', 'GET /v1/audit/refusals')).toMatchObject({ status: 403 })
-  const ofNode = { method: 'RefusalService/ListRefusedCalls', via: 'grpc', caller: expect.stringContaining('stranger') }
+  const ofNode = { method: 'ReplicaService/HasEntry', via: 'grpc', caller: expect.stringContaining('stranger') }
   await expect.poll(() => listed({ 'meridian-node': 'eu-n1' }), { timeout: 30_000 }).toMatchObject([ofNode])
   expect(await listed()).toContainEqual(
     expect.objectContaining({ ...refused, via: 'http', text: expect.stringContaining('viewer@example.com') }),

@@ -37,7 +37,7 @@ describe('bad input', () => {
     ['owner', 400, 'POST /v1/keyspaces', { ...NEW, owner: 7 }],
     ['owner', 400, 'POST /v1/keyspaces', { keyspace: 'new' }],
     ['keyspace', 400, 'POST /v1/keyspaces', { ...NEW, keyspace: 'New' }],
-    ['standbys[1]', 400, 'POST /v1/keyspaces', { ...NEW, standbys: ['us', 'A B'] }],
+    ['standbys[0]', 400, 'POST /v1/keyspaces', { ...NEW, standbys: ['A B'] }],
     ['shardId', 400, 'POST /v1/shards/one:moveReplica', { from: 'eu-n1' }],
     ['Meridian-Node', 400, 'POST /v1/keyspaces', NEW, { 'meridian-node': 'eu-n1' }],
     ['Meridian-Node', 404, 'GET /v1/audit/refusals', undefined, { 'meridian-node': 'eu-n9' }],
