@@ -306,6 +306,9 @@ importers:
       commander:
         specifier: 'catalog:'
         version: 15.1.0
+      playwright-core:
+        specifier: 'catalog:'
+        version: 1.66.1
       protobufjs:
         specifier: 'catalog:'
         version: 7.6.6

@@ -2,16 +2,16 @@
  * Makes the static files of the console: `node packages/console/build.ts`. The launcher runs it when a source is newer
  * than the result, and installations contain the result.
  */
-import { existsSync } from 'node:fs'
+import { existsSync, globSync } from 'node:fs'
 import { cp, mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { rolldown } from 'rolldown'
 
 const SOURCES = join(import.meta.dirname, 'src')
+const MANUAL = join(import.meta.dirname, '../../docs')
 
 /**
- * @param folder is replaced: `index.html`, and `assets` with the scripts, one style sheet and the files of `src/assets`
+ * @param folder is replaced: `index.html`, and `assets` with the scripts, one style sheet, the manual and the files of `src/assets`
  * @returns the modules that the scripts contain
  */
 export async function buildConsole(folder: string): Promise<string[]> {
@@ -19,7 +19,6 @@ export async function buildConsole(folder: string): Promise<string[]> {
     cwd: import.meta.dirname,
     input: join(SOURCES, 'main.tsx'),
     platform: 'browser',
-    moduleTypes: { '.md': 'text' },
     onLog(level, log) {
       if (log.code === 'UNRESOLVED_IMPORT') throw new Error(log.message)
       process.stderr.write(`${level}: ${log.message}\n`)
@@ -33,7 +32,9 @@ export async function buildConsole(folder: string): Promise<string[]> {
     const assets = join(next, 'assets')
     const { output } = await build.write({ dir: assets, minify: true, chunkFileNames: '[name]-[hash].js' })
     await writeFile(join(assets, 'style.css'), await styleSheet(join(SOURCES, 'style.css')))
-    if (existsSync(join(SOURCES, 'assets'))) await cp(join(SOURCES, 'assets'), assets, { recursive: true })
+    await cp(join(SOURCES, 'assets'), assets, { recursive: true })
+    for (const page of globSync('**/*.md', { cwd: MANUAL, exclude: ['internals'] }))
+      await cp(join(MANUAL, page), join(assets, 'manual', page))
     await cp(join(SOURCES, 'index.html'), join(next, 'index.html'))
     if (existsSync(folder)) await rename(folder, old)
     await rename(next, folder)
@@ -43,12 +44,12 @@ export async function buildConsole(folder: string): Promise<string[]> {
   }
 }
 
-/** The file, with each line `@import 'PATH';` replaced by that file. A path without a leading dot is one of a package. */
+/** The file, with each line `@import 'PATH';` replaced by that file. */
 async function styleSheet(file: string): Promise<string> {
   const parts = (await readFile(file, 'utf8')).split(/^@import '([^']+)';$/m)
-  const imported = (path: string): string =>
-    path.startsWith('.') ? join(dirname(file), path) : fileURLToPath(import.meta.resolve(path))
-  return (await Promise.all(parts.map(async (part, at) => (at % 2 === 0 ? part : styleSheet(imported(part)))))).join('')
+  return (
+    await Promise.all(parts.map(async (part, at) => (at % 2 === 0 ? part : styleSheet(join(dirname(file), part)))))
+  ).join('')
 }
 
 if (import.meta.main) await buildConsole(join(import.meta.dirname, 'dist'))

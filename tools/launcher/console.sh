@@ -4,7 +4,7 @@
 build_console() {
   local folder="$MERIDIAN_HOME/packages/console"
   if [ -f "$folder/dist/index.html" ] && [ -z "$(find "$folder/src" "$folder/build.ts" "$MERIDIAN_HOME/pnpm-lock.yaml" \
-    "$MERIDIAN_HOME/docs/operating/runbooks.md" -newer "$folder/dist/index.html")" ]; then
+    "$MERIDIAN_HOME/docs" -newer "$folder/dist/index.html")" ]; then
     return 0
   fi
   "$MERIDIAN_NODE" "$folder/build.ts" >&2 || say 'the console could not be built; the servers run without it'

@@ -18,6 +18,7 @@ import { runScheduled } from './schedule.ts'
 import { selectedStages, STAGES } from './stages.ts'
 import type { Stage, StageOutcome } from './stages.ts'
 import { slowest, sum, totalsLine } from './tally.ts'
+import { isLeftOut } from './vitest-report.ts'
 
 const SLOWEST_SHOWN_COUNT = 5
 
@@ -118,6 +119,7 @@ async function runStages(stages: readonly Stage[], root: string, signal: AbortSi
   const total = sum(outcomes)
   print('')
   if (overlap) for (const { summary } of outcomes) print(summary)
+  for (const line of new Set(outcomes.flatMap(({ complaints }) => complaints).filter(isLeftOut))) print(line)
   if (total.skipped > 0) print(`${total.skipped} skipped`)
   print(totalsLine(total))
   return total.failed === 0 ? 0 : 1

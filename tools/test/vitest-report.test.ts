@@ -28,6 +28,15 @@ test.each([undefined, null, 'text', [], { testResults: 'none' }])(
   },
 )
 
+test('a suite that was left out is named once, and is no failure', () => {
+  const left = { ...skipped, ancestorTitles: ['left out: install Chromium'] }
+  expect(countReport({ testResults: [file('passed', passing, left, left)] }, 0)).toMatchObject({
+    failed: 0,
+    skipped: 2,
+    complaints: ['left out: install Chromium'],
+  })
+})
+
 test('totals are sums, and the slowest tests come first', () => {
   const outcome = countReport({ testResults: [file('failed', passing, failing)] }, 1)
   expect(totalsLine(sum([outcome, { passed: 1, failed: 0, skipped: 0 }]))).toBe('2 passed, 1 failed')

@@ -12,6 +12,7 @@ import type { TimedTest, VitestOutcome } from './tally.ts'
 export function countReport(report: unknown, exitCode: number): VitestOutcome {
   const tests: TimedTest[] = []
   const complaints: string[] = []
+  const leftOut = new Set<string>()
   let passed = 0
   let failed = 0
   let skipped = 0
@@ -23,6 +24,8 @@ export function countReport(report: unknown, exitCode: number): VitestOutcome {
       if (status === 'passed') passed += 1
       else if (status === 'failed') failedInFile += 1
       else skipped += 1
+      const [suite] = Array.isArray(test['ancestorTitles']) ? (test['ancestorTitles'] as unknown[]) : []
+      if (typeof suite === 'string' && isLeftOut(suite)) leftOut.add(suite)
       const durationMs = test['duration']
       if (typeof durationMs === 'number') tests.push({ name: textOf(test, 'fullName'), file: name, durationMs })
     }
@@ -34,8 +37,11 @@ export function countReport(report: unknown, exitCode: number): VitestOutcome {
   if (exitCode !== 0 && failed === 0 && complaints.length === 0) {
     complaints.push(`vitest ended with exit code ${exitCode} although no test failed`)
   }
-  return { passed, failed: failed + complaints.length, skipped, tests, complaints }
+  return { passed, failed: failed + complaints.length, skipped, tests, complaints: [...complaints, ...leftOut] }
 }
+
+/** Whether a complaint says that the machine lacks something for a check. */
+export const isLeftOut = (complaint: string): boolean => complaint.startsWith('left out: ')
 
 type JsonRecord = Readonly<Record<string, unknown>>
 

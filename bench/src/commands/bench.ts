@@ -7,6 +7,7 @@ import type { ReconnectOptions } from './reconnect.ts'
 import type { ScaleOptions } from '../scale/run.ts'
 import type { RegionBenchOptions } from '../scale/run-region.ts'
 import type { OutageBenchOptions } from './outage.ts'
+import { addConsoleBench } from './console.ts'
 import { addPostgresBench } from './postgres.ts'
 
 export function addBenchCommands(program: Command): void {
@@ -108,6 +109,7 @@ export function addBenchCommands(program: Command): void {
       .option('--samples <n>', 'calls of each kind by each protocol (default 2000)'),
     async (options, signal) => (await import('./outage.ts')).benchApi(options, signal),
   )
+  addConsoleBench(bench)
   addPostgresBench(bench)
   bench
     .command('scale')

@@ -51,15 +51,19 @@ export const rangeOf = (page: Page, owner: RegionId): RangeDescriptor =>
   })
 
 /** Pages in which every shard has a replica in each zone, and all nodes have about as many replicas and leaders. */
-export function* pagesOf(shards: number, nodes: readonly Pick<NodeRecord, 'nodeId' | 'nodeEpoch'>[]): Generator<Page> {
+export function* pagesOf(
+  shards: number,
+  nodes: readonly Pick<NodeRecord, 'nodeId' | 'nodeEpoch'>[],
+  perPage: number = SHARDS_PER_PAGE_MAX,
+): Generator<Page> {
   const groups = Math.floor(nodes.length / ZONES.length)
   // The shards behind the last whole round of runs are shared evenly.
   const whole = shards - (shards % (RUN * groups))
   const groupOf = (index: number): number =>
     Math.floor(index < whole ? (index / RUN) % groups : ((index - whole) * groups) / (shards - whole))
-  for (let first = 0; first < shards; first += SHARDS_PER_PAGE_MAX) {
-    const id = rangeId(1 + first / SHARDS_PER_PAGE_MAX)
-    const length = Math.min(SHARDS_PER_PAGE_MAX, shards - first)
+  for (let first = 0; first < shards; first += perPage) {
+    const id = rangeId(1 + first / perPage)
+    const length = Math.min(perPage, shards - first)
     const shardOf = (_: unknown, ordinal: number): Shard => {
       const at = ZONES.length * groupOf(first + ordinal)
       const leader = nodes[at + ((first + ordinal) % ZONES.length)]

@@ -50,6 +50,7 @@ const REGION = 'us-east'
 /** So the server plans the repair of dead nodes within a run. No move ends, because the nodes have no data. */
 const REPLACE_AFTER_MS = 20_000
 const PUTS_AT_ONCE = 100
+const PAGES_AT_ONCE = 32
 const READY_MS_MAX = 60_000
 
 export type LargeRegion = Awaited<ReturnType<typeof startLargeRegion>>
@@ -143,13 +144,17 @@ export async function startLargeRegion(
           records.slice(at, at + PUTS_AT_ONCE).map((node) => put(regional, nodeKey(node.nodeId), encodeNode(node))),
         )
       let last = 0
-      for (const page of pages) {
-        await Promise.all([
-          put(global, rangeKey(page.keyspace, page.start), encodeRange(rangeOf(page, config.region))),
-          put(regional, pageKey(page.rangeId), encodePage(page)),
-        ])
-        last = page.rangeId
+      const waiting = Iterator.from(pages)
+      const putPages = async (): Promise<void> => {
+        for (const page of waiting) {
+          last = Math.max(last, page.rangeId)
+          await Promise.all([
+            put(global, rangeKey(page.keyspace, page.start), encodeRange(rangeOf(page, config.region))),
+            put(regional, pageKey(page.rangeId), encodePage(page)),
+          ])
+        }
       }
+      await Promise.all(Array.from({ length: PAGES_AT_ONCE }, putPages))
       await put(global, NEXT_RANGE_ID_KEY, Buffer.from(String(last + 1)))
     },
   }

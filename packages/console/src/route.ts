@@ -41,6 +41,12 @@ export const hrefWith = (query: Query): string =>
 /** The key is a parameter, because a path cannot hold keys such as `..`. */
 export const rangeHref = (keyspace: string, key: string): string => href(['ranges', keyspace], { key })
 
+/** @param place below `docs/`, such as `operating/failover.md#failback` */
+export function manualHref(place: string): string {
+  const [page = '', section] = place.split('#')
+  return href(['manual', ...page.replace(/\.md$/, '').split('/')], { section })
+}
+
 export function navigate(address: string): void {
   history.pushState(null, '', address)
   route.value = current()

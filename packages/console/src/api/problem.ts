@@ -11,6 +11,11 @@ export class Problem extends Error {
     this.code = code
   }
 
+  /** Another try would be refused too, and each refusal is recorded. */
+  get isRefusal(): boolean {
+    return this.status === 401 || this.status === 403
+  }
+
   /** A change may have taken effect in spite of it. */
   get isOutcomeUnknown(): boolean {
     return this.status === 0 || this.status >= 500

@@ -21,12 +21,14 @@ export interface QueryState<Data> extends Outcome<Data> {
  * Calls `load`, and again when `inputs` change. An answer for other inputs is never returned.
  *
  * @param inputs what `load` depends on; compared as JSON
- * @param everyMs the pause before it is called again. A hidden tab makes no calls.
+ * @param everyMs the pause before it is called again. A hidden tab makes no calls, and a refusal ends them.
+ * @param isLast whether an answer cannot change any more
  */
 export function useQuery<Data>(
   load: (signal: AbortSignal) => Promise<Data>,
   inputs: readonly unknown[],
   everyMs?: number,
+  isLast?: (data: Data) => boolean,
 ): QueryState<Data> {
   const key = JSON.stringify(inputs)
   const [held, hold] = useState<Outcome<Data> & { readonly key: string }>({ key })
@@ -42,11 +44,16 @@ export function useQuery<Data>(
     const call = async (): Promise<void> => {
       try {
         const data = await load(AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]))
-        if (!signal.aborted) hold({ key, data, atMs: Date.now() })
+        if (signal.aborted) return
+        hold({ key, data, atMs: Date.now() })
+        if (isLast?.(data)) return
       } catch (error) {
-        if (!signal.aborted) hold((before) => ({ ...(before.key === key && before), key, problem: problemOf(error) }))
+        if (signal.aborted) return
+        const problem = problemOf(error)
+        hold((before) => ({ ...(before.key === key && before), key, problem }))
+        if (problem.isRefusal) return
       }
-      if (everyMs !== undefined && !signal.aborted) timer = setTimeout(again, everyMs)
+      if (everyMs !== undefined) timer = setTimeout(again, everyMs)
     }
     void call()
     return () => {

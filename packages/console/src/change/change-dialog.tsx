@@ -39,7 +39,7 @@ interface ChangeDialogProps<Found extends Plan> {
 }
 
 const newKey = (): string =>
-  Array.from(crypto.getRandomValues(new Uint8Array(12)), (byte) => byte.toString(16).padStart(2, '0')).join('')
+  Array.from(crypto.getRandomValues(new Uint8Array(8)), (byte) => byte.toString(16).padStart(2, '0')).join('')
 
 /** The one way to change something: dry run, reason, the equal command, and then the call. */
 export function ChangeDialog<Found extends Plan>(props: ChangeDialogProps<Found>): JSX.Element {

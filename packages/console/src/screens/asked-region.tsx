@@ -13,15 +13,21 @@ export const askedRegion = (): string => route.value.query.get('region') ?? over
 export const headersFor = (region: string): Record<string, string> =>
   region === overview.value?.region ? {} : { 'Meridian-Region': encodeURIComponent(region) }
 
-export function RegionChoice({ label }: { readonly label: string }): JSX.Element {
+interface ChoiceProps {
+  readonly label: string
+  readonly current?: string
+  readonly hrefOf?: (region: string) => string
+}
+
+export function RegionChoice({
+  label,
+  current = askedRegion(),
+  hrefOf = (region) => hrefWith({ region, page: undefined }),
+}: ChoiceProps): JSX.Element {
   return (
     <nav class="segments" aria-label={label}>
       {overview.value?.regions.map(({ region }) => (
-        <Link
-          key={region}
-          href={hrefWith({ region, page: undefined })}
-          aria-current={region === askedRegion() ? 'true' : undefined}
-        >
+        <Link key={region} href={hrefOf(region)} aria-current={region === current ? 'true' : undefined}>
           <RegionName id={region} plain />
         </Link>
       ))}

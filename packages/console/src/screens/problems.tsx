@@ -1,11 +1,10 @@
 import type { JSX } from 'preact'
 import type { Schemas } from '../api/client.ts'
-import { href } from '../route.ts'
+import { manualHref } from '../route.ts'
 import { sentence } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
 import { Card } from '../ui/layout.tsx'
 import { Link } from '../ui/link.tsx'
-import { RegionName } from '../ui/region-name.tsx'
 import type { Tone } from '../ui/status.tsx'
 
 const TONES: Partial<Record<string, Tone>> = { critical: 'bad', warning: 'warn' }
@@ -15,23 +14,23 @@ export function Problems({ problems }: { readonly problems: readonly Schemas['Pr
   return (
     <Card title="Needs attention">
       <ul class="rows">
-        {problems.map(({ kind, severity, region, text, runbook }) => {
+        {problems.map(({ severity, region, text, runbook }, at) => {
           const tone = TONES[severity] ?? 'info'
-          const [, anchor] = /runbooks\.md#(.+)/.exec(runbook) ?? []
           return (
-            <li key={`${kind} ${region}`}>
+            <li key={at}>
               <span class={`toned ${tone}`} role="img" aria-label={severity}>
                 <Icon name={tone} />
               </span>
               <p>
-                {region !== undefined && !text.includes(region) && (
+                {region === undefined || text.includes(region) ? (
+                  sentence(text)
+                ) : (
                   <>
-                    <RegionName id={region} />:{' '}
+                    <strong>{region}</strong> {sentence(text)}
                   </>
                 )}
-                {sentence(text)} {anchor === undefined && <span class="hint">See docs/{runbook}</span>}
               </p>
-              {anchor !== undefined && <Link href={href(['runbooks', anchor])}>Runbook</Link>}
+              <Link href={manualHref(runbook)}>Runbook</Link>
             </li>
           )
         })}

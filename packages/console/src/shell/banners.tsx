@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { ResumeButton } from '../change/pause.tsx'
 import { overview, overviewAtMs, overviewProblem } from '../state/overview.ts'
-import { duration, sentence } from '../ui/format.ts'
+import { roughly, sentence } from '../ui/format.ts'
 import { Notice } from '../ui/status.tsx'
 import { Ago } from '../ui/time.tsx'
 
@@ -13,17 +13,18 @@ export function Banners(): JSX.Element {
     <div class="banners" role="status" aria-atomic="false">
       {problem && server !== undefined && (
         <Notice tone="bad" title={`No news from ${server}.`}>
-          {sentence(problem.message)} What you see is from{' '}
+          What you see is from{' '}
           <span aria-live="off">
             <Ago time={overviewAtMs.value} />
           </span>
           . Every other region serves this console too.
+          <p class="hint">{sentence(problem.message)}</p>
         </Notice>
       )}
       {global?.reachable === false && (
         <Notice tone="warn" title={`The global tier does not answer ${server}.`}>
-          It cannot know whether other regions work, or whether ranges have new owners. Owners, leases and operations
-          are shown as they were <span aria-live="off">{duration(global.ageMs)}</span> ago.
+          It cannot know how other regions are. Owners and operations are as of{' '}
+          <span aria-live="off">{roughly(global.ageMs)}</span> ago.
         </Notice>
       )}
       {pause && (
@@ -32,7 +33,7 @@ export function Banners(): JSX.Element {
           <span aria-live="off">
             <Ago time={pause.untilWallMs} />
           </span>
-          . {pause.requester || 'The reason'}: <q>{pause.reason}</q>
+          . Reason: <q>{pause.reason}</q> {pause.requester && `(${pause.requester})`}
         </Notice>
       )}
     </div>

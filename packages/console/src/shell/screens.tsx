@@ -2,11 +2,11 @@ import type { JSX } from 'preact'
 import { href, route } from '../route.ts'
 import { AuditScreen } from '../screens/audit.tsx'
 import { DrillsScreen } from '../screens/drills.tsx'
+import { ManualScreen } from '../screens/manual/manual.tsx'
 import { OperationsScreen } from '../screens/operations/operations.tsx'
 import { RangeScreen } from '../screens/ranges/range.tsx'
 import { RangesScreen } from '../screens/ranges/ranges.tsx'
 import { RegionScreen } from '../screens/region/region.tsx'
-import { RunbookScreen } from '../screens/runbook.tsx'
 import { TaxScreen } from '../screens/tax/tax.tsx'
 import { WorldScreen } from '../screens/world/world.tsx'
 import { Page } from '../ui/layout.tsx'
@@ -33,7 +33,7 @@ export const SCREENS: readonly Screen[] = [
   { path: 'tax', name: 'Latency tax', show: () => <TaxScreen /> },
   { path: 'drills', name: 'Drills', show: () => <DrillsScreen /> },
   { path: 'audit', name: 'Audit', show: () => <AuditScreen /> },
-  { path: 'runbooks', show: (id) => <RunbookScreen id={id} /> },
+  { path: 'manual', show: () => <ManualScreen /> },
 ]
 
 export function CurrentScreen(): JSX.Element {

@@ -2,8 +2,10 @@ import type { JSX } from 'preact'
 import { useQuery } from '../api/use-query.ts'
 import type { QueryState } from '../api/use-query.ts'
 import { identity } from '../state/identity.ts'
+import { overviewProblem } from '../state/overview.ts'
 import { Command } from '../ui/command.tsx'
 import { Card, Facts, Page } from '../ui/layout.tsx'
+import { ProblemNotice } from '../ui/status.tsx'
 
 interface Session {
   readonly canLogIn?: boolean
@@ -20,11 +22,13 @@ async function signOut(): Promise<void> {
 
 /** In place of every screen while the server does not know who calls. */
 export function SignIn(): JSX.Element {
-  const canLogIn = useSession().data?.canLogIn === true
+  const { canLogIn = false, isLoggedIn = false } = useSession().data ?? {}
+  const refusal = overviewProblem.value
   const next = new URLSearchParams({ next: location.pathname + location.search })
   return (
     <div class="alone">
       <Page title="Sign in" lead="The server needs to know who you are.">
+        {isLoggedIn && refusal && <ProblemNotice problem={refusal} />}
         {canLogIn && (
           <a class="button primary" href={`/console/login?${next.toString()}`}>
             Sign in with your organization

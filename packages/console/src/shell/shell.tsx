@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks'
 import { needsSignIn } from '../api/client.ts'
 import { openDialog } from '../change/change-button.tsx'
-import { href, route } from '../route.ts'
+import { href, manualHref, route } from '../route.ts'
 import { overview, overviewProblem } from '../state/overview.ts'
 import { Icon } from '../ui/icon.tsx'
 import { Page } from '../ui/layout.tsx'
@@ -15,7 +15,8 @@ import { Account, SignIn } from './session.tsx'
 import { ThemeButton } from './theme.tsx'
 
 export function Shell(): JSX.Element {
-  const path = route.value.parts.join('/')
+  const { parts, query } = route.value
+  const path = `${parts.join('/')}#${query.get('section')}`
   const main = useRef<HTMLElement>(null)
   const shown = useRef(path)
   // Another screen begins as a new page does: at the top, for the eye and for the keyboard.
@@ -65,8 +66,13 @@ export function Shell(): JSX.Element {
 
 function Navigation(): JSX.Element {
   const [first = ''] = route.value.parts
+  const nav = useRef<HTMLElement>(null)
+  // A narrow window has no room for all names.
+  useEffect(() => {
+    nav.current?.querySelector('[aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' })
+  }, [first])
   return (
-    <nav aria-label="Screens">
+    <nav ref={nav} aria-label="Screens">
       {SCREENS.filter(({ name }) => name !== undefined).map(({ path, name }) => (
         <Link key={path} href={href([path])} aria-current={path === first ? 'page' : undefined}>
           {name}
@@ -101,6 +107,8 @@ function Source(): JSX.Element | null {
   return (
     <footer class={`source ${isLive ? 'good' : 'bad'}`}>
       {isLive ? 'Live from' : 'Reconnecting to'} {overview.value.server}
+      <Link href={manualHref('operating/runbooks.md')}>Runbooks</Link>
+      <Link href={manualHref('operating/console.md')}>Help</Link>
     </footer>
   )
 }

@@ -11,6 +11,8 @@ export type Region = Schemas['RegionOverview']
 /** The server sends at least every 5 s. */
 const SILENCE_MS = 12_000
 const RETRY_MS = 2000
+/** A region's map is confirmed every few seconds. */
+export const MAP_OLD_MS = 10_000
 
 /** The newest overview. It stays while the server does not answer. */
 export const overview = signal<Overview | undefined>(undefined)
@@ -20,6 +22,10 @@ export const overviewAtMs = signal(0)
 export const overviewProblem = signal<Problem | undefined>(undefined)
 
 export const regionOf = (id: string): Region | undefined => overview.value?.regions.find(({ region }) => region === id)
+
+/** Undefined for a region that reports nothing: its last counts would look healthy. */
+export const presentCounts = ({ state, counts }: Region): Region['counts'] =>
+  state === 'lost' || state === 'late' || counts === undefined || counts.ageMs > MAP_OLD_MS ? undefined : counts
 
 function take(sent: { readonly overview?: Overview }): void {
   overview.value = sent.overview
@@ -50,13 +56,15 @@ async function listen(): Promise<void> {
 async function round(): Promise<void> {
   try {
     const signal = AbortSignal.timeout(SILENCE_MS / 2)
-    await Promise.all([loadIdentity(signal), answer(api.GET('/v1/overview', { signal })).then(take)])
+    const asked = answer(api.GET('/v1/overview', { signal }))
+    // Screens choose their buttons by the identity, so it comes first. Somebody without a role needs it to sign out.
+    await Promise.all([loadIdentity(signal), asked.catch(() => {})])
+    take(await asked)
     if (!document.hidden) await listen()
   } catch (error) {
     overviewProblem.value = problemOf(error)
   }
-  // Each refused call is recorded, and the next one would be refused too.
-  if (needsSignIn.value || overviewProblem.value?.status === 403) return
+  if (needsSignIn.value || overviewProblem.value?.isRefusal) return
   if (document.hidden) document.addEventListener('visibilitychange', followOverview, { once: true })
   else setTimeout(followOverview, RETRY_MS)
 }

@@ -13,7 +13,8 @@ export function Command({ words }: { readonly words: readonly string[] }): JSX.E
     )
   return (
     <div class="command">
-      <code>{line}</code>
+      {/* A line breaks between words, not at their hyphens. */}
+      <code>{line.split(/( )/).map((part, at) => (at % 2 === 0 ? <span key={at}>{part}</span> : part))}</code>
       {isSecureContext && (
         <button type="button" class="button small" onClick={copy}>
           {copied === line ? 'Copied' : 'Copy'}

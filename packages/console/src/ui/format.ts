@@ -7,7 +7,7 @@ const precise = new Intl.NumberFormat('en', { maximumFractionDigits: 1 })
 export const count = (value: Numeric): string => whole.format(Number(value))
 
 /** With one decimal below 10. */
-export const figure = (value: Numeric): string => (Number(value) < 10 ? precise : whole).format(Number(value))
+export const figure = (value: Numeric): string => (Math.abs(Number(value)) < 10 ? precise : whole).format(Number(value))
 
 /** `1 range`, `2 ranges` */
 export const counted = (value: Numeric, one: string, many = `${one}s`): string =>
@@ -21,10 +21,13 @@ const UNITS = [
 ] as const
 
 /** `72 ms`, `9.4 s`, `12 min` */
-export function duration(ms: Numeric): string {
+export function duration(ms: Numeric, number = figure): string {
   const unit = UNITS.find((each) => Number(ms) >= each.ms * each.from) ?? { name: 'ms', ms: 1 }
-  return `${figure(Number(ms) / unit.ms)}\u00a0${unit.name}`
+  return `${number(Number(ms) / unit.ms)}\u00a0${unit.name}`
 }
+
+/** For ages, whose decimals would only flicker: `9 s` */
+export const roughly = (ms: Numeric): string => duration(ms, count)
 
 /** @param time milliseconds since 1970, or RFC 3339 */
 export const dateOf = (time: Numeric): Date => new Date(Number.isNaN(Number(time)) ? time : Number(time))

@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import { href } from '../route.ts'
 import { overview, regionOf } from '../state/overview.ts'
 import type { Region } from '../state/overview.ts'
+import { duration } from './format.ts'
 import { Icon } from './icon.tsx'
 import { Link } from './link.tsx'
 import { Badge } from './status.tsx'
@@ -37,6 +38,9 @@ export function FromTo({ source, target }: { readonly source: string; readonly t
     </span>
   )
 }
+
+export const leaseText = ({ leaseMarginMs: ms }: Region): string =>
+  ms === undefined ? '–' : ms > 0 ? duration(ms) : 'none'
 
 const TONES: Partial<Record<string, Tone>> = { healthy: 'good', impaired: 'warn', late: 'warn', lost: 'bad' }
 

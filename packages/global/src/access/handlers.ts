@@ -111,6 +111,12 @@ export function accessHandlers(parts: () => AccessParts): HandlersOf<typeof Acce
     },
 
     setIssuer: async ({ url, clientId, nameClaim, groupsClaim }, { signal }) => {
+      if (url !== '' && nameClaim === '')
+        throw new MeridianError(
+          'INVALID_ARGUMENT',
+          'nameClaim is empty: name the claim that names a person, such as email',
+          { details: { field: 'nameClaim' } },
+        )
       const issuer =
         url === ''
           ? undefined

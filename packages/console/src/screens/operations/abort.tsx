@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { answer, api } from '../../api/client.ts'
+import { getOperation } from '../../api/use-operation.ts'
 import { ChangeButton } from '../../change/change-button.tsx'
 import { ChangeDialog } from '../../change/change-dialog.tsx'
 import type { Order, Plan } from '../../change/change-dialog.tsx'
@@ -45,7 +46,7 @@ export function AbortButton({ of }: { readonly of: Operation }): JSX.Element | n
       class="small"
       dialog={<AbortDialog of={of} />}
     >
-      Abort
+      Abort…
     </ChangeButton>
   )
 }
@@ -53,7 +54,7 @@ export function AbortButton({ of }: { readonly of: Operation }): JSX.Element | n
 function AbortDialog({ of }: { readonly of: Operation }): JSX.Element {
   const params = { path: { operation: of.operation } }
   const dryRun = async (signal: AbortSignal): Promise<Plan> => {
-    const { operation: now = of } = await answer(api.GET('/v1/operations/{operation}', { params, signal }))
+    const { operation: now = of } = await getOperation(of.operation, signal)
     const effect = effectOf(now)
     const view = (
       <>

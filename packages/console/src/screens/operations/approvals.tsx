@@ -5,6 +5,7 @@ import { useQuery } from '../../api/use-query.ts'
 import { ChangeButton } from '../../change/change-button.tsx'
 import { ChangeDialog } from '../../change/change-dialog.tsx'
 import type { Order, Plan } from '../../change/change-dialog.tsx'
+import { sentence } from '../../ui/format.ts'
 import { Card, Facts } from '../../ui/layout.tsx'
 import { Badge, Notice } from '../../ui/status.tsx'
 
@@ -26,7 +27,7 @@ export function Approvals(): JSX.Element | null {
         {proposals.map((proposal) => (
           <li key={proposal.id}>
             <p>
-              {proposal.what} <span class="hint">asked by {proposal.by}</span>
+              {sentence(proposal.what)} <span class="hint">Asked by {proposal.by}</span>
             </p>
             {proposal.approvedBy === '' ? (
               subjects.some((subject) => subject.replace(/^(client|user):/, '') === proposal.by) ? (
@@ -37,7 +38,7 @@ export function Approvals(): JSX.Element | null {
                   class="small"
                   dialog={<ApproveDialog proposal={proposal} />}
                 >
-                  Approve
+                  Approve…
                 </ChangeButton>
               )
             ) : (
@@ -53,7 +54,7 @@ export function Approvals(): JSX.Element | null {
 function ApproveDialog({ proposal: { id, by } }: { readonly proposal: Proposal }): JSX.Element {
   const dryRun = async (signal: AbortSignal): Promise<Plan> => {
     const now = (await identityNow(signal)).proposals.find((each) => each.id === id)
-    if (now === undefined)
+    if (now?.approvedBy !== '')
       return { view: <Notice tone="bad" title="This request does not wait any more." />, isBlocked: true }
     const view = (
       <>

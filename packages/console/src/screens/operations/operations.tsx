@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { answer, api } from '../../api/client.ts'
+import { useOperation } from '../../api/use-operation.ts'
 import { useQuery } from '../../api/use-query.ts'
 import { href } from '../../route.ts'
 import { can } from '../../state/identity.ts'
@@ -8,7 +9,7 @@ import { overview } from '../../state/overview.ts'
 import { count, counted, dateOf, duration, sentence, timeText } from '../../ui/format.ts'
 import { Card, Facts, Page } from '../../ui/layout.tsx'
 import { Link } from '../../ui/link.tsx'
-import { Empty, Loaded } from '../../ui/status.tsx'
+import { Empty, Loaded, Notice } from '../../ui/status.tsx'
 import { Pager, pageToken, Table } from '../../ui/table.tsx'
 import type { Column } from '../../ui/table.tsx'
 import { Ago } from '../../ui/time.tsx'
@@ -35,18 +36,18 @@ function AllOperations(): JSX.Element {
   return (
     <Page title="Operations" lead="Transfers, takeovers and jobs of the whole cluster.">
       <Approvals />
-      <Card
-        title="Running"
-        hint={more > 0 && `The newest ${count(operations.length)}. The journal below has ${counted(more, 'other')}.`}
-      >
-        {operations.length > 0 ? (
+      {operations.length > 0 ? (
+        <Card
+          title="Running"
+          hint={more > 0 && `The newest ${count(operations.length)}. The journal below has ${counted(more, 'other')}.`}
+        >
           <RunningList operations={operations} />
-        ) : isKnown ? (
-          <Empty title="Nothing is running" />
-        ) : (
-          <Empty title="Not known">Nothing was running when the global tier last answered.</Empty>
-        )}
-      </Card>
+        </Card>
+      ) : (
+        <Notice tone={isKnown ? 'good' : 'info'}>
+          {isKnown ? 'Nothing is running.' : 'Nothing was running when the global tier last answered.'}
+        </Notice>
+      )}
       <div class="with-aside">
         <Journal running={operations.map(({ operation, phase }) => `${operation} ${phase}`)} />
         <RecentEvents />
@@ -91,8 +92,7 @@ function Journal({ running }: { readonly running: readonly string[] }): JSX.Elem
 }
 
 function OneOperation({ id }: { readonly id: string }): JSX.Element {
-  const params = { path: { operation: id } }
-  const state = useQuery((signal) => answer(api.GET('/v1/operations/{operation}', { params, signal })), [id], 1000)
+  const state = useOperation(id)
   const of = state.data?.operation
   return (
     <Page

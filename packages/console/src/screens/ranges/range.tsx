@@ -5,7 +5,8 @@ import { useQuery } from '../../api/use-query.ts'
 import { ChangeButton } from '../../change/change-button.tsx'
 import { href, route } from '../../route.ts'
 import { can } from '../../state/identity.ts'
-import { bounds, count, counted, duration, figure } from '../../ui/format.ts'
+import { MAP_OLD_MS } from '../../state/overview.ts'
+import { bounds, count, counted, duration, figure, roughly } from '../../ui/format.ts'
 import { Card, Facts, Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Link } from '../../ui/link.tsx'
 import { FromTo, RegionName } from '../../ui/region-name.tsx'
@@ -13,11 +14,9 @@ import { Badge, Empty, Loaded } from '../../ui/status.tsx'
 import { Pager, pageToken, Table } from '../../ui/table.tsx'
 import type { Column } from '../../ui/table.tsx'
 import { Ago } from '../../ui/time.tsx'
+import { Phase } from '../operations/operation-parts.tsx'
 import { RangeState } from './range-state.tsx'
 import { TransferDialog } from './transfer.tsx'
-
-/** A region's map is confirmed every few seconds. */
-const OLD_MS = 10_000
 
 export function RangeScreen({ keyspace }: { readonly keyspace: string }): JSX.Element {
   const key = route.value.query.get('key') ?? ''
@@ -35,10 +34,10 @@ export function RangeScreen({ keyspace }: { readonly keyspace: string }): JSX.El
       lead={
         range && (
           <>
-            It has the keys <code class="key">{bounds(range.start, range.end)}</code>
+            The keys <code class="key">{bounds(range.start, range.end)}</code>
             {key !== range.start && (
               <>
-                , and so <code class="key">{key}</code>
+                , including <code class="key">{key}</code>
               </>
             )}
             .
@@ -142,7 +141,7 @@ const COPIES: readonly Column<Schemas['RangeCopy']>[] = [
     title: 'Role',
     cell: ({ role, ageMs = 0 }) => (
       <>
-        {role} {ageMs > OLD_MS && <Badge tone="warn">as of {duration(ageMs)} ago</Badge>}
+        {role} {ageMs > MAP_OLD_MS && <Badge tone="warn">as of {roughly(ageMs)} ago</Badge>}
       </>
     ),
   },
@@ -159,7 +158,11 @@ const shardColumns = (isSearch: boolean): Column<Schemas['ShardSummary']>[] => [
     ),
   },
   { title: 'Keys', cell: ({ start, end }) => <code class="key">{bounds(start, end)}</code> },
-  { title: 'Token', cell: ({ token }) => token && <code>{`(${token.generation}, ${token.epoch})`}</code> },
+  {
+    title: 'Token',
+    class: 'optional',
+    cell: ({ token }) => token && <code>{`(${token.generation}, ${token.epoch})`}</code>,
+  },
   { title: 'Leader', cell: ({ leader }) => leader ?? <Badge tone="warn">none</Badge> },
   {
     title: 'Replicas',
@@ -177,11 +180,15 @@ const shardColumns = (isSearch: boolean): Column<Schemas['ShardSummary']>[] => [
 ]
 
 const TRANSFERS: readonly Column<Schemas['Operation']>[] = [
-  { title: 'Began', cell: ({ startedWallMs }) => <Ago time={startedWallMs} /> },
-  { title: 'Transfer', cell: ({ source, target }) => <FromTo source={source} target={target} /> },
   {
-    title: 'Phase',
-    cell: ({ phase, ended }) => <Badge tone={ended ? (phase === 'done' ? 'good' : 'warn') : 'info'}>{phase}</Badge>,
+    title: 'Began',
+    cell: ({ operation, startedWallMs }) => (
+      <Link href={href(['operations', operation])}>
+        <Ago time={startedWallMs} />
+      </Link>
+    ),
   },
-  { title: 'Reason', class: 'text', cell: ({ reason }) => reason },
+  { title: 'Transfer', cell: ({ source, target }) => <FromTo source={source} target={target} /> },
+  { title: 'Phase', cell: (of) => <Phase of={of} /> },
+  { title: 'Reason', class: 'text optional', cell: ({ reason }) => reason },
 ]

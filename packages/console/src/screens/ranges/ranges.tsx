@@ -13,9 +13,11 @@ import { Empty, Loaded } from '../../ui/status.tsx'
 import { Pager, pageToken, Table } from '../../ui/table.tsx'
 import type { Column } from '../../ui/table.tsx'
 import { RangeState } from './range-state.tsx'
-import { KeyStrip } from './strip.tsx'
+import { KeySpace } from './strip.tsx'
 
 type Row = Schemas['RangeSummary'] & { readonly range: Schemas['Range'] }
+
+const STRIPS_MAX = 3
 
 const COLUMNS: readonly Column<Row>[] = [
   {
@@ -67,6 +69,10 @@ export function RangesScreen(): JSX.Element {
         </Card>
       </Page>
     )
+  const largest = keyspaces
+    .toSorted((a, b) => b.ranges - a.ranges)
+    .slice(0, STRIPS_MAX)
+    .map((each) => each.keyspace)
   const filters = (
     <>
       <Filter label="Keyspace" name="keyspace" options={keyspaces.map((each) => each.keyspace)} />
@@ -81,7 +87,7 @@ export function RangesScreen(): JSX.Element {
   )
   return (
     <Page title="Ranges" lead={lead} actions={filters}>
-      <KeyStrip keyspace={keyspace || (keyspaces[0]?.keyspace ?? '')} />
+      {list.problem?.code !== 'KEYSPACE_UNKNOWN' && <KeySpace keyspaces={keyspace === '' ? largest : [keyspace]} />}
       <Card title={list.data === undefined ? 'Ranges' : counted(list.data.totalSize, 'range')} hint={from}>
         <Loaded query={list}>
           {({ ranges, nextPageToken }) => (

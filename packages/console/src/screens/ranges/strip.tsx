@@ -15,13 +15,8 @@ type Segment = Schemas['KeySegment']
 /** Up to so many segments have gaps between them. */
 const FEW = 80
 
-export function KeyStrip({ keyspace }: { readonly keyspace: string }): JSX.Element {
+export function KeySpace({ keyspaces }: { readonly keyspaces: readonly string[] }): JSX.Element {
   const byLoad = route.value.query.get('by') === 'load'
-  const strip = useQuery(
-    (signal) => answer(api.GET('/v1/views/strip', { params: { query: { keyspace } }, signal })),
-    [keyspace],
-    3000,
-  )
   const colours = (
     <nav class="segments" aria-label="Colour by">
       <Link href={hrefWith({ by: undefined })} aria-current={byLoad ? undefined : 'true'}>
@@ -33,11 +28,23 @@ export function KeyStrip({ keyspace }: { readonly keyspace: string }): JSX.Eleme
     </nav>
   )
   return (
-    <Card title={keyspace} hint="From the lowest key to the highest. Every range has the same width." actions={colours}>
-      <Loaded query={strip}>
-        {({ segments }) => <Strip keyspace={keyspace} segments={segments} byLoad={byLoad} />}
-      </Loaded>
+    <Card
+      title="Key space"
+      hint="From the lowest key to the highest. Every range has the same width."
+      actions={colours}
+    >
+      {keyspaces.map((keyspace) => (
+        <LoadedStrip key={keyspace} keyspace={keyspace} byLoad={byLoad} />
+      ))}
     </Card>
+  )
+}
+
+function LoadedStrip({ keyspace, byLoad }: Omit<StripProps, 'segments'>): JSX.Element {
+  const params = { query: { keyspace } }
+  const strip = useQuery((signal) => answer(api.GET('/v1/views/strip', { params, signal })), [keyspace], 3000)
+  return (
+    <Loaded query={strip}>{({ segments }) => <Strip keyspace={keyspace} segments={segments} byLoad={byLoad} />}</Loaded>
   )
 }
 
@@ -60,7 +67,24 @@ function Strip({ keyspace, segments, byLoad }: StripProps): JSX.Element {
   )
   const every = Math.ceil(segments.length / (innerWidth < 700 ? 4 : 12))
   return (
-    <>
+    <section>
+      <header class="strip-head">
+        <h3>{keyspace}</h3>
+        <p class="inline hint">
+          {!byLoad &&
+            [...shares].map(([region, parts]) => (
+              <span key={region}>
+                <RegionName id={region} plain /> {count(parts.reduce((sum, { ranges }) => sum + ranges, 0))}
+              </span>
+            ))}
+          {byLoad && most === 0 && 'No writes in the last two minutes'}
+          {byLoad && most > 0 && (
+            <>
+              0 <span class="load-scale" /> {figure(most)} writes/s
+            </>
+          )}
+        </p>
+      </header>
       {/* For the pointer. The table below has the same for the keyboard and for screen readers. */}
       <div aria-hidden="true">
         <div class={`strip ${segments.length <= FEW ? 'few' : ''}`}>
@@ -104,20 +128,6 @@ function Strip({ keyspace, segments, byLoad }: StripProps): JSX.Element {
           )}
         </div>
       </div>
-      <p class="inline hint">
-        {!byLoad &&
-          [...shares].map(([region, parts]) => (
-            <span key={region}>
-              <RegionName id={region} plain /> {count(parts.reduce((sum, { ranges }) => sum + ranges, 0))}
-            </span>
-          ))}
-        {byLoad && most === 0 && 'No writes were measured within the last two minutes.'}
-        {byLoad && most > 0 && (
-          <>
-            0 <span class="load-scale" /> {figure(most)} writes/s
-          </>
-        )}
-      </p>
-    </>
+    </section>
   )
 }

@@ -2,10 +2,10 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { answer, api } from '../../api/client.ts'
 import type { Schemas } from '../../api/client.ts'
-import { useQuery } from '../../api/use-query.ts'
+import { useOperation } from '../../api/use-operation.ts'
 import { ChangeDialog } from '../../change/change-dialog.tsx'
 import type { Order, Plan } from '../../change/change-dialog.tsx'
-import { overview } from '../../state/overview.ts'
+import { overview, regionOf } from '../../state/overview.ts'
 import { bounds, count, counted, duration, figure, sentence } from '../../ui/format.ts'
 import { Facts } from '../../ui/layout.tsx'
 import { Loaded, Notice } from '../../ui/status.tsx'
@@ -19,7 +19,7 @@ export function TransferDialog({ range }: { readonly range: Schemas['Range'] }):
   const { keyspace, start: key, owner, standbys } = range
   const all = overview.value?.regions.map(({ region }) => region) ?? []
   const others = [...new Set([...standbys, ...all])].filter((id) => id !== owner)
-  const [target, setTarget] = useState(others[0] ?? owner)
+  const [target, setTarget] = useState(others.find((id) => regionOf(id)?.state !== 'lost') ?? others[0] ?? owner)
 
   const dryRun = async (signal: AbortSignal): Promise<TransferPlan> => {
     const query = { keyspace, key, target }
@@ -92,12 +92,7 @@ function Planned({ planned }: { readonly planned: Schemas['PlannedTransfer'] }):
 }
 
 function Progress({ operation }: { readonly operation: string }): JSX.Element {
-  const params = { path: { operation } }
-  const state = useQuery(
-    (signal) => answer(api.GET('/v1/operations/{operation}', { params, signal })),
-    [operation],
-    1000,
-  )
+  const state = useOperation(operation)
   return (
     <Loaded query={state}>
       {({ operation: { ended = false, phase, target, note = '' } = {} }) =>

@@ -3,38 +3,24 @@ import { answer, api } from '../../api/client.ts'
 import type { Schemas } from '../../api/client.ts'
 import { useQuery } from '../../api/use-query.ts'
 import { href } from '../../route.ts'
-import { overview, regionOf } from '../../state/overview.ts'
+import { overview, presentCounts, regionOf } from '../../state/overview.ts'
 import type { Region } from '../../state/overview.ts'
-import { count, duration, figure } from '../../ui/format.ts'
+import { count, duration, figure, roughly } from '../../ui/format.ts'
 import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Link } from '../../ui/link.tsx'
-import { hueOf, RegionName, RegionState } from '../../ui/region-name.tsx'
+import { hueOf, leaseText, RegionState } from '../../ui/region-name.tsx'
 import { Badge, Empty, Loaded, Meter, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import type { Column } from '../../ui/table.tsx'
+import { RegionChoice } from '../asked-region.tsx'
 import { Problems } from '../problems.tsx'
 import { Loss } from './loss.tsx'
 import { Nodes } from './nodes.tsx'
 
-/** A region's map is confirmed every few seconds. */
-const OLD_MS = 10_000
-
 /** @param id undefined: the region of the server that answers */
 export function RegionScreen({ id = overview.value?.region ?? '' }: { readonly id: string | undefined }): JSX.Element {
   const region = regionOf(id)
-  const choice = (
-    <nav class="segments" aria-label="Regions">
-      {overview.value?.regions.map((each) => (
-        <Link
-          key={each.region}
-          href={href(['regions', each.region])}
-          aria-current={each === region ? 'true' : undefined}
-        >
-          <RegionName id={each.region} plain />
-        </Link>
-      ))}
-    </nav>
-  )
+  const choice = <RegionChoice label="Regions" current={id} hrefOf={(each) => href(['regions', each])} />
   return (
     <Page title={id} lead={region?.displayName ?? 'The cluster has no such region.'} actions={choice}>
       {region && <Details region={region} />}
@@ -43,15 +29,16 @@ export function RegionScreen({ id = overview.value?.region ?? '' }: { readonly i
 }
 
 function Details({ region }: { readonly region: Region }): JSX.Element {
-  const { region: id, counts, state } = region
+  const { region: id, state } = region
+  const counts = presentCounts(region)
   const params = { path: { region: id } }
   const described = useQuery((signal) => answer(api.GET('/v1/views/regions/{region}', { params, signal })), [id], 3000)
-  const isOld = counts !== undefined && counts.ageMs > OLD_MS
+  const isOld = counts === undefined
   return (
     <>
-      {isOld && (
+      {isOld && region.counts && (
         <Notice tone="warn" title={`No news from ${id}.`}>
-          Its nodes and shards are shown as they were {duration(counts.ageMs)} ago.
+          Its nodes and shards are shown as they were {roughly(region.counts.ageMs)} ago.
         </Notice>
       )}
       <Stats>
@@ -59,28 +46,24 @@ function Details({ region }: { readonly region: Region }): JSX.Element {
           <RegionState region={region} />
         </Stat>
         <Stat label="Lease left" hint={`of ${duration(region.leaseMs)}`} tone={state === 'late' ? 'warn' : undefined}>
-          {region.leaseMarginMs === undefined
-            ? '–'
-            : region.leaseMarginMs > 0
-              ? duration(region.leaseMarginMs)
-              : 'none'}
+          {leaseText(region)}
         </Stat>
         <Stat label="Ranges" hint={`standby for ${count(region.rangesFollowed)}`}>
           <Link href={href(['ranges'], { owner: id })}>{count(region.rangesOwned)}</Link>
         </Stat>
         <Stat
           label="Shards"
-          hint={counts && `${count(counts.shardsLeaderless)} without leader`}
+          hint={isOld ? 'not known' : `${count(counts.shardsLeaderless)} without leader`}
           tone={counts?.shardsLeaderless ? 'warn' : undefined}
         >
-          {counts === undefined || isOld ? '–' : count(counts.shards)}
+          {isOld ? '–' : count(counts.shards)}
         </Stat>
         <Stat
           label="Nodes up"
-          hint={counts && `of ${count(counts.nodes)}`}
+          hint={isOld ? 'not known' : `of ${count(counts.nodes)}`}
           tone={counts && counts.nodesUp < counts.nodes ? 'warn' : undefined}
         >
-          {counts === undefined || isOld ? '–' : count(counts.nodesUp)}
+          {isOld ? '–' : count(counts.nodesUp)}
         </Stat>
       </Stats>
       <Problems problems={overview.value?.problems.filter((problem) => problem.region === id) ?? []} />
@@ -88,7 +71,7 @@ function Details({ region }: { readonly region: Region }): JSX.Element {
         {({ zones, loss }) => (
           <>
             {loss && state !== 'lost' && <Loss loss={loss} />}
-            <div class={`columns ${hueOf(id)}`}>
+            <div class={`columns ${isOld ? 'hue-none' : hueOf(id)}`}>
               <Zones zones={zones} />
               <Nodes region={id} />
             </div>

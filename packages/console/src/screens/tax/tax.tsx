@@ -45,7 +45,7 @@ function Leader(): JSX.Element {
             hint="What a global commit would cost with the leader in each region, from measured round trips and demand."
             actions={
               <ChangeButton permission="leader:place" class="small" dialog={<PreferDialog of={of} />}>
-                Prefer a region
+                Prefer a region…
               </ChangeButton>
             }
           >

@@ -73,8 +73,18 @@ export interface Arc {
   readonly angle: number
 }
 
-/** A curve that bows upwards, by a share of its length. Both directions give the same curve. */
-export function arc(from: Point, to: Point, bow = 0.14): Arc {
+/** How far a curve leaves the straight line, and how far its middle stays from other markers, as shares of its length. */
+const [BOW, CLEARANCE] = [0.14, 0.2]
+
+/** A curve that bows upwards, or downwards if a marker is in the way. Both directions give the same curve. */
+export function arc(from: Point, to: Point, markers: readonly Point[]): Arc {
+  const room = ({ middle }: Arc): number =>
+    Math.min(...markers.map(({ x, y }) => Math.hypot(x - middle.x, y - middle.y)))
+  const [up, down] = [bowed(from, to, BOW), bowed(from, to, -BOW / 2)]
+  return room(up) < CLEARANCE * Math.hypot(to.x - from.x, to.y - from.y) && room(down) > room(up) ? down : up
+}
+
+function bowed(from: Point, to: Point, bow: number): Arc {
   const [dx, dy] = [to.x - from.x, to.y - from.y]
   const side = (Math.sign(dx) || Math.sign(dy)) * bow
   const at = (share: number): Point => ({

@@ -37,7 +37,7 @@ export function Lines({ world, points, pointed }: LinesProps): JSX.Element {
       {[...lines].map(([pair, line]) => {
         const [from, to] = [points.get(line.source), points.get(line.target)]
         if (from === undefined || to === undefined) return null
-        const curve = arc(from, to)
+        const curve = arc(from, to, [...points.values()])
         if ('kind' in line) return <Flow key={pair} flow={line} curve={curve} ageMs={world.wallMs - line.wallMs} />
         const isCut = isLost(line.source) || isLost(line.target)
         return (

@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { href } from '../../route.ts'
 import type { Overview, Region } from '../../state/overview.ts'
-import { counted, duration } from '../../ui/format.ts'
+import { counted, roughly } from '../../ui/format.ts'
 import { Icon } from '../../ui/icon.tsx'
 import { Link } from '../../ui/link.tsx'
 import { hueOf } from '../../ui/region-name.tsx'
@@ -147,7 +147,7 @@ function Marker({
 }
 
 function stateText({ state, silentMs, rangesOwned }: Region): string {
-  if (state === 'late') return `silent for ${duration(Math.round(silentMs / 1000) * 1000)}`
+  if (state === 'late') return `silent for ${roughly(silentMs)}`
   if (state === 'lost') return rangesOwned === 0 ? 'lost' : `lost, ${counted(rangesOwned, 'range')}`
   return state === 'unknown' ? 'not known' : counted(rangesOwned, 'range')
 }

@@ -1,12 +1,12 @@
 import type { JSX } from 'preact'
 import { PauseButton } from '../../change/pause.tsx'
 import { href } from '../../route.ts'
-import { overview, overviewProblem } from '../../state/overview.ts'
+import { overview, overviewProblem, presentCounts } from '../../state/overview.ts'
 import type { Overview, Region } from '../../state/overview.ts'
 import { count, counted, duration } from '../../ui/format.ts'
 import { Card, Page } from '../../ui/layout.tsx'
 import { Link } from '../../ui/link.tsx'
-import { FromTo, hueOf, RegionName, RegionState } from '../../ui/region-name.tsx'
+import { FromTo, hueOf, leaseText, RegionName, RegionState } from '../../ui/region-name.tsx'
 import { Meter } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import type { Column } from '../../ui/table.tsx'
@@ -83,10 +83,6 @@ function Flows({ world }: { readonly world: Overview }): JSX.Element | null {
 
 const UNKNOWN = <span class="hint">not known</span>
 
-/** A lost region reports nothing, so its last counts would look healthy. */
-const countsOf = ({ state, counts }: Region): Region['counts'] =>
-  state === 'lost' || state === 'late' ? undefined : counts
-
 function columnsOf(world: Overview): Column<Region>[] {
   const tripTo = (id: string): number | undefined =>
     world.roundTrips.find(({ source, target }) =>
@@ -108,7 +104,7 @@ function columnsOf(world: Overview): Column<Region>[] {
       title: 'Nodes up',
       class: 'number optional',
       cell: (region) => {
-        const counts = countsOf(region)
+        const counts = presentCounts(region)
         return counts === undefined ? UNKNOWN : `${count(counts.nodesUp)} of ${count(counts.nodes)}`
       },
     },
@@ -123,13 +119,13 @@ function columnsOf(world: Overview): Column<Region>[] {
     {
       title: 'Lease left',
       class: 'number optional',
-      cell: ({ region, state, leaseMarginMs, leaseMs }) =>
-        leaseMarginMs === undefined ? (
+      cell: (region) =>
+        region.leaseMarginMs === undefined ? (
           UNKNOWN
         ) : (
-          <span class={`inline ${hueOf(region)}`}>
-            {leaseMarginMs > 0 ? duration(leaseMarginMs) : 'none'}
-            <Meter share={leaseMarginMs / leaseMs} tone={state === 'late' ? 'warn' : undefined} />
+          <span class={`inline ${hueOf(region.region)}`}>
+            {leaseText(region)}
+            <Meter share={region.leaseMarginMs / region.leaseMs} tone={region.state === 'late' ? 'warn' : undefined} />
           </span>
         ),
     },
