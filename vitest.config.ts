@@ -19,7 +19,7 @@ const NO_WORLDS = [
 ]
 /** They would take the suite beyond half an hour. Most need root. */
 const LONG = [
-  'packages/server/src/{api-clients,events,hosts,region-of-hosts,drill-hosts}.int.test.ts',
+  'packages/server/src/{api-clients,console-tour,events,hosts,region-of-hosts,drill-hosts}.int.test.ts',
   'tools/pack/pack.int.test.ts',
 ]
 const WORLDS = globSync('{packages/server/src,packages/lab/src,tools/released}/**/*.int.test.ts', {
