@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { describeInChromium, loaded, seriousFindings } from '../test/browser.ts'
 import { startConsoleWorld } from '../test/console-world.ts'
 import { meridianProcess } from '../test/meridian-process.ts'
@@ -41,7 +41,7 @@ describeInChromium('the console in Chromium', () => {
     ])
     for (const key of ['FR', 'SG']) {
       const plan = () => lab.send(`GET /v1/transfers:plan?keyspace=cities&key=${key}&target=eu-west`)
-      await expect.poll(async () => (await plan()).transfers[0]?.obstacles, PATIENCE).toEqual([])
+      await vi.waitFor(async () => expect((await plan()).transfers[0]?.obstacles).toEqual([]), PATIENCE)
     }
   }, 240_000)
   afterAll(() => stack.disposeAsync())
