@@ -8,7 +8,7 @@ export function addConsoleBench(bench: Command): void {
     .summary('Measure the first screen of the console, and what it costs a server.')
     .description(
       'Runs two regions, one with 400 ranges and one with many. Measures in Chromium how long the first screen takes with each, ' +
-        'the size of the scripts, and the CPU time that ten open consoles cost the large one.',
+        'the size of the scripts, and the CPU time that ten open consoles cost each.',
     )
     .option('--ranges <n>', 'number of ranges that is compared with 400', '40000')
     .option('--rounds <n>', 'periods with open consoles, each beside one without', '5')

@@ -28,7 +28,7 @@ export interface ConsoleBenchOptions {
 
 const FEW = 400
 const NODES = 30
-const LOADS = { warmUp: 2, counted: 15 }
+const LOADS = { warmUp: 2, counted: 9 }
 const WAIT_MS_MAX = 180_000
 const PERCENT = '% of a core'
 /** What the ten consoles show. */
@@ -82,6 +82,7 @@ export async function benchConsole(
       if (load >= 0) tookMs.push(ms)
     }
   }
+  const ofSmall = await openConsoles(browser, small, { ranges: FEW, rounds, periodMs }, signal)
   await beside.disposeAsync()
 
   const lines = [
@@ -90,6 +91,7 @@ export async function benchConsole(
       median(fewMs),
     ]),
     speedLine('all scripts, compressed', 'KB', scriptBytes() / 1000, { most: 300 }),
+    ...ofSmall,
     ...(await openConsoles(browser, large, { ranges, rounds, periodMs }, signal)),
   ]
   const text = resultsText({ nodes: NODES }, lines)
@@ -188,5 +190,6 @@ async function openConsoles(
   return [
     speedLine(`${figure(ranges)} ranges: what ten consoles add to the server`, PERCENT, median(added), { most: 2 }),
     speedLine(`${figure(ranges)} ranges: the server without them`, PERCENT, median(alone)),
+    speedLine(`${figure(ranges)} ranges: spread of the differences`, PERCENT, Math.max(...added) - Math.min(...added)),
   ]
 }

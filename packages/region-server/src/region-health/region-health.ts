@@ -201,7 +201,14 @@ function ownWords(facts: WordFacts, own: OwnRegion, open: readonly RangeDescript
   const { region } = facts
   const works: string[] = []
   const impaired: Impairment[] = []
-  const writable = own.rangesMs.filter((ms) => ms > 0).length
+  // An open console asks each second, so this makes no lists.
+  let [writable, served, waiting] = [0, 0, 0]
+  for (let at = 0; at < own.rangesMs.length; at += 1) {
+    if ((own.rangesMs[at] ?? 0) <= 0) continue
+    writable += 1
+    if (own.isWaiting[at] !== true) served += 1
+  }
+  for (const isWaiting of own.isWaiting) if (isWaiting) waiting += 1
   const stopped = own.missing.reduce((sum, each) => sum + (each.role === 'owner' ? each.stopped : 0), 0)
   const unserved = [
     ...(stopped === 0 ? [] : [counted(stopped, 'stopped shard')]),
@@ -210,9 +217,7 @@ function ownWords(facts: WordFacts, own: OwnRegion, open: readonly RangeDescript
   const except = unserved.length === 0 ? '' : `, except ${unserved.join(' and ')}`
   if (stopped > 0)
     impaired.push(impairment('shards-stopped', `${counted(stopped, 'shard')} stopped: ${STOPPED_ADVICE}`))
-  const waiting = own.isWaiting.filter(Boolean).length
   const led = open.length - waiting
-  const served = own.rangesMs.filter((ms, at) => ms > 0 && own.isWaiting[at] !== true).length
   if (waiting > 0)
     impaired.push(
       impairment(
