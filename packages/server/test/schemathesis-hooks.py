@@ -7,9 +7,8 @@ import schemathesis
 
 @schemathesis.hook
 def before_call(context, case, kwargs):
-    kwargs["headers"] = {**(kwargs.get("headers") or {})}
     if "meridian-reason" not in map(str.lower, case.headers or {}):
-        kwargs["headers"]["Meridian-Reason"] = f"case {case.id}."
+        case.headers = {**(case.headers or {}), "Meridian-Reason": f"case {case.id}."}
 
 
 @schemathesis.hook

@@ -1,4 +1,5 @@
 import { isIP } from 'node:net'
+import { greatCircleKm, placeOf } from '@meridian/tax'
 import { formatDuration } from '../duration.ts'
 import { hostPort } from '../host.ts'
 import { leaderYaml } from '../leader-settings.ts'
@@ -62,7 +63,7 @@ function localPart(topology: Topology, region: TopologyRegion, machine: Machine)
   return {
     region: region.id,
     displayName: region.displayName,
-    ...(region.latitude === undefined ? {} : { latitude: region.latitude, longitude: region.longitude }),
+    ...ownCoordinates(region),
     zones: region.zones,
     global: {
       endpoints: voters
@@ -101,4 +102,19 @@ function serverPlaces(topology: Topology, region: TopologyRegion, machine: Machi
     advertise: hostPort(address, ports.server(server)),
     metrics: hostPort(machine.metrics, ports.metrics(server)),
   }))
+}
+
+/** No map of the world shows a smaller difference. */
+const SAME_PLACE_KM = 100
+
+/** None if the name of the region tells its place, because 0.3.0 refuses these keys. */
+function ownCoordinates({
+  id,
+  displayName,
+  latitude,
+  longitude,
+}: TopologyRegion): Pick<TopologyRegion, 'latitude' | 'longitude'> {
+  if (latitude === undefined || longitude === undefined) return {}
+  const [own, named] = [{ latitude, longitude }, placeOf(id) ?? placeOf(displayName)]
+  return named !== undefined && greatCircleKm(own, named) < SAME_PLACE_KM ? {} : own
 }
