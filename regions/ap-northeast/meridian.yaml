@@ -41,8 +41,6 @@ shared:
 local:
   region: ap-northeast
   displayName: Asia Pacific (Tokyo)
-  latitude: 35.6895
-  longitude: 139.6917
   zones:
     - ap-northeast-a
     - ap-northeast-b

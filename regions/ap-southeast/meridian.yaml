@@ -41,8 +41,6 @@ shared:
 local:
   region: ap-southeast
   displayName: Asia Pacific (Singapore)
-  latitude: 1.3521
-  longitude: 103.8198
   zones:
     - ap-southeast-a
     - ap-southeast-b

@@ -41,8 +41,6 @@ shared:
 local:
   region: eu-west
   displayName: EU West (Dublin)
-  latitude: 53.3498
-  longitude: -6.2603
   zones:
     - eu-west-a
     - eu-west-b

@@ -41,8 +41,6 @@ shared:
 local:
   region: us-east
   displayName: US East (N. Virginia)
-  latitude: 39.0438
-  longitude: -77.4874
   zones:
     - us-east-a
     - us-east-b

@@ -41,8 +41,6 @@ shared:
 local:
   region: us-west
   displayName: US West (Oregon)
-  latitude: 45.8399
-  longitude: -119.7006
   zones:
     - us-west-a
     - us-west-b

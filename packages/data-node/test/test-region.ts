@@ -19,6 +19,8 @@ export class TestRegion implements AsyncDisposable {
   readonly #watchers = new Map<(message: WatchAssignmentsResponse) => void, string>()
   #server: RpcServer | undefined
   #revision = 1n
+  #assignedRevision = 0n
+  readonly #applied = new Map<string, bigint>()
   leaseMs = 6_000
   regionLeaseMs = 9_000
   /** Number of registrations whose answer is lost after the decision. */
@@ -42,6 +44,11 @@ export class TestRegion implements AsyncDisposable {
 
   addressOf(node: string): string {
     return this.#nodes.get(node)?.address ?? ''
+  }
+
+  /** Whether a renewal of the node has told that it has the last assignment. */
+  hasApplied(node: string): boolean {
+    return (this.#applied.get(node) ?? 0n) >= this.#assignedRevision
   }
 
   /** Declares the node dead: its epoch is no longer valid, and it must register again. */
@@ -87,6 +94,7 @@ export class TestRegion implements AsyncDisposable {
     }
     this.#shards.set(shardId, record)
     this.#tell({ complete: false, shards: [record], removed: [], trace: '', digest: 0n, revision: ++this.#revision })
+    this.#assignedRevision = this.#revision
     return record
   }
 
@@ -134,6 +142,7 @@ export class TestRegion implements AsyncDisposable {
           )
         }
         this.appliedRevision = request.appliedRevision
+        this.#applied.set(request.nodeId, request.appliedRevision)
         if (this.leaseMs === 0) return Promise.reject(new MeridianError('NOT_CONTROLLER', 'ask another server'))
         return Promise.resolve({ leaseMs: this.leaseMs, revision: ++this.#revision, confirmation: undefined })
       },

@@ -197,7 +197,7 @@ export async function loadDeployedTopology(path: string, ...folders: readonly st
   const rendered = [dirname(path), ...folders].flatMap((folder) =>
     globSync([`*/${ETCD_FILES}`, `*/*/${ETCD_FILES}`], { cwd: folder }).map((file) => join(folder, file)),
   )
-  const texts = await Promise.all(rendered.map(readConfig))
+  const texts = await Promise.all(rendered.map((file) => readConfig(file)))
   return parseTopology(
     await readConfig(path),
     path,

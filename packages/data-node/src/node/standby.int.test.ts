@@ -91,6 +91,7 @@ describe('nodes of two regions', () => {
     // The link between the regions is cut. The leader continues alone, until its log is trimmed beyond the end of
     // theirs.
     here.assign(SHARD, 1n, 1n, 'n1', HERE)
+    await waitFor('the leader knows of the cut', () => here.hasApplied('n1'), { timeoutMs: 20_000 })
     for (let sequence = 2; sequence <= 120; sequence++) {
       await waitFor('a write', () => client.write(first, 's', [[sequence, `lost-${sequence}`, `${sequence}`]]))
     }
