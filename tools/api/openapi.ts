@@ -86,7 +86,10 @@ const PROBLEM = {
   required: ['type', 'title', 'status', 'detail', 'code', 'retry', 'details'],
 }
 
-const problem = (description: string) => ({ description, content: { [PROBLEM_TYPE]: { schema: refTo('Problem') } } })
+const problem = (description: string) => ({
+  description,
+  content: { [PROBLEM_TYPE]: { schema: refTo('ProblemDocument') } },
+})
 const RESPONSES = {
   Refused: problem(
     'Refused. 400, 413, 415: bad input. 401: nothing says who calls. 403: no permission, or no second person. 404: not found. 409, 412: the state does not allow it. 429: too many calls.',
@@ -106,6 +109,8 @@ export function openApiOf(methods: readonly ApiMethod[]): Schema {
       [method.verb.toLowerCase()]: operationOf(method, id, schemas),
     }
   }
+  if (schemas.named.has('ProblemDocument'))
+    throw new Error('ProblemDocument is the schema of errors: rename the message')
   const services = [...new Set(methods.map(({ desc }) => desc.parent))]
   return {
     openapi: '3.1.0',
@@ -121,7 +126,10 @@ export function openApiOf(methods: readonly ApiMethod[]): Schema {
     tags: services.map((service) => ({ name: tagOf(service.name), description: commentOf(service) })),
     paths,
     components: {
-      schemas: { Problem: PROBLEM, ...Object.fromEntries([...schemas.named].toSorted(([a], [b]) => (a < b ? -1 : 1))) },
+      schemas: {
+        ProblemDocument: PROBLEM,
+        ...Object.fromEntries([...schemas.named].toSorted(([a], [b]) => (a < b ? -1 : 1))),
+      },
       parameters: PARAMETERS,
       responses: RESPONSES,
       securitySchemes: {
@@ -194,7 +202,7 @@ function answersOf(method: ApiMethod, schemas: Schemas): Schema {
   const nextPageToken = { ...text, description: 'For `pageToken`. Empty on the last page.' }
   const schema = schemas.message(desc.output, 'answer', [], list && { nextPageToken })
   if (isStream) {
-    const description = `Server-sent events. The data of an event without a name is a ${desc.output.name}. The last event is \`end\`, or \`problem\` with a Problem.`
+    const description = `Server-sent events. The data of an event without a name is a ${desc.output.name}. The last event is \`end\`, or \`problem\` with a ProblemDocument.`
     return { 200: { description, content: { 'text/event-stream': { schema: text, 'x-event': schema } } } }
   }
   const content = { 'application/json': { schema } }

@@ -78,7 +78,8 @@ function plain(field: DescField, side: Side): Schema {
     const [minimum, maximum] = bounds.map(Number)
     if (!isLong(bounds)) return { type: 'integer', format: 'int64', minimum, maximum }
     const pattern = `^${minimum === 0 ? '' : '-?'}[0-9]{1,20}$`
-    return { type: 'string', format: minimum === 0 ? 'uint64' : 'int64', pattern }
+    // A request may have a small one as a number.
+    return { type: isRequest ? ['string', 'integer'] : 'string', format: minimum === 0 ? 'uint64' : 'int64', pattern }
   }
   if (field.scalar === ScalarType.BOOL) return { type: 'boolean' }
   if (field.scalar === ScalarType.STRING) return { type: 'string', ...(isRequest && { maxLength: TEXT_CHARS_MAX }) }

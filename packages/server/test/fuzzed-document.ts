@@ -14,7 +14,9 @@ const HARMLESS = `
   .split(/\s+/)
 
 /** The same code reads these headers for every call. Two calls are enough to try them. */
-const SHARED_HEADER = /\/(region|node|timeout|reason|idempotencyKey|ifMatch)$/
+const SHARED_HEADER = /\/(region|node|reason|idempotencyKey|ifMatch)$/
+/** A valid timeout of 1 ms gets a 5xx, as it should. */
+const TIMEOUT_HEADER = /\/timeout$/
 const WITH_HEADERS = ['getProcess', 'splitRange']
 /** Inputs at larger limits take minutes to generate. `http-api-requests.test.ts` has those. */
 const LIMIT_MAX = 2000
@@ -50,7 +52,9 @@ export function fuzzedDocument(file: string) {
   const paths: Record<string, object> = {}
   for (const { path, verb, call } of calls) {
     const hasHeaders = WITH_HEADERS.includes(call.operationId)
-    const parameters = call.parameters.filter(({ $ref = '' }) => hasHeaders || !SHARED_HEADER.test($ref))
+    const parameters = call.parameters.filter(
+      ({ $ref = '' }) => !TIMEOUT_HEADER.test($ref) && (hasHeaders || !SHARED_HEADER.test($ref)),
+    )
     paths[path] = { ...paths[path], [verb]: { ...call, parameters } }
   }
   // The certificate is given outside the document.

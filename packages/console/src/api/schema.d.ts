@@ -2470,16 +2470,25 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
-        Problem: {
-            /** @description Does not change between releases, such as "nodes-down". */
-            kind: string;
-            /** @description "critical": writes fail, or will soon; "warning"; "notice": somebody chose it, or it passes by itself. */
-            severity: string;
-            /** @description Absent: it is about the whole cluster. */
-            region?: string;
-            text: string;
-            /** @description The place in the manual that says what to do, such as "operating/runbooks.md#meridiannodedown". */
-            runbook: string;
+        /** @description An error, by RFC 9457. */
+        ProblemDocument: {
+            type: string;
+            title: string;
+            status: number;
+            /** @description What happened, and what to do. */
+            detail: string;
+            /** @description One of INVALID_ARGUMENT, KEY_TOO_LARGE, VALUE_TOO_LARGE, REQUEST_TOO_LARGE, RANGE_EMPTY, RANGE_OVERLAP, CONFIG_INVALID, VERSION_MISMATCH, KEYSPACE_UNKNOWN, KEYSPACE_EXISTS, REGION_UNKNOWN, RANGE_UNKNOWN, SHARD_UNKNOWN, NODE_UNKNOWN, OPERATION_UNKNOWN, WEBHOOK_UNKNOWN, KEY_OUTSIDE_RANGE, RANGE_NOT_VACANT, RANGE_NOT_ACTIVE, RANGE_BUSY, RANGE_FROZEN, TRANSFER_ENDED, NOT_ADJACENT, OWNERS_DIFFER, SPLIT_NOT_AT_SHARD_BOUND, TOO_MANY_SHARDS, GENERATION_MISMATCH, OPERATION_REUSED, NOT_OWNER_REGION, NOT_ENOUGH_NODES, NODE_ID_TAKEN, NODE_DECOMMISSIONED, NODE_BUSY, REGION_BUSY, RESIDENCY_VIOLATION, FORBIDDEN, TOKEN_MISMATCH, TOKEN_STALE, NOT_LEADER, NOT_SERVING, NOT_CONTROLLER, LEADERSHIP_LOST, NO_NODE_LEASE, NO_REGION_LEASE, NODE_EPOCH_STALE, SESSION_EXPIRED, CLOCK_OFFSET, TOO_STALE, NO_ROUTE, UNAVAILABLE, OVERLOADED, STORE_FULL, COMPACTED, OUTCOME_UNKNOWN, PORT_IN_USE, WORLD_IN_USE, TOOL_MISSING, CALIBRATION_FAILED, LINK_LEAK, INTERRUPTED, INTERNAL. Later releases may add codes. */
+            code: string;
+            /**
+             * @description `retry`: send it again after a pause. `refresh`: read the state again first. `give-up`: it cannot succeed. `unknown`: it may have taken effect; send it again only with the same Idempotency-Key.
+             * @enum {string}
+             */
+            retry: "retry" | "refresh" | "give-up" | "unknown";
+            /** @description The field, parameter or header that is wrong. */
+            field?: string;
+            details: {
+                [key: string]: string;
+            };
         };
         AbortMoveRequest: {
             /** @description Absent: the region that is asked. */
@@ -2651,7 +2660,7 @@ export interface components {
              * Format: uint64
              * @description Identifies the restore. Above all incarnations that a tier may ever have had.
              */
-            incarnation?: string;
+            incarnation?: string | number;
             /**
              * Format: int64
              * @description Number of ranges that will be restored.
@@ -2666,7 +2675,7 @@ export interface components {
              * Format: uint64
              * @description Over gRPC it is needed, and a dry run ignores it. Over HTTP it is `If-Match`: optional, and compared in a dry run too.
              */
-            expectedRevision?: string;
+            expectedRevision?: string | number;
             /** @description Check and change nothing. */
             dryRun?: boolean;
             /**
@@ -2700,7 +2709,7 @@ export interface components {
              * Format: uint64
              * @description With `key`: refuse unless the range has this generation.
              */
-            expectedGeneration?: string;
+            expectedGeneration?: string | number;
         };
         ClearResidencyResponse: {
             /**
@@ -3010,7 +3019,7 @@ export interface components {
              * Format: uint64
              * @description As `GetProcess` tells it. If that run is over, nothing happens: a repeated request does not end the next run.
              */
-            startedWallMs?: string;
+            startedWallMs?: string | number;
         };
         EndProcessResponse: Record<string, never>;
         EndRestoreRequest: Record<string, never>;
@@ -3069,7 +3078,7 @@ export interface components {
             /** Format: key */
             start?: string;
             /** Format: uint64 */
-            generation?: string;
+            generation?: string | number;
         };
         ExplainLeaderResponse: {
             objective: string;
@@ -3588,7 +3597,7 @@ export interface components {
              * Format: uint64
              * @description A shard with more bytes is split. 0: never.
              */
-            splitBytes?: string;
+            splitBytes?: string | number;
             /**
              * Format: int64
              * @description A shard with more requests per second is split. 0: never.
@@ -3598,7 +3607,7 @@ export interface components {
              * Format: uint64
              * @description Two quiet neighbours with fewer bytes together are merged. 0: never.
              */
-            mergeBytes?: string;
+            mergeBytes?: string | number;
             demand?: components["schemas"]["DemandRegionsInput"];
         };
         LogEntry: {
@@ -3985,6 +3994,17 @@ export interface components {
         };
         PreferLeaderResponse: {
             preferred: string;
+        };
+        Problem: {
+            /** @description Does not change between releases, such as "nodes-down". */
+            kind: string;
+            /** @description "critical": writes fail, or will soon; "warning"; "notice": somebody chose it, or it passes by itself. */
+            severity: string;
+            /** @description Absent: it is about the whole cluster. */
+            region?: string;
+            text: string;
+            /** @description The place in the manual that says what to do, such as "operating/runbooks.md#meridiannodedown". */
+            runbook: string;
         };
         /** @description What a process runs, by its last registration. */
         ProcessRelease: {
@@ -4692,7 +4712,7 @@ export interface components {
             /** @description Empty, with `max_lag_ms`: policy and budget stay as they are. */
             failover?: string;
             /** Format: uint64 */
-            budgetMs?: string;
+            budgetMs?: string | number;
             /**
              * Format: int64
              * @description 0: no limit. Absent: it stays as it is.
@@ -4739,7 +4759,7 @@ export interface components {
              * Format: uint64
              * @description With `key`: refuse unless the range has this generation, and so the bounds that the caller has seen.
              */
-            expectedGeneration?: string;
+            expectedGeneration?: string | number;
         };
         SetResidencyResponse: {
             /**
@@ -5083,7 +5103,7 @@ export interface components {
              * Format: uint64
              * @description Refuse unless the range has this generation; 0: whatever it has.
              */
-            expectedGeneration?: string;
+            expectedGeneration?: string | number;
         };
         TransferRangeResponse: {
             operation?: components["schemas"]["Operation"];
@@ -5212,7 +5232,7 @@ export interface components {
                 [name: string]: unknown;
             };
             content: {
-                "application/problem+json": components["schemas"]["Problem"];
+                "application/problem+json": components["schemas"]["ProblemDocument"];
             };
         };
         /** @description Failed. 503: not now, and nothing was changed. 504: the outcome is not known. */
@@ -5221,7 +5241,7 @@ export interface components {
                 [name: string]: unknown;
             };
             content: {
-                "application/problem+json": components["schemas"]["Problem"];
+                "application/problem+json": components["schemas"]["ProblemDocument"];
             };
         };
     };
@@ -5821,7 +5841,7 @@ export interface operations {
                 /** @description Of the regional tier of the server that is asked; else of the global tier. */
                 regional?: boolean;
                 /** @description May leave out files that only have older records. 0: all. */
-                sinceWallMs?: string;
+                sinceWallMs?: string | number;
             };
             header?: {
                 /** @description A server of this region answers. */
@@ -5832,7 +5852,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Server-sent events. The data of an event without a name is a ReadAuditResponse. The last event is `end`, or `problem` with a Problem. */
+            /** @description Server-sent events. The data of an event without a name is a ReadAuditResponse. The last event is `end`, or `problem` with a ProblemDocument. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6112,7 +6132,7 @@ export interface operations {
             query?: {
                 /** @description A range, and the generation that every consumer shall know. 0: the range has any generation. Without a range, consumers are compared with what the controller itself has applied. */
                 rangeId?: number;
-                generation?: string;
+                generation?: string | number;
                 /** @description At most so many consumers in the answer, those that are furthest behind. */
                 limit?: number;
             };
@@ -6403,7 +6423,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Server-sent events. The data of an event without a name is a StreamEventsResponse. The last event is `end`, or `problem` with a Problem. */
+            /** @description Server-sent events. The data of an event without a name is a StreamEventsResponse. The last event is `end`, or `problem` with a ProblemDocument. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -7716,7 +7736,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Server-sent events. The data of an event without a name is a WatchOverviewResponse. The last event is `end`, or `problem` with a Problem. */
+            /** @description Server-sent events. The data of an event without a name is a WatchOverviewResponse. The last event is `end`, or `problem` with a ProblemDocument. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -8469,7 +8489,7 @@ export interface operations {
                 "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
             };
             path: {
-                incarnation: string;
+                incarnation: string | number;
             };
             cookie?: never;
         };
@@ -8504,7 +8524,7 @@ export interface operations {
                 "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
             };
             path: {
-                incarnation: string;
+                incarnation: string | number;
             };
             cookie?: never;
         };
@@ -8863,7 +8883,7 @@ export interface operations {
         parameters: {
             query?: {
                 regional?: boolean;
-                revision?: string;
+                revision?: string | number;
             };
             header?: {
                 /** @description A server of this region answers. */
@@ -8874,7 +8894,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Server-sent events. The data of an event without a name is a ReadTierResponse. The last event is `end`, or `problem` with a Problem. */
+            /** @description Server-sent events. The data of an event without a name is a ReadTierResponse. The last event is `end`, or `problem` with a ProblemDocument. */
             200: {
                 headers: {
                     [name: string]: unknown;

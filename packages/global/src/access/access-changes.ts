@@ -36,10 +36,10 @@ export function revokeRoles(record: AccessRecord, subject: Subject, roles: reado
 
 /** Creates or replaces a role. @param permissions empty: delete it */
 export function setRole(record: AccessRecord, name: string, permissions: readonly Pattern[]): AccessRecord {
-  const refuse = (why: string): never => {
-    throw new MeridianError('INVALID_ARGUMENT', why)
+  const refuse = (why: string, field = 'permissions'): never => {
+    throw new MeridianError('INVALID_ARGUMENT', why, { details: { field } })
   }
-  if (BUILT_IN_ROLES.some((role) => role.name === name)) refuse(`${name} is built in and cannot be changed`)
+  if (BUILT_IN_ROLES.some((role) => role.name === name)) refuse(`${name} is built in and cannot be changed`, 'name')
   if (permissions.length > PERMISSIONS_MAX) refuse(`a role has at most ${PERMISSIONS_MAX} permissions`)
   const empty = permissions.find((pattern) => !PERMISSIONS.some((permission) => covers([pattern], permission)))
   if (empty !== undefined) refuse(`nothing needs the permission ${empty}; there are: ${PERMISSIONS.join(', ')}`)

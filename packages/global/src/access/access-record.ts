@@ -98,6 +98,7 @@ export function parseRoleName(role: string): string {
   throw new MeridianError(
     'INVALID_ARGUMENT',
     `${JSON.stringify(role)} is no role name: lower-case letters, digits and "-", a letter first, at most 32 characters`,
+    { details: { field: 'name' } },
   )
 }
 
@@ -106,6 +107,7 @@ export function parsePattern(text: string): Pattern {
   throw new MeridianError(
     'INVALID_ARGUMENT',
     `${JSON.stringify(text)} is no permission: write RESOURCE:ACTION, such as range:transfer or node:*`,
+    { details: { field: 'permissions' } },
   )
 }
 

@@ -60,5 +60,7 @@ export function policyHandlers(
 function policyOf(text: string): FailoverPolicy {
   const policy = FAILOVER_POLICIES.find((each) => each === text)
   if (policy !== undefined) return policy
-  throw new MeridianError('INVALID_ARGUMENT', `a failover policy is one of ${FAILOVER_POLICIES.join(', ')}`)
+  throw new MeridianError('INVALID_ARGUMENT', `a failover policy is one of ${FAILOVER_POLICIES.join(', ')}`, {
+    details: { field: 'failover' },
+  })
 }

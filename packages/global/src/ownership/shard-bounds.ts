@@ -63,7 +63,7 @@ export function shardToCut(
   const { shardId, change, status } = shard
   if (shard.start === key)
     throw new MeridianError('INVALID_ARGUMENT', `shard ${shardId} starts at ${formatKey(key)} already`, {
-      details: { startsThere: shardId },
+      details: { field: 'key', startsThere: shardId },
     })
   if (range.status !== 'active')
     throw new MeridianError(

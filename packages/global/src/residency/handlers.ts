@@ -57,7 +57,9 @@ async function change(
   const key = request.key && keyOfBytes(request.key)
   const { expectedGeneration } = request
   if (key === undefined && expectedGeneration !== undefined)
-    throw new MeridianError('INVALID_ARGUMENT', 'expectedGeneration: only a range has a generation; give its key')
+    throw new MeridianError('INVALID_ARGUMENT', 'expectedGeneration: only a range has a generation; give its key', {
+      details: { field: 'expectedGeneration' },
+    })
   await ownership.catchUp(signal)
   const held = ownership.lookupLocal(keyspace, key ?? EMPTY_KEY)
   const command: SetResidencyCommand = {

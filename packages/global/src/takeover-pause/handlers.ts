@@ -41,7 +41,10 @@ export function pauseHandlers(parts: () => PauseParts): HandlersOf<typeof Takeov
       const server = parts()
       const { globalStore, globalView: view, hlc, wallMs } = server
       const reason = checkedReason(request.reason).trim()
-      if (reason === '') throw new MeridianError('INVALID_ARGUMENT', 'reason: a pause of takeovers needs a reason')
+      if (reason === '')
+        throw new MeridianError('INVALID_ARGUMENT', 'reason: a pause of takeovers needs a reason', {
+          details: { field: 'reason' },
+        })
       const operation = request.operation === '' ? undefined : operationId(request.operation)
       await server.ownership.catchUp(signal)
       const replaced = presentPause(server)

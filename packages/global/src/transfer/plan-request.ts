@@ -45,7 +45,9 @@ export async function planned(
 ): Promise<readonly PlannedTransfer[]> {
   const asked = [request.keyspace, request.evacuate, request.returnTo].filter((text) => text !== '')
   if (asked.length !== 1) {
-    throw new MeridianError('INVALID_ARGUMENT', 'give exactly one of: a keyspace with a key, evacuate, return_to')
+    throw new MeridianError('INVALID_ARGUMENT', 'give exactly one of: a keyspace with a key, evacuate, return_to', {
+      details: { field: 'keyspace' },
+    })
   }
   const target = request.target === '' ? undefined : knownRegion(server, request.target)
   if (request.keyspace !== '') {

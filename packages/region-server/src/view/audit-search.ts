@@ -88,7 +88,9 @@ function filterOf({
 }: SearchAuditRequest): (record: AuditRecord) => boolean {
   for (const [field, { length }] of Object.entries({ person, operation, text })) {
     if (length > FILTER_CHARS_MAX)
-      throw new MeridianError('INVALID_ARGUMENT', `${field} has ${length} characters; at most ${FILTER_CHARS_MAX}`)
+      throw new MeridianError('INVALID_ARGUMENT', `${field} has ${length} characters; at most ${FILTER_CHARS_MAX}`, {
+        details: { field },
+      })
   }
   const wanted = text.toLowerCase()
   const hasText = (record: AuditRecord): boolean =>

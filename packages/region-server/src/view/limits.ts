@@ -2,7 +2,8 @@ import { MeridianError } from '@meridian/topology'
 
 /** A number that a caller chose, where 0 means the default. @throws MeridianError INVALID_ARGUMENT */
 export function chosenUpTo(field: string, chosen: number, usual: number, max: number): number {
-  if (chosen > max) throw new MeridianError('INVALID_ARGUMENT', `${field} is ${chosen}; at most ${max}`)
+  if (chosen > max)
+    throw new MeridianError('INVALID_ARGUMENT', `${field} is ${chosen}; at most ${max}`, { details: { field } })
   return chosen === 0 ? usual : chosen
 }
 

@@ -20,7 +20,8 @@ export function balanceHandlers(
         else if (order === 'abort') {
           await balancer.pause(true, signal)
           aborted = await moves.abortBalancing(signal)
-        } else if (order !== 'look') throw new MeridianError('INVALID_ARGUMENT', `there is no order ${order}`)
+        } else if (order !== 'look')
+          throw new MeridianError('INVALID_ARGUMENT', `there is no order ${order}`, { details: { field: 'order' } })
         const { paused, waits = '', moving, replicas, leaders } = await balancer.outlook()
         return { paused, waits, moving, aborted, replicas: toWire(replicas), leaders: toWire(leaders) }
       }),

@@ -31,7 +31,10 @@ export function drainHandlers(
       const server = parts()
       const node = knownNode(server, request.nodeId)
       const { decommission, force } = request
-      if (force && !decommission) throw new MeridianError('INVALID_ARGUMENT', 'only a decommission can be forced')
+      if (force && !decommission)
+        throw new MeridianError('INVALID_ARGUMENT', 'only a decommission can be forced', {
+          details: { field: 'force' },
+        })
       if (!decommission) return drained(server, node, 'draining', false, call.signal)
       if (force) return drained(server, node, 'decommissioned', true, call.signal)
       const left = await leaving(server, node, call.signal)

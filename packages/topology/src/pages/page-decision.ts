@@ -6,8 +6,8 @@ export type PageDecision =
   | { readonly ok: true; readonly page: Page }
   | { readonly ok: false; readonly error: MeridianError }
 
-export function refuse(code: ErrorCode, message: string): never {
-  throw new MeridianError(code, message)
+export function refuse(code: ErrorCode, message: string, details: Readonly<Record<string, string>> = {}): never {
+  throw new MeridianError(code, message, { details })
 }
 
 /** A refusal is a result, anything else thrown a broken invariant. */

@@ -30,7 +30,10 @@ export function shardStarts(range: RangeDescriptor, bounds: readonly Key[]): rea
     if (!rangeContains(range, bound)) {
       refuse('KEY_OUTSIDE_RANGE', `shard bound ${formatKey(bound)} lies outside ${named}`)
     }
-    if (bound <= last) refuse('INVALID_ARGUMENT', `shard bound ${formatKey(bound)} is not above the one before it`)
+    if (bound <= last)
+      refuse('INVALID_ARGUMENT', `shard bound ${formatKey(bound)} is not above the one before it`, {
+        field: 'openings',
+      })
     last = bound
   }
   return starts

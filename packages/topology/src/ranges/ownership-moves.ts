@@ -139,7 +139,7 @@ function begun(range: RangeDescriptor, { target, returnTo }: BeginTransferComman
 
 export function takeOver(map: RangeMap, command: TakeOverCommand, context: OwnershipContext): OwnershipChange {
   const { keyspace, from, takes } = command
-  checkBatch(takes.length, 'ranges to take')
+  checkBatch(takes.length, 'ranges to take', 'takes')
   checkDistinct(takes.map(({ start }) => start))
   const touched = takes.map(({ start }) => startingAt(map, keyspace, start))
   const puts = takes.map(({ target }, index): RangeDescriptor => {
@@ -187,7 +187,7 @@ export function setReplication(
   context: OwnershipContext,
 ): OwnershipChange {
   const { keyspace, starts, policy } = command
-  checkBatch(starts.length, 'ranges')
+  checkBatch(starts.length, 'ranges', 'starts')
   checkDistinct(starts)
   const complaint = replicationComplaint(policy)
   if (complaint !== undefined) refuse('INVALID_ARGUMENT', complaint)

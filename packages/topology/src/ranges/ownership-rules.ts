@@ -117,10 +117,10 @@ export function holderOf(map: RangeMap, keyspace: KeyspaceName, key: Key): Range
   return range
 }
 
-export function checkBatch(count: number, what: string): void {
-  if (count === 0) refuse('INVALID_ARGUMENT', `no ${what} are given`)
+export function checkBatch(count: number, what: string, field: string): void {
+  if (count === 0) refuse('INVALID_ARGUMENT', `no ${what} are given`, { field })
   if (count > OWNERSHIP_BATCH_MAX)
-    refuse('REQUEST_TOO_LARGE', `${count} ${what}; at most ${OWNERSHIP_BATCH_MAX} in one command`)
+    refuse('REQUEST_TOO_LARGE', `${count} ${what}; at most ${OWNERSHIP_BATCH_MAX} in one command`, { field })
 }
 
 export function checkDistinct(starts: readonly Key[]): void {

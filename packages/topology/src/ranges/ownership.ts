@@ -179,7 +179,7 @@ function createKeyspace(map: RangeMap, command: CreateKeyspaceCommand, context: 
 
 function split(map: RangeMap, command: SplitCommand, context: OwnershipContext): OwnershipChange {
   const { keyspace } = command
-  checkBatch(command.at.length, 'split points')
+  checkBatch(command.at.length, 'split points', 'at')
   const pointsOf = new Map<RangeDescriptor, Key[]>()
   for (const point of command.at.toSorted()) {
     const range = holderOf(map, keyspace, point)
@@ -269,7 +269,7 @@ function merge(map: RangeMap, command: MergeCommand, context: OwnershipContext):
 
 function assign(map: RangeMap, command: AssignCommand, context: OwnershipContext): OwnershipChange {
   const { keyspace, assignments } = command
-  checkBatch(assignments.length, 'assignments')
+  checkBatch(assignments.length, 'assignments', 'assignments')
   checkDistinct(assignments.map(({ start }) => start))
   const touched: RangeDescriptor[] = []
   const puts: RangeDescriptor[] = []
@@ -296,7 +296,7 @@ function assign(map: RangeMap, command: AssignCommand, context: OwnershipContext
 
 function activate(map: RangeMap, command: ActivateCommand, context: OwnershipContext): OwnershipChange {
   const { keyspace } = command
-  checkBatch(command.openings.length, 'ranges')
+  checkBatch(command.openings.length, 'ranges', 'openings')
   checkDistinct(command.openings.map(({ start }) => start))
   const touched: RangeDescriptor[] = []
   const puts: RangeDescriptor[] = []

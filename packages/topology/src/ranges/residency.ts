@@ -43,7 +43,10 @@ export function residencyObjection(range: Residency, region: RegionId): string |
 
 /** The stored form of a rule. @throws MeridianError INVALID_ARGUMENT, REQUEST_TOO_LARGE */
 export function residencyRule(regions: readonly RegionId[]): readonly RegionId[] {
-  if (regions.length === 0) throw new MeridianError('INVALID_ARGUMENT', 'regions: a rule allows at least one region')
+  if (regions.length === 0)
+    throw new MeridianError('INVALID_ARGUMENT', 'regions: a rule allows at least one region', {
+      details: { field: 'regions' },
+    })
   if (regions.length > RESIDENCY_REGIONS_MAX)
     throw new MeridianError('REQUEST_TOO_LARGE', `regions: a rule allows at most ${RESIDENCY_REGIONS_MAX} regions`)
   return [...new Set(regions)].toSorted()
