@@ -1,4 +1,5 @@
 import type { DescField } from '@bufbuild/protobuf'
+import { beginsWork } from '../../packages/gateway/src/api/long-operations.ts'
 import type { ApiMethod } from '../../packages/gateway/src/api/methods.ts'
 import { PAGE_SIZE } from '../../packages/gateway/src/api/paging.ts'
 import { gatewayParameters, queryFields, TIMEOUT_MS, WAIT_MS_MAX } from '../../packages/gateway/src/api/parameters.ts'
@@ -34,7 +35,7 @@ const PARAMETERS = {
     { type: 'integer', minimum: 0, maximum: 2 ** 31 - 1 },
   ),
   pageToken: parameter('query', 'pageToken', 'The `nextPageToken` of the page before.', text),
-  waitMs: parameter('query', 'waitMs', 'Answers when the operation has ended, or after this time.', {
+  waitMs: parameter('query', 'waitMs', 'Answers when it has ended, or after this time.', {
     type: 'integer',
     minimum: 0,
     maximum: WAIT_MS_MAX,
@@ -85,7 +86,10 @@ const PROBLEM = {
   required: ['type', 'title', 'status', 'detail', 'code', 'retry', 'details'],
 }
 
-const problem = (description: string) => ({ description, content: { [PROBLEM_TYPE]: { schema: refTo('Problem') } } })
+const problem = (description: string) => ({
+  description,
+  content: { [PROBLEM_TYPE]: { schema: refTo('ProblemDocument') } },
+})
 const RESPONSES = {
   Refused: problem(
     'Refused. 400, 413, 415: bad input. 401: nothing says who calls. 403: no permission, or no second person. 404: not found. 409, 412: the state does not allow it. 429: too many calls.',
@@ -105,6 +109,8 @@ export function openApiOf(methods: readonly ApiMethod[]): Schema {
       [method.verb.toLowerCase()]: operationOf(method, id, schemas),
     }
   }
+  if (schemas.named.has('ProblemDocument'))
+    throw new Error('ProblemDocument is the schema of errors: rename the message')
   const services = [...new Set(methods.map(({ desc }) => desc.parent))]
   return {
     openapi: '3.1.0',
@@ -120,7 +126,10 @@ export function openApiOf(methods: readonly ApiMethod[]): Schema {
     tags: services.map((service) => ({ name: tagOf(service.name), description: commentOf(service) })),
     paths,
     components: {
-      schemas: { Problem: PROBLEM, ...Object.fromEntries([...schemas.named].toSorted(([a], [b]) => (a < b ? -1 : 1))) },
+      schemas: {
+        ProblemDocument: PROBLEM,
+        ...Object.fromEntries([...schemas.named].toSorted(([a], [b]) => (a < b ? -1 : 1))),
+      },
       parameters: PARAMETERS,
       responses: RESPONSES,
       securitySchemes: {
@@ -188,17 +197,18 @@ function parametersOf(method: ApiMethod, schemas: Schemas): readonly Schema[] {
   ]
 }
 
-function answersOf({ desc, list, isStream, begins }: ApiMethod, schemas: Schemas): Schema {
+function answersOf(method: ApiMethod, schemas: Schemas): Schema {
+  const { desc, list, isStream } = method
   const nextPageToken = { ...text, description: 'For `pageToken`. Empty on the last page.' }
   const schema = schemas.message(desc.output, 'answer', [], list && { nextPageToken })
   if (isStream) {
-    const description = `Server-sent events. The data of an event without a name is a ${desc.output.name}. The last event is \`end\`, or \`problem\` with a Problem.`
+    const description = `Server-sent events. The data of an event without a name is a ${desc.output.name}. The last event is \`end\`, or \`problem\` with a ProblemDocument.`
     return { 200: { description, content: { 'text/event-stream': { schema: text, 'x-event': schema } } } }
   }
   const content = { 'application/json': { schema } }
-  const headers = { Location: { description: 'The operation, to poll, wait for or abort.', schema: text } }
+  const headers = { Location: { description: 'The operation or move, to poll, wait for or abort.', schema: text } }
   return {
     200: { description: 'Done.', content },
-    ...(begins && { 202: { description: 'Begun. It goes on by itself.', headers, content } }),
+    ...(beginsWork(method) && { 202: { description: 'Begun. It goes on by itself.', headers, content } }),
   }
 }

@@ -7,6 +7,7 @@ import type { ReconnectOptions } from './reconnect.ts'
 import type { ScaleOptions } from '../scale/run.ts'
 import type { RegionBenchOptions } from '../scale/run-region.ts'
 import type { OutageBenchOptions } from './outage.ts'
+import { addConsoleBench } from './console.ts'
 import { addPostgresBench } from './postgres.ts'
 
 export function addBenchCommands(program: Command): void {
@@ -116,6 +117,7 @@ export function addBenchCommands(program: Command): void {
       .option('--samples <n>', 'calls of each kind for each schema (default 3000)'),
     async (options, signal) => (await import('./outage.ts')).benchDefinitions(options, signal),
   )
+  addConsoleBench(bench)
   addPostgresBench(bench)
   bench
     .command('scale')

@@ -24,7 +24,7 @@ export async function loadParameterFile(path: string): Promise<ParameterFile> {
 /** As {@link loadParameterFile}. @param file its name, for messages */
 export function parseParameterFile(text: string, file: string): ParameterFile {
   const problemsIn = (raw: unknown): Problem[] => (isMapping(raw) ? read(raw).problems : [])
-  return read(parseYaml(KEYS, text, file, problemsIn, keepAllAsWritten)).file
+  return read(parseYaml(KEYS, text, file, problemsIn, 1, keepAllAsWritten)).file
 }
 
 /** The content of a file as YAML. Characters that a terminal would act on are escapes, so the text can be printed and read again. */

@@ -197,7 +197,7 @@ export async function loadDeployedTopology(path: string, ...folders: readonly st
   const rendered = [dirname(path), ...folders].flatMap((folder) =>
     globSync([`*/${ETCD_FILES}`, `*/*/${ETCD_FILES}`], { cwd: folder }).map((file) => join(folder, file)),
   )
-  const texts = await Promise.all(rendered.map(readConfig))
+  const texts = await Promise.all(rendered.map((file) => readConfig(file)))
   return parseTopology(
     await readConfig(path),
     path,
@@ -206,9 +206,9 @@ export async function loadDeployedTopology(path: string, ...folders: readonly st
 }
 
 /** The text of a configuration file. @throws MeridianError CONFIG_INVALID when it cannot be read. */
-export async function readConfig(path: string): Promise<string> {
+export async function readConfig(path: string, bytesMax?: number): Promise<string> {
   try {
-    return configText(await readFileUpTo(path), path)
+    return configText(await readFileUpTo(path, bytesMax), path)
   } catch (error) {
     throw error instanceof MeridianError ? error : fileRefusal(path, 'read', error)
   }

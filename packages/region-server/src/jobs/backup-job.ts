@@ -3,7 +3,7 @@ import type { BackupPlaceRecord, GlobalView, JobKind, JobRecord, JobRun, JobStep
 import type { Clock } from '@meridian/loop'
 import { counted, isMeridianError, mayHold, MeridianError, rangeIsOpen, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
-import type { BackupTaskResults, RunBackupTask } from './backup-storage.ts'
+import type { RunBackupTask } from './backup-storage.ts'
 import { withProgress } from './job-progress.ts'
 import { busyWith } from './job-request.ts'
 
@@ -11,7 +11,7 @@ export const BACKUP = 'backup'
 const PRUNE = 'prune'
 
 /** Scheduled backups have a folder of their own, so that they and those of people do not remove each other's files. */
-const scheduledUrl = ({ url }: BackupPlaceRecord): string => `${url}/scheduled`
+export const scheduledUrl = ({ url }: BackupPlaceRecord): string => `${url}/scheduled`
 
 export const placeWritten = (view: GlobalView, place: BackupPlaceRecord) => ({
   guards: [asApplied(view, backupPlaceKey(place.name))],
@@ -32,14 +32,17 @@ export function checkIdle(view: GlobalView, place: BackupPlaceRecord): void {
  *
  * @throws MeridianError RESIDENCY_VIOLATION if there are some, and the place must have all
  */
-export function confinedKeyspaces(view: GlobalView, { name, region, leaveOutConfined }: BackupPlaceRecord): string[] {
+export function restrictedKeyspaces(
+  view: GlobalView,
+  { name, region, leaveOutRestricted }: BackupPlaceRecord,
+): string[] {
   const ranges = view.ranges.list().filter((range) => rangeIsOpen(range) && !mayHold(range, region))
   const keyspaces = [...new Set(ranges.map(({ keyspace }) => keyspace))]
-  if (leaveOutConfined || keyspaces.length === 0) return keyspaces
+  if (leaveOutRestricted || keyspaces.length === 0) return keyspaces
   throw new MeridianError(
     'RESIDENCY_VIOLATION',
     `${name} is in ${region}, which may not hold ${counted(ranges.length, 'range')} of ${keyspaces.slice(0, 4).join(', ')}. ` +
-      'Use a place in an allowed region, or set this one with --leave-out-confined',
+      'Use a place in an allowed region, or set this one with --leave-out-restricted',
   )
 }
 
@@ -84,16 +87,6 @@ export function backupKind(sources: BackupSources): JobKind {
   }
 }
 
-/** Which ranges have data in the bucket of a place. For a server of its region. @throws MeridianError if it cannot be read */
-export async function backupContents(
-  runBackupTask: RunBackupTask,
-  place: BackupPlaceRecord,
-  signal: AbortSignal,
-): Promise<BackupTaskResults['contents']> {
-  const at = (url: string) => runBackupTask({ kind: 'contents', place, url }, () => {}, signal)
-  return [...(await at(place.url)), ...(await at(scheduledUrl(place)))]
-}
-
 function placeOfJob(view: GlobalView, { order }: JobRecord): BackupPlaceRecord {
   const place = view.backupPlaces.get(order['place'] ?? '')
   if (place === undefined)
@@ -125,7 +118,7 @@ async function make({ globalView: view, runBackupTask, clock }: BackupSources, j
   await commit({ phase: 'copy' })
   const made = await outcomeOf(job, () => {
     // Before anything is written. The task decides again, by the map that it copies.
-    confinedKeyspaces(view, place)
+    restrictedKeyspaces(view, place)
     return withProgress(job, clock, (tell) => runBackupTask(task, (phase, note) => tell({ phase, note }), signal))
   })
   if (isMeridianError(made)) return commit({ phase: 'failed', note: made.message })

@@ -6,13 +6,13 @@ import type { FindCopiesResponse, KeySpan, ResidencyServiceDefinition, UnaskedPl
 import type { RegionView } from '@meridian/region'
 import { clientOf, shardClient } from '@meridian/rpc'
 import type { ChannelPool, HandlersOf } from '@meridian/rpc'
-import { allowedRegions, keyBytes, keyspaceName, MeridianError, messageOf } from '@meridian/topology'
+import { allowedRegions, keyspaceName, MeridianError, messageOf } from '@meridian/topology'
 import type { NodeRecord, RangeDescriptor, RegionId } from '@meridian/topology'
-import { backupContents } from '../jobs/backup-job.ts'
 import type { RunBackupTask } from '../jobs/backup-storage.ts'
-import { findCopies } from './find-copies.ts'
+import { backupHolders } from './backup-holders.ts'
+import { findCopies, spanOf } from './find-copies.ts'
 import type { Holder } from './find-copies.ts'
-import { judgeResidency, NOT_CONFINED } from './report.ts'
+import { judgeResidency, NOT_RESTRICTED } from './report.ts'
 
 export interface ReportParts {
   readonly region: RegionId
@@ -32,7 +32,7 @@ export function reportHandlers(
   parts: () => ReportParts,
 ): Pick<HandlersOf<typeof ResidencyServiceDefinition>, 'reportResidency'> {
   return {
-    reportResidency: async ({ keyspace, confinedOnly, pageSize, pageToken }, { signal }) => {
+    reportResidency: async ({ keyspace, restrictedOnly, pageSize, pageToken }, { signal }) => {
       const server = parts()
       const { globalView, ownership, clock } = server
       const name = keyspace === '' ? undefined : keyspaceName(keyspace)
@@ -44,7 +44,7 @@ export function reportHandlers(
       const all = globalView.ranges.list(name)
       if (name !== undefined && all.length === 0)
         throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${name}`)
-      const rest = all.filter((range) => isBehind(range, after) && !(confinedOnly && !allowedRegions(range)))
+      const rest = all.filter((range) => isBehind(range, after) && !(restrictedOnly && !allowedRegions(range)))
       const ranges = rest.slice(0, Math.min(pageSize || PAGE_MAX, PAGE_MAX))
       const spans = ranges.map(spanOf)
       // A witness has no servers, and no data.
@@ -59,7 +59,7 @@ export function reportHandlers(
       return {
         ranges: judgeResidency(ranges, answers, unasked),
         unasked,
-        notConfined: NOT_CONFINED,
+        notRestricted: NOT_RESTRICTED,
         nextPageToken: last === undefined || rest.length === ranges.length ? '' : tokenOf(last),
       }
     },
@@ -105,20 +105,8 @@ function askHere(server: ReportParts, spans: readonly KeySpan[], signal: AbortSi
   const untilMs = server.clock.nowMs() + WAIT_MS.holders
   const nodes = server.regionView.nodeRecords().filter(({ duty }) => duty !== 'decommissioned')
   const holders = nodes.map((node) => nodeHolder(server, node, untilMs, signal))
-  return findCopies(server.region, [...backupHolders(server, signal), ...holders], spans)
+  return findCopies(server.region, [...backupHolders(server, WAIT_MS.holders), ...holders], spans)
 }
-
-const backupHolders = ({ region, globalView, runBackupTask, clock }: ReportParts, signal: AbortSignal): Holder[] =>
-  [...globalView.backupPlaces.values()]
-    .filter((place) => place.region === region)
-    .map((place) => ({
-      name: place.name,
-      ask: async () => {
-        const list = (late: AbortSignal) => backupContents(runBackupTask, place, late)
-        const ranges = await withTimeLimit(clock, WAIT_MS.holders, list, signal)
-        return ranges.map((range) => ({ ...spanOf(range), kind: 'backup', name: `${place.name}/${range.backup}` }))
-      },
-    }))
 
 const nodeHolder = ({ pool, clock }: ReportParts, node: NodeRecord, untilMs: number, signal: AbortSignal): Holder => ({
   name: node.nodeId,
@@ -132,12 +120,6 @@ const nodeHolder = ({ pool, clock }: ReportParts, node: NodeRecord, untilMs: num
     if (holdings === undefined) throw new Error('its version does not tell what it stores')
     return holdings.items
   },
-})
-
-const spanOf = ({ keyspace, start, end }: Pick<RangeDescriptor, 'keyspace' | 'start' | 'end'>): KeySpan => ({
-  keyspace,
-  start: Buffer.from(keyBytes(start)),
-  end: Buffer.from(keyBytes(end)),
 })
 
 /** Where the page before has ended. */
