@@ -1,0 +1,113 @@
+import { NodeOperationServiceDefinition, RegionServiceDefinition, RolloutServiceDefinition } from '@meridian/protocol'
+import { EMPTY_KEY, keyOfText, makeVersion, NO_VERSION, operationId, regionId } from '@meridian/topology'
+import { expect, it } from 'vitest'
+import { KEYSPACE, PROFILES, SUBJECT } from './cluster/plan.ts'
+import { SimCluster } from './cluster/sim-cluster.ts'
+import { Processes } from './cluster/start.ts'
+import { forgettableSignals } from './kernel/forgettable-signals.ts'
+import { REGIONS } from './net/geography.ts'
+import { runSeed } from './run-seed.ts'
+import { complaintsOf } from './run-sim.ts'
+
+it('rollouts keep their invariants beside splits, transfers, crashes and failing targets', async () => {
+  const run = await runSeed(1, PROFILES.rollouts)
+  expect(complaintsOf(run)).toEqual([])
+  const verdicts = run.verdicts.filter(({ invariant }) => /^I3[5-8]$/.test(invariant))
+  expect(verdicts.map(({ verdict }) => verdict)).toEqual(['valid', 'valid', 'valid', 'valid'])
+  for (const what of ['gates', 'halts', 'rollbacks', 'rangeChangesInRollouts', 'schemaRefusals'])
+    expect(run.counts[what], what).toBeGreaterThan(0)
+}, 300_000)
+
+it('what has missed the gate leads nothing and gets no range, until it has caught up', async () => {
+  using _ = forgettableSignals()
+  const [A, , C] = REGIONS.slice(0, 3).map(regionId)
+  const M = keyOfText('m')
+  const behind = new Set([`${A}-n3`, `${C}-n1`, `${C}-n2`, `${C}-n3`])
+  const target = ({ process: { name } }, handler) => ({
+    ...handler,
+    reach: (...order) => (behind.has(name) ? Promise.reject(new Error('not now')) : handler.reach(...order)),
+  })
+  const sim = new SimCluster(1, { ...PROFILES.rollouts, moratorium: false }, { target })
+  const processes = new Processes(sim)
+  processes.startAll()
+  const client = processes.startClient(sim.plans[1], () => {})
+  const { control, operations, calls } = client
+  const pass = (ms, done?) => sim.scheduler.run(sim.nowMs + ms, done)
+  const answer = async (call) => {
+    let ended = false
+    const end = () => (ended = true)
+    call.then(end, end)
+    await pass(60_000, () => ended)
+    expect(ended, 'the call has ended').toBe(true)
+    return call
+  }
+  const eventually = async (call) => {
+    for (const untilMs = sim.nowMs + 120_000; ; await pass(250)) {
+      try {
+        return await answer(call())
+      } catch (error) {
+        if (sim.nowMs > untilMs) throw error
+      }
+    }
+  }
+  let ids = 0
+  const next = () => operationId(`op-${(ids += 1)}`)
+  const once = (call, id = next()) => eventually(() => call(id))
+  const write = async (options = {}) => {
+    const writes = [{ key: keyOfText('a'), value: Buffer.from('a') }]
+    const [outcome] = await client.write(KEYSPACE, writes, { timeoutMs: 2000, ...options })
+    if (outcome.status !== 'ok') throw Object.assign(new Error(outcome.message), outcome)
+  }
+  const range = () => control.lookup(KEYSPACE, EMPTY_KEY, false)
+
+  await once((id) => control.createKeyspace(id, KEYSPACE, A, [C]))
+  await once((id) => control.split(id, KEYSPACE, [M]))
+  await once((id) => control.assign(id, KEYSPACE, [{ start: M, owner: C, standbys: [] }]))
+  await once((id) => control.open(id, KEYSPACE, [{ start: EMPTY_KEY, shardBounds: [] }]))
+  await eventually(write)
+  await pass(3000)
+  for (const name of behind) processes.kill(name)
+  await pass(20_000)
+
+  const { version, texts } = makeVersion({ subject: SUBJECT, parent: NO_VERSION, label: '1', texts: {} })
+  const rollouts = calls.of(RolloutServiceDefinition)
+  await answer(rollouts.putTexts({ texts, validateOnly: false }))
+  const policy = { soak: '100ms', patience: '5s', maxFailurePercent: 0, autoRollback: false, regions: [] }
+  const flags = { oneStep: false, checkOnly: false, validateOnly: false, hints: {}, reason: '', requester: '' }
+  const start = { kind: 'schema', name: KEYSPACE, digest: version.digest, policy, ...flags }
+  await once((operation) => rollouts.startRollout({ ...start, operation }))
+  await eventually(async () => expect((await range()).minSchema).toEqual({ version: 1, digest: version.digest }))
+  for (const name of behind) processes.start(name)
+  await pass(10_000)
+
+  await answer(write({ schemaVersion: 1 }))
+  await expect(answer(write({ schemaVersion: 2 }))).rejects.toMatchObject({ status: 'failed', code: 'SCHEMA_BEHIND' })
+  const read = client.get(KEYSPACE, keyOfText('a'), { schemaVersion: 2, timeoutMs: 2000 })
+  await expect(answer(read)).rejects.toThrow('needs schema version 2 of sim, and this node has 1')
+
+  const lack = `lacks schema version 1 of ${KEYSPACE}`
+  const { shardId } = client.router.route(KEYSPACE, EMPTY_KEY).route
+  for (const refused of [
+    () => control.handOver(next(), shardId, `${A}-n3`, A),
+    () => operations.transfer(next(), { keyspace: KEYSPACE, key: EMPTY_KEY, target: C, reason: '' }),
+    () => control.open(next(), KEYSPACE, [{ start: M, shardBounds: [] }]),
+  ])
+    await expect(answer(refused())).rejects.toMatchObject({ code: 'SCHEMA_BEHIND', message: expect.stringContaining(lack) })
+  const { findings } = await answer(calls.of(NodeOperationServiceDefinition, {}, A).explain({ shardId, nodeId: '', rangeId: 0 }))
+  expect(findings).toContainEqual({ about: 'schema', says: `node ${A}-n3 ${lack} (it has none)` })
+  const loss = await answer(calls.of(RegionServiceDefinition).predictRegionLoss({ region: A }))
+  expect(loss.ranges).toMatchObject([{ target: '', why: `${C} ${lack}` }])
+
+  const [{ servers, nodes }] = sim.plans
+  for (const name of [...servers, ...nodes]) processes.kill(name)
+  await pass(25_000)
+  expect((await answer(range())).owner).toBe(A)
+  await answer(operations.failOver(A, { reason: 'test', poweredOff: true, evenStranded: true, dryRun: false }))
+  await pass(5000)
+  expect((await answer(range())).owner).toBe(A)
+
+  behind.clear()
+  await eventually(() => write({ schemaVersion: 1 }))
+  expect((await answer(range())).owner).toBe(C)
+  expect(sim.failures).toEqual([])
+}, 300_000)
