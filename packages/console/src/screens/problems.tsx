@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import type { Schemas } from '../api/client.ts'
-import { manualHref } from '../route.ts'
+import { href, manualHref } from '../route.ts'
 import { sentence } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
 import { Card } from '../ui/layout.tsx'
@@ -14,7 +14,7 @@ export function Problems({ problems }: { readonly problems: readonly Schemas['Pr
   return (
     <Card title="Needs attention">
       <ul class="rows">
-        {problems.map(({ severity, region, text, runbook }, at) => {
+        {problems.map(({ kind, severity, region, text, runbook }, at) => {
           const tone = TONES[severity] ?? 'info'
           return (
             <li key={at}>
@@ -30,6 +30,7 @@ export function Problems({ problems }: { readonly problems: readonly Schemas['Pr
                   </>
                 )}
               </p>
+              {kind === 'rollout-halted' && <Link href={href(['rollouts'])}>Rollouts</Link>}
               <Link href={manualHref(runbook)}>Runbook</Link>
             </li>
           )

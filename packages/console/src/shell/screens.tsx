@@ -7,6 +7,8 @@ import { OperationsScreen } from '../screens/operations/operations.tsx'
 import { RangeScreen } from '../screens/ranges/range.tsx'
 import { RangesScreen } from '../screens/ranges/ranges.tsx'
 import { RegionScreen } from '../screens/region/region.tsx'
+import { RolloutScreen } from '../screens/rollouts/rollout.tsx'
+import { RolloutsScreen } from '../screens/rollouts/rollouts.tsx'
 import { TaxScreen } from '../screens/tax/tax.tsx'
 import { WorldScreen } from '../screens/world/world.tsx'
 import { Page } from '../ui/layout.tsx'
@@ -17,8 +19,8 @@ interface Screen {
   readonly path: string
   /** In the navigation. Absent: only links lead there. */
   readonly name?: string
-  /** @param id the second part of its path */
-  readonly show: (id: string | undefined) => JSX.Element
+  /** Gets the further parts of its path. */
+  readonly show: (id?: string, below?: string) => JSX.Element
 }
 
 export const SCREENS: readonly Screen[] = [
@@ -30,6 +32,7 @@ export const SCREENS: readonly Screen[] = [
   },
   { path: 'regions', name: 'Regions', show: (id) => <RegionScreen id={id} /> },
   { path: 'operations', name: 'Operations', show: (id) => <OperationsScreen id={id} /> },
+  { path: 'rollouts', name: 'Rollouts', show: (kind, name) => name === undefined ? <RolloutsScreen /> : <RolloutScreen subject={`${kind}/${name}`} /> },
   { path: 'tax', name: 'Latency tax', show: () => <TaxScreen /> },
   { path: 'drills', name: 'Drills', show: () => <DrillsScreen /> },
   { path: 'audit', name: 'Audit', show: () => <AuditScreen /> },
@@ -37,9 +40,9 @@ export const SCREENS: readonly Screen[] = [
 ]
 
 export function CurrentScreen(): JSX.Element {
-  const [first = '', id] = route.value.parts
+  const [first = '', id, below] = route.value.parts
   return (
-    SCREENS.find(({ path }) => path === first)?.show(id) ?? (
+    SCREENS.find(({ path }) => path === first)?.show(id, below) ?? (
       <Page title="No such page" lead={<Link href={href([])}>Go to the World screen</Link>} />
     )
   )

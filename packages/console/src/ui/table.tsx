@@ -50,21 +50,21 @@ export function Table<Row>({ label, columns, rows, keyOf, empty }: TableProps<Ro
   )
 }
 
-/** The page that the address names; empty for the first. */
-export const pageToken = (): string => route.value.query.get('page') ?? ''
+/** The page that the address names; empty for the first. @param name its parameter, if a screen has several lists */
+export const pageToken = (name = 'page'): string => route.value.query.get(name) ?? ''
 
 /** Links to the first and the next page. The browser's Back goes to the one before. */
-export function Pager({ next }: { readonly next: string | undefined }): JSX.Element | null {
-  if (!next && pageToken() === '') return null
+export function Pager({ next, name = 'page' }: { readonly next: string | undefined; readonly name?: string }): JSX.Element | null {
+  if (!next && pageToken(name) === '') return null
   return (
     <nav class="pager" aria-label="Pages">
-      {pageToken() !== '' && (
-        <Link class="button small" href={hrefWith({ page: undefined })}>
+      {pageToken(name) !== '' && (
+        <Link class="button small" href={hrefWith({ [name]: undefined })}>
           First page
         </Link>
       )}
       {next && (
-        <Link class="button small" href={hrefWith({ page: next })}>
+        <Link class="button small" href={hrefWith({ [name]: next })}>
           Next page
         </Link>
       )}

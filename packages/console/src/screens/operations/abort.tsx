@@ -28,6 +28,8 @@ function effectOf({ kind, phase, ended, source }: Operation): string | undefined
       return phase === 'run' ? 'The faults end, and the ranges go back.' : undefined
     case 'restart-region':
       return 'No further process is restarted.'
+    case 'rollout':
+      return phase === 'revert' ? undefined : 'Before the gate, the targets go back to the active version. After it, the rollout stops where it is.'
     case 'backup':
       return 'The backup stops. Earlier backups stay.'
     default:

@@ -6,6 +6,7 @@ import { Link } from '../../ui/link.tsx'
 import { FromTo, RegionName } from '../../ui/region-name.tsx'
 import { Badge, Meter } from '../../ui/status.tsx'
 import type { Tone } from '../../ui/status.tsx'
+import { Steps } from '../../ui/steps.tsx'
 
 export type Operation = Schemas['Operation']
 
@@ -33,7 +34,7 @@ export function Subject({ of: { source, target, subject } }: { readonly of: Oper
   return <RegionName id={source || target} />
 }
 
-const TONES: Partial<Record<string, Tone>> = { done: 'good', failed: 'bad', braked: 'bad', aborting: 'warn' }
+const TONES: Partial<Record<string, Tone>> = { done: 'good', failed: 'bad', braked: 'bad', halted: 'bad', paused: 'warn', aborting: 'warn' }
 
 export const Phase = ({ of: { phase, ended } }: { readonly of: Operation }): JSX.Element => (
   <Badge tone={TONES[phase] ?? (ended ? undefined : 'info')}>{phase}</Badge>
@@ -49,21 +50,7 @@ const STEPS: Partial<Record<string, Readonly<Record<string, string>>>> = {
 export function Progress({ of }: { readonly of: Operation }): JSX.Element | null {
   const steps = Object.entries(STEPS[of.kind] ?? {})
   const now = steps.findIndex(([phase]) => phase === of.phase)
-  if (now >= 0) {
-    return (
-      <ol class="steps" aria-label="Steps">
-        {steps.map(([phase, name], at) => (
-          <li
-            key={phase}
-            class={at < now || of.ended ? 'past' : ''}
-            aria-current={at === now && !of.ended ? 'step' : undefined}
-          >
-            {name}
-          </li>
-        ))}
-      </ol>
-    )
-  }
+  if (now >= 0) return <Steps names={steps.map(([, name]) => name)} now={of.ended ? steps.length : now} />
   const all = of.moved + of.left
   if (steps.length > 0 || all === 0) return null
   return (

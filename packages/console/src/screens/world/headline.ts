@@ -3,7 +3,7 @@ import type { Schemas } from '../../api/client.ts'
 interface Seen {
   readonly global?: { readonly reachable: boolean }
   readonly regions: readonly Pick<Schemas['RegionOverview'], 'region' | 'state'>[]
-  readonly problems: readonly Pick<Schemas['Problem'], 'severity'>[]
+  readonly problems: readonly Pick<Schemas['Problem'], 'kind' | 'severity'>[]
 }
 
 /** The answer to "is everything well?". It says so only if the server can know it. */
@@ -16,7 +16,8 @@ export function headline({ global, regions, problems }: Seen): string {
     const [first, ...others] = regions.filter((region) => region.state === state)
     if (first) return others.length === 0 ? `${first.region} is ${word}` : `${others.length + 1} regions are ${word}`
   }
-  const { length } = problems.filter(({ severity }) => severity !== 'notice')
-  if (length > 0) return length === 1 ? 'One problem needs attention' : `${length} problems need attention`
+  const [worst, ...others] = problems.filter(({ severity }) => severity !== 'notice')
+  if (others.length > 0) return `${others.length + 1} problems need attention`
+  if (worst) return worst.kind === 'rollout-halted' ? 'A rollout has halted' : 'One problem needs attention'
   return regions.every(({ state }) => state === 'healthy') ? 'All regions are healthy' : 'Not all regions are healthy'
 }
