@@ -37,7 +37,8 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
       if (name === 'repair' || name === 'split') return upkeepFigures(name, texts)
       if (name === 'scale') return scaleFigures(texts.get(name))
       if (name === 'outages') return outageFigures(texts)
-      if (['api', 'map', 'region', 'idle', 'console', 'postgres'].includes(name)) return speedFigures(name, texts.get(name))
+      if (['api', 'map', 'region', 'idle', 'console', 'postgres'].includes(name))
+        return speedFigures(name, texts.get(name))
       return resultsBlock(name, texts.get(name))
     }),
   )
