@@ -116,7 +116,8 @@ export async function planRestore(options: RestoreOptions): Promise<RestorePlan>
   const world = await BackupWorld.read(files, manifest)
   await regionsOf(options, world)
   await checkPools(options, world)
-  const restricted = restrictedRanges(await presentRecords(options))
+  // From the map, because a cut of the global tier is a commit. So it lacks the rules that an interrupted restore has kept.
+  const restricted = options.client.router.map.global.ranges.list().filter(allowedRegions)
   return outcomeOf(world, manifest, plan(world, restricted, options, incarnation(1)))
 }
 
