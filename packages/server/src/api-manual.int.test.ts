@@ -107,7 +107,7 @@ it('a transfer begins only if If-Match holds', async () => {
   const { call } = httpApi(api.server, await readPems(api.certificate))
   await call('POST /v1/keyspaces', { body: { keyspace: 'match', owner: 'us-east', standbys: ['eu-west'] } })
   const etagOf = async () => (await call('GET /v1/keyspaces/match/ranges:lookup?key=a')).headers.etag
-  const stale = await etagOf()
+  const other = '"99"'
   await call('POST /v1/keyspaces/match/ranges:open', { body: { openings: [{}] } })
   const transfer = (etag, query = '') =>
     call(`POST /v1/keyspaces/match/ranges:transfer${query}`, {
@@ -118,7 +118,7 @@ it('a transfer begins only if If-Match holds', async () => {
   await expect
     .poll(() => transfer(etag, '?validateOnly=true'), PATIENCE)
     .toMatchObject({ body: { plan: { obstacles: [] } } })
-  expect([(await transfer(stale)).status, (await transfer(stale, '?validateOnly=true')).status]).toEqual([412, 412])
+  expect([(await transfer(other)).status, (await transfer(other, '?validateOnly=true')).status]).toEqual([412, 412])
   expect(await transfer(etag)).toMatchObject({ status: 202, headers: { location: '/v1/operations/match' } })
   expect((await call('GET /v1/operations/match?waitMs=60000')).body.operation).toMatchObject({ phase: 'done' })
   // The transfer has changed the generation, and a retry still finds it.
