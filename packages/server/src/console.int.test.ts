@@ -85,7 +85,10 @@ describeInChromium('the console in Chromium', () => {
   })
 
   it('lets a page of another origin do nothing', async () => {
-    await using site = createServer((_, response) => response.end('another site')).listen(0, '127.0.0.1')
+    const site = createServer((_, response) => response.end('another site')).listen(0, '127.0.0.1')
+    using cleanup = new DisposableStack()
+    // Chromium opens connections in advance, for which `close` alone would wait.
+    cleanup.defer(() => site.close().closeAllConnections())
     await once(site, 'listening')
     await using page = await admin.page.context().newPage()
     await page.goto(`http://127.0.0.1:${site.address().port}/`)
@@ -95,7 +98,6 @@ describeInChromium('the console in Chromium', () => {
       document.body.appendChild(form).submit()
     }, admin.origin)
     expect((await answered).status()).toBe(403)
-    site.closeAllConnections()
     const direct = lab.send('POST /v1/keyspaces', { keyspace: 'x' }, { origin: 'https://example.org' })
     await expect(direct).rejects.toThrow('403')
   })
