@@ -17,9 +17,11 @@ const NO_WORLDS = [
   'packages/server/src/commands/postgres.int.test.ts',
   'packages/server/src/postgres/{kills,moves,patroni,pgbench,promotion,rebuilt,residency,streams,synchronous,takeover}.int.test.ts',
 ]
-/** They would take the suite beyond half an hour. Most need root. */
+/** They would take the suite beyond half an hour. Those with hosts need root. */
 const LONG = [
-  'packages/server/src/{api-clients,console-tour,events,hosts,region-of-hosts,drill-hosts}.int.test.ts',
+  'chaos/src/sim/mutants/hunt-*.test.ts',
+  'packages/server/src/{api-clients,console-tour,events,lost-store,two-versions}.int.test.ts',
+  'packages/server/src/{hosts,region-of-hosts,drill-hosts}.int.test.ts',
   'tools/pack/pack.int.test.ts',
 ]
 const WORLDS = globSync('{packages/server/src,packages/lab/src,tools/released}/**/*.int.test.ts', {
@@ -58,7 +60,7 @@ export default defineConfig({
         test: {
           name: 'unit-pure',
           include: [PURE],
-          exclude: ['**/*.int.test.ts'],
+          exclude: ['**/*.int.test.ts', ...LONG],
           testTimeout: UNIT_MS_MAX,
           isolate: false,
           // Simulations make much short-lived garbage.

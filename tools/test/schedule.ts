@@ -10,12 +10,12 @@ export function runScheduled<S extends Pick<Stage, 'runsBeside' | 'isLong'>, T>(
   let turn: Promise<unknown> = Promise.resolve()
   return Promise.all(
     stages.map((stage) => {
-      if (stage.runsBeside === 'all') {
+      if (stage.runsBeside) {
         const running = run(stage)
         beside.push(running)
         return running
       }
-      if (stage.runsBeside === undefined) turn = Promise.all(stage.isLong ? [...inTurn, ...beside] : inTurn)
+      turn = Promise.all(stage.isLong ? [...inTurn, ...beside] : inTurn)
       const ended = turn.then(() => run(stage))
       inTurn.push(ended)
       return ended

@@ -23,8 +23,8 @@ export interface StageOutcome extends Tally {
 export interface Stage {
   readonly name: string
   readonly purpose: string
-  /** It waits much of its time, so it starts at once (`all`), or together with the stage before it (`previous`). */
-  readonly runsBeside?: 'all' | 'previous'
+  /** It waits much of its time, so it starts at once. */
+  readonly runsBeside?: true
   /** It runs only if it is named, or with `--all`; and alone. */
   readonly isLong?: true
   readonly run: (context: StageContext) => Promise<StageOutcome>
@@ -48,9 +48,9 @@ export const STAGES: readonly Stage[] = [
   { name: 'audit', purpose: 'no package of the program has a severe known weakness', run: auditPackages },
   { name: 'model', purpose: 'the models hold, and each of their mutants is refuted', run: checkModels },
   { name: 'unit', purpose: 'tables, properties, simulations', run: vitest('--project', 'unit*') },
-  { name: 'int', purpose: 'against real servers', runsBeside: 'previous', run: vitest('--project', 'int') },
-  { name: 'world', purpose: 'whole regions on real processes', runsBeside: 'all', run: vitest('--project', 'world') },
-  { name: 'long', purpose: 'with --all: separate hosts, npm', isLong: true, run: vitest('--project', 'long') },
+  { name: 'int', purpose: 'against real servers', runsBeside: true, run: vitest('--project', 'int') },
+  { name: 'world', purpose: 'whole regions on real processes', runsBeside: true, run: vitest('--project', 'world') },
+  { name: 'long', purpose: 'with --all: mutants, hosts, upgrades', isLong: true, run: vitest('--project', 'long') },
 ]
 
 /**
