@@ -309,6 +309,9 @@ importers:
       commander:
         specifier: 'catalog:'
         version: 15.1.0
+      playwright-core:
+        specifier: 'catalog:'
+        version: 1.66.1
       protobufjs:
         specifier: 'catalog:'
         version: 7.6.6
@@ -478,6 +481,9 @@ importers:
 
   packages/client:
     dependencies:
+      '@meridian/agent':
+        specifier: workspace:*
+        version: link:../agent
       '@meridian/feed':
         specifier: workspace:*
         version: link:../feed

@@ -6,6 +6,7 @@ import type { SchemaState } from '@meridian/postgres/migrations'
 import { RolloutServiceDefinition } from '@meridian/protocol'
 import { ChannelPool, clientOf } from '@meridian/rpc'
 import { MeridianError, NO_VERSION } from '@meridian/topology'
+import type { RegionId } from '@meridian/topology'
 import { distributionOf } from '../distribution.ts'
 import { largestGapMs } from '../latency-tax/open-loop.ts'
 import { figure, speedLine } from '../speed-line.ts'
@@ -51,7 +52,7 @@ export async function runSchemaChange(options: ShopOptions & { readonly perSecon
       failed: payments.failures.length - failures,
     }
   }
-  const transfer = async (target: string): Promise<void> => {
+  const transfer = async (target: RegionId): Promise<void> => {
     const [id, { operations }] = [cluster.operation('transfer'), cluster.client(target)]
     await operations.transfer(id, { keyspace: SHOP, key: keyOf(0), target, reason: 'bench' }, { signal })
     await shop.until('the end of the transfer', async () => {

@@ -26,7 +26,7 @@ export type { Write, WriteOptions, WriteOutcome } from './writer.ts'
 
 // What the methods of a client take and return: an application has no other package.
 export type { Logger } from '@meridian/loop'
-export type { SchemaTable, SchemaVersion } from '@meridian/protocol'
+export type { SchemaTable, SchemaVersionInfo } from '@meridian/protocol'
 export type { Route, RouteResult } from '@meridian/router'
 export {
   EMPTY_KEY,

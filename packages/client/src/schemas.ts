@@ -1,6 +1,6 @@
 import type { Clock } from '@meridian/loop'
 import { SchemaServiceDefinition } from '@meridian/protocol'
-import type { SchemaTable, SchemaVersion } from '@meridian/protocol'
+import type { SchemaTable, SchemaVersionInfo } from '@meridian/protocol'
 import { isMeridianError, MeridianError, quoted, versionText } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
 import type { CallOptions, RegionCalls } from './region-calls.ts'
@@ -26,7 +26,7 @@ export class Schemas {
   }
 
   /** Newest first. */
-  async *versions(keyspace: KeyspaceName, options?: CallOptions): AsyncGenerator<SchemaVersion> {
+  async *versions(keyspace: KeyspaceName, options?: CallOptions): AsyncGenerator<SchemaVersionInfo> {
     const service = this.#calls.of(SchemaServiceDefinition, options)
     let pageToken = ''
     do {
@@ -44,7 +44,7 @@ export class Schemas {
     keyspace: KeyspaceName,
     table: string,
     options?: SchemaOptions,
-  ): Promise<{ version: SchemaVersion; table: SchemaTable }> {
+  ): Promise<{ version: SchemaVersionInfo; table: SchemaTable }> {
     const request = { keyspace, table, version: options?.version ?? '' }
     const answer = await this.#calls.of(SchemaServiceDefinition, options).getTable(request)
     return { version: present(answer.version), table: present(answer.table) }
@@ -54,7 +54,7 @@ export class Schemas {
   async tables(
     keyspace: KeyspaceName,
     options?: SchemaOptions,
-  ): Promise<{ version: SchemaVersion; tables: SchemaTable[] }> {
+  ): Promise<{ version: SchemaVersionInfo; tables: SchemaTable[] }> {
     const service = this.#calls.of(SchemaServiceDefinition, options)
     const tables: SchemaTable[] = []
     for (let pageToken = ''; ;) {
@@ -71,7 +71,7 @@ export class Schemas {
    *
    * @throws MeridianError SCHEMA_BEHIND when the time is over; UNAVAILABLE if no server answered then; the reason of `signal`
    */
-  async waitFor(keyspace: KeyspaceName, version: string, options: CallOptions = {}): Promise<SchemaVersion> {
+  async waitFor(keyspace: KeyspaceName, version: string, options: CallOptions = {}): Promise<SchemaVersionInfo> {
     const { timeoutMs = 30_000, signal = new AbortController().signal } = options
     if (!(timeoutMs >= 0)) throw new MeridianError('INVALID_ARGUMENT', 'timeoutMs must be 0 or more')
     const endMs = this.#clock.nowMs() + timeoutMs

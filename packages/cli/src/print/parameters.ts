@@ -1,5 +1,6 @@
 import type { ParameterChange, ParameterSet, ParameterTarget, ParameterVersion, Rollout } from '@meridian/protocol'
 import { printable } from '../printable.ts'
+import { isUnderWay } from './rollouts.ts'
 import { tableLines } from './table.ts'
 import type { Cell, Layout } from './table.ts'
 
@@ -44,8 +45,6 @@ export function versionLines(versions: readonly ParameterVersion[], layout: Layo
   })
   return tableLines(columns('version', 'state', 'made', 'by', 'reason'), rows, layout)
 }
-
-export const isUnderWay = ({ state }: Rollout): boolean => ['running', 'paused', 'halted'].includes(state)
 
 export const summaryJson = (rollout: Rollout) => ({
   name: rollout.subject.slice(rollout.subject.indexOf('/') + 1),

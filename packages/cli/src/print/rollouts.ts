@@ -22,7 +22,7 @@ const table = (titles: readonly string[], rows: readonly (readonly string[])[], 
 const versionCell = (version: SubjectVersion | undefined): string =>
   version === undefined ? '?' : version.number === 0 ? '-' : versionText(version).replace('version ', '')
 
-const isUnderWay = ({ state }: Rollout): boolean => ['running', 'paused', 'halted'].includes(state)
+export const isUnderWay = ({ state }: Rollout): boolean => ['running', 'paused', 'halted'].includes(state)
 
 function whereText(rollout: Rollout): string {
   const { state, stage, next, wave, waves, canary } = rollout

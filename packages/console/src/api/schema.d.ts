@@ -362,6 +362,28 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/audit/refusals": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List refused calls
+         * @description The calls that the process has refused lately for who made them, or for their rate, by gRPC or HTTP. It keeps the last 1,000 records, in memory.
+         *
+         *     Needs the permission `audit:read`.
+         */
+        get: operations["listRefusedCalls"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/backupPlaces": {
         parameters: {
             query?: never;
@@ -1442,6 +1464,160 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/parameters": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List parameter sets
+         * @description The last rollout of each set, by name.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["listParameterSets"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/parameters/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get parameters
+         * @description One version of a set.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["getParameters"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/parameters/{name}/diff": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Diff parameters
+         * @description What changes from one version to another.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["diffParameters"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/parameters/{name}/targets": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List parameter targets
+         * @description The version of each database or process, and the values that it says are in force. By region and name.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["listParameterTargets"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/parameters/{name}/versions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List parameter versions
+         * @description The versions that have been active, and the one that is on its way. The newest comes first.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["listParameterVersions"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/parameters/{name}:apply": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Apply parameters
+         * @description Makes the next version from a whole set, and begins its rollout. A key that is left out is reset.
+         *
+         *     Needs the permission `parameters:change`.
+         */
+        post: operations["applyParameters"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/parameters/{name}:rollback": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Roll back parameters
+         * @description With `to_version`: makes the next version from the values of that one, and begins its rollout. Without: takes back the rollout that is under way.
+         *
+         *     Needs the permission `parameters:change`.
+         */
+        post: operations["rollBackParameters"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/placement/demand": {
         parameters: {
             query?: never;
@@ -1612,6 +1788,50 @@ export interface paths {
          *     Needs the permission `region:evacuate`.
          */
         post: operations["beginEvacuation"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/regions/{region}/moves/{operation}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get move
+         * @description One move of a replica that runs, or has ended lately.
+         *
+         *     Needs the permission `status:read`.
+         */
+        get: operations["getMove"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/regions/{region}/moves/{operation}:abort": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Abort move
+         * @description Takes a move of a replica back.
+         *
+         *     Needs the permission `shard:move`.
+         */
+        post: operations["abortMove2"];
         delete?: never;
         options?: never;
         head?: never;
@@ -1854,6 +2074,28 @@ export interface paths {
          *     Needs the permission `backup:restore`.
          */
         post: operations["restoreRanges"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/restores/{incarnation}/subjects": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Restore subjects
+         * @description Adds schemas and parameters of the backup. Call it before the ranges are added.
+         *
+         *     Needs the permission `backup:restore`.
+         */
+        post: operations["restoreSubjects"];
         delete?: never;
         options?: never;
         head?: never;
@@ -2124,6 +2366,94 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/schemas/{keyspace}/tables": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List tables
+         * @description The tables of a version, by schema and name.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["listTables"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/schemas/{keyspace}/tables/{table}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get table
+         * @description One table as a version has it.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["getTable"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/schemas/{keyspace}/versions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List schema versions
+         * @description Newest first. While a rollout runs, its versions are included.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["listSchemaVersions"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/schemas/{keyspace}:wait": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Wait for schema
+         * @description Answers when the version is applied, or when the time is over. The version need not exist yet.
+         *
+         *     Needs the permission `map:read`.
+         */
+        get: operations["waitForSchema"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/settings": {
         parameters: {
             query?: never;
@@ -2145,7 +2475,7 @@ export interface paths {
         head?: never;
         /**
          * Change settings
-         * @description Changes settings in one commit. If the caller names the revision that it saw, refused unless they still have it.
+         * @description Changes settings in one commit. Refused unless they still have the revision that the caller saw.
          *
          *     Needs the permission `settings:change`.
          */
@@ -2624,18 +2954,30 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
-        Problem: {
-            /** @description Does not change between releases, such as "nodes-down". */
-            kind: string;
-            /** @description "critical": writes fail, or will soon; "warning"; "notice": somebody chose it, or it passes by itself. */
-            severity: string;
-            /** @description Absent: it is about the whole cluster. */
-            region?: string;
-            text: string;
-            /** @description The place in the manual that says what to do, such as "operating/runbooks.md#meridiannodedown". */
-            runbook: string;
+        /** @description An error, by RFC 9457. */
+        ProblemDocument: {
+            type: string;
+            title: string;
+            status: number;
+            /** @description What happened, and what to do. */
+            detail: string;
+            /** @description One of INVALID_ARGUMENT, KEY_TOO_LARGE, VALUE_TOO_LARGE, REQUEST_TOO_LARGE, RANGE_EMPTY, RANGE_OVERLAP, CONFIG_INVALID, VERSION_MISMATCH, KEYSPACE_UNKNOWN, KEYSPACE_EXISTS, REGION_UNKNOWN, RANGE_UNKNOWN, SHARD_UNKNOWN, NODE_UNKNOWN, OPERATION_UNKNOWN, WEBHOOK_UNKNOWN, SCHEMA_UNKNOWN, KEY_OUTSIDE_RANGE, RANGE_NOT_VACANT, RANGE_NOT_ACTIVE, RANGE_BUSY, RANGE_FROZEN, TRANSFER_ENDED, NOT_ADJACENT, OWNERS_DIFFER, SPLIT_NOT_AT_SHARD_BOUND, TOO_MANY_SHARDS, GENERATION_MISMATCH, OPERATION_REUSED, NOT_OWNER_REGION, NOT_ENOUGH_NODES, NODE_ID_TAKEN, NODE_DECOMMISSIONED, NODE_BUSY, REGION_BUSY, RESIDENCY_VIOLATION, SCHEMA_BEHIND, FORBIDDEN, TOKEN_MISMATCH, TOKEN_STALE, NOT_LEADER, NOT_SERVING, NOT_CONTROLLER, LEADERSHIP_LOST, NO_NODE_LEASE, NO_REGION_LEASE, NODE_EPOCH_STALE, SESSION_EXPIRED, CLOCK_OFFSET, TOO_STALE, NO_ROUTE, UNAVAILABLE, OVERLOADED, STORE_FULL, COMPACTED, OUTCOME_UNKNOWN, PORT_IN_USE, WORLD_IN_USE, TOOL_MISSING, CALIBRATION_FAILED, LINK_LEAK, INTERRUPTED, INTERNAL. Later releases may add codes. */
+            code: string;
+            /**
+             * @description `retry`: send it again after a pause. `refresh`: read the state again first. `give-up`: it cannot succeed. `unknown`: it may have taken effect; send it again only with the same Idempotency-Key.
+             * @enum {string}
+             */
+            retry: "retry" | "refresh" | "give-up" | "unknown";
+            /** @description The field, parameter or header that is wrong. */
+            field?: string;
+            details: {
+                [key: string]: string;
+            };
         };
-        AbortMoveRequest: Record<string, never>;
+        AbortMoveRequest: {
+            /** @description Absent: the region that is asked. */
+            region?: string;
+        };
         AbortMoveResponse: {
             move?: components["schemas"]["ReplicaMove"];
         };
@@ -2670,6 +3012,38 @@ export interface components {
         AllowedRegions: {
             /** @description The only regions that may hold the data: 1 to 64. */
             regions?: string[];
+        };
+        ApplyParametersRequest: {
+            set?: components["schemas"]["ParameterSetInput"];
+            /** @description Id of the rollout. A repeated request gets the operation of the first one. */
+            operation?: string;
+            policy?: components["schemas"]["RolloutPolicyInput"];
+            /**
+             * Format: int64
+             * @description Refused unless this version is active. 0: none is.
+             */
+            expectedVersion?: number;
+            /** @description Make a version even if the active one has the same values. That undoes changes by hand. */
+            force?: boolean;
+            /** @description The operation ends after the targets have checked the version. `ListParameterTargets` then has their findings. */
+            checkOnly?: boolean;
+            /** @description Only the checks of the server. No target is asked. */
+            validateOnly?: boolean;
+            reason?: string;
+            /** @description Who asks. It counts only in a cluster without TLS. */
+            requester?: string;
+        };
+        ApplyParametersResponse: {
+            /** @description Absent with `validate_only`, and if there is nothing to do. */
+            operation?: components["schemas"]["Operation"];
+            /**
+             * Format: int64
+             * @description The version that is active now, and the one that is after the operation. The same: no version is made.
+             */
+            activeVersion: number;
+            /** Format: int64 */
+            version: number;
+            changes: components["schemas"]["ParameterChange"][];
         };
         ApproveOperationRequest: Record<string, never>;
         ApproveOperationResponse: {
@@ -2718,7 +3092,7 @@ export interface components {
             /** @description Its servers make the backups, and the data counts as stored there. */
             region: string;
             encrypted: boolean;
-            leaveOutConfined: boolean;
+            leaveOutRestricted: boolean;
             schedule?: components["schemas"]["BackupSchedule"];
             /** @description The newest backup that a job has made and verified. */
             lastGood?: components["schemas"]["GoodBackup"];
@@ -2802,7 +3176,7 @@ export interface components {
              * Format: uint64
              * @description Identifies the restore. Above all incarnations that a tier may ever have had.
              */
-            incarnation?: string;
+            incarnation?: string | number;
             /**
              * Format: int64
              * @description Number of ranges that will be restored.
@@ -2813,8 +3187,11 @@ export interface components {
         };
         BeginRestoreResponse: Record<string, never>;
         ChangeSettingsRequest: {
-            /** Format: uint64 */
-            expectedRevision?: string;
+            /**
+             * Format: uint64
+             * @description Over gRPC it is needed, and a dry run ignores it. Over HTTP it is `If-Match`: optional, and compared in a dry run too.
+             */
+            expectedRevision?: string | number;
             /** @description Check and change nothing. */
             dryRun?: boolean;
             /**
@@ -2848,7 +3225,7 @@ export interface components {
              * Format: uint64
              * @description With `key`: refuse unless the range has this generation.
              */
-            expectedGeneration?: string;
+            expectedGeneration?: string | number;
         };
         ClearResidencyResponse: {
             /**
@@ -3094,6 +3471,13 @@ export interface components {
             /** @description Absent if the region has never had a lease. */
             loss?: components["schemas"]["LossSummary"];
         };
+        DiffParametersResponse: {
+            /** Format: int64 */
+            fromVersion: number;
+            /** Format: int64 */
+            toVersion: number;
+            changes: components["schemas"]["ParameterChange"][];
+        };
         DrainNodeRequest: {
             decommission?: boolean;
             /** @description With `decommission`: at once, also while it holds replicas. They count as lost and are made anew elsewhere. */
@@ -3158,7 +3542,7 @@ export interface components {
              * Format: uint64
              * @description As `GetProcess` tells it. If that run is over, nothing happens: a repeated request does not end the next run.
              */
-            startedWallMs?: string;
+            startedWallMs?: string | number;
         };
         EndProcessResponse: Record<string, never>;
         EndRestoreRequest: Record<string, never>;
@@ -3217,7 +3601,7 @@ export interface components {
             /** Format: key */
             start?: string;
             /** Format: uint64 */
-            generation?: string;
+            generation?: string | number;
         };
         ExplainLeaderResponse: {
             objective: string;
@@ -3360,11 +3744,19 @@ export interface components {
             /** @description In key order. */
             segments: components["schemas"]["KeySegment"][];
         };
+        GetMoveResponse: {
+            move?: components["schemas"]["ReplicaMove"];
+            region: string;
+        };
         GetOperationResponse: {
             operation?: components["schemas"]["Operation"];
         };
         GetOverviewResponse: {
             overview?: components["schemas"]["Overview"];
+        };
+        GetParametersResponse: {
+            version?: components["schemas"]["ParameterVersion"];
+            set?: components["schemas"]["ParameterSet"];
         };
         GetPositionsResponse: {
             positions: components["schemas"]["ShardPosition"][];
@@ -3440,6 +3832,10 @@ export interface components {
             /** @description Absent: automatic takeovers are not paused, as far as this server knows. */
             takeoverPause?: components["schemas"]["TakeoverPause"];
         };
+        GetTableResponse: {
+            version?: components["schemas"]["SchemaVersionInfo"];
+            table?: components["schemas"]["SchemaTable"];
+        };
         GetTakeoversResponse: {
             /** @description Absent: takeovers are not paused. */
             pause?: components["schemas"]["TakeoverPause"];
@@ -3486,7 +3882,7 @@ export interface components {
              * Format: int64
              * @description Ranges that it leaves out because of their residency.
              */
-            confinedRanges: number;
+            restrictedRanges: number;
             operation: string;
         };
         Grant: {
@@ -3656,6 +4052,21 @@ export interface components {
             /** @description For `pageToken`. Empty on the last page. */
             nextPageToken: string;
         };
+        ListParameterSetsResponse: {
+            rollouts: components["schemas"]["Rollout"][];
+            nextPageToken: string;
+        };
+        ListParameterTargetsResponse: {
+            rollout?: components["schemas"]["Rollout"];
+            targets: components["schemas"]["ParameterTarget"][];
+            nextPageToken: string;
+            /** @description Regions of this page that did not answer. */
+            unreachable: string[];
+        };
+        ListParameterVersionsResponse: {
+            versions: components["schemas"]["ParameterVersion"][];
+            nextPageToken: string;
+        };
         ListQuarantineResponse: {
             entries: components["schemas"]["QuarantinedEntry"][];
             more: boolean;
@@ -3670,6 +4081,22 @@ export interface components {
             more: boolean;
             /** @description Which of the ranges are lost. Absent: the server is too old to tell. */
             lost?: components["schemas"]["LostRanges"];
+            /** @description For `pageToken`. Empty on the last page. */
+            nextPageToken: string;
+        };
+        ListRefusedCallsResponse: {
+            /** @description The newest first. */
+            calls: components["schemas"]["RefusedCall"][];
+            /**
+             * Format: uint64
+             * @description All refusals since the start of the process.
+             */
+            total: string;
+            /**
+             * Format: uint64
+             * @description Those of them that came too fast to get a record.
+             */
+            dropped: string;
             /** @description For `pageToken`. Empty on the last page. */
             nextPageToken: string;
         };
@@ -3694,6 +4121,10 @@ export interface components {
             rollouts: components["schemas"]["Rollout"][];
             nextPageToken: string;
         };
+        ListSchemaVersionsResponse: {
+            versions: components["schemas"]["SchemaVersionInfo"][];
+            nextPageToken: string;
+        };
         ListShardsResponse: {
             shards: components["schemas"]["ClusterShard"][];
             /** @description Empty on the last page. */
@@ -3705,6 +4136,11 @@ export interface components {
              * @description Open ranges among those of this page whose shards are not known here, as during a change of owner.
              */
             ranges_unknown: number;
+        };
+        ListTablesResponse: {
+            version?: components["schemas"]["SchemaVersionInfo"];
+            tables: components["schemas"]["SchemaTable"][];
+            nextPageToken: string;
         };
         ListWebhooksResponse: {
             /** @description At most 16, by name. */
@@ -3737,7 +4173,7 @@ export interface components {
              * Format: uint64
              * @description A shard with more bytes is split. 0: never.
              */
-            splitBytes?: string;
+            splitBytes?: string | number;
             /**
              * Format: int64
              * @description A shard with more requests per second is split. 0: never.
@@ -3747,7 +4183,7 @@ export interface components {
              * Format: uint64
              * @description Two quiet neighbours with fewer bytes together are merged. 0: never.
              */
-            mergeBytes?: string;
+            mergeBytes?: string | number;
             demand?: components["schemas"]["DemandRegionsInput"];
         };
         LogEntry: {
@@ -3897,6 +4333,8 @@ export interface components {
         };
         MoveReplicaResponse: {
             move?: components["schemas"]["ReplicaMove"];
+            /** @description In which it moves. */
+            region?: string;
         };
         MoveShardRequest: {
             target_node_id?: string;
@@ -3915,6 +4353,8 @@ export interface components {
             /** @description Under this id the move is listed among the moves of its region. Empty if nothing moves. */
             operation: string;
             region: string;
+            /** @description False while the replica moves. */
+            ended: boolean;
         };
         NodeStatus: {
             nodeId: string;
@@ -4020,6 +4460,93 @@ export interface components {
             /** @description Absent: automatic takeovers are not paused. */
             pause?: components["schemas"]["PauseOverview"];
             drillsAllowed: boolean;
+        };
+        ParameterChange: {
+            key: string;
+            /** @description Empty: every region without an override of the key. */
+            region: string;
+            /** @description Absent: not set. */
+            from?: string;
+            to?: string;
+        };
+        ParameterInForce: {
+            key: string;
+            /** @description As the target spells it. Cut after 120 characters. */
+            value: string;
+            /** @description `applied`, `pending-restart`, `overridden` or `differs`. */
+            state: string;
+            note: string;
+        };
+        ParameterOverrides: {
+            region: string;
+            values: {
+                [key: string]: string;
+            };
+            /** @description Keys of the set that this region does not get. */
+            unset: string[];
+        };
+        ParameterOverridesInput: {
+            region?: string;
+            values?: {
+                [key: string]: string;
+            };
+            /** @description Keys of the set that this region does not get. */
+            unset?: string[];
+        };
+        /** @description At most 200 keys, and 32 KiB as JSON. Whoever may read the map can read it, so it is no place for secrets. */
+        ParameterSet: {
+            /** @description `pool`: for the databases of the pool that has the name of the set. `application`: for processes that watch it. */
+            audience: string;
+            /** @description A key has letters, digits, "_", "." and "-", a letter first, at most 100 characters. A value has at most 2,048 bytes. */
+            values: {
+                [key: string]: string;
+            };
+            regions: components["schemas"]["ParameterOverrides"][];
+        };
+        /** @description At most 200 keys, and 32 KiB as JSON. Whoever may read the map can read it, so it is no place for secrets. */
+        ParameterSetInput: {
+            /** @description `pool`: for the databases of the pool that has the name of the set. `application`: for processes that watch it. */
+            audience?: string;
+            /** @description A key has letters, digits, "_", "." and "-", a letter first, at most 100 characters. A value has at most 2,048 bytes. */
+            values?: {
+                [key: string]: string;
+            };
+            regions?: components["schemas"]["ParameterOverridesInput"][];
+        };
+        ParameterTarget: {
+            region: string;
+            /** @description The id of a node, or `app:` and the name of a process. */
+            target: string;
+            /** @description As in `RolloutTargetStatus`. */
+            state: string;
+            /**
+             * Format: int64
+             * @description The version that it has. Absent: not known.
+             */
+            version?: number;
+            /** @description Its last failure in the last rollout. */
+            error: string;
+            values: components["schemas"]["ParameterInForce"][];
+            /** @description What its check of the last rollout's version has found. */
+            problems: string[];
+            warnings: string[];
+        };
+        ParameterVersion: {
+            /** Format: int64 */
+            number: number;
+            /** @description `active`, `earlier`, or `pending` while its rollout has not made it active. */
+            state: string;
+            /** @description RFC 3339. */
+            created: string;
+            requester: string;
+            reason: string;
+            /** @description Of its rollout. */
+            operation: string;
+            /**
+             * Format: int64
+             * @description It has the values of this version again.
+             */
+            restores?: number;
         };
         PauseOverview: {
             reason: string;
@@ -4130,6 +4657,17 @@ export interface components {
         };
         PreferLeaderResponse: {
             preferred: string;
+        };
+        Problem: {
+            /** @description Does not change between releases, such as "nodes-down". */
+            kind: string;
+            /** @description "critical": writes fail, or will soon; "warning"; "notice": somebody chose it, or it passes by itself. */
+            severity: string;
+            /** @description Absent: it is about the whole cluster. */
+            region?: string;
+            text: string;
+            /** @description The place in the manual that says what to do, such as "operating/runbooks.md#meridiannodedown". */
+            runbook: string;
         };
         /** @description What a process runs, by its last registration. */
         ProcessRelease: {
@@ -4319,7 +4857,7 @@ export interface components {
         };
         RangeResidency: {
             range?: components["schemas"]["Range"];
-            /** @description "unconfined": it has no rule. "violated": a forbidden region has data of it. "unknown": none was found, but a place in a forbidden region could not be asked. "met": all such places were asked. */
+            /** @description "unrestricted": it has no rule. "violated": a forbidden region has data of it. "unknown": none was found, but a place in a forbidden region could not be asked. "met": all such places were asked. */
             state: string;
             copies: components["schemas"]["DataCopy"][];
             /** @description Regions that were its owner or standby, and are neither now. */
@@ -4386,6 +4924,32 @@ export interface components {
         Record: {
             key: string;
             value?: string;
+        };
+        RefusedCall: {
+            /**
+             * Format: uint64
+             * @description Its place among all refusals since the start of the process, from 1.
+             */
+            sequence: string;
+            /** Format: uint64 */
+            wallMs: string;
+            /** @description Such as "OperationService/TransferRange", or the verb and path of a request that reached no method. */
+            method: string;
+            /** @description The name in the certificate, or that of the login if its roles let the call in. Empty: neither. `text` names other logins. */
+            caller: string;
+            /** @description The IP address. Of a forwarded call, that of the server. */
+            peer: string;
+            /** @description "grpc" or "http". */
+            via: string;
+            /** @description "FORBIDDEN" or "OVERLOADED". */
+            code: string;
+            /** @description What the caller was told. */
+            text: string;
+            /**
+             * Format: int64
+             * @description How often the same happened within a minute.
+             */
+            count: number;
         };
         RegionCounts: {
             /** Format: int64 */
@@ -4617,8 +5181,8 @@ export interface components {
             ranges: components["schemas"]["RangeResidency"][];
             /** @description What could not be asked. Copies there are missing in `ranges`. */
             unasked: components["schemas"]["UnaskedPlace"][];
-            /** @description What no rule confines, and what the report cannot see. */
-            notConfined: string[];
+            /** @description What no rule restricts, and what the report cannot see. */
+            notRestricted: string[];
             /** @description Empty: this is the last page. */
             nextPageToken: string;
         };
@@ -4669,6 +5233,13 @@ export interface components {
             /** @description Regions of the backup that are left out. */
             without?: string[];
         };
+        RestoreSubjectsRequest: {
+            /** @description As for `PutTexts`. */
+            texts?: string[];
+            /** @description As in the global tier, at most 100. */
+            records?: string[];
+        };
+        RestoreSubjectsResponse: Record<string, never>;
         RestoredRange: {
             /** @description As in the global tier, with a new id and generation. */
             descriptor?: string;
@@ -4692,6 +5263,22 @@ export interface components {
             /** @description With the roles that are left. */
             grant?: components["schemas"]["Grant"];
             isOpen: boolean;
+        };
+        RollBackParametersRequest: {
+            /**
+             * Format: int64
+             * @description 0: no values.
+             */
+            toVersion?: number;
+            /** @description These are as in `ApplyParameters`. */
+            operation?: string;
+            policy?: components["schemas"]["RolloutPolicyInput"];
+            /** Format: int64 */
+            expectedVersion?: number;
+            checkOnly?: boolean;
+            validateOnly?: boolean;
+            reason?: string;
+            requester?: string;
         };
         Rollout: {
             subject: string;
@@ -4879,6 +5466,45 @@ export interface components {
              */
             ageMs: string;
         };
+        SchemaColumn: {
+            name: string;
+            /** @description Such as `character varying(20)`. */
+            type: string;
+            notNull: boolean;
+            /** @description An expression, or empty. */
+            default: string;
+            /** @description The clause of an identity or a generated column, or empty. */
+            generated: string;
+        };
+        SchemaConstraint: {
+            name: string;
+            /** @description `primary`, `unique`, `foreign`, `check` or `exclusion`. */
+            kind: string;
+            columns: string[];
+            /** @description Such as `PRIMARY KEY (tenant_id, id)`. */
+            definition: string;
+        };
+        SchemaIndex: {
+            name: string;
+            unique: boolean;
+            /** @description Its keys, without expressions. */
+            columns: string[];
+            /** @description Such as `USING btree (paid_at)`. */
+            definition: string;
+        };
+        /** @description Names are those of the catalog, without quotes. */
+        SchemaTable: {
+            schema: string;
+            name: string;
+            /** @description Empty for a shared table. */
+            tenantColumn: string;
+            columns: components["schemas"]["SchemaColumn"][];
+            constraints: components["schemas"]["SchemaConstraint"][];
+            /** @description Without those of constraints. */
+            indexes: components["schemas"]["SchemaIndex"][];
+            /** @description The statements that would create it, without partitions, triggers, policies and rights. */
+            sql: string;
+        };
         /** @description One version of the schema of a keyspace. */
         SchemaVersion: {
             keyspace: string;
@@ -4889,6 +5515,26 @@ export interface components {
             version: number;
             /** @description SHA-256 of its manifest, in lower-case hex. */
             digest: string;
+        };
+        SchemaVersionInfo: {
+            /**
+             * Format: int64
+             * @description From 1.
+             */
+            number: number;
+            /** @description The version of its migration file. */
+            label: string;
+            /** @description SHA-256 of its manifest, in hex. */
+            digest: string;
+            /** @description - `pending`: it has not passed the gate. - `contracting`: it has, but its steps after the gate are not done. - `applied` */
+            state: string;
+            description: string;
+            /** @description It took the tables as they were, and ran nothing. */
+            baseline: boolean;
+            /** @description When it was planned, by the clock of the command, in RFC 3339. */
+            createdAt: string;
+            /** @description Who planned it, as the command says. The audit log has the caller. */
+            createdBy: string;
         };
         SearchAuditResponse: {
             records: components["schemas"]["AuditSummary"][];
@@ -4915,7 +5561,7 @@ export interface components {
             /** @description Encrypt with the key file of the place on the servers. */
             encrypted?: boolean;
             /** @description Leave out ranges whose residency does not allow `region`. Otherwise such a range makes each backup fail. */
-            leaveOutConfined?: boolean;
+            leaveOutRestricted?: boolean;
             validateOnly?: boolean;
         };
         SetBackupPlaceResponse: {
@@ -4954,7 +5600,7 @@ export interface components {
             /** @description Empty, with `max_lag_ms`: policy and budget stay as they are. */
             failover?: string;
             /** Format: uint64 */
-            budgetMs?: string;
+            budgetMs?: string | number;
             /**
              * Format: int64
              * @description 0: no limit. Absent: it stays as it is.
@@ -5001,7 +5647,7 @@ export interface components {
              * Format: uint64
              * @description With `key`: refuse unless the range has this generation, and so the bounds that the caller has seen.
              */
-            expectedGeneration?: string;
+            expectedGeneration?: string | number;
         };
         SetResidencyResponse: {
             /**
@@ -5198,7 +5844,7 @@ export interface components {
             operation?: components["schemas"]["Operation"];
             url: string;
             /** @description Keyspaces with ranges that are left out because of their residency. */
-            confinedKeyspaces: string[];
+            restrictedKeyspaces: string[];
         };
         StartFaultRequest: {
             /** @description Chosen by the caller, and never used again: 1 to 63 lower-case letters, digits and hyphens. */
@@ -5245,7 +5891,7 @@ export interface components {
             /** @description Not for a schema, whose targets are the nodes of its keyspace's pool. Absent: only applications. Empty: the default pool. */
             pool?: string;
             policy?: components["schemas"]["RolloutPolicyInput"];
-            /** @description Go to the wanted version at once. Otherwise each version between passes its own waves and gate. */
+            /** @description For a schema without an active version: go to the wanted one at once. Otherwise each version between passes its own waves and gate. Parameters always go in one step. */
             oneStep?: boolean;
             /** @description End after the targets have checked the next version. */
             checkOnly?: boolean;
@@ -5392,7 +6038,7 @@ export interface components {
              * Format: uint64
              * @description Refuse unless the range has this generation; 0: whatever it has.
              */
-            expectedGeneration?: string;
+            expectedGeneration?: string | number;
         };
         TransferRangeResponse: {
             operation?: components["schemas"]["Operation"];
@@ -5453,6 +6099,12 @@ export interface components {
             ranges_changed: number;
             /** @description Such as a region with fewer nodes than replicas are wanted. */
             warnings: string[];
+        };
+        WaitForSchemaResponse: {
+            /** @description The version, or the baseline that includes it. Absent: it is not applied yet. */
+            version?: components["schemas"]["SchemaVersionInfo"];
+            /** @description Absent if the keyspace has no version. */
+            active?: components["schemas"]["SchemaVersionInfo"];
         };
         WatchOverviewResponse: {
             overview?: components["schemas"]["Overview"];
@@ -5521,7 +6173,7 @@ export interface components {
                 [name: string]: unknown;
             };
             content: {
-                "application/problem+json": components["schemas"]["Problem"];
+                "application/problem+json": components["schemas"]["ProblemDocument"];
             };
         };
         /** @description Failed. 503: not now, and nothing was changed. 504: the outcome is not known. */
@@ -5530,7 +6182,7 @@ export interface components {
                 [name: string]: unknown;
             };
             content: {
-                "application/problem+json": components["schemas"]["Problem"];
+                "application/problem+json": components["schemas"]["ProblemDocument"];
             };
         };
     };
@@ -5541,7 +6193,7 @@ export interface components {
         pageSize: number;
         /** @description The `nextPageToken` of the page before. */
         pageToken: string;
-        /** @description Answers when the operation has ended, or after this time. */
+        /** @description Answers when it has ended, or after this time. */
         waitMs: number;
         /** @description A server of this region answers. */
         region: string;
@@ -5882,6 +6534,17 @@ export interface operations {
                     "application/json": components["schemas"]["MoveShardResponse"];
                 };
             };
+            /** @description Begun. It goes on by itself. */
+            202: {
+                headers: {
+                    /** @description The operation or move, to poll, wait for or abort. */
+                    Location?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MoveShardResponse"];
+                };
+            };
             "4XX": components["responses"]["Refused"];
             "5XX": components["responses"]["Failed"];
         };
@@ -6119,7 +6782,7 @@ export interface operations {
                 /** @description Of the regional tier of the server that is asked; else of the global tier. */
                 regional?: boolean;
                 /** @description May leave out files that only have older records. 0: all. */
-                sinceWallMs?: string;
+                sinceWallMs?: string | number;
             };
             header?: {
                 /** @description A server of this region answers. */
@@ -6130,13 +6793,47 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Server-sent events. The data of an event without a name is a ReadAuditResponse. The last event is `end`, or `problem` with a Problem. */
+            /** @description Server-sent events. The data of an event without a name is a ReadAuditResponse. The last event is `end`, or `problem` with a ProblemDocument. */
             200: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content: {
                     "text/event-stream": string;
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    listRefusedCalls: {
+        parameters: {
+            query?: {
+                /** @description At most so many items. Without it or with 0: 500. More than 1000 counts as 1000. */
+                pageSize?: components["parameters"]["pageSize"];
+                /** @description The `nextPageToken` of the page before. */
+                pageToken?: components["parameters"]["pageToken"];
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description The node with this id answers. */
+                "Meridian-Node"?: components["parameters"]["node"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListRefusedCallsResponse"];
                 };
             };
             "4XX": components["responses"]["Refused"];
@@ -6359,7 +7056,7 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
@@ -6376,7 +7073,7 @@ export interface operations {
             query?: {
                 /** @description A range, and the generation that every consumer shall know. 0: the range has any generation. Without a range, consumers are compared with what the controller itself has applied. */
                 rangeId?: number;
-                generation?: string;
+                generation?: string | number;
                 /** @description At most so many consumers in the answer, those that are furthest behind. */
                 limit?: number;
             };
@@ -6468,7 +7165,7 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
@@ -6667,7 +7364,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Server-sent events. The data of an event without a name is a StreamEventsResponse. The last event is `end`, or `problem` with a Problem. */
+            /** @description Server-sent events. The data of an event without a name is a StreamEventsResponse. The last event is `end`, or `problem` with a ProblemDocument. */
             200: {
                 headers: {
                     [name: string]: unknown;
@@ -6885,7 +7582,7 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
@@ -7233,7 +7930,7 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
@@ -7877,7 +8574,7 @@ export interface operations {
     getOperation: {
         parameters: {
             query?: {
-                /** @description Answers when the operation has ended, or after this time. */
+                /** @description Answers when it has ended, or after this time. */
                 waitMs?: components["parameters"]["waitMs"];
             };
             header?: {
@@ -7980,13 +8677,278 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Server-sent events. The data of an event without a name is a WatchOverviewResponse. The last event is `end`, or `problem` with a Problem. */
+            /** @description Server-sent events. The data of an event without a name is a WatchOverviewResponse. The last event is `end`, or `problem` with a ProblemDocument. */
             200: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content: {
                     "text/event-stream": string;
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    listParameterSets: {
+        parameters: {
+            query?: {
+                /** @description At most 1,000. 0: 100. */
+                pageSize?: number;
+                pageToken?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListParameterSetsResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    getParameters: {
+        parameters: {
+            query?: {
+                /** @description Absent: the active one. 0: the state before the first version, without values. */
+                version?: number;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GetParametersResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    diffParameters: {
+        parameters: {
+            query?: {
+                /** @description Absent: the one before `to_version`. */
+                fromVersion?: number;
+                /** @description Absent: the newest, also if it is pending. */
+                toVersion?: number;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DiffParametersResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    listParameterTargets: {
+        parameters: {
+            query?: {
+                /** @description At most 1,000. 0: 100. */
+                pageSize?: number;
+                pageToken?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListParameterTargetsResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    listParameterVersions: {
+        parameters: {
+            query?: {
+                /** @description At most 1,000. 0: 100. */
+                pageSize?: number;
+                pageToken?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListParameterVersionsResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    applyParameters: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
+                "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["ApplyParametersRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ApplyParametersResponse"];
+                };
+            };
+            /** @description Begun. It goes on by itself. */
+            202: {
+                headers: {
+                    /** @description The operation or move, to poll, wait for or abort. */
+                    Location?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ApplyParametersResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    rollBackParameters: {
+        parameters: {
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
+            header?: {
+                /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
+                "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RollBackParametersRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ApplyParametersResponse"];
+                };
+            };
+            /** @description Begun. It goes on by itself. */
+            202: {
+                headers: {
+                    /** @description The operation or move, to poll, wait for or abort. */
+                    Location?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ApplyParametersResponse"];
                 };
             };
             "4XX": components["responses"]["Refused"];
@@ -8256,12 +9218,82 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
                 content: {
                     "application/json": components["schemas"]["BeginEvacuationResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    getMove: {
+        parameters: {
+            query?: {
+                /** @description Answers when it has ended, or after this time. */
+                waitMs?: components["parameters"]["waitMs"];
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                region: string;
+                operation: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GetMoveResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    abortMove2: {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                /** @description Absent: the region that is asked. */
+                region: string;
+                operation: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["AbortMoveRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AbortMoveResponse"];
                 };
             };
             "4XX": components["responses"]["Refused"];
@@ -8377,7 +9409,7 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
@@ -8535,7 +9567,7 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
@@ -8588,7 +9620,7 @@ export interface operations {
                 /** @description Empty: all keyspaces. */
                 keyspace?: string;
                 /** @description Only ranges that have a rule. */
-                confinedOnly?: boolean;
+                restrictedOnly?: boolean;
                 /** @description Ranges in the answer. 0 or more than 1,000: 1,000. */
                 pageSize?: number;
                 /** @description `next_page_token` of the page before. Empty: the first page. */
@@ -8663,7 +9695,7 @@ export interface operations {
                 "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
             };
             path: {
-                incarnation: string;
+                incarnation: string | number;
             };
             cookie?: never;
         };
@@ -8686,6 +9718,41 @@ export interface operations {
             "5XX": components["responses"]["Failed"];
         };
     };
+    restoreSubjects: {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Why, for the audit log. UTF-8, or with %-escapes. */
+                "Meridian-Reason"?: components["parameters"]["reason"];
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                incarnation: string | number;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RestoreSubjectsRequest"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RestoreSubjectsResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
     endRestore: {
         parameters: {
             query?: never;
@@ -8698,7 +9765,7 @@ export interface operations {
                 "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
             };
             path: {
-                incarnation: string;
+                incarnation: string | number;
             };
             cookie?: never;
         };
@@ -9057,7 +10124,7 @@ export interface operations {
             /** @description Begun. It goes on by itself. */
             202: {
                 headers: {
-                    /** @description The operation, to poll, wait for or abort. */
+                    /** @description The operation or move, to poll, wait for or abort. */
                     Location?: string;
                     [name: string]: unknown;
                 };
@@ -9126,6 +10193,142 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["GetRttResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    listTables: {
+        parameters: {
+            query?: {
+                /** @description Empty: the active version. */
+                version?: string;
+                /** @description At most 1,000. 0: 100. A page of large tables has fewer. */
+                pageSize?: number;
+                /** @description It keeps the version of the first page. */
+                pageToken?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                keyspace: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListTablesResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    getTable: {
+        parameters: {
+            query?: {
+                /** @description Empty: the active version. */
+                version?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                keyspace: string;
+                /** @description `NAME` in the schema public, or `SCHEMA.NAME`. */
+                table: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GetTableResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    listSchemaVersions: {
+        parameters: {
+            query?: {
+                /** @description At most 1,000. 0: 100. */
+                pageSize?: number;
+                pageToken?: string;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                keyspace: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListSchemaVersionsResponse"];
+                };
+            };
+            "4XX": components["responses"]["Refused"];
+            "5XX": components["responses"]["Failed"];
+        };
+    };
+    waitForSchema: {
+        parameters: {
+            query?: {
+                version?: string;
+                /** @description At most 20,000. 0: answer at once. */
+                waitMs?: number;
+            };
+            header?: {
+                /** @description A server of this region answers. */
+                "Meridian-Region"?: components["parameters"]["region"];
+                /** @description How long the call may take. Default: 30000. */
+                "Meridian-Timeout-Ms"?: components["parameters"]["timeout"];
+            };
+            path: {
+                keyspace: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["WaitForSchemaResponse"];
                 };
             };
             "4XX": components["responses"]["Refused"];
@@ -9261,6 +10464,17 @@ export interface operations {
             /** @description Done. */
             200: {
                 headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MoveReplicaResponse"];
+                };
+            };
+            /** @description Begun. It goes on by itself. */
+            202: {
+                headers: {
+                    /** @description The operation or move, to poll, wait for or abort. */
+                    Location?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -9430,7 +10644,7 @@ export interface operations {
         parameters: {
             query?: {
                 regional?: boolean;
-                revision?: string;
+                revision?: string | number;
             };
             header?: {
                 /** @description A server of this region answers. */
@@ -9441,7 +10655,7 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Server-sent events. The data of an event without a name is a ReadTierResponse. The last event is `end`, or `problem` with a Problem. */
+            /** @description Server-sent events. The data of an event without a name is a ReadTierResponse. The last event is `end`, or `problem` with a ProblemDocument. */
             200: {
                 headers: {
                     [name: string]: unknown;

@@ -13,7 +13,8 @@ import {
   Versions,
 } from '@meridian/topology'
 import type { ParameterSet } from '@meridian/topology'
-import { askedBy, checkJobsVersion, invalidField } from '../jobs/job-request.ts'
+import { askedBy, checkJobsVersion } from '../jobs/job-request.ts'
+import { badField } from '../request-fields.ts'
 import { rolloutHandlers } from '../rollouts/handlers.ts'
 import { startRollout } from '../rollouts/start-rollout.ts'
 import type { RolloutParts } from '../rollouts/start-rollout.ts'
@@ -74,7 +75,7 @@ export async function applySet(
     .keys()
     .some((region) => [...(parts.nodesOf(region) ?? [])].some(({ pool }) => pool === name))
   if (set.audience === 'application' && before === undefined && isPool)
-    throw invalidField('name', `${name} is a pool. Write "pool: ${name}", or give the application's set another name`)
+    throw badField('name', `${name} is a pool. Write "pool: ${name}", or give the application's set another name`)
 
   const made = makeParameterVersion(name, active, set, {
     ...facts,

@@ -12,7 +12,8 @@ import {
   TEXT_LIMITS,
 } from '@meridian/topology'
 import type { SubjectRecord } from '@meridian/topology'
-import { checkJobsVersion, invalidField } from '../jobs/job-request.ts'
+import { checkJobsVersion } from '../jobs/job-request.ts'
+import { badField } from '../request-fields.ts'
 import { chosenUpTo, pageToken, readPageToken } from '../view/limits.ts'
 import { servedRegions, stepTo } from './rollout-job.ts'
 import { startRollout, subjectIn } from './start-rollout.ts'
@@ -73,7 +74,7 @@ export function rolloutHandlers(parts: () => RolloutParts): HandlersOf<typeof Ro
     },
 
     listRolloutRanges: async (request, { signal }) => {
-      if (keyspaceOfSubject(subjectIn(request)) === undefined) throw invalidField('kind', 'only a schema has ranges')
+      if (keyspaceOfSubject(subjectIn(request)) === undefined) throw badField('kind', 'only a schema has ranges')
       const { rows, ...rest } = await listed(parts(), 'ranges', request, ({ ranges }) => ranges, signal)
       return { ranges: rows, ...rest }
     },
@@ -143,7 +144,7 @@ async function listed<Row>(
   const { state } = request
   const size = sizeOf(request.pageSize)
   if (state !== '' && !LIST_STATES[list].some((each) => each === state))
-    throw invalidField('state', `it is one of ${LIST_STATES[list].join(', ')}`)
+    throw badField('state', `it is one of ${LIST_STATES[list].join(', ')}`)
   const [from = '', place = ''] = readPageToken(request.pageToken, new RegExp(`^${list} (\\S+) (\\S*)$`)) ?? []
   const { subject } = knownSubject(parts, subjectIn(request))
   const revision = view.record(subjectKey(subject))?.modRevision ?? 0n

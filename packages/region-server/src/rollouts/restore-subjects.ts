@@ -12,7 +12,8 @@ import {
 } from '@meridian/topology'
 import type { SubjectRecord } from '@meridian/topology'
 import type { BackupParts } from '../backup/handlers.ts'
-import { checkJobsVersion, invalidField } from '../jobs/job-request.ts'
+import { checkJobsVersion } from '../jobs/job-request.ts'
+import { badField } from '../request-fields.ts'
 import { ended } from './decide.ts'
 import { checkTexts } from './handlers.ts'
 
@@ -26,7 +27,7 @@ function restored(bytes: Uint8Array): SubjectRecord {
     const still = isRollingOut(record) ? ended(record, 'aborted', 'a backup was restored') : record
     return { ...still, wanted: record.active, without: [] }
   } catch (error) {
-    throw invalidField('records', messageOf(error))
+    throw badField('records', messageOf(error))
   }
 }
 
@@ -43,7 +44,7 @@ export async function restoreSubjects(
 ): Promise<void> {
   checkTexts(texts)
   checkJobsVersion(globalView, 'a backup with schemas or parameters')
-  if (records.length > RECORDS_MAX) throw invalidField('records', `at most ${RECORDS_MAX}`)
+  if (records.length > RECORDS_MAX) throw badField('records', `at most ${RECORDS_MAX}`)
   const operations = records
     .map(restored)
     .map((record) => ({ kind: 'put', key: subjectKey(record.subject), value: subjectCodec.encode(record) }) as const)

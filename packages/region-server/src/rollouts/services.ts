@@ -8,7 +8,7 @@ import type { TargetReport } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import type { Call, Service } from '@meridian/rpc'
 import { cutText, identityText, isDigest, MeridianError, nodeId, subjectParts, TEXT_LIMITS } from '@meridian/topology'
-import { invalidField } from '../jobs/job-request.ts'
+import { badField } from '../request-fields.ts'
 import { rolloutHandlers } from './handlers.ts'
 import type { RolloutParts } from './start-rollout.ts'
 import { APPLICATION } from './target-board.ts'
@@ -30,8 +30,8 @@ export function rolloutServices(parts: () => RolloutParts): Service[] {
       getTexts: async (request, { signal }) => {
         const { digests, ancestors } = request
         if (digests.length > TEXT_LIMITS.getMax || !digests.every(isDigest))
-          throw invalidField('digests', `at most ${TEXT_LIMITS.getMax}, each of 64 lower-case hex digits`)
-        if (ancestors > TEXT_LIMITS.getMax) throw invalidField('ancestors', `at most ${TEXT_LIMITS.getMax}`)
+          throw badField('digests', `at most ${TEXT_LIMITS.getMax}, each of 64 lower-case hex digits`)
+        if (ancestors > TEXT_LIMITS.getMax) throw badField('ancestors', `at most ${TEXT_LIMITS.getMax}`)
         return { texts: await parts().rollouts.texts.get(request, signal) }
       },
     }),
@@ -41,9 +41,9 @@ export function rolloutServices(parts: () => RolloutParts): Service[] {
         const { kinds, subjects } = request
         const sender = senderOf(request, call)
         if (kinds.length > SUBJECTS_MAX || kinds.some(({ length }) => length > 32))
-          throw invalidField('kinds', 'too many, or too long')
+          throw badField('kinds', 'too many, or too long')
         if (subjects.length > SUBJECTS_MAX || (request.nodeId === '') === (subjects.length === 0))
-          throw invalidField('subjects', `an application names 1 to ${SUBJECTS_MAX}, and a node none`)
+          throw badField('subjects', `an application names 1 to ${SUBJECTS_MAX}, and a node none`)
         for (const each of subjects) subjectParts(each)
         const board = boardOf(server)
         if (request.nodeId !== '' && !server.regionView.nodes.has(nodeId(request.nodeId)))
@@ -80,7 +80,7 @@ function senderOf(
   if (request.nodeId !== '' && request.application === '') return { id: nodeId(request.nodeId), caller }
   if (request.nodeId === '' && /^[\w.-]{1,64}$/.test(request.application))
     return { id: APPLICATION + request.application, caller }
-  throw invalidField('application', 'give it or node_id. It has 1 to 64 letters, digits and ".", "_", "-"')
+  throw badField('application', 'give it or node_id. It has 1 to 64 letters, digits and ".", "_", "-"')
 }
 
 /** Cuts instead of refusing: a target would send the same report again and again. */

@@ -29,8 +29,8 @@ import type {
   SubjectRecord,
   Versions,
 } from '@meridian/topology'
-import { field } from '../cluster/cluster-parts.ts'
-import { askedBy, checkJobsVersion, invalidField } from '../jobs/job-request.ts'
+import { askedBy, checkJobsVersion } from '../jobs/job-request.ts'
+import { badField, field } from '../request-fields.ts'
 import { nextVersion } from './decide.ts'
 import { ROLLOUT, stepTo } from './rollout-job.ts'
 import type { Rollouts } from './rollouts.ts'
@@ -75,7 +75,7 @@ export async function startRollout(
   const rules = rulesOf(parts, request)
   const hints = Object.entries(request.hints)
   if (hints.length > HINTS_MAX || hints.flat().some((each) => each.length > HINT_CHARS_MAX))
-    throw invalidField('hints', `at most ${HINTS_MAX}, each with at most ${HINT_CHARS_MAX} characters`)
+    throw badField('hints', `at most ${HINTS_MAX}, each with at most ${HINT_CHARS_MAX} characters`)
   await ownership.catchUp(signal)
   checkJobsVersion(view, 'a rollout')
   const history = await historyOf(parts, versions, subject, request, signal)
@@ -93,7 +93,7 @@ export async function startRollout(
         `${versionText(wanted)} does not continue the active ${versionText(active)} of ${subject}. The way back is a new version`,
       )
     if (keyspace !== undefined && rules.oneStep && active.number > 0)
-      throw invalidField('one_step', `${subject} has an active version, so each further one passes its own gate`)
+      throw badField('one_step', `${subject} has an active version, so each further one passes its own gate`)
     const record: SubjectRecord = {
       subject,
       ...(keyspace === undefined ? audienceOf(parts, request, before) : poolOfKeyspace(view, keyspace, request)),
@@ -114,7 +114,7 @@ export async function startRollout(
     }
     if (before?.stage !== 'active') return nextVersion(record, history)
     if (!rules.checkOnly) return record
-    throw invalidField('check_only', `${versionText(active)} was stopped before its contract: roll it out again first`)
+    throw badField('check_only', `${versionText(active)} was stopped before its contract: roll it out again first`)
   }
 
   const present = () => {
@@ -144,9 +144,9 @@ export async function startRollout(
 function rulesOf(parts: RolloutParts, { kind, policy, oneStep, checkOnly }: StartRolloutRequest): RolloutRules {
   const { soak = '', patience = '', maxFailurePercent = 0, autoRollback = false, regions = [] } = policy ?? {}
   if (!(maxFailurePercent >= 0 && maxFailurePercent <= 100))
-    throw invalidField('max_failure_percent', 'it is from 0 to 100')
+    throw badField('max_failure_percent', 'it is from 0 to 100')
   const patienceMs = field('patience', patience || '30s', durationMs)
-  if (patienceMs < 1000) throw invalidField('patience', 'it is at least 1s')
+  if (patienceMs < 1000) throw badField('patience', 'it is at least 1s')
   return {
     soakMs: /^0(ms|s|m|h)?$/.test(soak) ? 0 : field('soak', soak || '10s', durationMs),
     patienceMs,
@@ -166,15 +166,15 @@ async function historyOf(
   { digest, validateOnly }: StartRolloutRequest,
   signal: AbortSignal,
 ): Promise<StoredVersion[]> {
-  if (!isDigest(digest)) throw invalidField('digest', 'it is the SHA-256 of a manifest: 64 lower-case hex digits')
+  if (!isDigest(digest)) throw badField('digest', 'it is the SHA-256 of a manifest: 64 lower-case hex digits')
   try {
     const history = await versions.history(digest, 0, signal)
-    if (history[0]?.subject !== subject) throw invalidField('digest', `this is no version of ${subject}`)
+    if (history[0]?.subject !== subject) throw badField('digest', `this is no version of ${subject}`)
     if (!validateOnly) await texts.hold(digest, signal)
     return history
   } catch (error) {
     if (!isMeridianError(error, 'UNAVAILABLE') || error.details['digest'] === undefined) throw error
-    throw invalidField('digest', `${error.message}. Store the texts of a version before its rollout`)
+    throw badField('digest', `${error.message}. Store the texts of a version before its rollout`)
   }
 }
 
@@ -194,7 +194,7 @@ function checkFree(view: GlobalView, subject: string): void {
 type Audience = Pick<SubjectRecord, 'nodes' | 'pool'>
 
 function poolOfKeyspace(view: GlobalView, keyspace: KeyspaceName, request: StartRolloutRequest): Audience {
-  if (request.pool !== undefined) throw invalidField('pool', 'a schema goes to the pool of its keyspace')
+  if (request.pool !== undefined) throw badField('pool', 'a schema goes to the pool of its keyspace')
   const ranges = view.ranges.list(keyspace)
   if (ranges.length === 0)
     throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`, { details: { keyspace } })
@@ -217,7 +217,7 @@ function audienceOf(
   const audience = { nodes: request.pool !== undefined, ...(pool && { pool }) }
   if (before !== undefined && before.active.number > 0) {
     if (before.nodes === audience.nodes && before.pool === pool) return audience
-    throw invalidField(
+    throw badField(
       'pool',
       `${before.subject} is for ${before.nodes ? poolText(before) : 'applications'}, and that cannot change`,
     )
@@ -228,7 +228,6 @@ function audienceOf(
   )
     throw new MeridianError('REQUEST_TOO_LARGE', `a cluster has at most ${DOCUMENTS_MAX} documents of parameters`)
   const hasNode = (region: RegionId): boolean => [...(nodesOf(region) ?? [])].some((node) => node.pool === pool)
-  if (audience.nodes && !view.regions.keys().some(hasNode))
-    throw invalidField('pool', `${poolText(audience)} has no node`)
+  if (audience.nodes && !view.regions.keys().some(hasNode)) throw badField('pool', `${poolText(audience)} has no node`)
   return audience
 }

@@ -1,6 +1,6 @@
 import { InterruptibleSleep, LinkedAbort } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
-import type { SchemaServiceDefinition, SchemaTable, SchemaVersion } from '@meridian/protocol'
+import type { SchemaServiceDefinition, SchemaTable, SchemaVersionInfo } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
   keyspaceName,
@@ -113,7 +113,7 @@ function checked(name: string): string {
 }
 
 /** @throws MeridianError SCHEMA_UNKNOWN */
-function named(history: History, keyspace: string, name: string): SchemaVersion {
+function named(history: History, keyspace: string, name: string): SchemaVersionInfo {
   const found = checked(name) === '' ? history.active : history.find(name)
   if (found !== undefined) return found
   const what = name === '' || history.length === 0 ? 'no schema version yet' : `no schema version ${quoted(name)}`

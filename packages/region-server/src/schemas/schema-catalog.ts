@@ -1,9 +1,9 @@
-import type { SchemaVersion } from '@meridian/protocol'
+import type { SchemaVersionInfo } from '@meridian/protocol'
 import { compareLabels, isRollingOut, pageFor, pagesOf, tableIn, tableKey, tablesIn } from '@meridian/topology'
 import type { StoredVersion, SubjectRecord, TableDefinition, TableName, TablePage, Versions } from '@meridian/topology'
 
 /** A version without its texts. */
-type Entry = Omit<SchemaVersion, 'state'> & { readonly hasContract: boolean }
+type Entry = Omit<SchemaVersionInfo, 'state'> & { readonly hasContract: boolean }
 
 /** The versions whose lists of pages are kept. */
 const PAGE_LISTS_MAX = 64
@@ -22,11 +22,11 @@ export class History {
     return this.#entries.length
   }
 
-  get active(): SchemaVersion | undefined {
+  get active(): SchemaVersionInfo | undefined {
     return this.at(this.#record?.active.number ?? 0)
   }
 
-  at(number: number): SchemaVersion | undefined {
+  at(number: number): SchemaVersionInfo | undefined {
     const [entry, record] = [this.#entries[number - 1], this.#record]
     if (entry === undefined || record === undefined) return undefined
     const { hasContract, ...version } = entry
@@ -37,7 +37,7 @@ export class History {
   }
 
   /** By label, or by `@` and number. A later baseline may repeat a label: then it is the newest. */
-  find(name: string): SchemaVersion | undefined {
+  find(name: string): SchemaVersionInfo | undefined {
     if (/^@\d+$/.test(name)) return this.at(Number(name.slice(1)))
     const entries = this.#entries
     const found =
@@ -47,7 +47,7 @@ export class History {
   }
 
   /** The version that has brought what the name stands for. */
-  applied(name: string): SchemaVersion | undefined {
+  applied(name: string): SchemaVersionInfo | undefined {
     const including = name.startsWith('@')
       ? undefined
       : this.#entries.find(({ label, baseline }) =>

@@ -1,4 +1,4 @@
-import { confirm, connect, DRY_RUN_NOTE, followRollout, policyOf, printable } from '@meridian/cli'
+import { confirm, connect, DRY_RUN_NOTE, followRollout, isUnderWay, policyOf, printable } from '@meridian/cli'
 import type { CommandContext, MutationOptions, PolicyOptions } from '@meridian/cli'
 import { planFolder, readFolder, readPlans } from '@meridian/postgres/migrations'
 import type { Folder, FolderPlan } from '@meridian/postgres/migrations'
@@ -21,9 +21,6 @@ export interface ApplyOptions extends PlanOptions, PolicyOptions, MutationOption
   readonly check?: boolean
   readonly yes?: boolean
 }
-
-const isUnderWay = (rollout: Rollout | undefined): rollout is Rollout =>
-  ['running', 'paused', 'halted'].includes(rollout?.state ?? '')
 
 /** @throws MeridianError INVALID_ARGUMENT if it has nothing that looks like a migration */
 export function migrationsIn(path: string): Folder {
@@ -75,7 +72,7 @@ export async function runPlan(
     () => document,
     () => lines,
   )
-  if (isUnderWay(present.rollout))
+  if (present.rollout !== undefined && isUnderWay(present.rollout))
     context.terminal.note(`a rollout is ${present.rollout.state}: meridian schema status ${keyspace}`)
   if (!plan.ok) context.exitWith(EXIT_CODES.findings)
 }
@@ -96,10 +93,11 @@ export async function runApply(
 
   const last = present.rollout
   // The stage stays `active` if a rollout was aborted behind its gate.
-  const hasWork = plan.plans.length > 0 || isUnderWay(last) || last?.stage === 'active'
+  const isBegun = last !== undefined && isUnderWay(last)
+  const hasWork = plan.plans.length > 0 || isBegun || last?.stage === 'active'
   let rollout: Rollout | undefined
   if (plan.ok && hasWork && !dryRun) {
-    if (isUnderWay(last)) {
+    if (isBegun) {
       await checkSame(context, present, last, plan)
       terminal.note(`following the rollout ${last.operation}, which has begun already`)
       rollout = wait ? await followRollout(context, present.client, schemaSubject(keyspace), last.operation) : last

@@ -1,5 +1,6 @@
 import { callOptions, connect, printable, showRolloutStatus, tableLines } from '@meridian/cli'
 import type { CommandContext } from '@meridian/cli'
+import type { SchemaVersionInfo } from '@meridian/protocol'
 import { MeridianError, schemaSubject, versionText } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
 import { differenceLines, differences, sqlLines } from './schema-lines.ts'
@@ -24,9 +25,8 @@ export async function runStatus(
 export async function runHistory(context: CommandContext, keyspace: KeyspaceName): Promise<void> {
   const { terminal } = context
   await using connection = await connect(context, { need: 'nothing' })
-  const versions = (
-    await Array.fromAsync(connection.client.schemas.versions(keyspace, callOptions(context)))
-  ).toReversed()
+  const versions: SchemaVersionInfo[] = []
+  for await (const each of connection.client.schemas.versions(keyspace, callOptions(context))) versions.unshift(each)
   if (versions.length === 0) throw noBaseline(keyspace)
   const columns = ['version', 'label', 'state', 'planned', 'by', 'description'].map((title) => ({
     title,

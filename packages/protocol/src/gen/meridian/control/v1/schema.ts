@@ -7,7 +7,7 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 
-export interface SchemaVersion {
+export interface SchemaVersionInfo {
   /** From 1. */
   number: number;
   /** The version of its migration file. */
@@ -80,7 +80,7 @@ export interface ListSchemaVersionsRequest {
 }
 
 export interface ListSchemaVersionsResponse {
-  versions: SchemaVersion[];
+  versions: SchemaVersionInfo[];
   nextPageToken: string;
 }
 
@@ -95,7 +95,7 @@ export interface ListTablesRequest {
 }
 
 export interface ListTablesResponse {
-  version: SchemaVersion | undefined;
+  version: SchemaVersionInfo | undefined;
   tables: SchemaTable[];
   nextPageToken: string;
 }
@@ -109,7 +109,7 @@ export interface GetTableRequest {
 }
 
 export interface GetTableResponse {
-  version: SchemaVersion | undefined;
+  version: SchemaVersionInfo | undefined;
   table: SchemaTable | undefined;
 }
 
@@ -123,13 +123,13 @@ export interface WaitForSchemaRequest {
 export interface WaitForSchemaResponse {
   /** The version, or the baseline that includes it. Absent: it is not applied yet. */
   version:
-    | SchemaVersion
+    | SchemaVersionInfo
     | undefined;
   /** Absent if the keyspace has no version. */
-  active: SchemaVersion | undefined;
+  active: SchemaVersionInfo | undefined;
 }
 
-function createBaseSchemaVersion(): SchemaVersion {
+function createBaseSchemaVersionInfo(): SchemaVersionInfo {
   return {
     number: 0,
     label: "",
@@ -142,8 +142,8 @@ function createBaseSchemaVersion(): SchemaVersion {
   };
 }
 
-export const SchemaVersion: MessageFns<SchemaVersion> = {
-  encode(message: SchemaVersion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+export const SchemaVersionInfo: MessageFns<SchemaVersionInfo> = {
+  encode(message: SchemaVersionInfo, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.number !== 0) {
       writer.uint32(8).uint32(message.number);
     }
@@ -171,7 +171,7 @@ export const SchemaVersion: MessageFns<SchemaVersion> = {
     return writer;
   },
 
-  decode(input: BinaryReader | Uint8Array, length?: number): SchemaVersion {
+  decode(input: BinaryReader | Uint8Array, length?: number): SchemaVersionInfo {
     const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
     const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
     if (previousRecursionDepth >= 100) {
@@ -180,7 +180,7 @@ export const SchemaVersion: MessageFns<SchemaVersion> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSchemaVersion();
+      const message = createBaseSchemaVersionInfo();
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
@@ -696,7 +696,7 @@ function createBaseListSchemaVersionsResponse(): ListSchemaVersionsResponse {
 export const ListSchemaVersionsResponse: MessageFns<ListSchemaVersionsResponse> = {
   encode(message: ListSchemaVersionsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.versions) {
-      SchemaVersion.encode(v!, writer.uint32(10).fork()).join();
+      SchemaVersionInfo.encode(v!, writer.uint32(10).fork()).join();
     }
     if (message.nextPageToken !== "") {
       writer.uint32(18).string(message.nextPageToken);
@@ -722,7 +722,7 @@ export const ListSchemaVersionsResponse: MessageFns<ListSchemaVersionsResponse> 
               break;
             }
 
-            message.versions.push(SchemaVersion.decode(reader, reader.uint32()));
+            message.versions.push(SchemaVersionInfo.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -832,7 +832,7 @@ function createBaseListTablesResponse(): ListTablesResponse {
 export const ListTablesResponse: MessageFns<ListTablesResponse> = {
   encode(message: ListTablesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.version !== undefined) {
-      SchemaVersion.encode(message.version, writer.uint32(10).fork()).join();
+      SchemaVersionInfo.encode(message.version, writer.uint32(10).fork()).join();
     }
     for (const v of message.tables) {
       SchemaTable.encode(v!, writer.uint32(18).fork()).join();
@@ -861,7 +861,7 @@ export const ListTablesResponse: MessageFns<ListTablesResponse> = {
               break;
             }
 
-            message.version = SchemaVersion.decode(reader, reader.uint32());
+            message.version = SchemaVersionInfo.decode(reader, reader.uint32());
             continue;
           }
           case 2: {
@@ -968,7 +968,7 @@ function createBaseGetTableResponse(): GetTableResponse {
 export const GetTableResponse: MessageFns<GetTableResponse> = {
   encode(message: GetTableResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.version !== undefined) {
-      SchemaVersion.encode(message.version, writer.uint32(10).fork()).join();
+      SchemaVersionInfo.encode(message.version, writer.uint32(10).fork()).join();
     }
     if (message.table !== undefined) {
       SchemaTable.encode(message.table, writer.uint32(18).fork()).join();
@@ -994,7 +994,7 @@ export const GetTableResponse: MessageFns<GetTableResponse> = {
               break;
             }
 
-            message.version = SchemaVersion.decode(reader, reader.uint32());
+            message.version = SchemaVersionInfo.decode(reader, reader.uint32());
             continue;
           }
           case 2: {
@@ -1093,10 +1093,10 @@ function createBaseWaitForSchemaResponse(): WaitForSchemaResponse {
 export const WaitForSchemaResponse: MessageFns<WaitForSchemaResponse> = {
   encode(message: WaitForSchemaResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.version !== undefined) {
-      SchemaVersion.encode(message.version, writer.uint32(10).fork()).join();
+      SchemaVersionInfo.encode(message.version, writer.uint32(10).fork()).join();
     }
     if (message.active !== undefined) {
-      SchemaVersion.encode(message.active, writer.uint32(18).fork()).join();
+      SchemaVersionInfo.encode(message.active, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -1119,7 +1119,7 @@ export const WaitForSchemaResponse: MessageFns<WaitForSchemaResponse> = {
               break;
             }
 
-            message.version = SchemaVersion.decode(reader, reader.uint32());
+            message.version = SchemaVersionInfo.decode(reader, reader.uint32());
             continue;
           }
           case 2: {
@@ -1127,7 +1127,7 @@ export const WaitForSchemaResponse: MessageFns<WaitForSchemaResponse> = {
               break;
             }
 
-            message.active = SchemaVersion.decode(reader, reader.uint32());
+            message.active = SchemaVersionInfo.decode(reader, reader.uint32());
             continue;
           }
         }
