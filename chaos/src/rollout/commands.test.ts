@@ -1,7 +1,7 @@
 import { RolloutTarget } from '@meridian/agent'
 import type { SubjectHandler } from '@meridian/agent'
 import { silentLogger, systemClock } from '@meridian/loop'
-import { RolloutServiceDefinition } from '@meridian/protocol'
+import { RolloutServiceDefinition, ViewServiceDefinition } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import { waitFor } from '@meridian/testkit'
 import { makeVersion, NO_VERSION } from '@meridian/topology'
@@ -57,6 +57,12 @@ test('a rollout halts, is shown, taken back, begun again and retried by commands
   expect(status).toMatchObject({ exit: 6, stdout: expect.stringMatching(/eu +app:web-1 +failed +- +no /) })
   expect(status.stdout).not.toContain('\u001b')
   expect(region.sources.facts()?.rollouts).toMatchObject([{ record: { state: 'halted' }, counts: { failed: 1 } }])
+  expect((await command('status')).stdout).toMatch(/1 rollout halted\n.*parameters\/web.*app:web-1/)
+  const halts = async () => {
+    const { overview } = await clientOf(ViewServiceDefinition, region.server).getOverview({}, { timeoutMs: 60_000 })
+    return overview?.problems.filter(({ kind }) => kind === 'rollout-halted').map(({ text }) => text)
+  }
+  expect(await halts()).toEqual([expect.stringContaining('parameters/web has halted: 1 of 1 target failed')])
   expect((await command('ops list')).stdout).toMatch(/halted +roll out version 1 of parameters\/web/)
   expect(await command(`rollout rollback ${subject}`)).toMatchObject({
     exit: 0,
@@ -76,5 +82,6 @@ test('a rollout halts, is shown, taken back, begun again and retried by commands
     exit: 4,
     stderr: expect.stringContaining('a new version'),
   })
+  await expect.poll(halts, { timeout: 60_000 }).toEqual([])
   expect([...region.fatal, ...region.errors]).toEqual([])
 })

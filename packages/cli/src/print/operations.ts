@@ -79,7 +79,11 @@ export function operationPage(operation: Operation, wallMs: number, layout: Layo
 
 function toneOf({ phase, ended }: Operation) {
   if (phase === 'done') return 'good'
-  return ['aborted', 'aborting', 'braked', 'stopped', 'failed'].includes(phase) ? 'bad' : ended ? 'faint' : 'title'
+  return ['aborted', 'aborting', 'braked', 'stopped', 'failed', 'halted'].includes(phase)
+    ? 'bad'
+    : ended
+      ? 'faint'
+      : 'title'
 }
 
 function ageText({ startedWallMs }: Operation, wallMs: number): string {

@@ -108,9 +108,21 @@ export function statusLines(
   if (releases.length > 0) lines.push('', layout.paint('title', 'versions differ'), ...releases)
   const pause = pauseIn(regions)
   if (pause !== undefined) lines.push('', ...pauseLines(pause, layout))
-  lines.push(...overdueLines(backups, wallMs, layout))
+  lines.push(...overdueLines(backups, wallMs, layout), ...haltedLines(operations, layout))
   if (operations.length === 0) return lines
   return [...lines, '', layout.paint('title', 'operations'), ...operationLines(operations, wallMs, layout)]
+}
+
+/** A halted rollout waits for a person, so it must not be lost among the operations that go on by themselves. */
+function haltedLines(operations: readonly Operation[], { width, paint }: Layout): string[] {
+  const halted = operations.filter(({ kind, phase }) => kind === 'rollout' && phase === 'halted')
+  if (halted.length === 0) return []
+  return [
+    '',
+    paint('bad', `${counted(halted.length, 'rollout')} halted`),
+    ...halted.flatMap(({ subject, note }) => complaintLines(`${subject}: ${note}`, width)),
+    ...complaintLines('see: meridian rollout status SUBJECT', width),
+  ]
 }
 
 function regionLines({ region, displayName, answer }: RegionStatus, layout: Layout): string[] {

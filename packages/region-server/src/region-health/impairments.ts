@@ -34,6 +34,7 @@ export const IMPAIRMENTS = {
   'records-unreadable': ['warning', runbook('recordsunreadable')],
   'duty-failing': ['warning', runbook('dutyfailing')],
   'takeovers-paused': ['warning', runbook('takeoverspaused')],
+  'rollout-halted': ['warning', runbook('rollouthalted')],
   'versions-differ': ['notice', runbook('versionsdiffer')],
   'ranges-frozen': ['notice', 'operating/failover.md#planned-switchover'],
   drained: ['notice', 'operating/failover.md#failback'],

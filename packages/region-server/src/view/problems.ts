@@ -55,10 +55,14 @@ export function ofCluster({ globalView, nodesOf }: ViewParts): Impairment[] {
     [...globalView.regions.values()].flatMap((record) => versionsIn(record, nodesOf(record.region))),
   )
   const pause = pauseOf(globalView)
-  const paused = pause === undefined ? [] : [impairment('takeovers-paused', pauseText(pause))]
-  return versions.size < 2
-    ? paused
-    : [...paused, impairment('versions-differ', `versions differ: ${[...versions].toSorted().join(', ')}`)]
+  const halted = [...globalView.subjects.values()].filter(({ state }) => state === 'halted')
+  return [
+    ...(pause === undefined ? [] : [impairment('takeovers-paused', pauseText(pause))]),
+    ...halted.map(({ subject, note }) => impairment('rollout-halted', `the rollout of ${subject} has halted: ${note}`)),
+    ...(versions.size < 2
+      ? []
+      : [impairment('versions-differ', `versions differ: ${[...versions].toSorted().join(', ')}`)]),
+  ]
 }
 
 const nodeVersions = new WeakMap<Iterable<NodeRecord>, readonly string[]>()
