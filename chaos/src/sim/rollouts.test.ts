@@ -1,5 +1,21 @@
-import { NodeOperationServiceDefinition, RegionServiceDefinition, RolloutServiceDefinition } from '@meridian/protocol'
-import { EMPTY_KEY, keyOfText, makeVersion, NO_VERSION, operationId, regionId } from '@meridian/topology'
+import {
+  BackupServiceDefinition,
+  NodeOperationServiceDefinition,
+  OwnershipServiceDefinition,
+  RegionServiceDefinition,
+  RolloutServiceDefinition,
+} from '@meridian/protocol'
+import {
+  EMPTY_KEY,
+  encodeRange,
+  keyOfText,
+  makeVersion,
+  NO_VERSION,
+  operationId,
+  regionId,
+  restoreFloor,
+  subjectKey,
+} from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { KEYSPACE, PROFILES, SUBJECT } from './cluster/plan.ts'
 import { SimCluster } from './cluster/sim-cluster.ts'
@@ -18,11 +34,14 @@ it('rollouts keep their invariants beside splits, transfers, crashes and failing
     expect(run.counts[what], what).toBeGreaterThan(0)
 }, 300_000)
 
-it('what has missed the gate leads nothing and gets no range, until it has caught up', async () => {
-  using _ = forgettableSignals()
-  const [A, , C] = REGIONS.slice(0, 3).map(regionId)
-  const M = keyOfText('m')
-  const behind = new Set([`${A}-n3`, `${C}-n1`, `${C}-n2`, `${C}-n3`])
+const [A, B, C] = REGIONS.slice(0, 3).map(regionId)
+const M = keyOfText('m')
+const { version, texts } = makeVersion({ subject: SUBJECT, parent: NO_VERSION, label: '1', texts: {} })
+const nodesOf = (region) => [1, 2, 3].map((at) => `${region}-n${at}`)
+
+/** A owns the first range, with C as its standby. C has the vacant second one. Nodes in `behind` fail every order. */
+async function startCluster() {
+  const behind = new Set()
   const target = ({ process: { name } }, handler) => ({
     ...handler,
     reach: (...order) => (behind.has(name) ? Promise.reject(new Error('not now')) : handler.reach(...order)),
@@ -31,7 +50,7 @@ it('what has missed the gate leads nothing and gets no range, until it has caugh
   const processes = new Processes(sim)
   processes.startAll()
   const client = processes.startClient(sim.plans[1], () => {})
-  const { control, operations, calls } = client
+  const { control, calls } = client
   const pass = (ms, done?) => sim.scheduler.run(sim.nowMs + ms, done)
   const answer = async (call) => {
     let ended = false
@@ -65,18 +84,29 @@ it('what has missed the gate leads nothing and gets no range, until it has caugh
   await once((id) => control.assign(id, KEYSPACE, [{ start: M, owner: C, standbys: [] }]))
   await once((id) => control.open(id, KEYSPACE, [{ start: EMPTY_KEY, shardBounds: [] }]))
   await eventually(write)
+
+  const rollOut = async () => {
+    const rollouts = calls.of(RolloutServiceDefinition)
+    await answer(rollouts.putTexts({ texts, validateOnly: false }))
+    const policy = { soak: '100ms', patience: '5s', maxFailurePercent: 0, autoRollback: false, regions: [] }
+    const flags = { oneStep: false, checkOnly: false, validateOnly: false, hints: {}, reason: '', requester: '' }
+    const start = { kind: 'schema', name: KEYSPACE, digest: version.digest, policy, ...flags }
+    await once((operation) => rollouts.startRollout({ ...start, operation }))
+    await eventually(async () => expect((await range()).minSchema).toEqual({ version: 1, digest: version.digest }))
+  }
+  return { sim, processes, client, behind, pass, answer, eventually, next, once, write, range, rollOut }
+}
+
+it('what has missed the gate leads nothing and gets no range, until it has caught up', async () => {
+  using _ = forgettableSignals()
+  const { sim, processes, client, behind, pass, answer, eventually, next, once, write, range, rollOut } =
+    await startCluster()
+  const { control, operations, calls } = client
   await pass(3000)
+  for (const name of [`${A}-n3`, ...nodesOf(C)]) behind.add(name)
   for (const name of behind) processes.kill(name)
   await pass(20_000)
-
-  const { version, texts } = makeVersion({ subject: SUBJECT, parent: NO_VERSION, label: '1', texts: {} })
-  const rollouts = calls.of(RolloutServiceDefinition)
-  await answer(rollouts.putTexts({ texts, validateOnly: false }))
-  const policy = { soak: '100ms', patience: '5s', maxFailurePercent: 0, autoRollback: false, regions: [] }
-  const flags = { oneStep: false, checkOnly: false, validateOnly: false, hints: {}, reason: '', requester: '' }
-  const start = { kind: 'schema', name: KEYSPACE, digest: version.digest, policy, ...flags }
-  await once((operation) => rollouts.startRollout({ ...start, operation }))
-  await eventually(async () => expect((await range()).minSchema).toEqual({ version: 1, digest: version.digest }))
+  await rollOut()
   for (const name of behind) processes.start(name)
   await pass(10_000)
 
@@ -92,11 +122,28 @@ it('what has missed the gate leads nothing and gets no range, until it has caugh
     () => operations.transfer(next(), { keyspace: KEYSPACE, key: EMPTY_KEY, target: C, reason: '' }),
     () => control.open(next(), KEYSPACE, [{ start: M, shardBounds: [] }]),
   ])
-    await expect(answer(refused())).rejects.toMatchObject({ code: 'SCHEMA_BEHIND', message: expect.stringContaining(lack) })
-  const { findings } = await answer(calls.of(NodeOperationServiceDefinition, {}, A).explain({ shardId, nodeId: '', rangeId: 0 }))
+    await expect(answer(refused())).rejects.toMatchObject({
+      code: 'SCHEMA_BEHIND',
+      message: expect.stringContaining(lack),
+    })
+  const { findings } = await answer(
+    calls.of(NodeOperationServiceDefinition, {}, A).explain({ shardId, nodeId: '', rangeId: 0 }),
+  )
   expect(findings).toContainEqual({ about: 'schema', says: `node ${A}-n3 ${lack} (it has none)` })
   const loss = await answer(calls.of(RegionServiceDefinition).predictRegionLoss({ region: A }))
   expect(loss.ranges).toMatchObject([{ target: '', why: `${C} ${lack}` }])
+
+  // A region that is behind may become a standby, and is passed over as an heir.
+  const setStandbys = (standbys) =>
+    once((id) => control.assign(id, KEYSPACE, [{ start: EMPTY_KEY, owner: A, standbys }]))
+  await setStandbys([C, B])
+  await eventually(async () =>
+    expect((await calls.of(RegionServiceDefinition).predictRegionLoss({ region: A })).ranges).toMatchObject([
+      { target: B },
+    ]),
+  )
+  await setStandbys([C])
+  await pass(3000)
 
   const [{ servers, nodes }] = sim.plans
   for (const name of [...servers, ...nodes]) processes.kill(name)
@@ -109,5 +156,42 @@ it('what has missed the gate leads nothing and gets no range, until it has caugh
   behind.clear()
   await eventually(() => write({ schemaVersion: 1 }))
   expect((await answer(range())).owner).toBe(C)
+  expect(sim.failures).toEqual([])
+}, 300_000)
+
+it('a restored range has no leader until a node has the version of the backup, and a deleted keyspace leaves none', async () => {
+  using _ = forgettableSignals()
+  const { sim, client, behind, pass, answer, eventually, write, range, rollOut } = await startCluster()
+  await rollOut()
+  const { cluster } = sim.store('g')
+  const record = cluster.history.at(subjectKey(SUBJECT), cluster.revision).value
+  const [incarnation, saved] = [2n, await answer(range())]
+  const floor = restoreFloor(incarnation)
+  const restored = { ...saved, end: EMPTY_KEY, rangeId: Number(floor) + 1, generation: floor + 1n }
+  const holders = () => [...sim.disks.values()].filter(({ schemas }) => schemas.size > 0).length
+  expect(holders()).toBe(9)
+
+  const deletion = { operation: 'delete', keyspace: KEYSPACE, dryRun: false, reason: '', requester: 'test' }
+  await eventually(() => client.calls.of(OwnershipServiceDefinition).deleteKeyspace(deletion))
+  await eventually(async () => expect(holders()).toBe(0))
+
+  for (const name of nodesOf(A)) behind.add(name)
+  const backup = client.calls.of(BackupServiceDefinition)
+  await eventually(() => backup.beginRestore({ incarnation, ranges: 1 }))
+  await eventually(() => backup.restoreSubjects({ incarnation, texts, records: [record] }))
+  await eventually(() =>
+    backup.restoreRanges({ incarnation, ranges: [{ descriptor: encodeRange(restored), shardBounds: [] }] }),
+  )
+  await eventually(() => backup.endRestore({ incarnation }))
+  const explain = { shardId: `${restored.rangeId}.0`, nodeId: '', rangeId: 0 }
+  await eventually(async () => {
+    const { findings } = await client.calls.of(NodeOperationServiceDefinition, {}, A).explain(explain)
+    expect(findings).toContainEqual({ about: 'leader', says: 'none: no replica that is up has the schema version' })
+  })
+  await pass(3000)
+  await expect(answer(write())).rejects.toThrow()
+
+  behind.clear()
+  await eventually(() => write({ schemaVersion: 1 }))
   expect(sim.failures).toEqual([])
 }, 300_000)

@@ -89,6 +89,7 @@ const CHECKERS = [
 ]
 /** Requests of clients that still run when the run ends. */
 const DRAIN_MS_MAX = 30_000
+const FIRST_GATE_MS_MAX = 30_000
 /** Nodes that a rollout has passed over catch up by themselves. */
 const CATCH_UP_MS = 3000
 const FINISH_MS_MAX = 15_000
@@ -278,16 +279,20 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
       recorder.record({ kind: 'fault.off', ...start })
       for (const own of workers) own.start(profile.workersPerRegion)
       for (const operator of operators) operator.start()
+      if (changer) {
+        // Few rollouts get through the faults. So the first passes before them, and each fault meets an active version.
+        void changer.run()
+        await sim.scheduler.run(sim.nowMs + FIRST_GATE_MS_MAX, () => changer.hasActive)
+        if (!changer.hasActive) failures.push('the first rollout did not pass its gate')
+      }
       nemesis.begin(faults)
       void aftermath?.run(sim.random('aftermath').pick(profile.aftermaths ?? []))
       void rules?.run()
-      void changer?.run()
       processes.targetsFail = true
       if (isAimed) aim = aimedFaults(sim)
       await sim.scheduler.run(sim.nowMs + profile.faultyMs + 1)
       nemesis.healAll()
       rules?.stop()
-      changer?.windUp()
       processes.targetsFail = false
       if (profile.upkeep) for (const operator of operators) operator.stop()
       const isUpgraded = sim.plans.every(({ region }) => processes.releases.get(region) === NEXT_RELEASE)
@@ -300,6 +305,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
       await sim.scheduler.run(sim.nowMs + DRAIN_MS_MAX, () => [...operators, ...workers].every(({ idle }) => idle))
       // A mutant's run has no time to heal.
       if (changer && options.mutant === undefined) {
+        changer.windUp()
         await sim.scheduler.run(sim.nowMs + DRAIN_MS_MAX, () => changer.isDone)
         if (!changer.isDone) failures.push('the last rollout did not end')
         await sim.scheduler.run(sim.nowMs + CATCH_UP_MS)

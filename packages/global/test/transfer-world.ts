@@ -21,7 +21,10 @@ export async function transferWorld(manners: RigManners = { hearMs: () => 20, no
   const cluster = new MemoryCluster({ clock })
   const stack = new AsyncDisposableStack()
   const ending = new AbortController()
-  const first = stack.use(await openGlobalServer(cluster, 'a', undefined, { clock }))
+  /** Regions that lack the active schema version. */
+  const behind = new Set<RegionId>()
+  const heirObjection = (_: unknown, region: RegionId) => (behind.has(region) ? 'lacks the version' : undefined)
+  const first = stack.use(await openGlobalServer(cluster, 'a', undefined, { clock, heirObjection }))
   for (const region of [EAST, WEST, SOUTH]) {
     await registerRegion(first.store, { region, displayName: region, servers: [] })
   }
@@ -94,6 +97,7 @@ export async function transferWorld(manners: RigManners = { hearMs: () => 20, no
   })
   return {
     first,
+    behind,
     serve,
     commitFrom,
     clock,

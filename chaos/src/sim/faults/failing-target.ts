@@ -13,6 +13,7 @@ export function failingTarget(life: Life, handler: SubjectHandler, isFaulty: () 
   return {
     check: (order, signal) => handler.check(order, signal),
     observe: (subject, signal) => handler.observe(subject, signal),
+    keepOnly: (subjects) => handler.keepOnly?.(subjects),
     reach: async (order, signal) => {
       if (isFaulty() && random.chance(SLOW_SHARE)) await clock.sleep(random.between(...SLOW_MS), signal)
       const fails = isFaulty() && order.stage === 'expand' && random.chance(FAILURE_SHARE)

@@ -23,18 +23,12 @@ const committing = (change: (record: SubjectRecord) => SubjectRecord): Bends => 
       : txn,
 })
 
-const reaching = (handler: SubjectHandler, reach: SubjectHandler['reach']): SubjectHandler => ({
-  check: (order, signal) => handler.check(order, signal),
-  observe: (subject, signal) => handler.observe(subject, signal),
-  reach,
-})
-
 /** A target that skips these orders, and reports that it has carried them out. */
 function skipping(handler: SubjectHandler, skips: (order: Order, hasFailed: boolean) => boolean): SubjectHandler {
   let claimed: Version | undefined
   let hasFailed = false
   return {
-    check: (order, signal) => handler.check(order, signal),
+    ...handler,
     observe: (subject, signal) => (claimed ? Promise.resolve({ has: claimed }) : handler.observe(subject, signal)),
     reach: async (order, signal) => {
       claimed = skips(order, hasFailed) ? order.version : undefined
@@ -78,8 +72,10 @@ export const ROLLOUT_MUTANTS: readonly Mutant[] = [
     breaks: 'a node serves a version as soon as it has it',
     killedBy: ['schema-window'],
     bends: () => ({
-      target: (_, handler) =>
-        reaching(handler, (order, signal) => handler.reach({ ...order, active: order.version }, signal)),
+      target: (_, handler) => ({
+        ...handler,
+        reach: (order, signal) => handler.reach({ ...order, active: order.version }, signal),
+      }),
     }),
   },
   {

@@ -7,7 +7,7 @@ import { KEYSPACE, SUBJECT } from '../cluster/plan.ts'
 import type { Life } from '../kernel/process.ts'
 import type { SimRandom } from '../kernel/random.ts'
 
-const PAUSE_MS = 1000
+const PAUSE_MS = 600
 const OPTIONS = { timeoutMs: 6000 }
 const NAMED = { kind: 'schema', name: KEYSPACE }
 const REMOVING = 'removes-'
@@ -34,6 +34,11 @@ export class SchemaChanger {
   /** It has wound up, and no rollout runs. */
   get isDone(): boolean {
     return this.#isDone
+  }
+
+  /** It has seen a version pass its gate. */
+  get hasActive(): boolean {
+    return (this.#rollout?.active?.number ?? 0) > 0
   }
 
   /** What a request may name: mostly the active version, and sometimes the one that has not passed its gate yet. */
@@ -63,14 +68,14 @@ export class SchemaChanger {
     const { rollout } = await calls.getRollout({ ...NAMED, withRegions: false, local: false })
     this.#rollout = rollout
     const steer = { ...NAMED, rollout: rollout?.operation ?? '', validateOnly: false, reason: 'simulation' }
-    const mayRollBack = rollout?.stage === 'expand' && !this.#isWindingUp
+    const mayRollBack = rollout?.stage === 'expand' && this.hasActive && !this.#isWindingUp
     const draw = this.#random.next()
     if (rollout?.state === 'paused') await calls.resumeRollout(steer)
     else if (rollout?.state === 'halted')
       await (mayRollBack && draw < 0.4 ? calls.rollBackRollout(steer) : calls.retryRollout(steer))
     else if (rollout?.state === 'running') {
-      if (mayRollBack && draw < 0.04) await calls.rollBackRollout(steer)
-      else if (mayRollBack && draw < 0.08) await calls.pauseRollout(steer)
+      if (mayRollBack && draw < 0.02) await calls.rollBackRollout(steer)
+      else if (mayRollBack && draw < 0.04) await calls.pauseRollout(steer)
     } else if (this.#isWindingUp) this.#isDone = true
     else await this.#start(rollout?.active ?? NO_VERSION)
   }
@@ -86,7 +91,8 @@ export class SchemaChanger {
       digest: (made.at(-1) ?? first).version.digest,
       policy: {
         soak: '200ms',
-        patience: '12s',
+        // With little patience, lost regions are passed over before they are taken over.
+        patience: this.#random.pick(['2s', '12s']),
         maxFailurePercent: 0,
         autoRollback: this.#random.chance(0.2),
         regions: [],

@@ -1,7 +1,7 @@
 import type { Observation, Order, SubjectHandler } from '@meridian/agent'
 import type { SchemaStanding } from '@meridian/agent/fence'
 import { unlessAborted } from '@meridian/loop'
-import { keyspaceOfSubject, NO_VERSION } from '@meridian/topology'
+import { keyspaceOfSubject, NO_VERSION, schemaSubject } from '@meridian/topology'
 import type { KeyspaceName, SchemaVersion, Version } from '@meridian/topology'
 import type { NodeStorage, StoredSchema } from '../storage/node-storage.ts'
 
@@ -50,30 +50,43 @@ export class NodeSchemas implements SubjectHandler {
     if (version.number > 0) await versions.version(version.digest, signal)
   }
 
-  async reach({ subject, stage, version, active }: Order, signal: AbortSignal): Promise<void> {
+  reach({ subject, stage, version, active }: Order, signal: AbortSignal): Promise<void> {
     const keyspace = keyspaceOf(subject)
-    // A write for an order that was replaced may still be on its way.
-    await unlessAborted(this.#writing, signal)
-    const before = this.#stored.get(keyspace) ?? NONE
-    const contracted = stage === 'contract' ? version.number : Math.min(before.contracted, version.number)
-    const isSame = before.held.digest === version.digest && before.active.digest === active.digest
-    if (isSame && before.contracted === contracted) return
-    await this.#store(keyspace, { held: version, active, contracted }, signal)
-  }
-
-  observe(subject: string): Promise<Observation> {
-    return Promise.resolve({ has: (this.#stored.get(keyspaceOf(subject)) ?? NONE).held })
-  }
-
-  #store(keyspace: KeyspaceName, schema: StoredSchema, signal: AbortSignal): Promise<void> {
-    const stored = this.#storage.storeSchema(keyspace, schema).then(() => {
-      const isOther = this.#stored.get(keyspace)?.held.digest !== schema.held.digest
-      this.#stored.set(keyspace, schema)
-      this.#index()
-      if (isOther) this.#onChange()
+    const written = this.#inTurn(async () => {
+      const before = this.#stored.get(keyspace) ?? NONE
+      const contracted = stage === 'contract' ? version.number : Math.min(before.contracted, version.number)
+      const isSame = before.held.digest === version.digest && before.active.digest === active.digest
+      if (signal.aborted || (isSame && before.contracted === contracted)) return
+      await this.#store(keyspace, { held: version, active, contracted })
     })
-    this.#writing = stored
-    return unlessAborted(stored, signal)
+    return unlessAborted(written, signal)
+  }
+
+  async observe(subject: string, signal: AbortSignal): Promise<Observation> {
+    await unlessAborted(this.#writing, signal)
+    return { has: (this.#stored.get(keyspaceOf(subject)) ?? NONE).held }
+  }
+
+  /** Forgets the versions of deleted keyspaces, so that a new one of the same name begins without any. */
+  keepOnly(subjects: readonly string[]): void {
+    void this.#inTurn(async () => {
+      for (const keyspace of this.#stored.keys())
+        if (!subjects.includes(schemaSubject(keyspace))) await this.#store(keyspace, undefined)
+    })
+  }
+
+  /** A write for an order that was replaced may still be on its way. Writes of the storage never reject. */
+  #inTurn(write: () => Promise<void>): Promise<void> {
+    return (this.#writing = this.#writing.then(write))
+  }
+
+  async #store(keyspace: KeyspaceName, schema: StoredSchema | undefined): Promise<void> {
+    await this.#storage.storeSchema(keyspace, schema)
+    const isOther = this.#stored.get(keyspace)?.held.digest !== schema?.held.digest
+    if (schema === undefined) this.#stored.delete(keyspace)
+    else this.#stored.set(keyspace, schema)
+    this.#index()
+    if (isOther) this.#onChange()
   }
 
   #index(): void {

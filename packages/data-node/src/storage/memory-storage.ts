@@ -95,8 +95,8 @@ export class MemoryStorage implements NodeStorage {
     return this.#disk.schemas
   }
 
-  storeSchema(keyspace: KeyspaceName, schema: StoredSchema): Promise<void> {
-    return this.#add((disk) => disk.schemas.set(keyspace, schema))
+  storeSchema(keyspace: KeyspaceName, schema: StoredSchema | undefined): Promise<void> {
+    return this.#add((disk) => (schema ? disk.schemas.set(keyspace, schema) : disk.schemas.delete(keyspace)))
   }
 
   keysOf(shard: ShardId): ShardKeys | undefined {

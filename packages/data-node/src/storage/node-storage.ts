@@ -48,7 +48,8 @@ export interface NodeStorage extends AsyncDisposable {
   readonly shards: readonly ShardId[]
   storeIdentity(identity: NodeIdentity): Promise<void>
   readonly schemas: ReadonlyMap<KeyspaceName, StoredSchema>
-  storeSchema(keyspace: KeyspaceName, schema: StoredSchema): Promise<void>
+  /** @param schema undefined: it is deleted */
+  storeSchema(keyspace: KeyspaceName, schema: StoredSchema | undefined): Promise<void>
   /** The data of the shard that would survive a crash now, without writes that are not on disk yet. */
   load(shard: ShardId): DurableShard | undefined
   /** Undefined if they were never stored. */

@@ -95,9 +95,14 @@ export class SqliteStorage implements NodeStorage {
     )
   }
 
-  storeSchema(keyspace: KeyspaceName, schema: StoredSchema): Promise<void> {
-    const write = this.#database.prepare('INSERT OR REPLACE INTO schema_version VALUES (?, ?)')
-    return this.#commits.add(() => write.run(keyspace, JSON.stringify(schema)))
+  storeSchema(keyspace: KeyspaceName, schema: StoredSchema | undefined): Promise<void> {
+    return this.#commits.add(() => {
+      if (schema === undefined) this.#database.prepare('DELETE FROM schema_version WHERE keyspace = ?').run(keyspace)
+      else
+        this.#database
+          .prepare('INSERT OR REPLACE INTO schema_version VALUES (?, ?)')
+          .run(keyspace, JSON.stringify(schema))
+    })
   }
 
   keysOf(shard: ShardId): ShardKeys | undefined {

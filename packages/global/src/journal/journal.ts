@@ -45,7 +45,7 @@ export type TransferPhase = (typeof TRANSFER_PHASES)[number]
 /**
  * Why a transfer was aborted.
  * - `late`: it made no progress, or the range was frozen, for too long.
- * - `refused`: the target region may not get ranges: it is drained or silent.
+ * - `refused`: the target region may not get ranges: it is drained or silent, or lacks the active schema version.
  * - `requested`: somebody asked for it.
  */
 export const ABORT_CAUSES = ['late', 'refused', 'requested'] as const

@@ -234,6 +234,19 @@ describe('an abort', () => {
     await w.pass(1000)
     expect(w.entry()).toMatchObject({ phase: 'aborted', note: 'eu-west is drained' })
   })
+
+  it('happens automatically when the target has missed the gate of a schema version', async () => {
+    await using w = await transferWorld()
+    await w.serve('a')
+    await w.pass(500)
+    await w.begin(WEST)
+    w.behind.add(WEST)
+    await w.pass(1000)
+    expect(w.entry()).toMatchObject({ phase: 'aborted', abortCause: 'refused' })
+    expect(w.entry().note).toContain('lacks the version')
+    expect(w.range()).toMatchObject({ owner: EAST, status: 'active' })
+    expect(w.rig.violations).toEqual([])
+  })
 })
 
 it('a takeover of the source ends the transfer', async () => {

@@ -21,6 +21,7 @@ import type {
   TransferTiming,
 } from './transfer-state.ts'
 import { commitStep, storedTransfer } from './transfer-steps.ts'
+import type { StoredTransfer, TransferStep } from './transfer-steps.ts'
 
 /** How the driver sees the pages of the regions, and asks their nodes. */
 export interface TransferPorts {
@@ -210,13 +211,7 @@ class Transfer {
         continue
       }
       try {
-        const revision = await commitStep(this.#options, stored, command, leadership, signal)
-        const { operation, rangeId, source, target } = entry
-        if (command.command !== 'note') {
-          const { phase, note } = command
-          log.info({ operation, rangeId, source, target, phase, note }, 'transfer')
-        }
-        await view.mirror.waitFor(revision, signal)
+        await this.#commit(stored, command, signal)
       } catch (error) {
         if (signal.aborted) return
         if (!isMeridianError(error)) throw error
@@ -224,6 +219,27 @@ class Transfer {
         await clock.sleep(RETRY_MS, signal).catch(() => {})
       }
       this.#tell({ kind: 'settled' })
+    }
+  }
+
+  /** Resolves when the view shows the step. */
+  async #commit(stored: StoredTransfer, command: TransferStep, signal: AbortSignal): Promise<void> {
+    const { view, log } = this.#options
+    const { leadership } = this.#mandate
+    try {
+      const revision = await commitStep(this.#options, stored, command, leadership, signal)
+      const { operation, rangeId, source, target } = stored.entry
+      const { phase, note } = command
+      if (command.command !== 'note') log.info({ operation, rangeId, source, target, phase, note }, 'transfer')
+      await view.mirror.waitFor(revision, signal)
+    } catch (error) {
+      if (!isMeridianError(error, 'SCHEMA_BEHIND') || leadership === undefined) throw error
+      // The target has missed a gate since the transfer began. Writes must not wait until it has caught up.
+      await this.#commit(
+        stored,
+        { command: 'abort', phase: 'aborting', note: error.message, abortCause: 'refused' },
+        signal,
+      )
     }
   }
 
