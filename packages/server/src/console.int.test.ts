@@ -90,7 +90,8 @@ describeInChromium('the console in Chromium', () => {
     // Chromium opens connections in advance, for which `close` alone would wait.
     cleanup.defer(() => site.close().closeAllConnections())
     await once(site, 'listening')
-    await using page = await admin.page.context().newPage()
+    // It closes with its context. Chromium may ignore a `close` during a navigation (crbug.com/536385539).
+    const page = await admin.page.context().newPage()
     await page.goto(`http://127.0.0.1:${site.address().port}/`)
     const answered = page.waitForResponse((response) => response.request().method() === 'POST')
     await page.evaluate((origin) => {
