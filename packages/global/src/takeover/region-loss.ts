@@ -23,6 +23,8 @@ export interface LossFacts {
   readonly nodesOf: (region: RegionId) => Iterable<NodeRecord> | undefined
   /** The least time of a commit at G, ms. */
   readonly commitMs: number
+  /** For a caller that only sums up: leaves out `RangeLoss.range`, which takes most of the time. */
+  readonly isSummed?: boolean
 }
 
 /** Says which ranges would stop, for how long, who would get them, and what would be lost. Pure. */
@@ -50,7 +52,7 @@ export function regionLoss(region: RegionId, facts: LossFacts): PredictRegionLos
     const commits = 2 + Math.floor(taken / (LANES * OWNERSHIP_BATCH_MAX))
     if (verdict.kind === 'take') taken += 1
     return {
-      range: toWireRange(range),
+      range: facts.isSummed === true ? undefined : toWireRange(range),
       target: target ?? '',
       why: verdict.why,
       byHand: hand !== undefined,

@@ -6,7 +6,7 @@ import { missingReplicas, nodesByStatus, replicaCounts } from '@meridian/region'
 import type { OtherRegions, RegionController, RegionView } from '@meridian/region'
 import type { HandlersOf } from '@meridian/rpc'
 import type { StampedStore } from '@meridian/store'
-import type { RangeId, RegionId, ShardId } from '@meridian/topology'
+import type { RangeDescriptor, RangeId, RegionId, ShardId } from '@meridian/topology'
 import { rangeTally } from './range-tally.ts'
 import type { RangeTally } from './range-tally.ts'
 import { canWrite, regionHealth, regionWords } from './region-health.ts'
@@ -87,7 +87,10 @@ export function factsFrom(server: HealthParts): (region: RegionId) => Omit<Regio
   })
 }
 
-export type PageFindings = Pick<OwnRegion, 'isWaiting' | 'missing' | 'shardsLeaderless'>
+export interface PageFindings extends Pick<OwnRegion, 'missing' | 'shardsLeaderless'> {
+  /** The `waiting` of each of `OwnRegion.groups`. */
+  readonly waiting: readonly number[]
+}
 
 const ownTally = ({ region, globalView }: HealthParts): RangeTally =>
   rangeTally(globalView.ranges.list(), region, globalView.regionStores.get(region))
@@ -96,19 +99,16 @@ const ownTally = ({ region, globalView }: HealthParts): RangeTally =>
 export function pageFindings(server: HealthParts, progress?: ReadonlyMap<ShardId, number>): PageFindings {
   const { globalView, regionView } = server
   const ranges = { get: (id: RangeId) => globalView.range(id) }
-  const isWaiting: boolean[] = []
-  for (const group of ownTally(server).byBudget) {
-    for (const { rangeId, generation } of group)
-      isWaiting.push((regionView.pages.get(rangeId)?.page.generation ?? 0n) < generation)
-  }
+  const isWaiting = ({ rangeId, generation }: RangeDescriptor): boolean =>
+    (regionView.pages.get(rangeId)?.page.generation ?? 0n) < generation
   return {
-    isWaiting,
+    waiting: ownTally(server).byBudget.map((group) => group.filter(isWaiting).length),
     missing: missingReplicas(regionView, ranges, progress),
     shardsLeaderless: replicaCounts(regionView, ranges).leaderless,
   }
 }
 
-export function ownRegion(server: HealthParts, findings: PageFindings): OwnRegion {
+export function ownRegion(server: HealthParts, { waiting, ...findings }: PageFindings): OwnRegion {
   const { region, regionView, agent, controller, moratorium, regionalAgeMs, stores, hasStopped, hlc } = server
   const { byBudget } = ownTally(server)
   // One call returns the lease and the ranges from one sample of the clock. With two samples, a lease would look like a
@@ -118,9 +118,6 @@ export function ownRegion(server: HealthParts, findings: PageFindings): OwnRegio
   const moratoriumMs = moratorium?.remainingMs() ?? 0
   const { remainingMs: leaseMs, confirmed } = agent.confirm(byBudget.flatMap((group) => group.slice(0, 1)))
   const rangeMs = new Map(confirmed.map(({ rangeId, remainingMs }) => [rangeId, remainingMs]))
-  const rangesMs = byBudget.map((group) =>
-    Array<number>(group.length).fill((group[0] && rangeMs.get(group[0].rangeId)) ?? 0),
-  )
   const nodes = nodesByStatus(regionView)
   const nodesDown = nodes.get('down') ?? 0
   const nodesGone = nodes.get('decommissioned') ?? 0
@@ -136,8 +133,11 @@ export function ownRegion(server: HealthParts, findings: PageFindings): OwnRegio
     leaseMs,
     hasStopped: hasStopped(),
     moratoriumMs,
-    // `flat` takes a hundred times as long.
-    rangesMs: Array<number>().concat(...rangesMs),
+    groups: byBudget.map((group, at) => ({
+      ranges: group.length,
+      waiting: waiting[at] ?? 0,
+      leftMs: (group[0] && rangeMs.get(group[0].rangeId)) ?? 0,
+    })),
     ...findings,
     hasController: (controller.controllerAddress ?? '') !== '',
     nodesUp: regionView.nodeRecords().length - nodesDown - nodesGone,

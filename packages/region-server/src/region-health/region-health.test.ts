@@ -5,6 +5,9 @@ import { rangeSample } from '@meridian/topology/testing'
 import { canWrite, regionHealth } from './region-health.ts'
 import type { OwnRegion, RegionFacts } from './region-health.ts'
 
+/** One range for each time. */
+const lasting = (...times: number[]) => times.map((leftMs) => ({ ranges: 1, waiting: 0, leftMs }))
+
 const own: OwnRegion = {
   crowded: [],
   globalAgeMs: 400,
@@ -14,8 +17,7 @@ const own: OwnRegion = {
   leaseMs: 7500,
   hasStopped: false,
   moratoriumMs: 0,
-  rangesMs: [7500, 7500],
-  isWaiting: [false, false],
+  groups: [{ ranges: 2, waiting: 0, leftMs: 7500 }],
   hasController: true,
   nodesUp: 3,
   nodesDown: 0,
@@ -62,7 +64,7 @@ describe("the health of the server's own region", () => {
     ['there is no controller', { hasController: false }, {}, [CHANGES], /no controller/],
     ['all nodes are down', { nodesUp: 0, nodesDown: 3 }, {}, [CHANGES], /3 of 3 nodes down/],
     ['one node is left', { nodesUp: 1, nodesDown: 2 }, {}, [WRITES, CHANGES], /2 of 3 nodes down/],
-    ['a backup is restored', { rangesMs: [0, 0] }, { isRestoring: true }, [FAILOVER], /being restored/],
+    ['a backup is restored', { groups: lasting(0, 0) }, { isRestoring: true }, [FAILOVER], /being restored/],
     [
       'shards have no leader',
       { shardsLeaderless: 2 },
@@ -91,7 +93,9 @@ describe("the health of the server's own region", () => {
   })
 
   it('does not count a range as served before its shards have leaders here', () => {
-    const { works, impaired } = regionHealth(facts({ own: { ...own, isWaiting: [true, false] } }))
+    const { works, impaired } = regionHealth(
+      facts({ own: { ...own, groups: [{ ranges: 2, waiting: 1, leftMs: 7500 }] } }),
+    )
     expect(works[0]).toBe('writes of 1 of 2 ranges, reads of 1')
     expect(impaired).toEqual(['1 range waiting for leaders after a change of owner or bounds'])
   })
@@ -113,7 +117,7 @@ describe("the health of the server's own region", () => {
   it('names the ranges that were lost with its store, and what to do', () => {
     const lost = new Map([[rangeId(2), generation(4)]])
     const store = { incarnation: incarnation(2), state: 'established', id: 'b', lost, sinceWallMs: 1 } as const
-    const { works, impaired } = regionHealth(facts({ store, own: { ...own, rangesMs: [7500] } }))
+    const { works, impaired } = regionHealth(facts({ store, own: { ...own, groups: lasting(7500) } }))
     expect(works[0]).toBe('writes of 1 of 1 range, reads of all')
     expect(impaired).toEqual([expect.stringMatching(/^1 range not opened.*cities\/k2.*mark-lost$/)])
   })
@@ -147,17 +151,17 @@ describe("the health of the server's own region", () => {
     expect(regionHealth(facts({ own: cut })).impaired).toEqual([
       'the global tier has not answered for 8.0 s: no range changes its owner or bounds',
     ])
-    const bought = regionHealth(facts({ own: { ...cut, leaseMs: 0, rangesMs: [0, 500_000] } }))
+    const bought = regionHealth(facts({ own: { ...cut, leaseMs: 0, groups: lasting(0, 500_000) } }))
     expect(bought.works).toContain('writes of 1 of 2 ranges, reads of 1')
     expect(bought).toMatchObject({ continuesMs: 0n, continuesBy: '' })
-    const long = regionHealth(facts({ own: { ...cut, leaseMs: 1000, rangesMs: [500_000, 600_000] } }))
+    const long = regionHealth(facts({ own: { ...cut, leaseMs: 1000, groups: lasting(500_000, 600_000) } }))
     expect(long).toMatchObject({ continuesMs: 500_000n, continuesBy: 'budget' })
     const still = regionHealth(
-      facts({ own: { ...cut, leaseMs: 1000, moratoriumMs: 20_000, rangesMs: [20_000, 600_000] } }),
+      facts({ own: { ...cut, leaseMs: 1000, moratoriumMs: 20_000, groups: lasting(20_000, 600_000) } }),
     )
     expect(still).toMatchObject({ continuesMs: 20_000n, continuesBy: 'moratorium' })
     expect(still.works).toContain('every region has promised to take nothing for 20.0 s')
-    const over = regionHealth(facts({ own: { ...cut, leaseMs: 0, rangesMs: [0, 0] } }))
+    const over = regionHealth(facts({ own: { ...cut, leaseMs: 0, groups: lasting(0, 0) } }))
     expect(over.works).toEqual(['stale reads, within their bound', 'failover of leaders inside the region'])
     expect(over.impaired).toContain('writes of 2 ranges are refused: the region cannot prove its ownership')
   })
@@ -278,10 +282,10 @@ describe('the health of another region', () => {
 
 it.each([
   ['all is well', {}, true],
-  ['one range has its budget left', { leaseMs: 0, rangesMs: [0, 500_000] }, true],
-  ['every range has lost its lease', { leaseMs: 0, rangesMs: [0, 0] }, false],
-  ['it owns nothing and has a lease', { rangesMs: [] }, true],
-  ['it owns nothing and has no lease', { leaseMs: 0, rangesMs: [] }, false],
+  ['one range has its budget left', { leaseMs: 0, groups: lasting(0, 500_000) }, true],
+  ['every range has lost its lease', { leaseMs: 0, groups: lasting(0, 0) }, false],
+  ['it owns nothing and has a lease', { groups: [] }, true],
+  ['it owns nothing and has no lease', { leaseMs: 0, groups: [] }, false],
   ['the regional tier commits nothing', { regionalAgeMs: 7000 }, false],
   ['the global tier is away, and the lease lasts', { globalAgeMs: 7000 }, true],
   [

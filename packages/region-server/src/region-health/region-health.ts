@@ -22,6 +22,15 @@ const CLOCK_ADVICE = 'check the wall clocks of the servers'
 /** A store that is full or nearly full. */
 export type StoreFullness = Omit<StoreSight, 'raftTerm'>
 
+/** Open ranges to which a region may write for the same time. */
+interface RangeGroup {
+  readonly ranges: number
+  /** Of those, how many have no page of their generation here yet. After a large takeover, that lasts a minute. */
+  readonly waiting: number
+  /** The time left of the lease, or longer, ms. */
+  readonly leftMs: number
+}
+
 /** What a server knows about its own region in addition to what G says. */
 export interface OwnRegion {
   readonly crowded: readonly StoreFullness[]
@@ -38,10 +47,8 @@ export interface OwnRegion {
   readonly hasStopped: boolean
   /** For how long every region has promised not to take over ranges, ms. 0 if not every region has promised. */
   readonly moratoriumMs: number
-  /** Time left for each open range of the region, in any order, ms: that of the lease, or longer. */
-  readonly rangesMs: readonly number[]
-  /** For each of them, whether it has no page of its generation here yet. After a large takeover, that lasts a minute. */
-  readonly isWaiting: readonly boolean[]
+  /** All open ranges of the region. */
+  readonly groups: readonly RangeGroup[]
   readonly hasController: boolean
   readonly nodesUp: number
   readonly nodesDown: number
@@ -85,8 +92,8 @@ export interface Readiness {
 
 /** Whether clients can write to some range of the region, now or as soon as this server has given its shards leaders. */
 export function canWrite(own: OwnRegion): boolean {
-  const { leaseMs, rangesMs } = own
-  const owns = rangesMs.length === 0 ? leaseMs > 0 : rangesMs.some((ms) => ms > 0)
+  const { leaseMs, groups } = own
+  const owns = groups.length === 0 ? leaseMs > 0 : groups.some(({ leftMs }) => leftMs > 0)
   return owns && renewsNodes(own)
 }
 
@@ -201,14 +208,13 @@ function ownWords(facts: WordFacts, own: OwnRegion, open: readonly RangeDescript
   const { region } = facts
   const works: string[] = []
   const impaired: Impairment[] = []
-  // An open console asks each second, so this makes no lists.
   let [writable, served, waiting] = [0, 0, 0]
-  for (let at = 0; at < own.rangesMs.length; at += 1) {
-    if ((own.rangesMs[at] ?? 0) <= 0) continue
-    writable += 1
-    if (own.isWaiting[at] !== true) served += 1
+  for (const group of own.groups) {
+    waiting += group.waiting
+    if (group.leftMs <= 0) continue
+    writable += group.ranges
+    served += group.ranges - group.waiting
   }
-  for (const isWaiting of own.isWaiting) if (isWaiting) waiting += 1
   const stopped = own.missing.reduce((sum, each) => sum + (each.role === 'owner' ? each.stopped : 0), 0)
   const unserved = [
     ...(stopped === 0 ? [] : [counted(stopped, 'stopped shard')]),
@@ -425,9 +431,9 @@ interface Outlook {
 }
 
 /** The range with the least time left decides. */
-function ownOutlook({ leaseMs, moratoriumMs, rangesMs }: OwnRegion): Outlook {
-  if (rangesMs.length === 0) return { continuesMs: leaseMs, continuesBy: 'lease' }
-  const shortest = Math.min(...rangesMs)
+function ownOutlook({ leaseMs, moratoriumMs, groups }: OwnRegion): Outlook {
+  if (groups.length === 0) return { continuesMs: leaseMs, continuesBy: 'lease' }
+  const shortest = Math.min(...groups.map(({ leftMs }) => leftMs))
   if (shortest <= leaseMs) return { continuesMs: shortest, continuesBy: 'lease' }
   return { continuesMs: shortest, continuesBy: moratoriumMs >= shortest ? 'moratorium' : 'budget' }
 }
@@ -440,6 +446,6 @@ function otherOutlook({ sight }: RegionFacts, open: readonly RangeDescriptor[]):
   if (sight === undefined || sight.record.status !== 'live') return { continuesMs: 0, continuesBy: '' }
   const { leaseMs } = sight.record
   const bought = open.map(({ failover, budgetMs }) => (failover === 'manual' ? Math.max(budgetMs, leaseMs) : leaseMs))
-  const shortest = bought.length === 0 ? leaseMs : Math.min(...bought)
+  const shortest = bought.length === 0 ? leaseMs : Math.min(...new Set(bought))
   return { continuesMs: shortest - sight.stillMs, continuesBy: shortest > leaseMs ? 'budget' : 'lease' }
 }

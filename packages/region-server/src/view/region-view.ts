@@ -86,6 +86,7 @@ function lossOf(
     load: (range) => copies.load(range),
     nodesOf,
     commitMs: copies.commitFloorMs() ?? 0,
+    isSummed: true,
   })
   const groups = [...Map.groupBy(ranges, ({ target, byHand }) => `${target} ${byHand}`).values()].map(groupOf)
   return { ...summary, waitMs: Number(waitMs), groups: groups.toSorted((a, b) => b.ranges - a.ranges) }

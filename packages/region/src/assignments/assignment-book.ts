@@ -57,6 +57,8 @@ export class AssignmentBook {
   readonly #owners = new Map<RangeId, Page | undefined>()
   /** See `digest`. An entry ends when a record of its page changes. */
   readonly #digests = new WeakMap<Page, bigint>()
+  /** Each node asks every few seconds. An entry ends when a page of the node changes, or may have become settled or unsettled. */
+  readonly #nodeDigests = new Map<NodeId, bigint>()
   readonly #history = new PageHistory()
   /** Shards of the owner pages here that G has given to other regions. */
   #taken: ReadonlyMap<RangeId, TakenShards> = new Map()
@@ -75,7 +77,13 @@ export class AssignmentBook {
   viewChanged({ pages, replaced, places, nodes }: Omit<RegionViewEvent, 'revision' | 'removals'>): void {
     const { view } = this.#sources
     const before = new Map(replaced.map((page, at) => [page.rangeId, { page, changed: places[at] }]))
-    for (const id of pages) this.#compare(before.get(id)?.page, view.pages.get(id)?.page, before.get(id)?.changed)
+    for (const id of pages) {
+      const [old, page] = [before.get(id)?.page, view.pages.get(id)?.page]
+      // With other bounds, it may overlap other pages than before.
+      if (old?.start !== page?.start || old?.end !== page?.end) this.#nodeDigests.clear()
+      this.#forgetHolders(old)
+      this.#compare(old, page, before.get(id)?.changed)
+    }
     if (pages.length > 0) this.rangesChanged(pages)
     for (const id of nodes) {
       const address = view.nodes.get(id)?.node.address
@@ -88,7 +96,10 @@ export class AssignmentBook {
 
   /** These ranges changed in G, or their pages here. */
   rangesChanged(ids: Iterable<RangeId>): void {
-    for (const id of ids) this.#outdated.add(id)
+    for (const id of ids) {
+      this.#outdated.add(id)
+      this.#forgetHolders(this.#sources.view.pages.get(id)?.page)
+    }
     const taken = this.#takenFrom()
     for (const id of new Set([...taken.keys(), ...this.#taken.keys()])) {
       const [before, after] = [this.#taken.get(id), taken.get(id)]
@@ -131,16 +142,18 @@ export class AssignmentBook {
   }
 
   /**
-   * If two servers have the same digest for a node, `all` gives the same records on both. It costs a step per page, not per
-   * shard. 0 if there is none, as while a range of the node changes its generation.
+   * If two servers have the same digest for a node, `all` gives the same records on both. After a change, it costs a step per
+   * page, not per shard. 0 if there is none, as while a range of the node changes its generation.
    */
   digest(node: NodeId): bigint {
-    let digest = 0n
-    for (const page of this.#sources.view.pagesOf(node)) {
-      if (!this.#isSettled(page)) return 0n
-      digest ^= this.#knownDigestOf(page)
-    }
-    return digest
+    return getOrInsert(this.#nodeDigests, node, () => {
+      let digest = 0n
+      for (const page of this.#sources.view.pagesOf(node)) {
+        if (!this.#isSettled(page)) return 0n
+        digest ^= this.#knownDigestOf(page)
+      }
+      return digest
+    })
   }
 
   /**
@@ -207,9 +220,13 @@ export class AssignmentBook {
   }
 
   #note(page: Page, shard: Shard): void {
-    this.#digests.delete(page)
+    if (this.#digests.delete(page)) this.#forgetHolders(page)
     this.#history.forget(page.rangeId)
     this.#tell(shard.shardId, nodesOfShard(shard))
+  }
+
+  #forgetHolders(page: Page | undefined): void {
+    if (page !== undefined) for (const node of factsOf(page).held.keys()) this.#nodeDigests.delete(node)
   }
 
   #tell(shard: ShardId, nodes: readonly NodeId[]): void {

@@ -1,4 +1,5 @@
 import { nodeId, rangeId, shardId } from '@meridian/topology'
+import { pageSample } from '@meridian/topology/testing'
 import { describe, expect, it } from 'vitest'
 import type { AssignmentUpdate } from './assignments.ts'
 import { RegionLimits } from '../region-timing.ts'
@@ -80,6 +81,27 @@ describe('assignments', () => {
     expect(late.value).toMatchObject({ complete: false, shards: [{ shardId: '1.0', leader: 'b' }] })
     const unaware = await (await rig.server('s3')).assignments(nodeId('b'), rig.signal, digest).next()
     expect(unaware.value).toMatchObject({ complete: true, shards: [{ leader: 'b' }, { leader: 'b' }] })
+  })
+
+  it('have the digest that a new server computes, after each kind of change', async () => {
+    const { rig, server, updates } = await followed('b')
+    await using _ = rig
+    const changes = [
+      () => void server.controller.handOver(shardId(rangeId(1), 0), nodeId('b'), rig.signal),
+      () =>
+        rig.others.put('us', pageSample(1, [{ replicas: [nodeId('x')], status: 'leaderless' }], { role: 'standby' })),
+      () => rig.others.drop('us', rangeId(1)),
+      () => rig.ranges.set('1:-m#2', '2:m-#2'),
+      () => rig.ranges.set('1:-m#2', '2:m-@us#3'),
+    ]
+    for (const [at, change] of changes.entries()) {
+      const before = updates.at(-1)?.digest
+      change()
+      await rig.pass(5000)
+      const fresh = await (await rig.server(`new${at}`)).assignments(nodeId('b'), rig.signal).next()
+      expect(updates.at(-1)?.digest, `change ${at}`).toBe(fresh.value?.digest)
+      expect(updates.at(-1)?.digest, `change ${at}`).not.toBe(before)
+    }
   })
 
   it('report the revision from time to time when nothing changes, because nodes have to prove it (R6)', async () => {

@@ -19,10 +19,11 @@ import { busyShards, busyStep, fitNodes, slowSteps } from './measured-steps.ts'
 import type { Measured } from './measured-steps.ts'
 import { BUSY_PER_S } from './request-plan.ts'
 import type { RequestStep } from './request-plan.ts'
-import { unrestOf } from './unrest.ts'
+import { isRestless, unrestOf } from './unrest.ts'
 import type { Journal } from '../explain/recent-decisions.ts'
 import { spreadWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
+import { watchPages } from '../pages/page-watch.ts'
 import { loadOf } from '../pages/page-world.ts'
 import { settledPages } from '../pages/settled-pages.ts'
 import { ShardCounts } from '../pages/shard-counts.ts'
@@ -58,6 +59,8 @@ export interface BalancerOptions {
   /** See `MoveDriver.begin`. */
   readonly move: (order: MoveOrder, signal: AbortSignal) => Promise<ReplicaMove>
   readonly isBraked: () => boolean
+  /** The end of the controller's term. */
+  readonly ended: AbortSignal
   readonly writer: TermWriter
   readonly turns: Turns
 }
@@ -96,6 +99,7 @@ const PAGES_PER_TURN = 16
 export class Balancer {
   readonly #options: BalancerOptions
   readonly #survey: PositionSurvey
+  readonly #restless: () => Page[]
   #restSinceMs: number
   /** Pages or nodes changed since the last look that found nothing to do. */
   #changed = true
@@ -117,6 +121,7 @@ export class Balancer {
   constructor(options: BalancerOptions) {
     this.#options = options
     this.#survey = new PositionSurvey(options)
+    this.#restless = watchPages(options, isRestless)
     this.#restSinceMs = options.clock.nowMs()
   }
 
@@ -276,7 +281,7 @@ export class Balancer {
     const { view, clock, timing, isBraked } = this.#options
     const nodes = view.nodeRecords()
     const unrest = unrestOf({
-      pages: [...view.pages.values()].map(({ page }) => page),
+      pages: this.#restless(),
       nodes,
       load: view.load,
       moves: [...view.moves.values()].flatMap(({ move }) => (isOver(move) ? [] : [move])),

@@ -1,8 +1,9 @@
-import { canGetReplicas, counted, leaderlessShards } from '@meridian/topology'
+import { canGetReplicas, counted, factsOf, leaderlessShards } from '@meridian/topology'
 import type { NodeId, NodeLoads, NodeRecord, Page, ShardId } from '@meridian/topology'
 import type { ReplicaMove } from '../replica-move/move-record.ts'
 
 export interface RestSight {
+  /** At least those for which `isRestless` holds. */
   readonly pages: readonly Page[]
   readonly nodes: readonly NodeRecord[]
   readonly load: NodeLoads
@@ -18,6 +19,9 @@ export interface RestSight {
 
 /** Two lost renewals. */
 const SILENT_MS_MAX = 5000
+
+export const isRestless = (page: Page): boolean =>
+  page.role === 'owner' && (page.freeze !== undefined || factsOf(page).leaderless > 0)
 
 /**
  * Why leaders and replicas stay where they are for now: something else moves them, or may do so soon. Undefined if the
@@ -36,7 +40,7 @@ export function unrestOf({ pages, nodes, load, moves, balanced, isBraked, silent
   }
   const move = moves.find(({ shardId }) => !balanced.has(shardId))
   if (move !== undefined) return `a replica of shard ${move.shardId} is moving`
-  const owned = pages.filter(({ role }) => role === 'owner')
+  const owned = pages.filter(isRestless)
   const frozen = owned.find(({ freeze }) => freeze !== undefined)
   if (frozen !== undefined) return `range ${frozen.rangeId} is frozen by ${frozen.freeze?.operation}`
   const leaderless = owned.flatMap((page) => leaderlessShards(page).filter(({ shardId }) => !balanced.has(shardId)))

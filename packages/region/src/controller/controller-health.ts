@@ -62,7 +62,7 @@ export function healthOf(
       .map((node) => ({ ...node, held: view.counts.holdings(node.nodeId).held }))
       .filter(({ held }) => held > 0),
     slow: [...loads.survey.slow].map(([nodeId, { evidence }]) => ({ nodeId, evidence })),
-    hot: [...loads.ranges].flatMap(([id, { hot }]) => (hot.length > 0 ? id : [])),
+    hot: loads.hot,
   }
 }
 

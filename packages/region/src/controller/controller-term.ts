@@ -121,7 +121,7 @@ export class ControllerTerm implements AsyncDisposable {
       ring: () => this.#ring(),
     })
     const isBraked = (): boolean => this.#state.brake.on !== undefined
-    const parts = { ...options, writer: this.#writer, turns: this.#turns, isBraked }
+    const parts = { ...options, writer: this.#writer, turns: this.#turns, isBraked, ended: this.#ended }
     this.moves = new MoveDriver({
       ...parts,
       handOver: (shard, signal) => this.commands.handOver(shard, undefined, signal, 'its replica moves away'),

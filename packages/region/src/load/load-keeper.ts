@@ -84,6 +84,7 @@ export class LoadKeeper {
   readonly survey: LoadSurvey
   readonly #options: LoadKeeperOptions
   #ranges: ReadonlyMap<RangeId, RangeFigures> = new Map()
+  #hot: readonly RangeId[] = []
   /** Shards that are too large, by their leader. */
   #large = new Map<NodeId, ShardId[]>()
   /** Changes that were refused, and when they are tried again. Meanwhile others get their turn. */
@@ -98,6 +99,11 @@ export class LoadKeeper {
 
   get ranges(): ReadonlyMap<RangeId, RangeFigures> {
     return this.#ranges
+  }
+
+  /** Those of `ranges` that have a hot shard. */
+  get hot(): readonly RangeId[] {
+    return this.#hot
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -122,6 +128,7 @@ export class LoadKeeper {
     for (const [id, atMs] of this.#retryMs) if (atMs <= clock.nowMs()) this.#retryMs.delete(id)
     const world = load.demand()
     const measured = new Map<RangeId, RangeFigures>()
+    const hot: RangeId[] = []
     const changes: LoadChange[] = []
     this.#large = new Map()
     const work = new WorkMeter(SHARDS_PER_TURN)
@@ -136,6 +143,7 @@ export class LoadKeeper {
         world,
       )
       measured.set(range.rangeId, figures)
+      if (figures.hot.length > 0) hot.push(range.rangeId)
       if (range.status === 'active') {
         const change = [this.#splitOf(range, page, loads), transferOf(figures), this.#mergeOf(range, page, loads)].find(
           (each) => each !== undefined && !this.#retryMs.has(`${range.rangeId} ${each.kind}`),
@@ -145,6 +153,7 @@ export class LoadKeeper {
       if (work.isPauseDue(loads.length)) await turn()
     }
     this.#ranges = measured
+    this.#hot = hot
     const { split = [], transfer = [], merge = [] } = Object.groupBy(changes, ({ kind }) => kind)
     const isLeaving = ({ owner, status }: RangeDescriptor): boolean =>
       owner === region && (status === 'moving' || status === 'frozen')

@@ -32,7 +32,8 @@ import type { ReplicaMove } from './move-record.ts'
 import type { OtherRegions } from '../other-regions.ts'
 import { replicasWanted, spreadWanted } from '../owned-ranges.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
-import { settledPages } from '../pages/settled-pages.ts'
+import { watchPages } from '../pages/page-watch.ts'
+import { isSettled, settledPages } from '../pages/settled-pages.ts'
 import { PositionSurvey } from './position-survey.ts'
 import type { Survey } from './position-survey.ts'
 import { RegionLimits } from '../region-timing.ts'
@@ -58,6 +59,8 @@ export interface MoveDriverOptions {
   readonly handOver: (shard: ShardId, signal: AbortSignal) => Promise<void>
   readonly ring: () => void
   readonly isBraked: () => boolean
+  /** The end of the controller's term. */
+  readonly ended: AbortSignal
 }
 
 export interface MoveOrder {
@@ -84,12 +87,19 @@ export class MoveDriver {
   >()
   readonly #handing = new Set<ShardId>()
   readonly #countsFromMs: number
+  /** The pages with a shard that has another number of replicas than its range wants. */
+  readonly #miscounted: () => Page[]
 
   constructor(options: MoveDriverOptions) {
     // The clock returns fractions of milliseconds, but the records need integers.
     this.#options = { ...options, wallMs: () => Math.round(options.wallMs()) }
     this.#survey = new PositionSurvey(options)
     this.#countsFromMs = downCountsFrom(options.view, options.wallMs())
+    const { ranges } = options
+    this.#miscounted = watchPages(
+      options,
+      (page) => isSettled(page, ranges) && !haveReplicas(page, replicasWanted(ranges, page)),
+    )
   }
 
   /**
@@ -215,11 +225,11 @@ export class MoveDriver {
 
   async round(signal: AbortSignal): Promise<void> {
     const open = this.#moves().filter((move) => !isOver(move))
-    const { view, ranges } = this.#options
+    const { view } = this.#options
     const isIncomplete =
       nodesOutOfService(view.nodeRecords()).some(
         ({ status, duty }) => status === 'down' || duty === 'leaving' || duty === 'decommissioned',
-      ) || settledPages(view, ranges).some((page) => !haveReplicas(page, replicasWanted(ranges, page)))
+      ) || this.#miscounted().length > 0
     if (open.length === 0 && !isIncomplete && view.moves.size === 0) return
     const survey = await this.#survey.ask(
       open.flatMap(({ shardId, to }) => {
