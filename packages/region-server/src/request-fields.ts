@@ -1,4 +1,5 @@
-import { isMeridianError, MeridianError } from '@meridian/topology'
+import { invalidField, isMeridianError } from '@meridian/topology'
+import type { MeridianError } from '@meridian/topology'
 
 /** Reads one field of a request. A refusal names the field. */
 export function field<Value>(name: string, text: string, parse: (text: string) => Value): Value {
@@ -13,5 +14,4 @@ export function field<Value>(name: string, text: string, parse: (text: string) =
 export const optionalField = <Value>(name: string, text: string, parse: (text: string) => Value): Value | undefined =>
   text === '' ? undefined : field(name, text, parse)
 
-export const badField = (name: string, why: string): MeridianError =>
-  new MeridianError('INVALID_ARGUMENT', `${name}: ${why}`, { details: { field: name } })
+export const badField = (name: string, why: string): MeridianError => invalidField(name, `${name}: ${why}`)

@@ -9,7 +9,7 @@ const HARMLESS = `
   transferRange mergeShards splitShard preferLeader abortMove dropQuarantine drainNode undrainNode balanceRegion abortOperation
   approveOperation drainRegion undrainRegion readmitRegion changeSettings handOverShard moveReplica finalizeUpgrade setRole
   decommissionNode rebalanceShards moveShard updateReplicationConfig electShardLeader setResidency clearResidency pauseTakeovers
-  resumeTakeovers`
+  resumeTakeovers applyParameters rollBackParameters startRollout pauseRollout resumeRollout retryRollout rollBackRollout putTexts`
   .trim()
   .split(/\s+/)
 
@@ -27,6 +27,7 @@ const EXAMPLES: Partial<Record<string, string>> = {
   region: 'ap-southeast',
   nodeId: 'us-east-n3',
   shardId: '1.0',
+  kind: 'parameters',
   'Meridian-Node': 'us-east-n1',
 }
 

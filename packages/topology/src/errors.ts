@@ -102,6 +102,10 @@ export class MeridianError extends Error {
   }
 }
 
+/** Refuses one input of a request. @param field its name in the request; the HTTP API shows it as `field` */
+export const invalidField = (field: string, message: string): MeridianError =>
+  new MeridianError('INVALID_ARGUMENT', message, { details: { field } })
+
 export function isMeridianError(error: unknown, code?: ErrorCode): error is MeridianError {
   return error instanceof MeridianError && (code === undefined || error.code === code)
 }

@@ -62,7 +62,7 @@ export { loadPolicyOf, MERGE_BYTES_MAX } from './ranges/load-policy.ts'
 export type { LoadPolicy } from './ranges/load-policy.ts'
 export { GlobalMap } from './ranges/global-map.ts'
 export { UnreadableRecords } from './records/unreadable-records.ts'
-export { ERROR_CODES, codeOf, isMeridianError, MeridianError, messageOf } from './errors.ts'
+export { ERROR_CODES, codeOf, invalidField, isMeridianError, MeridianError, messageOf } from './errors.ts'
 export type { ErrorCode } from './errors.ts'
 export {
   compareEnds,

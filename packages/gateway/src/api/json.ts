@@ -1,6 +1,14 @@
 import { ScalarType } from '@bufbuild/protobuf'
 import type { DescField, DescMessage } from '@bufbuild/protobuf'
-import { cutText, formatKey, isMeridianError, keyBytes, MeridianError, parseKey } from '@meridian/topology'
+import {
+  cutText,
+  formatKey,
+  invalidField,
+  isMeridianError,
+  keyBytes,
+  MeridianError,
+  parseKey,
+} from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { isOptional } from './methods.ts'
 
@@ -44,7 +52,7 @@ export const isLong = ([, max]: readonly [bigint, bigint]): boolean => max > UIN
 
 export function badField(field: string, what: string): MeridianError {
   const name = cutText(field, 200)
-  return new MeridianError('INVALID_ARGUMENT', `${name} ${what}`, { details: { field: name } })
+  return invalidField(name, `${name} ${what}`)
 }
 
 export const isFields = (value: unknown): value is Fields =>

@@ -29,6 +29,7 @@ const CHECKS: Partial<Record<string, readonly Check[]>> = {
   from: [nodeId],
   to: [nodeId],
   shard_id: [parseShardId],
+  shard_ids: [parseShardId],
   operation: [operationId],
   pool: [poolName],
   zones: [zoneId],
@@ -36,11 +37,15 @@ const CHECKS: Partial<Record<string, readonly Check[]>> = {
 
 /**
  * Adds the field to a handler's refusal of a name or id. The checks know only the text, so the field is the first one that a check
- * refuses in the same way.
+ * refuses in the same way. A field that the handler names as the proto does gets its name in JSON.
  */
 export function withField(error: unknown, desc: DescMessage, request: Fields): unknown {
-  if (!isMeridianError(error, 'INVALID_ARGUMENT') || error.details['field'] !== undefined) return error
+  if (!isMeridianError(error, 'INVALID_ARGUMENT')) return error
   const { code, message, details } = error
+  if (details['field'] !== undefined) {
+    const field = desc.fields.find(({ name }) => name === details['field'])?.jsonName
+    return field === undefined ? error : new MeridianError(code, message, { details: { ...details, field } })
+  }
   const wrong = textsOf(desc, request, '').find(({ name, text }) =>
     CHECKS[name]?.some((check) => refusalOf(check, text) === message),
   )

@@ -1,5 +1,5 @@
 import { isRegional, PERMISSIONS } from '@meridian/protocol'
-import { MeridianError } from '@meridian/topology'
+import { invalidField, MeridianError } from '@meridian/topology'
 import { GRANTS_MAX, ROLES_MAX, PERMISSIONS_MAX } from './access-record.ts'
 import type { AccessRecord, Grant, Issuer, Pattern, Subject } from './access-record.ts'
 import { BUILT_IN_ROLES, covers, isOpen, rolesIn, splitRole } from './roles.ts'
@@ -37,7 +37,7 @@ export function revokeRoles(record: AccessRecord, subject: Subject, roles: reado
 /** Creates or replaces a role. @param permissions empty: delete it */
 export function setRole(record: AccessRecord, name: string, permissions: readonly Pattern[]): AccessRecord {
   const refuse = (why: string, field = 'permissions'): never => {
-    throw new MeridianError('INVALID_ARGUMENT', why, { details: { field } })
+    throw invalidField(field, why)
   }
   if (BUILT_IN_ROLES.some((role) => role.name === name)) refuse(`${name} is built in and cannot be changed`, 'name')
   if (permissions.length > PERMISSIONS_MAX) refuse(`a role has at most ${PERMISSIONS_MAX} permissions`)

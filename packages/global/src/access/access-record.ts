@@ -1,6 +1,17 @@
 import { fromStoredSubject, toStoredSubject } from '@meridian/protocol'
 import type { Permission } from '@meridian/protocol'
-import { absentAs, flag, integer, list, MeridianError, object, optional, RecordCodec, text } from '@meridian/topology'
+import {
+  absentAs,
+  flag,
+  integer,
+  invalidField,
+  list,
+  MeridianError,
+  object,
+  optional,
+  RecordCodec,
+  text,
+} from '@meridian/topology'
 import type { Field } from '@meridian/topology'
 
 /** A permission, in which `*` may stand for every resource or every action: `node:*`. */
@@ -95,19 +106,17 @@ export function parseSubject(subject: string): Subject {
 
 export function parseRoleName(role: string): string {
   if (ROLE.test(role)) return role
-  throw new MeridianError(
-    'INVALID_ARGUMENT',
+  throw invalidField(
+    'name',
     `${JSON.stringify(role)} is no role name: lower-case letters, digits and "-", a letter first, at most 32 characters`,
-    { details: { field: 'name' } },
   )
 }
 
 export function parsePattern(text: string): Pattern {
   if (PATTERN.test(text)) return text as Pattern
-  throw new MeridianError(
-    'INVALID_ARGUMENT',
+  throw invalidField(
+    'permissions',
     `${JSON.stringify(text)} is no permission: write RESOURCE:ACTION, such as range:transfer or node:*`,
-    { details: { field: 'permissions' } },
   )
 }
 

@@ -2,7 +2,7 @@ import { toStoredSubject } from '@meridian/protocol'
 import type { AccessServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
-import { MeridianError, regionId } from '@meridian/topology'
+import { invalidField, MeridianError, regionId } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { bounded, knownRegion } from '../request-checks.ts'
 import { grantOf, grantRoles, revokeRoles, setIssuer, setRole } from './access-changes.ts'
@@ -73,7 +73,7 @@ export function accessHandlers(parts: () => AccessParts): HandlersOf<typeof Acce
     grantRoles: async (request, { signal }) => {
       const subject = parseSubject(request.subject)
       const roles = bounded('roles', request.roles, PERMISSIONS_MAX)
-      if (roles.length === 0) throw new MeridianError('INVALID_ARGUMENT', 'no role is given')
+      if (roles.length === 0) throw invalidField('roles', 'no role is given')
       for (const { region } of roles.map(splitRole)) if (region !== undefined) knownRegion(parts(), region)
       const record = await commit((each) => grantRoles(each, subject, roles), signal)
       return { grant: wire(grantOf(record, subject)), isOpen: isOpen(record) }
@@ -112,11 +112,7 @@ export function accessHandlers(parts: () => AccessParts): HandlersOf<typeof Acce
 
     setIssuer: async ({ url, clientId, nameClaim, groupsClaim }, { signal }) => {
       if (url !== '' && nameClaim === '')
-        throw new MeridianError(
-          'INVALID_ARGUMENT',
-          'nameClaim is empty: name the claim that names a person, such as email',
-          { details: { field: 'nameClaim' } },
-        )
+        throw invalidField('nameClaim', 'nameClaim is empty: name the claim that names a person, such as email')
       const issuer =
         url === ''
           ? undefined

@@ -1,6 +1,6 @@
 import type { RegionServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
-import { MeridianError, operationId, regionLeaseKey } from '@meridian/topology'
+import { invalidField, operationId, regionLeaseKey } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { remembered } from '../journal/handlers.ts'
 import type { JournalParts } from '../journal/handlers.ts'
@@ -26,13 +26,13 @@ export function evacuationHandlers(
       const region = knownRegion(server, request.region)
       const verb = verbOf(request.verb)
       const target = request.target === '' ? undefined : knownRegion(server, request.target)
-      if (target === region) throw new MeridianError('INVALID_ARGUMENT', `${region} cannot be evacuated to itself`)
+      if (target === region) throw invalidField('target', `${region} cannot be evacuated to itself`)
       if (target !== undefined && verb === 'return') {
-        throw new MeridianError('INVALID_ARGUMENT', `ranges that return to ${region} cannot go to ${target}`)
+        throw invalidField('target', `ranges that return to ${region} cannot go to ${target}`)
       }
       const { concurrency } = request
       if (concurrency < 1 || concurrency > CONCURRENCY_MAX) {
-        throw new MeridianError('INVALID_ARGUMENT', `from 1 to ${CONCURRENCY_MAX} transfers can run at the same time`)
+        throw invalidField('concurrency', `from 1 to ${CONCURRENCY_MAX} transfers can run at the same time`)
       }
       const order = {
         operation: operationId(request.operation),
@@ -55,7 +55,7 @@ export function evacuationHandlers(
       const server = parts()
       const found = await remembered(server, operationId(request.operation), call.signal)
       if (!('verb' in found)) {
-        throw new MeridianError('INVALID_ARGUMENT', `${found.operation} is a ${found.kind}, not an evacuation`)
+        throw invalidField('operation', `${found.operation} is a ${found.kind}, not an evacuation`)
       }
       return toWireRanges(server, found, request.movedKnown)
     },
@@ -65,5 +65,5 @@ export function evacuationHandlers(
 function verbOf(text: string): EvacuationVerb {
   const verb = EVACUATION_VERBS.find((each) => each === text)
   if (verb !== undefined) return verb
-  throw new MeridianError('INVALID_ARGUMENT', `a region can ${EVACUATION_VERBS.join(' or ')}`)
+  throw invalidField('verb', `a region can ${EVACUATION_VERBS.join(' or ')}`)
 }

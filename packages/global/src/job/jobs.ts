@@ -1,7 +1,7 @@
 import type { HybridClock } from '@meridian/hlc'
 import { StampedWriter } from '@meridian/store'
 import type { Leadership, Store } from '@meridian/store'
-import { jobKey, MeridianError, RESTORE_KEY } from '@meridian/topology'
+import { invalidField, jobKey, MeridianError, RESTORE_KEY } from '@meridian/topology'
 import type { OperationId, Revision } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { asApplied } from '../ownership/ownership-service.ts'
@@ -77,7 +77,7 @@ export class Jobs {
         const message = `this server does not know jobs of the kind ${job.kind}: ask one of a newer version, with --server`
         throw new MeridianError('VERSION_MISMATCH', message)
       }
-      if (kind.abortRefusal !== undefined) throw new MeridianError('INVALID_ARGUMENT', kind.abortRefusal)
+      if (kind.abortRefusal !== undefined) throw invalidField('operation', kind.abortRefusal)
       return kind.abortStep === undefined ? { phase: 'aborted', note: reason } : kind.abortStep(job, reason)
     }
     return this.change(operation, step, signal)

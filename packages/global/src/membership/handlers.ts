@@ -1,7 +1,7 @@
 import type { RegionServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
-import { MeridianError, operationId, regionId } from '@meridian/topology'
+import { invalidField, operationId, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import type { Confinement } from '../access/confinement.ts'
 import { works } from './member-steps.ts'
@@ -30,7 +30,7 @@ export function membershipHandlers(
       const { region: own, removal } = parts()
       const region = regionId(request.region)
       if (region === own) {
-        throw new MeridianError('INVALID_ARGUMENT', `this is a server of ${region}: ask one of another region`)
+        throw invalidField('region', `this is a server of ${region}: ask one of another region`)
       }
       const steps = request.dryRun
         ? await removal.plan(region, call.signal)
@@ -46,7 +46,7 @@ export function membershipHandlers(
     addMember: async (request, call) => {
       checkMember(request.name)
       if (!/^https?:\/\/[^,/\s]+:[0-9]+$/.test(request.peerUrl)) {
-        throw new MeridianError('INVALID_ARGUMENT', `${JSON.stringify(request.peerUrl)} is not http://host:port`)
+        throw invalidField('peerUrl', `${JSON.stringify(request.peerUrl)} is not http://host:port`)
       }
       const { steps, waiting } = await addMember(storeOf(request), request, call.signal)
       return { steps: steps.map(({ text }) => text), waiting }
@@ -74,6 +74,6 @@ export function membershipHandlers(
 
 function checkMember(name: string): void {
   if (!/^[a-z0-9-]{1,64}$/.test(name)) {
-    throw new MeridianError('INVALID_ARGUMENT', `${JSON.stringify(name)} is not the name of an etcd member`)
+    throw invalidField('name', `${JSON.stringify(name)} is not the name of an etcd member`)
   }
 }

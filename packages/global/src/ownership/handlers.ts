@@ -77,7 +77,9 @@ export function ownershipHandlers(
       const standbys = request.standbys.map((standby) => knownRegion(parts(), standby))
       const command = { kind: 'create-keyspace', keyspace: keyspaceName(request.keyspace), owner, standbys } as const
       const { globalView, nodesOf } = parts()
-      const rule = request.residency && { keyspaceResidency: checkedRule(parts(), request.residency.regions) }
+      const rule = request.residency && {
+        keyspaceResidency: checkedRule(parts(), request.residency.regions, 'residency.regions'),
+      }
       if (request.pool === undefined) {
         checkPoolIn(nodesOf, {}, [owner, ...standbys])
         return mutate(call, request.operation, { ...command, ...(rule && { placement: rule }) })
@@ -185,9 +187,9 @@ export function ownershipHandlers(
       const load = fromWireLoadPolicy(request.load)
       for (const region of load.demandRegions ?? []) knownRegion(parts(), region)
       for (const range of starts.flatMap((start) => parts().globalView.ranges.get(keyspace, start) ?? [])) {
-        if (replicas > 1) checkRangeCan(parts().nodesOf, range, 'replicas')
-        if (load.splitBytes || load.splitRequests) checkRangeCan(parts().nodesOf, range, 'split')
-        if (load.mergeBytes) checkRangeCan(parts().nodesOf, range, 'merge')
+        if (replicas > 1) checkRangeCan(parts().nodesOf, range, 'replicas', 'replicas')
+        if (load.splitBytes || load.splitRequests) checkRangeCan(parts().nodesOf, range, 'split', 'load')
+        if (load.mergeBytes) checkRangeCan(parts().nodesOf, range, 'merge', 'load')
       }
       const policy = {
         ...load,

@@ -4,9 +4,9 @@ import type { HandlersOf } from '@meridian/rpc'
 import {
   BUDGET_MS_MAX,
   FAILOVER_POLICIES,
+  invalidField,
   keyOfBytes,
   keyspaceName,
-  MeridianError,
   operationId,
 } from '@meridian/topology'
 import type { FailoverPolicy } from '@meridian/topology'
@@ -32,12 +32,12 @@ export function policyHandlers(
       const { maxLagMs } = request
       const asked = request.failover === '' && maxLagMs !== undefined ? undefined : policyOf(request.failover)
       if (request.budgetMs > BigInt(BUDGET_MS_MAX)) {
-        throw new MeridianError('INVALID_ARGUMENT', `a budget is at most ${BUDGET_MS_MAX} ms, a day`)
+        throw invalidField('budgetMs', `a budget is at most ${BUDGET_MS_MAX} ms, a day`)
       }
       const range = await ownership.lookup(keyspace, keyOfBytes(request.key), call.signal)
       if (maxLagMs !== undefined && maxLagMs > 0) {
         checkPoolsVersion(globalView.clusterVersion, 'a lag limit')
-        checkRangeCan(nodesOf, range, 'lag')
+        checkRangeCan(nodesOf, range, 'lag', 'maxLagMs')
       }
       const { start } = range
       const { failover, budgetMs } =
@@ -60,7 +60,5 @@ export function policyHandlers(
 function policyOf(text: string): FailoverPolicy {
   const policy = FAILOVER_POLICIES.find((each) => each === text)
   if (policy !== undefined) return policy
-  throw new MeridianError('INVALID_ARGUMENT', `a failover policy is one of ${FAILOVER_POLICIES.join(', ')}`, {
-    details: { field: 'failover' },
-  })
+  throw invalidField('failover', `a failover policy is one of ${FAILOVER_POLICIES.join(', ')}`)
 }

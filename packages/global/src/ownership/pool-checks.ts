@@ -31,7 +31,12 @@ const nodesOfRange = (nodesOf: NodesOf, { owner, standbys }: Placed): NodeRecord
 export const rangeCan = (nodesOf: NodesOf, range: Placed, ability: Ability): boolean =>
   poolCan(range.pool === undefined ? [] : nodesOfRange(nodesOf, range), range, ability)
 
-/** @throws MeridianError INVALID_ARGUMENT, with advice, unless `rangeCan` */
-export function checkRangeCan(nodesOf: NodesOf, range: Placed, ability: Parameters<typeof inability>[1]): void {
-  if (!rangeCan(nodesOf, range, ability)) throw inability(range, ability)
+/** @param field of the request, if one asks for the ability @throws MeridianError INVALID_ARGUMENT, with advice, unless `rangeCan` */
+export function checkRangeCan(
+  nodesOf: NodesOf,
+  range: Placed,
+  ability: Parameters<typeof inability>[1],
+  field?: string,
+): void {
+  if (!rangeCan(nodesOf, range, ability)) throw inability(range, ability, field)
 }

@@ -5,6 +5,7 @@ import type { HandlersOf } from '@meridian/rpc'
 import {
   EMPTY_KEY,
   generation,
+  invalidField,
   keyOfBytes,
   keyspaceName,
   MeridianError,
@@ -38,8 +39,15 @@ export function residencyHandlers(
 }
 
 /** @throws MeridianError VERSION_MISMATCH while a server may run that would ignore the rule; REGION_UNKNOWN */
-export function checkedRule(server: Pick<ResidencyParts, 'globalView'>, names: readonly string[]): readonly RegionId[] {
-  const rule = residencyRule(names.map((name) => knownRegion(server, name)))
+export function checkedRule(
+  server: Pick<ResidencyParts, 'globalView'>,
+  names: readonly string[],
+  field?: string,
+): readonly RegionId[] {
+  const rule = residencyRule(
+    names.map((name) => knownRegion(server, name)),
+    field,
+  )
   if (server.globalView.clusterVersion >= RESIDENCY_VERSION) return rule
   throw new MeridianError(
     'VERSION_MISMATCH',
@@ -57,9 +65,7 @@ async function change(
   const key = request.key && keyOfBytes(request.key)
   const { expectedGeneration } = request
   if (key === undefined && expectedGeneration !== undefined)
-    throw new MeridianError('INVALID_ARGUMENT', 'expectedGeneration: only a range has a generation; give its key', {
-      details: { field: 'expectedGeneration' },
-    })
+    throw invalidField('expectedGeneration', 'expectedGeneration: only a range has a generation; give its key')
   await ownership.catchUp(signal)
   const held = ownership.lookupLocal(keyspace, key ?? EMPTY_KEY)
   const command: SetResidencyCommand = {

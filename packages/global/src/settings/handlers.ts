@@ -1,7 +1,7 @@
 import type { SettingsServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
-import { MeridianError, revision } from '@meridian/topology'
+import { invalidField, revision } from '@meridian/topology'
 import type { SharedSettings } from '@meridian/topology'
 import type { Authority } from '../takeover/authority.ts'
 import { readSettings, writeSettings } from './settings-store.ts'
@@ -37,7 +37,14 @@ export function settingsHandlers(parts: () => SettingsParts): HandlersOf<typeof 
       } = request
       const wanted = { regionLeaseMs, nodeLeaseMs, maxClockOffsetMs, moratorium }
       const complaint = settingsComplaint(wanted)
-      if (complaint !== undefined) throw new MeridianError('INVALID_ARGUMENT', complaint)
+      if (complaint !== undefined) {
+        // Only the region lease depends on another setting.
+        const [field = 'regionLeaseMs'] =
+          Object.entries(wanted).find(
+            ([name, value]) => settingsComplaint({ ...record, [name]: value }) === complaint,
+          ) ?? []
+        throw invalidField(field, complaint)
+      }
       if (request.dryRun) return { revision: modRevision }
       // The caller decided by the settings at this revision.
       const seen = { record, modRevision: revision(request.expectedRevision) }

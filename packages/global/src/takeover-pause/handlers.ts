@@ -3,7 +3,7 @@ import type { PauseTakeoversRequest, TakeoverPause, TakeoverServiceDefinition } 
 import type { HandlersOf } from '@meridian/rpc'
 import { StampedWriter } from '@meridian/store'
 import type { Operation, Store, TxnOutcome } from '@meridian/store'
-import { identityText, MeridianError, operationId, quoted } from '@meridian/topology'
+import { identityText, invalidField, MeridianError, operationId, quoted } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { asApplied } from '../ownership/ownership-service.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
@@ -41,10 +41,7 @@ export function pauseHandlers(parts: () => PauseParts): HandlersOf<typeof Takeov
       const server = parts()
       const { globalStore, globalView: view, hlc, wallMs } = server
       const reason = checkedReason(request.reason).trim()
-      if (reason === '')
-        throw new MeridianError('INVALID_ARGUMENT', 'reason: a pause of takeovers needs a reason', {
-          details: { field: 'reason' },
-        })
+      if (reason === '') throw invalidField('reason', 'reason: a pause of takeovers needs a reason')
       const operation = request.operation === '' ? undefined : operationId(request.operation)
       await server.ownership.catchUp(signal)
       const replaced = presentPause(server)
@@ -103,13 +100,14 @@ async function applied(view: GlobalView, outcome: TxnOutcome, signal: AbortSigna
 
 function checkedEnd({ forMs, until }: PauseTakeoversRequest, nowMs: number): Pick<PauseRecord, 'until' | 'lengthMs'> {
   if ((forMs === undefined) === (until === undefined))
-    throw new MeridianError('INVALID_ARGUMENT', 'a pause of takeovers needs an end: give either forMs or until')
+    throw invalidField('forMs', 'a pause of takeovers needs an end: give either forMs or until')
   const lengthMs = forMs ?? timeOf(until ?? '') - nowMs
   if (lengthMs >= PAUSE_MS_MIN && lengthMs <= PAUSE_MS_MAX)
     return { until: new Date(nowMs + lengthMs).toISOString(), lengthMs }
-  throw new MeridianError(
-    'INVALID_ARGUMENT',
-    `${until === undefined ? 'forMs' : 'until'}: a pause lasts from 1s to 24h, and it is now ${new Date(nowMs).toISOString()}. ` +
+  const field = until === undefined ? 'forMs' : 'until'
+  throw invalidField(
+    field,
+    `${field}: a pause lasts from 1s to 24h, and it is now ${new Date(nowMs).toISOString()}. ` +
       'For a longer one, pause again before the end',
   )
 }
@@ -119,8 +117,8 @@ function timeOf(text: string): number {
   const wallMs = Date.parse(text.toUpperCase().replace(' ', 'T'))
   // Date.parse takes February 30 for a day in March.
   if (day !== undefined && !Number.isNaN(wallMs) && new Date(day).toISOString().startsWith(day)) return wallMs
-  throw new MeridianError(
-    'INVALID_ARGUMENT',
+  throw invalidField(
+    'until',
     `until: ${quoted(text)} is not a time with a zone: write 2027-03-01T18:00:00Z or 2027-03-01T19:00+01:00`,
   )
 }

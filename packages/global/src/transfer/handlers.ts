@@ -1,7 +1,7 @@
 import type { OperationServiceDefinition } from '@meridian/protocol'
 import { outsideRoles } from '@meridian/rpc'
 import type { HandlersOf } from '@meridian/rpc'
-import { generation, keyOfBytes, keyspaceName, MeridianError, operationId } from '@meridian/topology'
+import { generation, invalidField, keyOfBytes, keyspaceName, MeridianError, operationId } from '@meridian/topology'
 import type { Evacuations } from '../evacuation/evacuations.ts'
 import { progressOf, toWireEvacuation } from '../evacuation/wire-evacuation.ts'
 import { regionOfJob, toWireJob } from '../job/job-record.ts'
@@ -53,8 +53,8 @@ export function transferHandlers(
       const server = parts()
       const reason = checkedReason(request.reason)
       if (runningMerge(server, request.operation) !== undefined)
-        throw new MeridianError(
-          'INVALID_ARGUMENT',
+        throw invalidField(
+          'operation',
           'a merge cannot be aborted by hand: its region aborts it if writes wait for more than a few seconds',
         )
       const entry = await remembered(server, operationId(request.operation), call.signal)
@@ -70,10 +70,7 @@ export function transferHandlers(
         return { operation: toWireEvacuation(aborted, progressOf(server, aborted)) }
       }
       if (entry.kind !== 'transfer') {
-        throw new MeridianError(
-          'INVALID_ARGUMENT',
-          'a takeover cannot be aborted: the old owner has lost its lease already',
-        )
+        throw invalidField('operation', 'a takeover cannot be aborted: the old owner has lost its lease already')
       }
       return { operation: toWireOperation(await server.transfers.abort(entry.operation, reason, call.signal)) }
     },

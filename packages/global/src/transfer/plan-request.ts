@@ -1,6 +1,6 @@
 import { toWireRange } from '@meridian/protocol'
 import type { PlannedTransfer as WirePlanned, PlanTransfersRequest } from '@meridian/protocol'
-import { formatMs, keyOfBytes, keyspaceName, MeridianError, shardCount } from '@meridian/topology'
+import { formatMs, invalidField, keyOfBytes, keyspaceName, shardCount } from '@meridian/topology'
 import type { Page, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
@@ -45,9 +45,7 @@ export async function planned(
 ): Promise<readonly PlannedTransfer[]> {
   const asked = [request.keyspace, request.evacuate, request.returnTo].filter((text) => text !== '')
   if (asked.length !== 1) {
-    throw new MeridianError('INVALID_ARGUMENT', 'give exactly one of: a keyspace with a key, evacuate, return_to', {
-      details: { field: 'keyspace' },
-    })
+    throw invalidField('keyspace', 'give exactly one of: a keyspace with a key, evacuate, return_to')
   }
   const target = request.target === '' ? undefined : knownRegion(server, request.target)
   if (request.keyspace !== '') {
@@ -58,12 +56,12 @@ export async function planned(
   const world = planWorldOf(server)
   if (request.evacuate !== '') {
     const region = knownRegion(server, request.evacuate)
-    if (region === target) throw new MeridianError('INVALID_ARGUMENT', `${region} cannot be evacuated to itself`)
+    if (region === target) throw invalidField('target', `${region} cannot be evacuated to itself`)
     return planEvacuation(region, target, world)
   }
   const region = knownRegion(server, request.returnTo)
   if (target !== undefined && target !== region) {
-    throw new MeridianError('INVALID_ARGUMENT', `ranges that return to ${region} cannot go to ${target}`)
+    throw invalidField('target', `ranges that return to ${region} cannot go to ${target}`)
   }
   return planReturn(region, world)
 }

@@ -1,5 +1,5 @@
 import type { Store } from '@meridian/store'
-import { drainKey, isMeridianError, journalKey, MeridianError } from '@meridian/topology'
+import { drainKey, invalidField, isMeridianError, journalKey, MeridianError } from '@meridian/topology'
 import type { Generation, Key, KeyspaceName, OperationId, RegionId, Revision } from '@meridian/topology'
 import { asSeen } from '../evacuation/evacuations.ts'
 import type { StoredEvacuation } from '../evacuation/evacuations.ts'
@@ -134,7 +134,7 @@ export class Transfers {
       await ownership.catchUp(signal)
       const stored = storedTransfer(view, operation)
       if (stored === undefined) {
-        throw new MeridianError('INVALID_ARGUMENT', `there is no transfer ${operation}, and no record of one`)
+        throw invalidField('operation', `there is no transfer ${operation}, and no record of one`)
       }
       const { phase } = stored.entry
       if (phase === 'aborting' || phase === 'aborted') return stored.entry

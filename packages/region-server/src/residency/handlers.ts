@@ -6,7 +6,7 @@ import type { FindCopiesResponse, KeySpan, ResidencyServiceDefinition, UnaskedPl
 import type { RegionView } from '@meridian/region'
 import { clientOf, shardClient } from '@meridian/rpc'
 import type { ChannelPool, HandlersOf } from '@meridian/rpc'
-import { allowedRegions, keyspaceName, MeridianError, messageOf } from '@meridian/topology'
+import { allowedRegions, invalidField, keyspaceName, MeridianError, messageOf } from '@meridian/topology'
 import type { NodeRecord, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { RunBackupTask } from '../jobs/backup-storage.ts'
 import { backupHolders } from './backup-holders.ts'
@@ -134,7 +134,7 @@ function placeIn(token: string): Place | undefined {
   if (token === '') return undefined
   const [, hex, keyspace] = /^((?:[0-9a-f]{2})*)\.(.+)$/.exec(token) ?? []
   if (hex === undefined || keyspace === undefined)
-    throw new MeridianError('INVALID_ARGUMENT', 'pageToken: give the nextPageToken of the page before')
+    throw invalidField('pageToken', 'pageToken: give the nextPageToken of the page before')
   return { keyspace, start: Buffer.from(hex, 'hex').toString('latin1') }
 }
 

@@ -6,9 +6,9 @@ import {
   cutText,
   formatMs,
   gapText,
+  invalidField,
   isCalledBy,
   isPartOf,
-  MeridianError,
   parseAuditLine,
   rangeOfChange,
   timeOf,
@@ -88,9 +88,7 @@ function filterOf({
 }: SearchAuditRequest): (record: AuditRecord) => boolean {
   for (const [field, { length }] of Object.entries({ person, operation, text })) {
     if (length > FILTER_CHARS_MAX)
-      throw new MeridianError('INVALID_ARGUMENT', `${field} has ${length} characters; at most ${FILTER_CHARS_MAX}`, {
-        details: { field },
-      })
+      throw invalidField(field, `${field} has ${length} characters; at most ${FILTER_CHARS_MAX}`)
   }
   const wanted = text.toLowerCase()
   const hasText = (record: AuditRecord): boolean =>

@@ -1,9 +1,8 @@
-import { MeridianError } from '@meridian/topology'
+import { invalidField } from '@meridian/topology'
 
 /** A number that a caller chose, where 0 means the default. @throws MeridianError INVALID_ARGUMENT */
 export function chosenUpTo(field: string, chosen: number, usual: number, max: number): number {
-  if (chosen > max)
-    throw new MeridianError('INVALID_ARGUMENT', `${field} is ${chosen}; at most ${max}`, { details: { field } })
+  if (chosen > max) throw invalidField(field, `${field} is ${chosen}; at most ${max}`)
   return chosen === 0 ? usual : chosen
 }
 
@@ -13,6 +12,6 @@ export const pageToken = (...parts: readonly string[]): string => Buffer.from(pa
 export function readPageToken(token: string, form: RegExp): readonly string[] | undefined {
   if (token === '') return undefined
   const found = form.exec(Buffer.from(token, 'base64url').toString())
-  if (found === null) throw new MeridianError('INVALID_ARGUMENT', 'pageToken is not the nextPageToken of this call')
+  if (found === null) throw invalidField('pageToken', 'pageToken is not the nextPageToken of this call')
   return found.slice(1)
 }

@@ -17,6 +17,7 @@ import {
   EMPTY_KEY,
   factsOf,
   getOrInsert,
+  invalidField,
   isLostRange,
   keyBytes,
   keyOfBytes,
@@ -95,8 +96,7 @@ const byOwner = new WeakMap<Ranges, ReadonlyMap<RegionId, Ranges>>()
 export function searchRanges(server: ViewParts, request: SearchRangesRequest): SearchRangesResponse {
   const size = chosenUpTo('pageSize', request.pageSize, 50, 500)
   const keyspace = request.keyspace === '' ? undefined : keyspaceName(request.keyspace)
-  if (keyspace === undefined && request.key.length > 0)
-    throw new MeridianError('INVALID_ARGUMENT', 'key needs a keyspace')
+  if (keyspace === undefined && request.key.length > 0) throw invalidField('keyspace', 'key needs a keyspace')
   const all = keyspace === undefined ? server.globalView.ranges.list() : rangesOf(server, keyspace)
   const ranges =
     request.owner === ''

@@ -1,6 +1,6 @@
 import type { NodeOperationServiceDefinition, Unevenness as WireUnevenness } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
-import { MeridianError } from '@meridian/topology'
+import { invalidField } from '@meridian/topology'
 import type { Unevenness } from './balancer.ts'
 import type { RegionController } from '../controller/controller.ts'
 
@@ -20,8 +20,7 @@ export function balanceHandlers(
         else if (order === 'abort') {
           await balancer.pause(true, signal)
           aborted = await moves.abortBalancing(signal)
-        } else if (order !== 'look')
-          throw new MeridianError('INVALID_ARGUMENT', `there is no order ${order}`, { details: { field: 'order' } })
+        } else if (order !== 'look') throw invalidField('order', `there is no order ${order}`)
         const { paused, waits = '', moving, replicas, leaders } = await balancer.outlook()
         return { paused, waits, moving, aborted, replicas: toWire(replicas), leaders: toWire(leaders) }
       }),

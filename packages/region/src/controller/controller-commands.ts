@@ -9,6 +9,7 @@ import {
   factsOf,
   fitToLead,
   inability,
+  invalidField,
   MeridianError,
   nodeCan,
   nodeKey,
@@ -93,7 +94,7 @@ export class ControllerCommands {
         )
       if (node === undefined) throw new MeridianError('NODE_UNKNOWN', `There is no node ${chosen}.`)
       if (!shard.replicas.includes(chosen)) {
-        throw new MeridianError('INVALID_ARGUMENT', `Node ${chosen} is no replica of shard ${id}.`)
+        throw invalidField('target', `Node ${chosen} is no replica of shard ${id}.`)
       }
       if (!canGetReplicas(node))
         throw new MeridianError('UNAVAILABLE', `Node ${chosen} is ${node.status === 'up' ? node.duty : node.status}.`)

@@ -1,6 +1,6 @@
 import type { DrainNodeResponse, LeadershipServiceDefinition, NodeOperationServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
-import { isMeridianError, MeridianError, nodeId, parseShardId } from '@meridian/topology'
+import { invalidField, isMeridianError, nodeId, parseShardId } from '@meridian/topology'
 import type { NodeDuty, NodeId } from '@meridian/topology'
 import { knownNode } from '../known-node.ts'
 import type { KnownNodes } from '../known-node.ts'
@@ -31,10 +31,7 @@ export function drainHandlers(
       const server = parts()
       const node = knownNode(server, request.nodeId)
       const { decommission, force } = request
-      if (force && !decommission)
-        throw new MeridianError('INVALID_ARGUMENT', 'only a decommission can be forced', {
-          details: { field: 'force' },
-        })
+      if (force && !decommission) throw invalidField('force', 'only a decommission can be forced')
       if (!decommission) return drained(server, node, 'draining', false, call.signal)
       if (force) return drained(server, node, 'decommissioned', true, call.signal)
       const left = await leaving(server, node, call.signal)

@@ -1,6 +1,6 @@
 import type { AbortMoveRequest, NodeOperationServiceDefinition, ReplicaMove as WireMove } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
-import { MeridianError, nodeId, operationId, parseShardId, regionId } from '@meridian/topology'
+import { invalidField, MeridianError, nodeId, operationId, parseShardId, regionId } from '@meridian/topology'
 import type { OperationId, RegionId } from '@meridian/topology'
 import type { RegionController } from '../controller/controller.ts'
 import { knownNode } from '../known-node.ts'
@@ -27,7 +27,7 @@ export function moveHandlers(
       const shardId = parseShardId(request.shardId)
       const from = nodeId(request.from)
       const to = request.to === '' ? undefined : knownNode(server, request.to)
-      if (from === to) throw new MeridianError('INVALID_ARGUMENT', `a replica cannot move from ${from} to itself`)
+      if (from === to) throw invalidField('to', `a replica cannot move from ${from} to itself`)
       const order = { operation, shardId, from, to }
       const move = await server.controller.acting(({ moves }) => moves.begin(order, call.signal))
       return { move: toWireMove(move), region: server.region }

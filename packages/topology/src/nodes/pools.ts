@@ -81,8 +81,8 @@ const LACKS = {
 } satisfies Partial<Record<Ability, string>>
 
 /** The refusal of a command that needs an ability. */
-export function inability(of: InPool, ability: keyof typeof LACKS): MeridianError {
+export function inability(of: InPool, ability: keyof typeof LACKS, field?: string): MeridianError {
   return new MeridianError('INVALID_ARGUMENT', `The nodes of ${poolText(of)} ${LACKS[ability]}`, {
-    details: { pool: of.pool ?? '', ability },
+    details: { pool: of.pool ?? '', ability, ...(field && { field }) },
   })
 }

@@ -131,7 +131,8 @@ function begun(range: RangeDescriptor, { target, returnTo }: BeginTransferComman
     const { operation } = range
     refuse('RANGE_BUSY', `${named(range)} is ${range.status} by ${operation}`, { operation })
   }
-  if (range.owner === target) refuse('INVALID_ARGUMENT', `${named(range)} is owned by ${target} already`)
+  if (range.owner === target)
+    refuse('INVALID_ARGUMENT', `${named(range)} is owned by ${target} already`, { field: 'target' })
   const standbys = range.standbys.includes(target) ? range.standbys : [...range.standbys, target]
   checkRegions(range.owner, standbys)
   return { status: 'moving', standbys, returnTo }
@@ -140,7 +141,10 @@ function begun(range: RangeDescriptor, { target, returnTo }: BeginTransferComman
 export function takeOver(map: RangeMap, command: TakeOverCommand, context: OwnershipContext): OwnershipChange {
   const { keyspace, from, takes } = command
   checkBatch(takes.length, 'ranges to take', 'takes')
-  checkDistinct(takes.map(({ start }) => start))
+  checkDistinct(
+    takes.map(({ start }) => start),
+    'takes',
+  )
   const touched = takes.map(({ start }) => startingAt(map, keyspace, start))
   const puts = takes.map(({ target }, index): RangeDescriptor => {
     const range = touched[index] as RangeDescriptor
@@ -174,7 +178,10 @@ export function setPolicy(map: RangeMap, command: SetPolicyCommand, context: Own
   const { maxLagMs = before } = command
   const next = { ...unlimited, failover, budgetMs, ...(maxLagMs !== 0 && { maxLagMs }) }
   const complaint = policyComplaint(next)
-  if (complaint !== undefined) refuse('INVALID_ARGUMENT', `${named(range)}: ${complaint}`)
+  if (complaint !== undefined) {
+    const field = policyComplaint({ ...next, budgetMs: 0 }) === undefined ? 'budgetMs' : 'maxLagMs'
+    refuse('INVALID_ARGUMENT', `${named(range)}: ${complaint}`, { field })
+  }
   checkNoTransfer(range)
   const same = range.failover === failover && range.budgetMs === budgetMs && before === maxLagMs
   const puts = same ? [] : [{ ...next, ...decided(context, range.generation) }]
@@ -188,9 +195,13 @@ export function setReplication(
 ): OwnershipChange {
   const { keyspace, starts, policy } = command
   checkBatch(starts.length, 'ranges', 'starts')
-  checkDistinct(starts)
+  checkDistinct(starts, 'starts')
   const complaint = replicationComplaint(policy)
-  if (complaint !== undefined) refuse('INVALID_ARGUMENT', complaint)
+  if (complaint !== undefined) {
+    const own = ['replicas', 'leaderZones', 'spares', 'spread'] as const
+    const field = own.find((name) => replicationComplaint({ [name]: policy[name] }) === complaint) ?? 'load'
+    refuse('INVALID_ARGUMENT', complaint, { field })
+  }
   const touched = starts.toSorted().map((start) => startingAt(map, keyspace, start))
   const changed = touched.filter((range) => !sameReplication(range, { ...range, ...policy }))
   changed.forEach(checkNoTransfer)

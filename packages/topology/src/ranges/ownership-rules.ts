@@ -123,14 +123,15 @@ export function checkBatch(count: number, what: string, field: string): void {
     refuse('REQUEST_TOO_LARGE', `${count} ${what}; at most ${OWNERSHIP_BATCH_MAX} in one command`, { field })
 }
 
-export function checkDistinct(starts: readonly Key[]): void {
-  if (new Set(starts).size !== starts.length) refuse('INVALID_ARGUMENT', 'a range is named twice')
+export function checkDistinct(starts: readonly Key[], field: string): void {
+  if (new Set(starts).size !== starts.length) refuse('INVALID_ARGUMENT', 'a range is named twice', { field })
 }
 
-export function checkRegions(owner: RegionId, standbys: readonly RegionId[]): void {
-  if (standbys.length > STANDBYS_MAX) refuse('INVALID_ARGUMENT', `${standbys.length} standbys; at most ${STANDBYS_MAX}`)
+export function checkRegions(owner: RegionId, standbys: readonly RegionId[], field = 'standbys'): void {
+  if (standbys.length > STANDBYS_MAX)
+    refuse('INVALID_ARGUMENT', `${standbys.length} standbys; at most ${STANDBYS_MAX}`, { field })
   if (new Set([owner, ...standbys]).size !== standbys.length + 1) {
-    refuse('INVALID_ARGUMENT', `owner ${owner} and standbys ${standbys.join(', ')} are not distinct regions`)
+    refuse('INVALID_ARGUMENT', `owner ${owner} and standbys ${standbys.join(', ')} are not distinct regions`, { field })
   }
 }
 

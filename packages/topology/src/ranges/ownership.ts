@@ -270,11 +270,14 @@ function merge(map: RangeMap, command: MergeCommand, context: OwnershipContext):
 function assign(map: RangeMap, command: AssignCommand, context: OwnershipContext): OwnershipChange {
   const { keyspace, assignments } = command
   checkBatch(assignments.length, 'assignments', 'assignments')
-  checkDistinct(assignments.map(({ start }) => start))
+  checkDistinct(
+    assignments.map(({ start }) => start),
+    'assignments',
+  )
   const touched: RangeDescriptor[] = []
   const puts: RangeDescriptor[] = []
   for (const { start, owner, standbys, returnTo } of assignments.toSorted(byStart)) {
-    checkRegions(owner, standbys)
+    checkRegions(owner, standbys, 'assignments')
     const range = startingAt(map, keyspace, start)
     touched.push(range)
     const sameOwner = range.owner === owner
@@ -297,7 +300,10 @@ function assign(map: RangeMap, command: AssignCommand, context: OwnershipContext
 function activate(map: RangeMap, command: ActivateCommand, context: OwnershipContext): OwnershipChange {
   const { keyspace } = command
   checkBatch(command.openings.length, 'ranges', 'openings')
-  checkDistinct(command.openings.map(({ start }) => start))
+  checkDistinct(
+    command.openings.map(({ start }) => start),
+    'openings',
+  )
   const touched: RangeDescriptor[] = []
   const puts: RangeDescriptor[] = []
   const openings = new Map<RangeId, readonly Key[]>()

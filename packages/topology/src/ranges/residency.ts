@@ -1,4 +1,4 @@
-import { MeridianError } from '../errors.ts'
+import { invalidField, MeridianError } from '../errors.ts'
 import type { RegionId } from '../ids.ts'
 import { formatKey } from '../keys/key.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
@@ -42,13 +42,12 @@ export function residencyObjection(range: Residency, region: RegionId): string |
 }
 
 /** The stored form of a rule. @throws MeridianError INVALID_ARGUMENT, REQUEST_TOO_LARGE */
-export function residencyRule(regions: readonly RegionId[]): readonly RegionId[] {
-  if (regions.length === 0)
-    throw new MeridianError('INVALID_ARGUMENT', 'regions: a rule allows at least one region', {
-      details: { field: 'regions' },
-    })
+export function residencyRule(regions: readonly RegionId[], field = 'regions'): readonly RegionId[] {
+  if (regions.length === 0) throw invalidField(field, 'regions: a rule allows at least one region')
   if (regions.length > RESIDENCY_REGIONS_MAX)
-    throw new MeridianError('REQUEST_TOO_LARGE', `regions: a rule allows at most ${RESIDENCY_REGIONS_MAX} regions`)
+    throw new MeridianError('REQUEST_TOO_LARGE', `regions: a rule allows at most ${RESIDENCY_REGIONS_MAX} regions`, {
+      details: { field },
+    })
   return [...new Set(regions)].toSorted()
 }
 
