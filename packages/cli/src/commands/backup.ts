@@ -250,8 +250,7 @@ function addRestore(backup: Command): void {
       const context = contextOf(self)
       const { terminal, clock, signal, options } = context
       const onProgress = (text: string): void => terminal.progress(text)
-      const { planRestore, restoreBackup, presentRecords, recordsOfBackup, restoreConfiguration } =
-        await import('@meridian/operations')
+      const { planRestore, restoreBackup, recordsOfBackup, restoreConfiguration } = await import('@meridian/operations')
       const { files, manifest } = await checkedBackup(context, path, keyFile)
       await using connection = await connect(context, { need: 'map', follow: true })
       const { client } = connection
@@ -293,10 +292,10 @@ function addRestore(backup: Command): void {
         'restore',
       )
       terminal.note('during the restore no range is served; if it is interrupted, run the same command again')
-      const [inBackup, inCluster] = [await recordsOfBackup(restoring), await presentRecords(restoring)]
-      const { incarnation, ranges, withoutData } = await restoreBackup(restoring)
+      const inBackup = await recordsOfBackup(restoring)
+      const { incarnation, ranges, withoutData, before } = await restoreBackup(restoring)
       const calls = client.calls.of(BackupServiceDefinition, { timeoutMs: options.timeoutMs, signal })
-      const configuration = await restoreConfiguration(inBackup, inCluster, (record) => calls.restoreAccess({ record }))
+      const configuration = await restoreConfiguration(inBackup, before, (record) => calls.restoreAccess({ record }))
       terminal.show(
         () => ({
           backup: files.id,

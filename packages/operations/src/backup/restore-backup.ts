@@ -59,9 +59,11 @@ export interface RestoredWorld {
   readonly ranges: number
   /** Vacant, because the backup has no data of them. */
   readonly withoutData: readonly RangeDescriptor[]
+  /** The global tier before the restore, which changes neither its roles nor its settings. */
+  readonly before: Records
 }
 
-type RestorePlan = Omit<RestoredWorld, 'incarnation'>
+type RestorePlan = Pick<RestoredWorld, 'ranges' | 'withoutData'>
 
 interface Planned {
   readonly range: RangeDescriptor
@@ -81,7 +83,8 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoredWo
   const world = await BackupWorld.read(files, manifest)
   await regionsOf(options, world)
   await checkPools(options, world)
-  const restricted = restrictedRanges(await presentRecords(options))
+  const before = await presentRecords(options)
+  const restricted = restrictedRanges(before)
   // A refusal must come before anything is written.
   plan(world, restricted, options, incarnation(1))
   const subjects = await subjectBatches(files, manifest)
@@ -108,7 +111,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoredWo
   // Until now, a node that heard nothing of the restore could still serve an old range by its old lease.
   await clock.sleep(Math.max(0, waitMs - (clock.nowMs() - beganMs)), signal)
   await despiteRestart(options, () => calls.endRestore(incarnationOf))
-  return { incarnation: next, ...outcomeOf(world, manifest, planned) }
+  return { incarnation: next, before, ...outcomeOf(world, manifest, planned) }
 }
 
 /**
@@ -271,8 +274,7 @@ async function nextIncarnation(options: RestoreOptions): Promise<Incarnation> {
 /** The records of a global tier, by key. */
 export type Records = ReadonlyMap<string, Buffer>
 
-/** What the running cluster has. A restore changes neither its roles nor its settings. */
-export function presentRecords(options: RestoreOptions): Promise<Records> {
+function presentRecords(options: RestoreOptions): Promise<Records> {
   const { client, timeoutMs, signal } = options
   return despiteRestart(options, async () => {
     const calls = client.calls.of(BackupServiceDefinition, { timeoutMs, signal })
