@@ -1,3 +1,4 @@
+import { yamlExcess } from '@meridian/tax'
 import {
   durationMs,
   keyspaceName,
@@ -11,7 +12,7 @@ import {
 } from '@meridian/topology'
 import { z } from 'zod'
 import { readConfig } from './topology-file.ts'
-import { CONFIG_CHARS_MAX, parseYaml } from './yaml-document.ts'
+import { CONFIG_CHARS_MAX, parseYaml, TOKENS_MAX } from './yaml-document.ts'
 import type { Problem } from './yaml-document.ts'
 
 export { yamlText } from './yaml-text.ts'
@@ -96,8 +97,14 @@ export type Desired = z.output<typeof desiredFile>
 
 export const desiredSchema = (): object => z.toJSONSchema(desiredFile, { io: 'input' })
 
-/** Of the usual limits of a file. An export has an entry for each range. */
-const LIMITS_TIMES = 16
+/** Of the usual limits of a file: enough for an export of 50,000 ranges, which takes over 1 GiB of memory to read. */
+const LIMITS_TIMES = 25
+
+/** The limit for which this text would be refused. Undefined: it is within all. */
+export const desiredExcess = (text: string): string | undefined =>
+  Buffer.byteLength(text) > LIMITS_TIMES * CONFIG_CHARS_MAX
+    ? `more than ${LIMITS_TIMES} MiB`
+    : yamlExcess(text, LIMITS_TIMES * TOKENS_MAX)
 
 /** @throws MeridianError CONFIG_INVALID */
 export const readDesired = (file: string): Promise<string> => readConfig(file, LIMITS_TIMES * CONFIG_CHARS_MAX)

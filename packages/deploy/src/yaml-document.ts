@@ -8,7 +8,7 @@ import { visibleText } from './visible-text.ts'
 /** Longest configuration file that is read, characters; a normal file has a few thousand. */
 export const CONFIG_CHARS_MAX = 1 << 20
 /** A normal file has a few thousand. */
-const TOKENS_MAX = 200_000
+export const TOKENS_MAX = 200_000
 /** Maximum number of problems in one error; protects against hostile files. */
 export const PROBLEMS_MAX = 100
 const PLACED_MAX = 1_000

@@ -28,7 +28,7 @@ export interface YamlOptions {
 /** Parses YAML 1.2 or JSON from a user's file, in a time that grows only with its length. */
 export function parseYamlTree(text: string, { tokensMax, advice, strict }: YamlOptions): YamlTree {
   const lines = new LineCounter()
-  const excess = excessIn(text, tokensMax)
+  const excess = yamlExcess(text, tokensMax)
   if (excess !== undefined) {
     lines.addNewLine(0)
     return { document: undefined, faults: [{ offset: 0, text: `${excess}: ${advice}` }], lines }
@@ -43,7 +43,7 @@ export function parseYamlTree(text: string, { tokensMax, advice, strict }: YamlO
 }
 
 /** The limit that the text exceeds. Counting tokens is much faster than parsing them. */
-function excessIn(text: string, tokensMax: number): string | undefined {
+export function yamlExcess(text: string, tokensMax: number): string | undefined {
   let [tokens, aliases] = [0, 0]
   for (const token of new Lexer().lex(text)) {
     tokens += 1

@@ -22,6 +22,8 @@ import { callOptions } from './range-results.ts'
 
 const SETTLE_MS_MAX = 60_000
 const AGAIN_AFTER_MS = 500
+const MAKE_SMALLER =
+  'Give each keyspace a file of its own, and do not use --prune. Or remove the entries that differ from the one before only in their start'
 
 interface Options {
   readonly file: string
@@ -61,16 +63,24 @@ export function addApply(program: Command): void {
     .option('--schema', 'print the JSON Schema of the file instead')
     .action(async ({ schema }: { schema?: boolean }, self: Command) => {
       const context = contextOf(self)
-      const { desiredSchema, yamlText } = await import('@meridian/deploy/desired')
+      const { desiredExcess, desiredSchema, yamlText } = await import('@meridian/deploy/desired')
       if (schema === true) return context.terminal.document(desiredSchema())
       await using connection = await connect(context, { need: 'nothing' })
       const { exportedCluster } = await import('../desired/cluster-state.ts')
       const ranges = await describedRanges(context, connection.client)
       const file = { ...exported(ranges), ...(await exportedCluster(context, connection.client)) }
+      let excess: string | undefined
       context.terminal.show(
         () => file,
-        () => yamlText(file).trimEnd().split('\n'),
+        () => {
+          const text = yamlText(file)
+          excess = desiredExcess(text)
+          return text.trimEnd().split('\n')
+        },
       )
+      if (excess === undefined) return
+      context.terminal.note(`the file has ${excess}, which apply does not read. ${MAKE_SMALLER}`)
+      context.exitWith(EXIT_CODES.findings)
     })
   withExamples(exporting, 'meridian export', 'meridian export --schema')
 }

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import { parseDesired, yamlText } from '@meridian/deploy/desired'
+import { desiredExcess, parseDesired, yamlText } from '@meridian/deploy/desired'
 import { keyspaceName, RangeMap, regionId } from '@meridian/topology'
 import { expect, test } from 'vitest'
 import { changed, exported, planOf } from './plan.ts'
@@ -60,6 +60,14 @@ test('an export changes nothing after a region that a rule names was removed', (
     .list()
     .map((range) => ({ ...range, spares: ['gone'], keyspaceResidency: ['eu-west', 'gone', 'us-east'] })) as never
   expect(planOf(parseDesired(yamlText(exported(ranges)), 'f.yaml'), ranges, REGIONS)).toEqual(NOTHING)
+})
+
+test('an export of 50,000 ranges with rules is within the limits of a file, and a larger file is noticed', () => {
+  const regions = ['ap-southeast', ...REGIONS]
+  const range = { ...world.list()[0], start: 'tenant-1000001', standbys: regions.slice(0, 2), residency: regions }
+  const [head, entry] = yamlText(exported([range] as never)).split(/(?<=ranges:\n)/)
+  expect(desiredExcess(head + entry.repeat(50_000))).toBeUndefined()
+  expect(desiredExcess(head + entry.repeat(200_000))).toBe('more than 25 MiB')
 })
 
 test('keyspaces and bounds that the file lacks are told, unless it has no such section', () => {

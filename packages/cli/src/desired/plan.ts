@@ -300,8 +300,9 @@ export const exported = (ranges: readonly RangeDescriptor[]) => ({
       ),
       replicas: replicasOf(range),
       failover: range.failover,
-      budget: durationText(range.budgetMs),
-      maxLag: durationText(range.maxLagMs ?? 0),
+      // Other ranges cannot have them.
+      ...(range.failover === 'manual' && { budget: durationText(range.budgetMs) }),
+      ...(range.pool !== undefined && { maxLag: durationText(range.maxLagMs ?? 0) }),
     })),
   })),
 })
