@@ -84,7 +84,18 @@ export async function obstaclesTo(
   for (const { kind, operation } of running)
     if (!['drill', 'delete-keyspace'].includes(kind)) obstacles.push(`${kind} ${operation} is running: wait for it`)
   for (const each of lost) obstacles.push(...dangersOf(each, await whatIf(cluster, each, signal)))
+  const evacuated = regionsHit({ steps: drill.steps.filter(({ name }) => name === 'evacuate') }, cluster, region)
+  for (const each of evacuated) obstacles.push(...(await stayingIn(cluster, each, signal)))
   return obstacles
+}
+
+/** A range without a standby would fail the drill after the others have moved. Residency may forbid it to have one. */
+async function stayingIn(cluster: Cluster, region: RegionId, signal: AbortSignal): Promise<string[]> {
+  const query = { kind: 'evacuate', region, target: undefined } as const
+  const plans = await cluster.ask(signal, ({ operations }, call) => operations.plan(query, call))
+  const staying = plans.filter(({ target }) => target === '').length
+  if (staying === 0) return []
+  return [`${counted(staying, 'range')} could not leave ${region}: see meridian region evacuate ${region} --dry-run`]
 }
 
 async function troublesOf(context: CommandContext, cluster: Cluster, region: RegionId, tested: RegionId) {

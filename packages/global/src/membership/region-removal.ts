@@ -54,6 +54,7 @@ export class RegionRemoval {
       isMember: view.record(memberKey(region)) !== undefined,
       lease: this.#lease(region),
       drained: view.drained.has(region),
+      regions: [...view.regions.values()].flatMap((each) => (each.servers.length > 0 ? [each.region] : [])),
       ranges: view.ranges.list(),
       voters,
     })

@@ -34,6 +34,7 @@ const facts = (change: Partial<RemovalFacts>): RemovalFacts => ({
   isMember: true,
   lease: LIVE,
   drained: false,
+  regions: [US, EU, AP],
   ranges: [],
   voters: voters('us', 'eu', 'ap'),
   ...change,
@@ -74,6 +75,18 @@ it.each<[string, Partial<RemovalFacts>, string, RegExp]>([
     { ranges: owned, lease: { ...LIVE, status: 'silent' } },
     'REGION_BUSY',
     /region failover ap --powered-off/,
+  ],
+  [
+    'owns a range that no other region may hold',
+    { ranges: [...owned, rangeSample(2, { owner: AP, standbys: [], residency: [AP, regionId('gone')] })] },
+    'REGION_BUSY',
+    /^(?!.*evacuate).*owns 2 ranges .* no other region for 1 range .*residency set/,
+  ],
+  [
+    'owns a range that another region may hold',
+    { ranges: [rangeSample(1, { owner: AP, standbys: [EU], keyspaceResidency: [AP, EU] })] },
+    'REGION_BUSY',
+    /region evacuate ap/,
   ],
   ['is off and owns ranges', { ranges: owned, lease: OFF }, 'REGION_BUSY', /range mark-lost/],
   [

@@ -1,5 +1,5 @@
 import type { StoreMember } from '@meridian/store'
-import { counted, formatKey, MeridianError, OWNERSHIP_BATCH_MAX } from '@meridian/topology'
+import { allowedRegions, counted, formatKey, MeridianError, OWNERSHIP_BATCH_MAX } from '@meridian/topology'
 import type { KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { RegionLeaseRecord } from '../region-lease/region-lease.ts'
 import { stepsWithout } from './member-steps.ts'
@@ -12,6 +12,8 @@ export interface RemovalFacts {
   readonly isMember: boolean
   readonly lease: RegionLeaseRecord | undefined
   readonly drained: boolean
+  /** All regions that can own ranges. */
+  readonly regions: readonly RegionId[]
   /** All ranges. */
   readonly ranges: readonly RangeDescriptor[]
   /** Members of G. */
@@ -46,7 +48,7 @@ export function planRemoval(facts: RemovalFacts): readonly RemovalStep[] {
     throw new MeridianError('REGION_UNKNOWN', `no region ${region} is part of this cluster`)
   }
   const owned = ranges.filter(({ owner }) => owner === region)
-  if (owned.length > 0) throw new MeridianError('REGION_BUSY', ownedText(region, lease, owned))
+  if (owned.length > 0) throw new MeridianError('REGION_BUSY', ownedText(facts, owned))
   const followed = ranges.filter(({ standbys }) => standbys.includes(region))
   const moving = followed.find(({ status }) => status === 'moving' || status === 'frozen')
   if (moving !== undefined) {
@@ -67,10 +69,22 @@ export function planRemoval(facts: RemovalFacts): readonly RemovalStep[] {
   ]
 }
 
-function ownedText(region: RegionId, lease: RegionLeaseRecord | undefined, owned: readonly RangeDescriptor[]): string {
-  const named = owned.slice(0, NAMED_MAX).map(({ keyspace, start }) => `${keyspace}/${formatKey(start)}`)
-  const more = owned.length > NAMED_MAX ? ', ...' : ''
-  const still = `${region} still owns ${counted(owned.length, 'range')} (${named.join(', ')}${more})`
+function rangesText(ranges: readonly RangeDescriptor[]): string {
+  const named = ranges.slice(0, NAMED_MAX).map(({ keyspace, start }) => `${keyspace}/${formatKey(start)}`)
+  return `${counted(ranges.length, 'range')} (${named.join(', ')}${ranges.length > NAMED_MAX ? ', ...' : ''})`
+}
+
+function ownedText({ region, regions, lease }: RemovalFacts, owned: readonly RangeDescriptor[]): string {
+  const still = `${region} still owns ${rangesText(owned)}`
+  const confined = owned.filter((range) =>
+    allowedRegions(range)?.every((each) => each === region || !regions.includes(each)),
+  )
+  if (confined.length > 0) {
+    return (
+      `${still}, and residency allows no other region for ${rangesText(confined)}. Allow one with "meridian residency set", and ` +
+      'make it a standby with "meridian replication set". Or give the data up with "meridian keyspace delete". Then run this again'
+    )
+  }
   if (lease?.status === 'live') {
     return (
       `${still}: first run "meridian region evacuate ${region}", or "meridian region failover ${region} --powered-off" ` +
