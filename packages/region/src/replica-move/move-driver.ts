@@ -6,6 +6,7 @@ import {
   finishMove,
   haveReplicas,
   inability,
+  invalidField,
   isMeridianError,
   joinMove,
   MeridianError,
@@ -127,10 +128,10 @@ export class MoveDriver {
       const found = view.shard(order.shardId)
       if (found === undefined) throw new MeridianError('SHARD_UNKNOWN', `No page here has shard ${order.shardId}.`)
       if (!found.shard.replicas.includes(order.from)) {
-        throw new MeridianError('INVALID_ARGUMENT', `Node ${order.from} is no replica of shard ${order.shardId}.`)
+        throw invalidField('from', `Node ${order.from} is no replica of shard ${order.shardId}.`)
       }
       if (order.to !== undefined && found.shard.replicas.includes(order.to)) {
-        throw new MeridianError('INVALID_ARGUMENT', `Node ${order.to} is a replica of shard ${order.shardId} already.`)
+        throw invalidField('to', `Node ${order.to} is a replica of shard ${order.shardId} already.`)
       }
       const moves = this.#moves()
       if (moves.filter((move) => !isOver(move)).length >= RegionLimits.movesMax)
