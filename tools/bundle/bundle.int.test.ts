@@ -41,6 +41,14 @@ it('the installed program needs nothing from the machine except libc, and its bi
         join(tree, 'none'),
       ),
     ).rejects.toThrow('has no server none')
+    // `schema plan` loads PostgreSQL's parser and reads the folder before it looks for a server. Others need no parser.
+    const plan = () => meridian('schema', 'plan', 'shop', join(tree, 'regions/wan'))
+    await expect(plan()).rejects.toThrow('has no migration')
+    await rm(join(tree, 'program/dist/packages/libpg-query'), { recursive: true })
+    await expect(plan()).rejects.toThrow('libpg-query.wasm')
+    const config = ['--config', join(tree, 'regions/us-east/meridian.yaml'), '--data', join(tree, 'none')]
+    await expect(meridian('postgres', 'agent', ...config, '--id', 'none')).rejects.toThrow('has no agent none')
+    await expect(meridian('schema', 'history', 'shop', '--data', join(tree, 'none'))).rejects.toThrow('world.json')
     expect(await meridian('--help')).not.toContain('demo')
     expect(await sizeOf(tree)).toBeLessThan(250e6)
 
@@ -52,7 +60,13 @@ it('the installed program needs nothing from the machine except libc, and its bi
     const bill = JSON.parse(await readFile(join(tree, 'sbom.json'), 'utf8')) as { components: { purl: string }[] }
     const listed = bill.components.map(({ purl }) => decodeURIComponent(purl))
     expect(packages.filter(({ name, version }) => !listed.includes(`pkg:npm/${name}@${version}`))).toEqual([])
-    for (const name of ['@grpc/grpc-js@', 'generic/node@', 'go.etcd.io/etcd/server', 'nats-io/nats-server'])
+    for (const name of [
+      '@grpc/grpc-js@',
+      'libpg-query@',
+      'generic/node@',
+      'go.etcd.io/etcd/server',
+      'nats-io/nats-server',
+    ])
       expect(listed.join()).toContain(name)
   } finally {
     await rm(tree, { recursive: true, force: true })

@@ -38,6 +38,8 @@ it('npm installs a command that runs from any folder and writes nothing into its
   const second = await meridian('status').catch((error: { stderr: string }) => error)
   expect(second.stderr).toContain(join(state, 'world/world.json'))
   expect(second.stderr).not.toContain('packages: installed')
+  // It has loaded PostgreSQL's parser when it reads the folder.
+  await expect(meridian('schema', 'plan', 'shop', join(state, 'config/wan'))).rejects.toThrow('has no migration')
   await expect(meridian('test')).rejects.toMatchObject({ code: 2, stderr: expect.stringContaining('needs a clone') })
   expect(await files()).toBe(before)
 }, 300_000)

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { REGIONS } from '@meridian/cli'
 import { loadTopology, logFolder, privateFolder, Supervisor } from '@meridian/deploy'
-import { parseAddress, value, withDatabase } from '@meridian/postgres'
+import { parseAddress, readInstallation, value, withDatabase } from '@meridian/postgres'
 import { freeBasePort, tempDir } from '@meridian/testkit'
 import { expect, it } from 'vitest'
 import { sampleShop } from '../commands/sample-shop.ts'
@@ -10,7 +10,7 @@ import { deriveTopology, labPorts } from './derive-topology.ts'
 import { Steps } from './progress.ts'
 import { worldPaths } from './world-folder.ts'
 
-it('starts a database in a private folder, adopts it, and keeps its rows for the next start', async () => {
+it('starts a database in a private folder, adopts it, and keeps its rows and later tables for the next start', async () => {
   await using folder = await tempDir()
   const [dataDir, postgres] = [join(folder.path, "a world's data"), sampleShop()]
   const shape = { regions: 3, etcdMembers: 1, basePort: await freeBasePort(), postgres, dataDir } as const
@@ -33,5 +33,12 @@ it('starts a database in a private folder, adopts it, and keeps its rows for the
     })
     const sql = 'update public.accounts set balance = balance + 1 where tenant_id = 42 returning balance'
     expect(await withDatabase(app, (db) => value(db, sql))).toBe(balance)
+    await withDatabase({ ...app, user: 'meridian' }, async (db) => {
+      expect(await value(db, `select has_parameter_privilege('work_mem', 'alter system')`)).toBe(true)
+      // As a migration does.
+      if (balance === '1001')
+        await db.query(`create table reasons (); insert into meridian.listed_table values ('reasons', null)`)
+      expect((await readInstallation(db)).shared).toEqual([{ schema: 'public', name: 'reasons' }])
+    })
   }
 })

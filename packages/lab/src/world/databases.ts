@@ -10,6 +10,7 @@ import {
   createServerData,
   findInstallation,
   install,
+  parameterGrants,
   parseAddress,
   quoteName,
   quoteTable,
@@ -111,14 +112,20 @@ async function createDatabase(postgres: WorldPostgres, superuser: DatabaseAddres
     if (await value(db, 'select true from pg_database where datname = $1', [database])) return
     await db.query(`create database ${quoteName(database)} owner meridian`)
   })
-  await withDatabase({ ...superuser, database }, (db) =>
-    db.query(agentGrants(postgres.programs.major, 'meridian', database).join(';')),
-  )
+  await withDatabase({ ...superuser, database }, async (db) => {
+    const parameters = await value<string[]>(db, `select array_agg(name) from pg_settings where context <> 'internal'`)
+    const grants = [
+      ...agentGrants(postgres.programs.major, 'meridian', database),
+      ...parameterGrants('meridian', parameters ?? []),
+    ]
+    await db.query(grants.join(';'))
+  })
 }
 
 async function createTables(db: Database, { tables, keyType, create }: WorldPostgres, position: number): Promise<void> {
+  const installed = await findInstallation(db)
   const isNew =
-    (await findInstallation(db)) === undefined &&
+    installed === undefined &&
     (await value(db, 'select to_regclass($1)', tables.tables.slice(0, 1).map(quoteTable))) === undefined
   if (isNew) {
     const rights = ['tables', 'sequences'].map(
@@ -130,5 +137,6 @@ async function createTables(db: Database, { tables, keyType, create }: WorldPost
     }
     await transaction(db, work, { search_path: 'public' })
   }
-  await install(db, tables, { keyType, adopt: position === 0 })
+  // Migrations may have added, renamed and dropped tables since the first start.
+  await install(db, installed?.complete === true ? installed : tables, { keyType, adopt: position === 0 })
 }

@@ -3,6 +3,7 @@ import { silentLogger, systemClock } from '@meridian/loop'
 import { freePort, waitFor } from '@meridian/testkit'
 import { codeOf, nodeId, poolName, zoneId } from '@meridian/topology'
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { check } from '../check/check.ts'
 import { value } from '../connection.ts'
 import { install } from '../install/install.ts'
 import { tablesFile } from '../tables-file.ts'
@@ -86,6 +87,27 @@ it('is the only agent of its database, under one id', async () => {
   await noted(second, 'another agent runs for this database')
   await first[Symbol.asyncDispose]()
   await noted(second, 'this database belongs to the agent pg, not to other')
+})
+
+it('waits until `install` has upgraded the tables of version 1', async () => {
+  await using region = await PlayedRegion.listen('127.0.0.1:0')
+  const database = await installed('earlier')
+  const db = await database.connect()
+  const layout = `select array_agg(concat_ws(' ', table_name, column_name, data_type, is_nullable, column_default)
+    order by table_name, column_name) from information_schema.columns where table_schema = 'meridian'`
+  const present = await value(db, layout)
+  await db.query(`drop table meridian.schema, meridian.schema_version, meridian.schema_step, meridian.hidden;
+    drop sequence meridian.paused_until, meridian.willing_until; drop function meridian.at_freeze cascade;
+    alter table meridian.mark drop level, drop freezes, drop frozen_at; update meridian.installation set version = 1`)
+  await using agent = await start(database, region)
+  await noted(agent, 'has the fence of an earlier Meridian. Run `meridian postgres install`')
+  const { tables, databases } = await check([db])
+  expect(databases[0]?.findings).toContainEqual(
+    expect.objectContaining({ severity: 'warning', code: 'fence-outdated' }),
+  )
+  await install(db, tables, { keyType: 'text' })
+  expect(await value(db, layout)).toEqual(present)
+  await waitFor('it registers', () => region.registrations.length > 0)
 })
 
 it.each([

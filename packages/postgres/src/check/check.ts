@@ -3,7 +3,7 @@ import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { ROW_TRIGGERS, TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { unclaimedRanges } from '../fence/fence.ts'
-import { findInstallation } from '../install/installation.ts'
+import { findInstallation, OUTDATED } from '../install/installation.ts'
 import type { Installation } from '../install/installation.ts'
 import type { KeyType } from '../keys.ts'
 import { formatTable, quoteTable } from '../quoting.ts'
@@ -161,6 +161,7 @@ function installedFindings(installation: Installation, file: Tables, sharded: re
   const [{ keyType } = installation] = sharded
   if (installation.keyspace !== file.keyspace || installation.keyType !== keyType)
     refuse('database', `serves the keyspace ${installation.keyspace} with ${installation.keyType} keys.`)
+  if (installation.isOutdated) found.push(warning('fence-outdated', 'database', `${OUTDATED}.`))
   for (const table of installation.tables) {
     // The triggers follow a column that is renamed.
     const isRenamed = sharded.some((each) => isSame(each, table) && each.fencedBy === each.tenant.name)

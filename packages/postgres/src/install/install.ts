@@ -18,6 +18,11 @@ export interface InstallOptions extends StepOptions {
   readonly adopt?: boolean
 }
 
+/** What `if not exists` and `or replace` leave undone in the tables of version 1. */
+const UPGRADE = `alter table meridian.mark add if not exists level integer not null default 0,
+  add if not exists freezes integer not null default 0, add if not exists frozen_at text;
+update meridian.installation set version = ${SCHEMA_VERSION};`
+
 /** Installs the fence and the agent's tables, or adds what is missing. It checks nothing: `check` comes first. */
 export async function install(db: Database, tables: Tables, options: InstallOptions): Promise<void> {
   await runSteps(db, await installSteps(db, tables, options), options)
@@ -36,10 +41,11 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
     values (${SCHEMA_VERSION}, ${quoteText(file.keyspace)}, '${keyType}');`
   const unclaimed = `insert into meridian.shard (start_key, end_key, low, layout)
     values ('', '', ${quoteText(tenantAtOrAbove(keyType, EMPTY_KEY) ?? '')}, 1);`
+  const own = before === undefined ? [first, ...(adopt ? [unclaimed] : [])] : before.isOutdated ? [UPGRADE] : []
   const steps: Step[] = [
     {
-      title: 'create the schema meridian',
-      sql: [fenceSql(keyType), AGENT_SQL, ...(before ? [] : adopt ? [first, unclaimed] : [first])].join('\n'),
+      title: `${before?.isOutdated ? 'upgrade' : 'create'} the schema meridian`,
+      sql: [fenceSql(keyType), AGENT_SQL, ...own].join('\n'),
     },
   ]
   for (const table of file.tables) steps.push(...(await fenceSteps(db, keyType, table)))

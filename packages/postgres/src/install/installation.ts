@@ -5,14 +5,19 @@ import type { Database } from '../connection.ts'
 import type { KeyType } from '../keys.ts'
 import type { Tables } from '../tables-file.ts'
 
-/** Version of the schema `meridian`. */
-export const SCHEMA_VERSION = 1
+/** Version of the schema `meridian`. `install` upgrades earlier ones. */
+export const SCHEMA_VERSION = 2
+
+export const OUTDATED =
+  'has the fence of an earlier Meridian. Run `meridian postgres install` for the databases of all regions'
 
 /** What `install` has recorded in a database. Tables have their present names, and are sorted by them. */
 export interface Installation extends Tables {
   readonly keyType: KeyType
   /** False while `install` or `uninstall` runs, or if one was interrupted: a table may lack its fence. */
   readonly complete: boolean
+  /** An earlier release has made it. */
+  readonly isOutdated: boolean
 }
 
 /** Undefined if nothing is installed. @throws MeridianError VERSION_MISMATCH if a later version has installed it. */
@@ -39,14 +44,16 @@ export async function findInstallation(db: Database): Promise<Installation | und
     keyspace: head.keyspace,
     keyType: head.key_type,
     complete: head.complete,
+    isOutdated: head.version < SCHEMA_VERSION,
     tables: listed.flatMap(({ column, ...table }) => (column === null ? [] : [{ ...table, column }])),
     shared: listed.flatMap(({ column, ...table }) => (column === null ? [table] : [])),
   }
 }
 
-/** @throws MeridianError CONFIG_INVALID unless the fence is installed on all tables. */
+/** @throws MeridianError CONFIG_INVALID unless the fence of this release is installed on all tables. */
 export async function readInstallation(db: Database): Promise<Installation> {
   const found = await findInstallation(db)
+  if (found?.isOutdated === true) throw new MeridianError('CONFIG_INVALID', `this database ${OUTDATED}`)
   if (found?.complete === true) return found
   const what = found === undefined ? 'is not installed' : 'is installed only in part'
   throw new MeridianError('CONFIG_INVALID', `the fence ${what} in this database. Run \`meridian postgres install\``)

@@ -16,6 +16,26 @@ const verdicts = (up: string, down?: string) => {
   )
 }
 
+it.each(['Größe', '敬缠; 昏伶', '👩‍💻', '\u001B[32m\f\u0001', 'a\u00A0b'])(
+  'keeps the text %j, and the lines after it',
+  (text) => {
+    const add = `alter table accounts add a text default '${text}'`
+    const { statements, problems } = plan(`-- ${text}\n${add}; /* ${text} */\nalter table accounts add b int;`)
+    expect([problems, statements]).toMatchObject([
+      [],
+      [
+        { line: 2, sql: add },
+        { line: 3, sql: 'alter table accounts add b int' },
+      ],
+    ])
+  },
+)
+
+it('names a no-break space', () => {
+  const { problems } = plan('\nalter\u00A0table accounts add a int')
+  expect(problems).toMatchObject([{ line: 2, message: expect.stringContaining('no-break') }])
+})
+
 it('plans the first tables without a problem, in a form that agents read', () => {
   expect(shop.problems).toEqual([])
   expect(parsePlannedVersion(JSON.stringify(shop.version))).toEqual(shop.version)

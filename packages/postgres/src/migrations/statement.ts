@@ -194,7 +194,6 @@ function parsed(text: string): RawStmt[] {
     const position = hasSqlDetails(error) ? (error.sqlDetails?.cursorPosition ?? 0) : 0
     // PostgreSQL counts characters.
     const characters = Array.from(text)
-    const hint = characters[position] === '\\' ? ' Commands of psql are not SQL: remove this one.' : ''
     const [first = ''] = messageOf(error).split('\n')
     const line = lineAfter(
       characters
@@ -202,6 +201,12 @@ function parsed(text: string): RawStmt[] {
         .join('')
         .replace(position >= characters.length ? /\n+$/ : /$/, ''),
     )
+    const hint =
+      characters[position] === '\\'
+        ? ' Commands of psql are not SQL: remove this one.'
+        : /[\u00A0\u2000-\u200B\u202F\u3000\uFEFF]/.test(text.split('\n')[line - 1] ?? '')
+          ? ' The line has a no-break or other special space: type its spaces again.'
+          : ''
     throw new Refusal('syntax', `PostgreSQL cannot read this: ${first.slice(0, 200)}.${hint}`, line)
   }
 }

@@ -7,7 +7,7 @@ import type { SchemaContext } from './context.ts'
 import { dropGuardsSql, readHidden, republishSql } from './hidden.ts'
 import { recordStep, setUndo } from './journal.ts'
 import type { NumberedStep, VersionEntry } from './journal.ts'
-import { briefly, Holders, isLockFailure, patiently, stillLocked } from './locks.ts'
+import { briefly, isLockFailure, patiently, stillLocked } from './locks.ts'
 import { at, readBefore, runAs, settle, tableOwner } from './statements.ts'
 
 /** Runs a step that needs no freeze, and records it. */
@@ -52,14 +52,12 @@ async function applyAlone(context: SchemaContext, step: NumberedStep): Promise<v
 }
 
 /** Reads and writes do not queue behind `CONCURRENTLY`, so it may wait long. @param mayBeDone it was interrupted */
-async function runAlone({ db, limits }: SchemaContext, step: SqlStep, mayBeDone = false): Promise<void> {
+async function runAlone({ db, limits, blocker }: SchemaContext, step: SqlStep, mayBeDone = false): Promise<void> {
   const { index } = step
   const dropInvalid = async (): Promise<void> => {
     if (index?.action === 'create' && (await isValid(db, index)) === false)
       await db.query(`drop index concurrently ${quoteTable(index)}`)
   }
-  const holders = new Holders(step.tables)
-  await holders.look(db)
   await db.query(`set lock_timeout = ${Math.ceil(limits.lockWaitMs)}`)
   try {
     await dropInvalid()
@@ -68,7 +66,7 @@ async function runAlone({ db, limits }: SchemaContext, step: SqlStep, mayBeDone 
     await runAs(db, await tableOwner(db), step.sql)
   } catch (error) {
     if (isLockFailure(error))
-      throw stillLocked((await holders.look(db)) ?? 'another transaction is open', limits.lockWaitMs)
+      throw stillLocked(`${blocker() ?? 'another process'} keeps a transaction open`, limits.lockWaitMs)
     // An invalid index slows writes, and a unique one refuses some. If this fails, the next run drops it.
     await dropInvalid().catch(() => {})
     throw error

@@ -30,4 +30,6 @@ export interface SchemaContext {
   readonly changed: () => Promise<void>
   /** Tells people what the work does or waits for. */
   readonly note: (text: string) => void
+  /** Who has last kept a statement of `db` waiting, since the last note. */
+  readonly blocker: () => string | undefined
 }

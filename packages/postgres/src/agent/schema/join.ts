@@ -48,6 +48,7 @@ export async function reveal(context: SchemaContext): Promise<void> {
   const { db } = context
   const hidden = await readHidden(db)
   if (hidden.length === 0) return
+  context.note('opens the new columns and tables')
   // Tables that refer to each other must join the streams together.
   const added = hidden.filter(({ isNew }) => isNew)
   for (const tables of [added, ...hidden.filter(({ isNew }) => !isNew).map((table) => [table])]) {

@@ -5,6 +5,7 @@ import { formatTable, quoteTable } from '../../quoting.ts'
 import type { QualifiedName } from '../../quoting.ts'
 import { lockPublications } from '../steps/publications.ts'
 import type { SchemaContext } from './context.ts'
+import { processText } from './progress.ts'
 
 /** Transactions queue behind a lock that we wait for, so this is their longest delay. */
 export const LOCK_TIMEOUT = '50ms'
@@ -39,7 +40,7 @@ export class Holders {
     this.#before = new Set(now.map(({ id }) => id))
     const table = holder && this.#tables[holder.at]
     if (holder === undefined || table === undefined) return undefined
-    return `${holder.pid === null ? 'a prepared transaction' : `process ${holder.pid}`} holds a lock on ${formatTable(table)}`
+    return `${processText(holder.pid)} holds a lock on ${formatTable(table)}`
   }
 }
 

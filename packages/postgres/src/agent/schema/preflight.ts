@@ -31,6 +31,7 @@ const refusal = (message: string): MeridianError => new MeridianError('INVALID_A
  */
 export async function preflight(context: SchemaContext, version: Version): Promise<string[]> {
   const { db } = context
+  context.note('checks the version')
   const journal = await readJournal(db)
   const steps = [...stepsLeft(journal, version, 'expand'), ...stepsLeft(journal, version, 'contract')]
   const unknown = journal.pending.length === 0 ? await assertNoDrift(context, version, journal.completed) : []

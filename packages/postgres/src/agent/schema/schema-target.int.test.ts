@@ -182,6 +182,7 @@ describe('a database', () => {
     const stop = new AbortController()
     const stopped = shop.expand(next, stop.signal).catch(() => 'stopped')
     await waitFor('the index is begun', async () => (await shop.index()) === false)
+    await waitFor('it names the wait', () => /runs V2.sql:1, and waits for process \d+/.test(shop.target.note ?? ''))
     stop.abort()
     expect(await stopped).toBe('stopped')
     await holder.query('rollback; begin; lock notes in access share mode')

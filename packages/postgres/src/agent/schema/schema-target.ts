@@ -16,6 +16,7 @@ import { digestOfTables, tableDigests } from './drift.ts'
 import { readJournal } from './journal.ts'
 import { END_PAUSE } from './pause.ts'
 import { driftOf, preflight } from './preflight.ts'
+import { Progress } from './progress.ts'
 import { activate, adopt, awaitStandbys, awaitStreams, contract, expand, forgetVersions } from './stages.ts'
 
 /** The advisory lock of the one connection that changes the schema. */
@@ -135,6 +136,11 @@ export class SchemaTarget implements SubjectHandler {
     const { signal } = over
     try {
       const db = await session.connect(signal)
+      const progress = new Progress((text) => {
+        if (text !== this.note) order?.progress(text)
+        this.note = text
+      })
+      progress.watch(await value(db, 'select pg_backend_pid()'), session.forSteps, clock, signal).catch(() => {})
       const end = `select pg_terminate_backend(pid), pg_sleep(0.01) from pg_locks where locktype = 'advisory' and classid = $1
         and database = (select oid from pg_database where datname = current_database())`
       while (!(await value<boolean>(db, `select pg_try_advisory_lock(${WORK_LOCK}, 0)`)))
@@ -164,10 +170,8 @@ export class SchemaTarget implements SubjectHandler {
           return connectUntil(address, { applicationName: 'meridian peer', ...times }, until)
         },
         changed,
-        note: (text) => {
-          if (text !== this.note) order?.progress(text)
-          this.note = text
-        },
+        note: (text) => progress.note(text),
+        blocker: () => progress.blocker,
       })
     } finally {
       this.note = undefined
