@@ -71,6 +71,7 @@ describe('bad input', () => {
     ['budgetMs', 400, 'POST /v1/keyspaces/shop/ranges:setPolicy', { failover: 'auto', budgetMs: 5 }],
     ['replicas', 400, 'POST /v1/keyspaces/shop/ranges:setReplication', { starts: [''], replicas: 99 }],
     ['load', 400, 'POST /v1/keyspaces/shop/ranges:setReplication', { starts: [''], load: { splitBytes: 1 } }],
+    ['texts[0]', 400, 'POST /v1/rollouts:putTexts', { texts: ['no Base64'] }],
     ['until', 400, 'POST /v1/takeovers:pause', { reason: 'cables', until: 'soon' }],
     ['shardIds[0]', 400, 'GET /v1/node/positions?shardIds=one', undefined, { 'meridian-node': 'eu-n1' }],
     ['If-Match', 400, 'PATCH /v1/settings', { nodeLeaseMs: 7000 }, { 'if-match': 'W/"1"' }],

@@ -12,7 +12,7 @@ import {
 import type { Key } from '@meridian/topology'
 import { isOptional } from './methods.ts'
 
-// The JSON mapping of proto3, between JSON and the objects that ts-proto makes. It differs in this: bytes are the text of a key,
+// The JSON mapping of proto3, between JSON and the objects that ts-proto makes. It differs in this: keys are text,
 // an answer has its default values too, and an error names its field.
 
 export type Fields = Record<string, unknown>
@@ -23,9 +23,9 @@ export const ITEMS_MAX = 10_000
 export const TEXT_CHARS_MAX = 1024 * 1024
 const DEPTH_MAX = 32
 
-/** Bytes that are no key. They are Base64. */
-const OPAQUE: ReadonlySet<string> = new Set(['value', 'descriptor', 'record', 'compressed', 'state'])
-export const isOpaque = (field: DescField): boolean => OPAQUE.has(field.name)
+/** Bytes in a field of these names are keys. All others are Base64. */
+const KEYS: ReadonlySet<string> = new Set(['key', 'at', 'start', 'starts', 'end', 'shard_bounds'])
+export const isOpaque = (field: DescField): boolean => !KEYS.has(field.name)
 
 const [INT32, UINT32] = [
   [-(2n ** 31n), 2n ** 31n - 1n],
