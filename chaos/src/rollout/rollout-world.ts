@@ -76,6 +76,8 @@ export async function openRolloutWorld(names: readonly RegionId[]) {
   const ownership = new OwnershipService({ ...means, store, view, hlc })
   const regions = new Map(names.map((region) => [region, new PlayedRegion()]))
   const running: Promise<unknown>[] = []
+  /** Regions whose lease is overdue. */
+  const lost = new Set<RegionId>()
   const time = { aheadMs: 0 }
   const wallMs = (): number => Date.now() + time.aheadMs
 
@@ -105,7 +107,7 @@ export async function openRolloutWorld(names: readonly RegionId[]) {
       pool,
       wallMs,
       schemaGate: gate,
-      isLost: () => false,
+      isLost: (of) => lost.has(of),
     })
     const jobs = new Jobs({ store, view, ownership, kinds: [rollouts.kind], hlc, wallMs })
     const parts = { ...shared, jobs, rollouts, nodesOf, controller: { controllerAddress: undefined } }
@@ -124,6 +126,7 @@ export async function openRolloutWorld(names: readonly RegionId[]) {
     store,
     view,
     time,
+    lost,
     signal,
     servers,
     regionOf,

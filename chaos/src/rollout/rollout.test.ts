@@ -94,6 +94,27 @@ test('a rollout survives all servers; the gate waits for a leader that is down',
   expect(nodes[0]?.orders).toEqual(['check 1', 'expand 1', 'contract 1'])
 })
 
+test('a rollout goes on in another region when that of its driver is lost', async () => {
+  await using world = await openRolloutWorld([AP, EU, US])
+  const { nodes } = await playKeyspace(world, SIZE)
+  // Only ap can drive it, and only ap is given the texts.
+  for (const region of [EU, US]) world.stop(region)
+  nodes[3]?.stop()
+  await startRollout(world, await storeVersion(world, NO_VERSION))
+  await waitFor('the checks of ap', () => nodes[1]?.orders.length === 1)
+  for (const region of [EU, US]) world.start(region)
+  await waitFor('the last wave', () => nodes[5]?.applied.size === 2)
+  world.stop(AP)
+  world.lost.add(AP)
+  await untilView(world.view, () => world.view.subjects.get(SUBJECT)?.without.join() === AP, world.signal)
+  nodes[3]?.start()
+  expect(await untilStill(world)).toMatchObject({ state: 'done', active: { number: 1 }, without: [AP] })
+  expect(nodes[5]?.orders).toEqual(['check 1', 'expand 1', 'contract 1'])
+  expect(nodes[0]?.orders).toEqual(['check 1', 'expand 1'])
+  world.start(AP)
+  await waitFor('ap to catch up', () => nodes[0]?.orders.at(-1) === 'contract 1')
+})
+
 test('a pause holds the waves, and an abort takes them back', async () => {
   await using world = await openRolloutWorld([AP, EU])
   const { nodes } = await playKeyspace(world, SIZE)

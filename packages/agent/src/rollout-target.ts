@@ -76,7 +76,9 @@ export class RolloutTarget {
           log[failures === 2 * servers.length + 2 ? 'warn' : 'debug']({ err: error }, 'no orders of rollouts')
           this.#server = named ?? servers[failures % servers.length] ?? ''
           if (named !== undefined && failures === 0) continue
-          const pauseMs = failures < 30 ? backoffMs(BACKOFF, failures, random) : backoffMs(SLOW_BACKOFF, 5, random)
+          // A new controller waits only a short time for applications.
+          const isEager = failures < 30 || application !== ''
+          const pauseMs = isEager ? backoffMs(BACKOFF, failures, random) : backoffMs(SLOW_BACKOFF, 5, random)
           await clock.sleep(pauseMs, signal).catch(() => {})
         }
       }

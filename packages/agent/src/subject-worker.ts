@@ -1,7 +1,7 @@
 import { backoffMs, InterruptibleSleep } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import type { TargetOrder, TargetReport } from '@meridian/protocol'
-import { cutText, messageOf, NO_VERSION, ROLLOUT_STAGES, versionText } from '@meridian/topology'
+import { cutText, keyspaceOfSubject, messageOf, NO_VERSION, ROLLOUT_STAGES, versionText } from '@meridian/topology'
 import type { RolloutStage, Version, Versions } from '@meridian/topology'
 
 /** `TargetOrder` in target.proto explains the fields and stages. */
@@ -30,7 +30,7 @@ export interface Observation {
  * when another order has come. An error is the cause that operators see.
  */
 export interface SubjectHandler {
-  /** Changes nothing. Throws if `order.version` cannot be applied. The target has been brought to `order.active` before. */
+  /** Changes nothing. Throws if `order.version` cannot be applied. For a schema, the target has been brought to `order.active`. */
   check(order: Order, signal: AbortSignal): Promise<void>
   /**
    * Brings the target to `order.version` and `order.stage` from wherever it is: it may have missed stages and versions, or have
@@ -158,7 +158,10 @@ export class SubjectWorker {
       if (stage === 'check') {
         const { has } = await handler.observe(subject, signal)
         if (has.digest !== active.digest && has.digest !== version.digest)
-          await handler.reach({ ...order, stage: 'contract', version: active }, signal)
+          await handler.reach({ ...order, stage: 'contract', version: active }, signal).catch((error: unknown) => {
+            // Only a schema builds on the active version. Other versions are whole, and may be what mends this failure.
+            if (signal.aborted || keyspaceOfSubject(subject) !== undefined) throw error
+          })
         await handler.check(order, signal)
       } else await handler.reach(order, signal)
       return undefined

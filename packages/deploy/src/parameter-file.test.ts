@@ -49,6 +49,10 @@ it('prints a file that is safe for a terminal, and reads as the same set', () =>
 it.each([
   ['values: {}', '1:1 say whom the file is for'],
   ['pool: a\napplication: b\nvalues: {}', '1:1 say whom the file is for'],
+  ['application: a\nclients: b\nvalues: {}', '2:10 clients: must be a list'],
+  ['application: a\nclients: []\nvalues: {}', '2:10 clients: name 1 to 16'],
+  ['application: a\nclients: ["client:b"]\nvalues: {}', '2:10 clients: "client:b" is no name'],
+  ['pool: a\nclients: [b]\nvalues: {}', '2:10 clients: only the set of an application'],
   ['application: Shop\nvalues: {}', '1:14 application: "Shop" is no application name'],
   ['pool: shop', '1:1 values: missing'],
   ['pool: shop\nvalues:', '2:1 values: missing'],

@@ -14,7 +14,13 @@ export interface ParameterFile {
 }
 
 const anything = z.unknown().optional()
-const KEYS = z.strictObject({ pool: anything, application: anything, values: anything, regions: anything })
+const KEYS = z.strictObject({
+  pool: anything,
+  application: anything,
+  clients: anything,
+  values: anything,
+  regions: anything,
+})
 
 /** @throws MeridianError CONFIG_INVALID, one line `file:line:col path: message` per problem */
 export async function loadParameterFile(path: string): Promise<ParameterFile> {
@@ -75,8 +81,13 @@ function read(raw: Readonly<Record<string, unknown>>): { file: ParameterFile; pr
     return [region, Object.fromEntries<string | null>([...unset, ...textsOf(given, path)])] as const
   })
   const audience = 'pool' in raw ? 'pool' : 'application'
+  const { clients } = raw
+  const isList = Array.isArray(clients) && clients.every((each) => typeof each === 'string')
+  if ('clients' in raw && !isList)
+    problems.push({ path: ['clients'], message: 'must be a list of names, such as [checkout]' })
   const set: ParameterSet = {
     audience,
+    ...(isList && { clients }),
     values: Object.fromEntries(textsOf(entriesOf(raw['values'], ['values']), ['values'])),
     regions: Object.fromEntries(regions),
   }

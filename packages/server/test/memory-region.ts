@@ -32,6 +32,8 @@ export interface MemoryRegion extends AsyncDisposable {
   readonly errors: readonly string[]
   /** The events that were logged as warnings. */
   readonly warnings: readonly string[]
+  /** Starts the server again on the same stores, as its supervisor would. `sources` stay those of the first one. */
+  restart(): Promise<void>
 }
 
 /**
@@ -108,7 +110,13 @@ export async function startMemoryRegion(
       return system.openMetrics(sources)
     },
   }
-  started.use(await startRegionServer({ config, place, ports, log, onFailure }))
+  const startServer = () => startRegionServer({ config, place, ports, log, onFailure })
+  let server = await startServer()
+  started.defer(() => server[Symbol.asyncDispose]())
+  const restart = async (): Promise<void> => {
+    await server[Symbol.asyncDispose]()
+    server = await startServer()
+  }
   const dataDir = join(path, NODE)
   await mkdir(dataDir)
   const node = started.use(
@@ -118,6 +126,7 @@ export async function startMemoryRegion(
       zone,
       listen: '127.0.0.1:0',
       capacity: 100,
+      isTarget: true,
       transport: transportOf(tls?.node),
       dataDir,
       regionServers: [listen],
@@ -138,5 +147,5 @@ export async function startMemoryRegion(
   )
   const channels = { server: started.use(openChannel(listen)), node: started.use(openChannel(node.address)) }
   const owned = started.move()
-  return { ...channels, sources, fatal, errors, warnings, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  return { ...channels, sources, fatal, errors, warnings, restart, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }

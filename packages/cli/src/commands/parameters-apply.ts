@@ -9,7 +9,15 @@ import { persistently } from '../following.ts'
 import { mutate, operationOption } from '../mutation.ts'
 import type { MutationOptions } from '../mutation.ts'
 import { parameterService, readTargets, versionNumber } from '../parameter-calls.ts'
-import { changeJson, changeLines, findingJson, findingLine, findingsOf } from '../print/parameters.ts'
+import {
+  changeJson,
+  changeLines,
+  findingJson,
+  findingLine,
+  findingsOf,
+  isReader,
+  readerLines,
+} from '../print/parameters.ts'
 import { printable } from '../printable.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
@@ -144,7 +152,7 @@ async function change(
   if (!terminal.json) terminal.printAll(findings.map((finding) => findingLine(finding, targets)))
   if (failure !== undefined && !(dryRun && findings.some(({ kind }) => kind === 'problem'))) throw failure
   const missed = [...unreachable, ...targets.filter(({ state }) => state === 'absent').map(({ target }) => target)]
-  const answered = targets.filter(({ state }) => state !== 'absent').length
+  const answered = targets.filter((target) => target.state !== 'absent' && !isReader(target)).length
   const outcome = (): string => {
     if (failure !== undefined) return `version ${version} would be refused; no value was changed`
     if (operation === undefined && changes.length === 0) return `nothing to do: version ${version} has these values`
@@ -164,7 +172,11 @@ async function change(
       notReached: missed,
       dryRun,
     }),
-    () => [`${name}: ${outcome()}`, ...(missed.length === 0 ? [] : [printable(`not reached: ${missed.join(', ')}`)])],
+    () => [
+      `${name}: ${outcome()}`,
+      ...(missed.length === 0 ? [] : [printable(`not reached: ${missed.join(', ')}`)]),
+      ...readerLines(targets),
+    ],
   )
   if (failure !== undefined) context.exitWith(EXIT_CODES.findings)
 }

@@ -7,6 +7,8 @@ import { allPages, parameterService, readTargets, versionNumber } from '../param
 import {
   changeJson,
   changeLines,
+  isReader,
+  readerLines,
   setJson,
   summaryJson,
   summaryLines,
@@ -51,10 +53,12 @@ function addStatus(group: Command): void {
       const inForce =
         pendingVersion === null &&
         unreachable.length === 0 &&
-        targets.every(
-          ({ state, version, values }) =>
-            state === 'done' && version === activeVersion && values.every((each) => each.state === 'applied'),
-        )
+        targets
+          .filter((target) => !isReader(target))
+          .every(
+            ({ state, version, values }) =>
+              state === 'done' && version === activeVersion && values.every((each) => each.state === 'applied'),
+          )
       const pending = `version ${pendingVersion} is ${rollout.state}: meridian rollout status ${rollout.subject}`
       context.terminal.show(
         () => ({ ...summary, inForce, targets: targets.map(targetJson), unreachable }),
@@ -62,6 +66,7 @@ function addStatus(group: Command): void {
           `${name}: ${activeVersion === 0 ? 'no version' : `version ${activeVersion}`} is active`,
           ...(pendingVersion === null ? [] : [printable(pending)]),
           ...unreachable.map((region) => `${printable(region)} did not answer`),
+          ...readerLines(targets),
           '',
           ...targetLines(targets, context.terminal.layout),
         ],

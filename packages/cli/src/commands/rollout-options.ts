@@ -9,6 +9,8 @@ import type { CommandContext } from '../program.ts'
 import { callOptions } from './range-results.ts'
 
 const LOOK_EVERY_MS = 250
+/** While a stage lasts, so many working targets are asked so often what they do. */
+const [PROGRESS_TARGETS, PROGRESS_EVERY_MS] = [5, 3000]
 
 type Client = Pick<MeridianClient, 'calls' | 'operations'>
 
@@ -86,7 +88,7 @@ export const haltAdvice = ({ subject, stage, operation }: Rollout): string =>
     : `Or give up: meridian ops abort ${operation}`)
 
 /**
- * Follows a rollout, and prints a line for each wave and stage. It waits through a pause.
+ * Follows a rollout, and prints a line for each wave and stage, and what slow targets do. It waits through a pause.
  *
  * @param goal `aborted` for a rollback
  * @throws MeridianError TRANSFER_ENDED if it halts, or ends otherwise
@@ -103,6 +105,19 @@ export async function followRollout(
     persistently(context, () =>
       rolloutCalls(context, client).getRollout({ ...subjectParts(subject), withRegions: false, local: false }),
     )
+  let [askedMs, said] = [clock.nowMs(), new Set<string>()]
+  const tellProgress = async (): Promise<void> => {
+    const request = { ...subjectParts(subject), state: 'working', pageSize: PROGRESS_TARGETS, pageToken: '' }
+    // It is only a note, and the next look tells whether the servers answer.
+    const page = await rolloutCalls(context, client)
+      .listRolloutTargets(request)
+      .catch(() => undefined)
+    const lines = page?.targets.flatMap(
+      ({ target, progress }) => (progress && printable(`  ${target}: ${progress}`)) || [],
+    )
+    for (const line of lines ?? []) if (!said.has(line)) terminal.note(line)
+    ;[askedMs, said] = [clock.nowMs(), new Set(lines ?? said)]
+  }
   try {
     for (let told = ''; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
       const { phase, note, ended } = await persistently(context, () =>
@@ -120,7 +135,10 @@ export async function followRollout(
           details,
         })
       }
-      if (line !== told) terminal.note(line)
+      if (line !== told) {
+        terminal.note(line)
+        askedMs = clock.nowMs()
+      } else if (clock.nowMs() - askedMs >= PROGRESS_EVERY_MS) await tellProgress()
       told = line
     }
   } catch (error) {

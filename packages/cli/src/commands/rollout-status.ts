@@ -1,6 +1,6 @@
 import type { MeridianClient } from '@meridian/client'
 import { EXIT_CODES } from '@meridian/protocol'
-import type { RolloutRangeStatus, RolloutTargetStatus } from '@meridian/protocol'
+import type { RolloutCounts, RolloutRangeStatus, RolloutTargetStatus } from '@meridian/protocol'
 import { MeridianError, subjectParts } from '@meridian/topology'
 import { rangeLines, regionLines, rolloutLines, targetLines } from '../print/rollouts.ts'
 import { printable } from '../printable.ts'
@@ -33,9 +33,8 @@ export async function showRolloutStatus(
   const { rollout, regions } = await calls.getRollout({ ...named, withRegions: true, local: false })
   if (rollout === undefined)
     throw new MeridianError('OPERATION_UNKNOWN', `${subject} has had no rollout. See: meridian rollout list`)
-  const count = (of: (typeof ATTENTION)[number] | 'done' | 'waiting'): number =>
-    regions.reduce((sum, { counts }) => sum + (counts?.[of] ?? 0), 0)
-  const total = [...ATTENTION, 'done' as const, 'waiting' as const].reduce((sum, each) => sum + count(each), 0)
+  const count = (of: keyof RolloutCounts): number => regions.reduce((sum, { counts }) => sum + (counts?.[of] ?? 0), 0)
+  const total = ([...ATTENTION, 'done', 'waiting', 'reading'] as const).reduce((sum, each) => sum + count(each), 0)
 
   let targets: RolloutTargetStatus[] = []
   const ranges: RolloutRangeStatus[] = []

@@ -29,11 +29,16 @@ export function changeLines(changes: readonly ParameterChange[], layout: Layout)
 }
 
 /** What the file of this set says. */
-export function setJson(name: string, { audience, values, regions }: ParameterSet): object {
+export function setJson(name: string, { audience, clients, values, regions }: ParameterSet): object {
   const overrides = regions.map(({ region, values: own, unset }) => {
     return [region, { ...own, ...Object.fromEntries(unset.map((key) => [key, null])) }] as const
   })
-  return { [audience]: name, values, ...(overrides.length > 0 && { regions: Object.fromEntries(overrides) }) }
+  return {
+    [audience]: name,
+    ...(clients.length > 0 && { clients }),
+    values,
+    ...(overrides.length > 0 && { regions: Object.fromEntries(overrides) }),
+  }
 }
 
 export const versionJson = (version: ParameterVersion) => ({ ...version, restores: version.restores ?? null })
@@ -103,6 +108,15 @@ export function targetLines(targets: readonly ParameterTarget[], layout: Layout)
   ]
 }
 
+export const isReader = ({ state }: ParameterTarget): boolean => state === 'reading'
+
+/** A process that was meant to be a target would otherwise get each version unchecked, and nobody would notice. */
+export function readerLines(targets: readonly ParameterTarget[]): string[] {
+  const readers = targets.filter(isReader)
+  if (readers.length === 0) return []
+  return [`only reading, because "clients" in the file does not name their certificates: ${namesOf(readers, [])}`]
+}
+
 const NAMES_MAX = 5
 
 function namesOf(some: readonly ParameterTarget[], all: readonly ParameterTarget[]): string {
@@ -120,6 +134,7 @@ export interface Finding {
 /** What the targets said about a version that they checked. Each finding comes once. */
 export function findingsOf(targets: readonly ParameterTarget[]): Finding[] {
   const said = targets.flatMap((target) => {
+    if (isReader(target)) return []
     const problems = target.problems.length > 0 || target.error === '' ? target.problems : [target.error]
     return [
       ...problems.map((message) => ({ kind: 'problem' as const, message, target })),

@@ -10,7 +10,7 @@ import { printable } from '../printable.ts'
 import { tableLines } from './table.ts'
 import type { Layout } from './table.ts'
 
-const COUNTED = ['done', 'working', 'failed', 'silent', 'waiting', 'absent'] as const
+const COUNTED = ['done', 'working', 'failed', 'silent', 'waiting', 'absent', 'reading'] as const
 
 const table = (titles: readonly string[], rows: readonly (readonly string[])[], layout: Layout): string[] =>
   tableLines(
@@ -65,7 +65,7 @@ export const targetLines = (targets: readonly RolloutTargetStatus[], layout: Lay
       target,
       state,
       versionCell(has),
-      state === 'failed' || state === 'silent' ? error : progress || (error && `had failed: ${error}`),
+      ['failed', 'silent', 'reading'].includes(state) ? error : progress || (error && `had failed: ${error}`),
     ]),
     layout,
   )

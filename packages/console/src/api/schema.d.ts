@@ -4502,6 +4502,8 @@ export interface components {
                 [key: string]: string;
             };
             regions: components["schemas"]["ParameterOverrides"][];
+            /** @description Only for an application: the names of the client certificates whose processes check and acknowledge this version, at most 16. Empty: the name of the set. Other processes get only active versions, and cannot halt a rollout. */
+            clients: string[];
         };
         /** @description At most 200 keys, and 32 KiB as JSON. Whoever may read the map can read it, so it is no place for secrets. */
         ParameterSetInput: {
@@ -4512,6 +4514,8 @@ export interface components {
                 [key: string]: string;
             };
             regions?: components["schemas"]["ParameterOverridesInput"][];
+            /** @description Only for an application: the names of the client certificates whose processes check and acknowledge this version, at most 16. Empty: the name of the set. Other processes get only active versions, and cannot halt a rollout. */
+            clients?: string[];
         };
         ParameterTarget: {
             region: string;
@@ -5282,7 +5286,7 @@ export interface components {
         };
         Rollout: {
             subject: string;
-            /** @description Its targets include the nodes of `pool`. Otherwise it has only applications. */
+            /** @description Its targets are the nodes of `pool`. Otherwise they are applications. */
             nodes: boolean;
             /** @description Empty: the default pool. */
             pool: string;
@@ -5328,6 +5332,8 @@ export interface components {
             waiting: number;
             /** Format: int64 */
             absent: number;
+            /** Format: int64 */
+            reading: number;
         };
         RolloutPolicy: {
             /** @description How long the targets of a wave must stay healthy before the next one begins, at most 24h. Empty: 10s. */
@@ -5390,7 +5396,7 @@ export interface components {
             region: string;
             /** @description The id of a node, or `app:` and the name of an application's process. */
             target: string;
-            /** @description - `done`, `working`, `failed`: with its present order. - `silent`: it is expected, but not connected or has not answered. - `waiting`: its wave has not begun. - `absent`: it was down before. It catches up when it returns. */
+            /** @description - `done`, `working`, `failed`: with its present order. - `silent`: it is expected, but not connected or has not answered. - `waiting`: its wave has not begun. - `absent`: it was down before. It catches up when it returns. - `reading`: the version does not name its certificate. It gets only active versions, and nobody waits for it. */
             state: string;
             /** @description Absent: not known. */
             has?: components["schemas"]["SubjectVersion"];
@@ -5888,7 +5894,7 @@ export interface components {
             operation?: string;
             /** @description Of the wanted version's manifest. The active version must be among its ancestors. */
             digest?: string;
-            /** @description Not for a schema, whose targets are the nodes of its keyspace's pool. Absent: only applications. Empty: the default pool. */
+            /** @description Not for a schema, whose targets are the nodes of its keyspace's pool. Absent: applications. Empty: the default pool. */
             pool?: string;
             policy?: components["schemas"]["RolloutPolicyInput"];
             /** @description For a schema without an active version: go to the wanted one at once. Otherwise each version between passes its own waves and gate. Parameters always go in one step. */

@@ -15,7 +15,7 @@ import {
 import type { ParameterSet } from '@meridian/topology'
 import { askedBy, checkJobsVersion } from '../jobs/job-request.ts'
 import { badField } from '../request-fields.ts'
-import { rolloutHandlers } from '../rollouts/handlers.ts'
+import { steered } from '../rollouts/handlers.ts'
 import { startRollout } from '../rollouts/start-rollout.ts'
 import type { RolloutParts } from '../rollouts/start-rollout.ts'
 import { changesBetween, knownSet, newestOf, setAt } from './stored-sets.ts'
@@ -70,6 +70,11 @@ export async function applySet(
     return { ...answer, version: active.number }
   // An earlier version may name a region that has been removed since.
   if (facts['restores'] === undefined) for (const region of Object.keys(set.regions)) knownRegion(parts, region)
+  if (before !== undefined && before.audience !== set.audience)
+    throw badField(
+      'set.audience',
+      `${name} is for ${before.audience === 'pool' ? 'a pool' : 'an application'}, and that cannot change`,
+    )
   // The audience of a set never changes, so this mistake would take the name from the pool.
   const isPool = view.regions
     .keys()
@@ -106,9 +111,13 @@ export async function rollBackSet(
   const { name, toVersion, validateOnly, checkOnly, reason } = request
   const record = await knownSet(parts, name, call.signal)
   const at = async (number: number): Promise<ParameterSet> => (await setAt(parts, record, number, call.signal)).set
-  if (toVersion !== undefined)
-    return applySet(parts, { ...request, force: false }, await at(toVersion), call, { restores: String(toVersion) })
   const active = record.active.number
+  if (toVersion !== undefined) {
+    // Only the values go back. The clients of that time may be gone, or no longer trusted.
+    const { values, regions } = await at(toVersion)
+    const set = { ...(await at(active || toVersion)), values, regions }
+    return applySet(parts, { ...request, force: false }, set, call, { restores: String(toVersion) })
+  }
   if (!isRollingOut(record))
     throw new MeridianError(
       'TRANSFER_ENDED',
@@ -118,7 +127,7 @@ export async function rollBackSet(
   const changes = changesBetween(await at(newestOf(record).number), await at(active))
   const isDry = validateOnly || checkOnly
   const steering = { kind: 'parameters', name, rollout: record.operation, validateOnly: isDry, reason }
-  await rolloutHandlers(() => parts).rollBackRollout(steering, call)
+  await steered(parts, 'rollback', steering, call.signal)
   const job = isDry ? undefined : parts.globalView.jobs.get(record.operation)
   return { operation: job && toWireJob(job), activeVersion: active, version: active, changes }
 }

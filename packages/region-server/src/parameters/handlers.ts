@@ -24,7 +24,7 @@ export function parameterHandlers(parts: () => ParameterParts): HandlersOf<typeo
     },
 
     listParameterVersions: async ({ name, pageSize, pageToken: token }, { signal }) => {
-      const size = chosenUpTo('page_size', pageSize, 100, 1000)
+      const size = chosenUpTo('pageSize', pageSize, 100, 1000)
       const [from = Infinity] = readPageToken(token, /^versions (\d+)$/) ?? []
       const record = await knownSet(parts(), name, signal)
       const newest = newestOf(record)

@@ -18,7 +18,7 @@ export interface Facts {
   readonly calmMs: number
   /** The versions above the one that was active at the start, up to the wanted one. */
   readonly pending: readonly StoredVersion[]
-  /** Regions that own an open range of the schema's keyspace. */
+  /** In the stage `active`: the regions that own an open range of the schema's keyspace. */
   readonly owners: readonly RegionId[]
   /** Why some range could be served without `next`. Absent: none could. */
   readonly uncovered?: string

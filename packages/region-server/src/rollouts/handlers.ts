@@ -1,5 +1,10 @@
 import { checkedReason } from '@meridian/global'
-import type { RolloutServiceDefinition, SteerRolloutRequest, SurveyRegionResponse } from '@meridian/protocol'
+import type {
+  RolloutServiceDefinition,
+  SteerRolloutRequest,
+  SteerRolloutResponse,
+  SurveyRegionResponse,
+} from '@meridian/protocol'
 import type { Call, HandlersOf } from '@meridian/rpc'
 import {
   checkTextSize,
@@ -8,6 +13,7 @@ import {
   MeridianError,
   messageOf,
   quoted,
+  SUBJECT_KINDS,
   subjectKey,
   TEXT_LIMITS,
 } from '@meridian/topology'
@@ -23,7 +29,7 @@ import type { Verb } from './steer.ts'
 import { TARGET_STATES } from './target-state.ts'
 import { toWireRollout } from './wire-rollout.ts'
 
-const sizeOf = (pageSize: number): number => chosenUpTo('page_size', pageSize, 100, 1000)
+const sizeOf = (pageSize: number): number => chosenUpTo('pageSize', pageSize, 100, 1000)
 const PAGE_BYTES_MAX = 1024 * 1024
 const LIST_STATES = { targets: TARGET_STATES, ranges: ['done', 'pending', 'failed'] } as const
 
@@ -43,6 +49,7 @@ export function rolloutHandlers(parts: () => RolloutParts): HandlersOf<typeof Ro
 
     listRollouts: ({ kind, pageSize, pageToken: token }) =>
       Promise.try(() => {
+        if (kind !== '' && !SUBJECT_KINDS.includes(kind)) throw badField('kind', `it is ${SUBJECT_KINDS.join(' or ')}`)
         const [after = ''] = readPageToken(token, /^rollouts (\S+)$/) ?? []
         const left = [...parts().globalView.subjects.values()]
           .filter(({ subject }) => subject > after && (kind === '' || subject.startsWith(`${kind}/`)))
@@ -103,7 +110,12 @@ function knownSubject({ globalView }: RolloutParts, subject: string): SubjectRec
   throw new MeridianError('OPERATION_UNKNOWN', `${subject} has had no rollout. See: meridian rollout list`)
 }
 
-async function steered(parts: RolloutParts, verb: Verb, request: SteerRolloutRequest, signal: AbortSignal) {
+export async function steered(
+  parts: RolloutParts,
+  verb: Verb,
+  request: SteerRolloutRequest,
+  signal: AbortSignal,
+): Promise<SteerRolloutResponse> {
   const { globalView: view, ownership, jobs } = parts
   const subject = subjectIn(request)
   const reason = checkedReason(request.reason)

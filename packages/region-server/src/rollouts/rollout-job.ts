@@ -105,12 +105,13 @@ async function drive(
     if (record.stage !== 'revert')
       pending ??= await versions.history(record.wanted.digest, record.active.number, signal)
     const seen = await observer.look(record, signal)
-    const owners = keyspace
-      ? view.ranges
-          .list(keyspace)
-          .filter(rangeIsOpen)
-          .map(({ owner }) => owner)
-      : []
+    const owners =
+      keyspace && record.stage === 'active'
+        ? view.ranges
+            .list(keyspace)
+            .filter(rangeIsOpen)
+            .map(({ owner }) => owner)
+        : []
     const facts = { ...seen, pending: pending ?? [], owners }
     let next = decide(record, facts)
     let guards: readonly Guard[] = []

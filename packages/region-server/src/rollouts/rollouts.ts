@@ -98,6 +98,8 @@ export class Rollouts {
       })
     const record = view.subjects.get(request.subject)
     if (record === undefined) throw new MeridianError('OPERATION_UNKNOWN', 'this subject has had no rollout')
+    if (board.isSettling(record))
+      throw new MeridianError('UNAVAILABLE', 'its controller is new, and waits for the applications to connect')
     return {
       ...surveyOf(this.#sources, record, board.targets(record), request),
       revision: view.record(subjectKey(record.subject))?.modRevision ?? 0n,

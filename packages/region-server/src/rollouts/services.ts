@@ -74,12 +74,14 @@ function boardOf({ rollouts: { board }, controller: { controllerAddress: control
 /** The access table has made sure that only a node names a node, and only itself. */
 function senderOf(
   request: Readonly<Record<'nodeId' | 'application', string>>,
-  call: Call,
-): Pick<Watcher, 'id' | 'caller'> {
-  const caller = call.caller === undefined ? '' : identityText(call.caller)
-  if (request.nodeId !== '' && request.application === '') return { id: nodeId(request.nodeId), caller }
+  { caller: identity }: Call,
+): Pick<Watcher, 'id' | 'caller' | 'client'> {
+  const caller = identity === undefined ? '' : identityText(identity)
+  // A person who has logged in may have the name of a certificate.
+  const client = identity && (identity.role === 'client' && identity.groups === undefined ? identity.name : '')
+  if (request.nodeId !== '' && request.application === '') return { id: nodeId(request.nodeId), caller, client }
   if (request.nodeId === '' && /^[\w.-]{1,64}$/.test(request.application))
-    return { id: APPLICATION + request.application, caller }
+    return { id: APPLICATION + request.application, caller, client }
   throw badField('application', 'give it or node_id. It has 1 to 64 letters, digits and ".", "_", "-"')
 }
 

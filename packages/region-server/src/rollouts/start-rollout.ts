@@ -81,6 +81,7 @@ export async function startRollout(
   const history = await historyOf(parts, versions, subject, request, signal)
   const { number, digest, label } = history.at(-1) ?? NO_VERSION
   const wanted = { number, digest, label }
+  const clients = clientsOf(history.at(-1))
   const keyspace = keyspaceOfSubject(subject)
 
   const planned = (): SubjectRecord => {
@@ -93,10 +94,11 @@ export async function startRollout(
         `${versionText(wanted)} does not continue the active ${versionText(active)} of ${subject}. The way back is a new version`,
       )
     if (keyspace !== undefined && rules.oneStep && active.number > 0)
-      throw badField('one_step', `${subject} has an active version, so each further one passes its own gate`)
+      throw badField('oneStep', `${subject} has an active version, so each further one passes its own gate`)
     const record: SubjectRecord = {
       subject,
       ...(keyspace === undefined ? audienceOf(parts, request, before) : poolOfKeyspace(view, keyspace, request)),
+      ...(clients && { clients }),
       active,
       next: active,
       wanted,
@@ -114,7 +116,7 @@ export async function startRollout(
     }
     if (before?.stage !== 'active') return nextVersion(record, history)
     if (!rules.checkOnly) return record
-    throw badField('check_only', `${versionText(active)} was stopped before its contract: roll it out again first`)
+    throw badField('checkOnly', `${versionText(active)} was stopped before its contract: roll it out again first`)
   }
 
   const present = () => {
@@ -144,17 +146,17 @@ export async function startRollout(
 function rulesOf(parts: RolloutParts, { kind, policy, oneStep, checkOnly }: StartRolloutRequest): RolloutRules {
   const { soak = '', patience = '', maxFailurePercent = 0, autoRollback = false, regions = [] } = policy ?? {}
   if (!(maxFailurePercent >= 0 && maxFailurePercent <= 100))
-    throw badField('max_failure_percent', 'it is from 0 to 100')
-  const patienceMs = field('patience', patience || '30s', durationMs)
-  if (patienceMs < 1000) throw badField('patience', 'it is at least 1s')
+    throw badField('policy.maxFailurePercent', 'it is from 0 to 100')
+  const patienceMs = field('policy.patience', patience || '30s', durationMs)
+  if (patienceMs < 1000) throw badField('policy.patience', 'it is at least 1s')
   return {
-    soakMs: /^0(ms|s|m|h)?$/.test(soak) ? 0 : field('soak', soak || '10s', durationMs),
+    soakMs: /^0(ms|s|m|h)?$/.test(soak) ? 0 : field('policy.soak', soak || '10s', durationMs),
     patienceMs,
     failuresPerMillion: Math.round(maxFailurePercent * 10_000),
     autoRollback,
     oneStep: oneStep || kind !== 'schema',
     checkOnly,
-    regions: [...new Set(regions)].map((each) => knownRegion(parts, each)),
+    regions: [...new Set(regions)].map((each) => field('policy.regions', each, (text) => knownRegion(parts, text))),
   }
 }
 
@@ -173,9 +175,18 @@ async function historyOf(
     if (!validateOnly) await texts.hold(digest, signal)
     return history
   } catch (error) {
+    if (isMeridianError(error, 'INVALID_ARGUMENT') && error.details['field'] === undefined)
+      throw badField('digest', error.message)
     if (!isMeridianError(error, 'UNAVAILABLE') || error.details['digest'] === undefined) throw error
     throw badField('digest', `${error.message}. Store the texts of a version before its rollout`)
   }
+}
+
+/** Those that the manifest names. They go into the global tier, so they are few. */
+function clientsOf(version: StoredVersion | undefined): string[] | undefined {
+  const named = version?.facts['clients']
+  if (named === undefined || /^\S{1,64}( \S{1,64}){0,15}$/.test(named)) return named?.split(' ')
+  throw badField('digest', 'the fact "clients" of its manifest has 1 to 16 names, with a space between them')
 }
 
 function checkFree(view: GlobalView, subject: string): void {

@@ -1,10 +1,10 @@
-import { isRollingOut, MeridianError, versionText } from '@meridian/topology'
+import { invalidField, isRollingOut, MeridianError, versionText } from '@meridian/topology'
 import type { SubjectRecord } from '@meridian/topology'
 import { ended, isBeforeGate, reverting } from './decide.ts'
 
 export type Verb = 'pause' | 'resume' | 'retry' | 'rollback' | 'abort'
 
-const refusal = (message: string): MeridianError => new MeridianError('INVALID_ARGUMENT', message)
+const refusal = (message: string): MeridianError => invalidField('rollout', message)
 
 /**
  * The record after a request of an operator. Undefined: it is so already.

@@ -36,7 +36,7 @@ export function surveyOf(
   request: ListRequest,
 ): Omit<SurveyRegionResponse, 'revision' | 'hasTexts'> {
   const { region } = sources
-  const counts = { done: 0, working: 0, failed: 0, silent: 0, waiting: 0, absent: 0 }
+  const counts = { done: 0, working: 0, failed: 0, silent: 0, waiting: 0, absent: 0, reading: 0 }
   const judged = targets.map((target): Judged => {
     const state = stateOf(record, region, target)
     counts[state] += 1

@@ -3,14 +3,16 @@ import type { Clock } from '@meridian/loop'
 import type { GlobalView, OwnershipService } from '@meridian/global'
 import type { TargetOrder, TargetReport, WatchOrdersResponse } from '@meridian/protocol'
 import type { RegionView } from '@meridian/region'
-import { getOrInsert, MeridianError, nodesIn } from '@meridian/topology'
+import { getOrInsert, MeridianError, nodesIn, subjectParts } from '@meridian/topology'
 import type { NodeId, NodeRecord, RegionId, SubjectRecord } from '@meridian/topology'
-import { firstOrder, isMissed, orderOf } from './target-state.ts'
+import { isMissed, orderOf, readerOrder } from './target-state.ts'
 import type { TargetFacts } from './target-state.ts'
 
 export const APPLICATION = 'app:'
 const APPLICATIONS_MAX = 10_000
 const AGAIN_MS = 1000
+/** Applications find a new controller within this time, ms. */
+const SETTLE_MS = 10_000
 
 export interface BoardSources {
   readonly region: RegionId
@@ -25,6 +27,8 @@ export interface Watcher {
   readonly id: string
   /** Who has opened the stream. */
   readonly caller: string
+  /** The name of its client certificate. Empty if it has another identity. Undefined without TLS, where nobody is checked. */
+  readonly client: string | undefined
   readonly kinds: readonly string[]
   readonly subjects: readonly string[]
 }
@@ -43,17 +47,26 @@ interface Entry {
   readonly failures: Map<string, Pick<TargetReport, 'operation' | 'error'>>
 }
 
+/** Whoever is a target can halt a rollout. So an application is one only of a subject that names it. */
+const isTargetOf = ({ subject, nodes, clients }: SubjectRecord, { client }: Watcher): boolean =>
+  !nodes && (client === undefined || (clients ?? [subjectParts(subject).name]).includes(client))
+
 /** The targets of a region and their reports, in the memory of its controller. It lasts for one term. */
 export class TargetBoard implements Disposable {
   readonly #sources: BoardSources
   readonly #entries = new Map<string, Entry>()
   readonly #unsubscribe: () => void
+  readonly #sinceMs: number
+  /** The subjects that an earlier controller may have given orders for. */
+  readonly #inherited: ReadonlySet<string>
   #sessions = 0
   #applications = 0
 
   constructor(sources: BoardSources) {
     this.#sources = sources
     let { subjects, isRestoring } = sources.globalView
+    this.#sinceMs = sources.clock.nowMs()
+    this.#inherited = new Set(subjects.keys())
     this.#unsubscribe = sources.globalView.subscribe(() => {
       if (subjects === sources.globalView.subjects && isRestoring === sources.globalView.isRestoring) return
       ;({ subjects, isRestoring } = sources.globalView)
@@ -113,23 +126,34 @@ export class TargetBoard implements Disposable {
       throw new MeridianError('SESSION_EXPIRED', `${from.id} has no such stream of orders here: open a new one`)
     for (const report of reports) {
       const { subject, state, operation, error } = report
-      if (!this.#sources.globalView.subjects.has(subject)) continue
+      const record = this.#sources.globalView.subjects.get(subject)
+      if (record === undefined) continue
+      if (from.id.startsWith(APPLICATION) && !isTargetOf(record, entry.watcher)) {
+        if (entry.watcher.subjects.includes(subject))
+          entry.stream.reports.set(subject, { ...report, details: {}, failedShards: [] })
+        continue
+      }
       entry.stream.reports.set(subject, report)
       if (state === 'failed') entry.failures.set(subject, { operation, error })
       else if (state === 'done' && report.stage === 'expand') entry.failures.delete(subject)
     }
   }
 
-  /** The nodes of the subject's pool, then the applications that follow it. */
+  /** Nothing records the applications that follow a subject. So a new controller must not take their absence for their consent. */
+  isSettling({ subject, nodes }: SubjectRecord): boolean {
+    return !nodes && this.#inherited.has(subject) && this.#sources.clock.nowMs() - this.#sinceMs < SETTLE_MS
+  }
+
+  /** The nodes of the subject's pool, or else the applications that follow it. */
   targets(record: SubjectRecord): TargetFacts[] {
     const { subject, operation } = record
-    const nodes = record.nodes ? nodesIn(this.#sources.regionView.nodeRecords(), record) : []
     const factsOf = (id: string, status?: NodeRecord['status']): TargetFacts => {
       const { stream, sent, watcher, failures } = this.#entries.get(id) ?? {}
       const failure = failures?.get(subject)
       return {
         id,
         status,
+        isReader: status === undefined && watcher !== undefined && !isTargetOf(record, watcher),
         isConnected: stream !== undefined,
         isAble: status === undefined || watcher?.kinds.some((kind) => subject.startsWith(`${kind}/`)) === true,
         sent: sent?.find((order) => order.subject === subject),
@@ -137,11 +161,12 @@ export class TargetBoard implements Disposable {
         failure: failure?.operation === operation ? failure.error : '',
       }
     }
-    const applications = this.#entries.values().filter(({ watcher }) => watcher.subjects.includes(subject))
-    return [
-      ...nodes.filter(({ duty }) => duty !== 'decommissioned').map(({ nodeId, status }) => factsOf(nodeId, status)),
-      ...applications.map(({ watcher }) => factsOf(watcher.id)),
-    ]
+    if (record.nodes)
+      return nodesIn(this.#sources.regionView.nodeRecords(), record)
+        .filter(({ duty }) => duty !== 'decommissioned')
+        .map(({ nodeId, status }) => factsOf(nodeId, status))
+    const following = this.#entries.values().filter(({ watcher }) => watcher.subjects.includes(subject))
+    return Array.from(following, ({ watcher }) => factsOf(watcher.id))
   }
 
   [Symbol.dispose](): void {
@@ -170,7 +195,8 @@ export class TargetBoard implements Disposable {
       }
       return { watcher, stream: undefined, sent: [], failures: new Map() }
     })
-    if (entry.stream !== undefined && entry.watcher.caller !== caller)
+    // Also without a stream: the entry of a process that has vanished holds up its rollout.
+    if (entry.watcher.caller !== caller)
       throw new MeridianError('FORBIDDEN', `another caller follows rollouts as ${id}: choose another name`)
     entry.stream?.end.abort(
       new MeridianError('INVALID_ARGUMENT', `another process follows rollouts as ${id}: give each its own name`),
@@ -178,7 +204,8 @@ export class TargetBoard implements Disposable {
     return Object.assign(entry, { watcher, stream })
   }
 
-  #ordersOf({ id, subjects }: Watcher): TargetOrder[] {
+  #ordersOf(watcher: Watcher): TargetOrder[] {
+    const { id, subjects } = watcher
     const { region, globalView, regionView } = this.#sources
     const node = regionView.nodes.get(id as NodeId)?.node
     if (node !== undefined)
@@ -187,9 +214,10 @@ export class TargetBoard implements Disposable {
       )
     return subjects.flatMap((subject) => {
       const record = globalView.subjects.get(subject)
-      if (record !== undefined) return orderOf(record, region, id)
+      if (record !== undefined)
+        return isTargetOf(record, watcher) ? orderOf(record, region, id) : readerOrder(subject, record.active)
       // A restore deletes the records before it brings them back.
-      return globalView.isRestoring ? [] : firstOrder(subject)
+      return globalView.isRestoring ? [] : readerOrder(subject)
     })
   }
 

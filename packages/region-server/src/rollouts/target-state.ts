@@ -3,7 +3,7 @@ import { isRollingOut, NO_VERSION } from '@meridian/topology'
 import type { NodeRecord, RegionId, SubjectRecord } from '@meridian/topology'
 
 /** `RolloutTargetStatus.state` in rollout.proto says what each means. */
-export const TARGET_STATES = ['done', 'working', 'failed', 'silent', 'waiting', 'absent'] as const
+export const TARGET_STATES = ['done', 'working', 'failed', 'silent', 'waiting', 'absent', 'reading'] as const
 export type TargetState = (typeof TARGET_STATES)[number]
 
 /** What the controller knows of one target, about one subject. */
@@ -11,6 +11,8 @@ export interface TargetFacts {
   readonly id: string
   /** Undefined for an application. */
   readonly status: NodeRecord['status'] | undefined
+  /** It is an application that the subject does not name. */
+  readonly isReader: boolean
   readonly isConnected: boolean
   /** It has a handler for the kind of the subject. */
   readonly isAble: boolean
@@ -42,12 +44,12 @@ export function orderOf(record: SubjectRecord, region: RegionId, target: string)
   }
 }
 
-/** For an application that follows a subject before its first rollout. */
-export const firstOrder = (subject: string): TargetOrder => ({
+/** For an application that is no target of the subject, or follows it before its first rollout. */
+export const readerOrder = (subject: string, active = NO_VERSION): TargetOrder => ({
   subject,
   stage: 'contract',
-  version: NO_VERSION,
-  active: NO_VERSION,
+  version: active,
+  active,
   operation: '',
   attempt: 0,
   running: false,
@@ -65,6 +67,7 @@ export const isMissed = ({ operation, attempt, stage, next }: SubjectRecord, sen
 
 export function stateOf(record: SubjectRecord, region: RegionId, target: TargetFacts): TargetState {
   const { id, status, isConnected, isAble, sent, report } = target
+  if (target.isReader) return 'reading'
   if (record.stage === 'expand' && !isInWave(record, region, id)) return 'waiting'
   if (!isConnected) return status === 'up' || isMissed(record, sent) ? 'silent' : 'absent'
   if (!isAble) return 'failed'
@@ -77,6 +80,7 @@ export function stateOf(record: SubjectRecord, region: RegionId, target: TargetF
 /** Why a target is failed or silent. Otherwise its last failure, if any. */
 export function causeOf(record: SubjectRecord, state: TargetState, target: TargetFacts): string {
   if (state === 'failed') return target.isAble ? (target.report?.error ?? '') : `it cannot apply ${record.subject}`
+  if (state === 'reading') return target.report?.error ?? ''
   if (state !== 'silent') return target.failure
   if (target.isConnected) return 'it has not answered its order'
   return isMissed(record, target.sent) ? 'it went away after its order' : 'it does not ask for orders'

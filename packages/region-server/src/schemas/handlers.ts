@@ -3,6 +3,7 @@ import type { Clock } from '@meridian/loop'
 import type { SchemaServiceDefinition, SchemaTable, SchemaVersionInfo } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
+  invalidField,
   keyspaceName,
   MeridianError,
   quoted,
@@ -82,9 +83,8 @@ export function schemaHandlers(parts: () => SchemaParts): HandlersOf<typeof Sche
 
     async waitForSchema({ keyspace, version: name, waitMs }, call) {
       const { clock, closing, globalView } = parts()
-      if (checked(name) === '') throw new MeridianError('INVALID_ARGUMENT', 'name the version to wait for')
-      if (waitMs > WAIT_MS_MAX)
-        throw new MeridianError('INVALID_ARGUMENT', `waitMs is at most ${WAIT_MS_MAX}: ask again`)
+      if (checked(name) === '') throw invalidField('version', 'name the version to wait for')
+      if (waitMs > WAIT_MS_MAX) throw invalidField('waitMs', `waitMs is at most ${WAIT_MS_MAX}: ask again`)
       const endMs = clock.nowMs() + waitMs
       using ended = new LinkedAbort(call.signal, closing)
       const pause = new InterruptibleSleep(clock)
@@ -104,12 +104,11 @@ export function schemaHandlers(parts: () => SchemaParts): HandlersOf<typeof Sche
   }
 }
 
-const badToken = (): MeridianError =>
-  new MeridianError('INVALID_ARGUMENT', 'pageToken is not from this list', { details: { field: 'pageToken' } })
+const badToken = (): MeridianError => invalidField('pageToken', 'pageToken is not from this list')
 
 function checked(name: string): string {
   if (name.length <= NAME_CHARACTERS_MAX && !/^@(?![1-9]\d*$)/.test(name)) return name
-  throw new MeridianError('INVALID_ARGUMENT', `${quoted(name)} names no version: write its label, or @ and its number`)
+  throw invalidField('version', `${quoted(name)} names no version: write its label, or @ and its number`)
 }
 
 /** @throws MeridianError SCHEMA_UNKNOWN */

@@ -1,4 +1,4 @@
-import { MeridianError, messageOf } from '../errors.ts'
+import { invalidField, MeridianError, messageOf } from '../errors.ts'
 import { regionId } from '../ids.ts'
 import { quoted } from '../text/text.ts'
 
@@ -9,12 +9,14 @@ export type ParameterValues = Readonly<Record<string, string>>
 export interface ParameterSet {
   /** Who takes it: the nodes of the pool that has the name of the set, or applications that watch it. */
   readonly audience: 'pool' | 'application'
+  /** Of an application: the client certificates that take part in the rollout. Absent: that with the name of the set. */
+  readonly clients?: readonly string[]
   readonly values: ParameterValues
   /** By region. Null: the key is not set there. */
   readonly regions: Readonly<Record<string, Readonly<Record<string, string | null>>>>
 }
 
-const PARAMETER_LIMITS = { keys: 200, keyChars: 100, valueBytes: 2048, textBytes: 32 * 1024 } as const
+const PARAMETER_LIMITS = { keys: 200, keyChars: 100, valueBytes: 2048, textBytes: 32 * 1024, clients: 16 } as const
 
 const KEY = new RegExp(`^[A-Za-z][A-Za-z0-9_.-]{0,${PARAMETER_LIMITS.keyChars - 1}}$`)
 const bytesOf = (text: string): number => new TextEncoder().encode(text).length
@@ -55,6 +57,8 @@ export function parameterProblems(set: ParameterSet): ParameterProblem[] {
     }
     check(['regions', region], values)
   }
+  const ofClients = clientsProblem(set)
+  if (ofClients !== undefined) problems.push({ path: ['clients'], message: ofClients })
   if (spellings.size > PARAMETER_LIMITS.keys)
     problems.push({ path: [], message: `${spellings.size} keys; a set has at most ${PARAMETER_LIMITS.keys}` })
   const bytes = bytesOf(parameterText(set))
@@ -63,24 +67,34 @@ export function parameterProblems(set: ParameterSet): ParameterProblem[] {
   return problems
 }
 
+function clientsProblem({ audience, clients }: ParameterSet): string | undefined {
+  if (clients === undefined) return undefined
+  if (audience === 'pool') return 'only the set of an application has clients'
+  if (clients.length === 0 || clients.length > PARAMETER_LIMITS.clients)
+    return `name 1 to ${PARAMETER_LIMITS.clients} clients, or leave the key out`
+  const wrong = clients.find((name) => !/^[\w.@-]{1,64}$/.test(name))
+  return wrong === undefined ? undefined : `${quoted(wrong)} is no name of a client certificate, such as checkout`
+}
+
 /** @throws MeridianError INVALID_ARGUMENT with the first problem */
 export function checkParameterSet(set: ParameterSet): void {
   const [first] = parameterProblems(set)
   if (first === undefined) return
   const key = first.key === undefined ? '' : `${quoted(first.key)} in ${quoted(first.path.join('.'))}: `
-  throw new MeridianError('INVALID_ARGUMENT', key + first.message)
+  throw invalidField(['set', ...first.path.slice(0, 1)].join('.'), key + first.message)
 }
 
 const sorted = <T>(record: Readonly<Record<string, T>>): [string, T][] =>
   Object.entries(record).sort(([a], [b]) => (a < b ? -1 : 1))
 
 /** The stored form. Sets that mean the same have the same text. */
-export function parameterText({ audience, values, regions }: ParameterSet): string {
+export function parameterText({ audience, clients, values, regions }: ParameterSet): string {
   const overrides = sorted(regions)
     .filter(([, own]) => Object.keys(own).length > 0)
     .map(([region, own]) => [region, Object.fromEntries(sorted(own))] as const)
   return JSON.stringify({
     audience,
+    clients: clients && [...new Set(clients)].sort(),
     values: Object.fromEntries(sorted(values)),
     regions: Object.fromEntries(overrides),
   })
@@ -91,7 +105,9 @@ export function parseParameterText(text: string): ParameterSet {
   try {
     const set = JSON.parse(text) as ParameterSet
     const overrides = Object.values(set.regions).flatMap((own) => Object.values(own).map((value) => value ?? ''))
-    const isText = [...Object.values(set.values), ...overrides].every((value) => typeof value === 'string')
+    const isText = [...Object.values(set.values), ...overrides, ...(set.clients ?? [])].every(
+      (value) => typeof value === 'string',
+    )
     if (isText && ['pool', 'application'].includes(set.audience)) return set
   } catch {
     // The message below fits.

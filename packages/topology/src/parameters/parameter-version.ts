@@ -12,7 +12,7 @@ export function parameterSubject(name: string): string {
   return subject
 }
 
-/** Each version has the whole set. */
+/** Each version has the whole set. Its manifest repeats the clients, because the engine reads no text. */
 export function makeParameterVersion(
   name: string,
   parent: Version,
@@ -20,7 +20,8 @@ export function makeParameterVersion(
   facts: Readonly<Record<string, string>>,
 ): MadeVersion {
   const [subject, label] = [parameterSubject(name), String(parent.number + 1)]
-  return makeVersion({ subject, parent, label, texts: { set: parameterText(set) }, facts })
+  const named = set.clients && { clients: [...new Set(set.clients)].join(' ') }
+  return makeVersion({ subject, parent, label, texts: { set: parameterText(set) }, facts: { ...facts, ...named } })
 }
 
 /** Undefined for the state before the first version. @throws MeridianError UNAVAILABLE, INVALID_ARGUMENT */

@@ -46,10 +46,10 @@ export interface Manifest {
 export const digestOf = (bytes: Uint8Array | string): string => hash('sha256', bytes, 'hex')
 export const isDigest = (value: string): boolean => /^[0-9a-f]{64}$/.test(value)
 
-/** For a sentence: "version 3 (1.10)". */
+/** For a sentence: "version 1.10 (@3)". Commands take the label, or the number with its `@`. */
 export function versionText({ number, label }: Pick<Version, 'number' | 'label'>): string {
   if (number === 0) return 'no version'
-  return label === String(number) ? `version ${number}` : `version ${number} (${label})`
+  return label === String(number) ? `version ${number}` : `version ${label} (@${number})`
 }
 
 function complaint({ number, label, parent, texts }: Manifest): string | undefined {

@@ -1,4 +1,4 @@
-import { MeridianError } from '../errors.ts'
+import { invalidField } from '../errors.ts'
 import { keyspaceName, operationId, poolName, regionId } from '../ids.ts'
 import type { KeyspaceName, OperationId, RegionId } from '../ids.ts'
 import type { InPool } from '../nodes/pools.ts'
@@ -16,14 +16,14 @@ export const TEXT_INDEX_PREFIX = '/text-index/'
 /** The cluster version from which on rollouts exist. Older servers would give ranges to nodes without their schema. */
 export const ROLLOUTS_VERSION = 4
 
-const SUBJECT_KINDS = ['schema', 'parameters']
+export const SUBJECT_KINDS: readonly string[] = ['schema', 'parameters']
 
 /** `KIND/NAME`. @throws MeridianError INVALID_ARGUMENT */
 export function subjectParts(subject: string): { readonly kind: string; readonly name: string } {
   const [, kind = '', name = ''] = /^([a-z]+)\/([a-z][a-z0-9-]{0,31})$/.exec(subject) ?? []
   if (SUBJECT_KINDS.includes(kind)) return { kind, name }
-  throw new MeridianError(
-    'INVALID_ARGUMENT',
+  throw invalidField(
+    SUBJECT_KINDS.some((each) => subject.startsWith(`${each}/`)) ? 'name' : 'kind',
     `${quoted(subject)} is no subject: write schema/KEYSPACE or parameters/DOCUMENT. ` +
       'A name has lower-case letters, digits and "-", a letter first, at most 32 characters',
   )
@@ -57,8 +57,10 @@ export interface RolloutRules {
 /** All that G has of a subject: its active version, and its last rollout. The orders of all targets follow from it. */
 export interface SubjectRecord extends InPool {
   readonly subject: string
-  /** The nodes of `pool` are targets. Applications that follow the subject always are. */
+  /** The nodes of `pool` are its targets. Otherwise the processes of `clients` are. */
   readonly nodes: boolean
+  /** Names of client certificates. Absent: the name of the subject. */
+  readonly clients?: readonly string[]
   /** The last version that passed the gate. For a schema it is the minimum of every range of the keyspace. */
   readonly active: Version
   /** In the stages `check` and `expand`, the version on its way to the gate. Otherwise the same as `active`. */
@@ -92,6 +94,7 @@ export const subjectCodec = new RecordCodec<SubjectRecord>('subject', {
   subject: text(),
   nodes: flag,
   pool: optional(text(poolName)),
+  clients: optional(list(text())),
   active: version,
   next: version,
   wanted: version,

@@ -16,6 +16,11 @@ export interface ParameterSet {
   /** A key has letters, digits, "_", "." and "-", a letter first, at most 100 characters. A value has at most 2,048 bytes. */
   values: { [key: string]: string };
   regions: ParameterOverrides[];
+  /**
+   * Only for an application: the names of the client certificates whose processes check and acknowledge this version, at most 16.
+   * Empty: the name of the set. Other processes get only active versions, and cannot halt a rollout.
+   */
+  clients: string[];
 }
 
 export interface ParameterSet_ValuesEntry {
@@ -203,7 +208,7 @@ export interface RollBackParametersRequest {
 }
 
 function createBaseParameterSet(): ParameterSet {
-  return { audience: "", values: {}, regions: [] };
+  return { audience: "", values: {}, regions: [], clients: [] };
 }
 
 export const ParameterSet: MessageFns<ParameterSet> = {
@@ -216,6 +221,9 @@ export const ParameterSet: MessageFns<ParameterSet> = {
     });
     for (const v of message.regions) {
       ParameterOverrides.encode(v!, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.clients) {
+      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -258,6 +266,14 @@ export const ParameterSet: MessageFns<ParameterSet> = {
             }
 
             message.regions.push(ParameterOverrides.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.clients.push(reader.string());
             continue;
           }
         }

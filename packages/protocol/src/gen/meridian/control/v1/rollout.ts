@@ -27,7 +27,7 @@ export interface RolloutPolicy {
 
 export interface Rollout {
   subject: string;
-  /** Its targets include the nodes of `pool`. Otherwise it has only applications. */
+  /** Its targets are the nodes of `pool`. Otherwise they are applications. */
   nodes: boolean;
   /** Empty: the default pool. */
   pool: string;
@@ -70,6 +70,7 @@ export interface RolloutCounts {
   silent: number;
   waiting: number;
   absent: number;
+  reading: number;
 }
 
 export interface RolloutRegionStatus {
@@ -91,6 +92,7 @@ export interface RolloutTargetStatus {
    * - `silent`: it is expected, but not connected or has not answered.
    * - `waiting`: its wave has not begun.
    * - `absent`: it was down before. It catches up when it returns.
+   * - `reading`: the version does not name its certificate. It gets only active versions, and nobody waits for it.
    */
   state: string;
   /** Absent: not known. */
@@ -145,7 +147,7 @@ export interface StartRolloutRequest {
   name: string;
   /** Of the wanted version's manifest. The active version must be among its ancestors. */
   digest: string;
-  /** Not for a schema, whose targets are the nodes of its keyspace's pool. Absent: only applications. Empty: the default pool. */
+  /** Not for a schema, whose targets are the nodes of its keyspace's pool. Absent: applications. Empty: the default pool. */
   pool?: string | undefined;
   policy:
     | RolloutPolicy
@@ -275,7 +277,7 @@ export interface SurveyRegionResponse {
     | undefined;
   /** The region has stored all texts of the wanted version. */
   hasTexts: boolean;
-  /** The first target that is done; nodes come before applications. */
+  /** The first target that is done. */
   canary: string;
   /** Of the first few failed and silent targets: `TARGET: why`. */
   failures: string[];
@@ -605,7 +607,7 @@ export const Rollout: MessageFns<Rollout> = {
 };
 
 function createBaseRolloutCounts(): RolloutCounts {
-  return { done: 0, working: 0, failed: 0, silent: 0, waiting: 0, absent: 0 };
+  return { done: 0, working: 0, failed: 0, silent: 0, waiting: 0, absent: 0, reading: 0 };
 }
 
 export const RolloutCounts: MessageFns<RolloutCounts> = {
@@ -627,6 +629,9 @@ export const RolloutCounts: MessageFns<RolloutCounts> = {
     }
     if (message.absent !== 0) {
       writer.uint32(48).uint32(message.absent);
+    }
+    if (message.reading !== 0) {
+      writer.uint32(56).uint32(message.reading);
     }
     return writer;
   },
@@ -690,6 +695,14 @@ export const RolloutCounts: MessageFns<RolloutCounts> = {
             }
 
             message.absent = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.reading = reader.uint32();
             continue;
           }
         }
@@ -2502,7 +2515,7 @@ export const SurveyRegionResponse: MessageFns<SurveyRegionResponse> = {
 
 /**
  * Brings a new version of a subject to its targets, wave by wave. A subject is `KIND/NAME`: `schema/KEYSPACE` or
- * `parameters/DOCUMENT`. A target is a node, or an application that follows the subject.
+ * `parameters/DOCUMENT`. A target is a node, or a process of the application that the parameters are for.
  */
 export type RolloutServiceDefinition = typeof RolloutServiceDefinition;
 export const RolloutServiceDefinition = {

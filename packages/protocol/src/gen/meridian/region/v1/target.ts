@@ -23,7 +23,10 @@ export interface WatchOrdersRequest {
   kinds: string[];
   /** Names one process of an application: 1 to 64 letters, digits and ".", "_", "-". */
   application: string;
-  /** Of an application: the subjects that it follows, at most 64. */
+  /**
+   * Of an application: the subjects that it follows, at most 64. Of those that are not for its certificate, it gets only the
+   * active version, and its reports change nothing.
+   */
   subjects: string[];
 }
 
