@@ -50,7 +50,9 @@ const REGION = 'us-east'
 /** So the server plans the repair of dead nodes within a run. No move ends, because the nodes have no data. */
 const REPLACE_AFTER_MS = 20_000
 const PUTS_AT_ONCE = 100
-const PAGES_AT_ONCE = 32
+/** A full page has some tens of KB. */
+const PAGES_PER_TXN = 16
+const TXNS_AT_ONCE = 8
 const READY_MS_MAX = 60_000
 
 export type LargeRegion = Awaited<ReturnType<typeof startLargeRegion>>
@@ -103,8 +105,9 @@ export async function startLargeRegion(
   const [global, regional] = [await storeOf('global'), await storeOf('regional')]
   const openBus = () => openNatsBus({ servers: config.nats.servers, name: 'bench', log: silentLogger })
   const bus = open.use(await openBus())
-  const put = (store: Store, key: string, value: Uint8Array) =>
-    store.txn({ guards: [], operations: [{ kind: 'put', key, value }] }, signal)
+  const putAll = (store: Store, records: readonly (readonly [key: string, value: Uint8Array])[]) =>
+    store.txn({ guards: [], operations: records.map(([key, value]) => ({ kind: 'put', key, value })) }, signal)
+  const put = (store: Store, key: string, value: Uint8Array) => putAll(store, [[key, value]])
 
   return {
     id: config.region,
@@ -146,15 +149,23 @@ export async function startLargeRegion(
       let last = 0
       const waiting = Iterator.from(pages)
       const putPages = async (): Promise<void> => {
-        for (const page of waiting) {
-          last = Math.max(last, page.rangeId)
+        for (const first of waiting) {
+          // Not `take`, which would close the iterator.
+          const part = [first, ...Array.from({ length: PAGES_PER_TXN - 1 }, () => waiting.next().value ?? []).flat()]
+          last = Math.max(last, ...part.map(({ rangeId }) => rangeId))
           await Promise.all([
-            put(global, rangeKey(page.keyspace, page.start), encodeRange(rangeOf(page, config.region))),
-            put(regional, pageKey(page.rangeId), encodePage(page)),
+            putAll(
+              global,
+              part.map((page) => [rangeKey(page.keyspace, page.start), encodeRange(rangeOf(page, config.region))]),
+            ),
+            putAll(
+              regional,
+              part.map((page) => [pageKey(page.rangeId), encodePage(page)]),
+            ),
           ])
         }
       }
-      await Promise.all(Array.from({ length: PAGES_AT_ONCE }, putPages))
+      await Promise.all(Array.from({ length: TXNS_AT_ONCE }, putPages))
       await put(global, NEXT_RANGE_ID_KEY, Buffer.from(String(last + 1)))
     },
   }

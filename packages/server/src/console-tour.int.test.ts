@@ -1,6 +1,6 @@
 import { startIssuer } from '@meridian/global/lab-issuer'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { describeInChromium, loaded, lookAt, openPage } from '../test/browser.ts'
+import { change, describeInChromium, loaded, lookAt, openPage } from '../test/browser.ts'
 import { startConsoleWorld } from '../test/console-world.ts'
 import { meridianProcess } from '../test/meridian-process.ts'
 import { killRegion, processesOf } from '../test/test-world.ts'
@@ -18,6 +18,7 @@ const VIEWS = {
   range: 'ranges/cities?key=JP/Tokyo',
   region: 'regions/ap-southeast',
   operations: 'operations',
+  rollouts: 'rollouts',
   tax: 'tax',
   drills: 'drills',
   audit: 'audit',
@@ -35,16 +36,6 @@ describeInChromium('a tour of the console', () => {
       await visit(view)
       await lookAt(page, `${state}-${name}`)
     }
-  }
-  /** Opens a dialog, gives a reason, and submits it. */
-  const change = async (button, verb, outcome) => {
-    await page.getByRole('button', { name: button }).click()
-    await page.getByLabel('Reason').fill('network maintenance')
-    await loaded(page)
-    await lookAt(page, `dialog-${verb.split(' ')[0].toLowerCase()}`)
-    await page.getByRole('button', { name: verb, exact: true }).click()
-    await page.getByRole('dialog').getByText(outcome).waitFor()
-    await page.getByRole('button', { name: 'Done' }).click()
   }
 
   beforeAll(async () => {
@@ -101,7 +92,7 @@ describeInChromium('a tour of the console', () => {
     'transfers a range, and shows every screen of a healthy cluster',
     async () => {
       await visit('ranges/cities?key=MX')
-      await change('Transfer…', 'Transfer', 'eu-west owns the range.')
+      await change(page, 'Transfer…', 'Transfer', 'eu-west owns the range.')
       await tour('healthy', { ...VIEWS, region: 'regions/us-east', range: 'ranges/cities?key=MX/Puebla' })
     },
     TOUR_MS_MAX,
@@ -112,7 +103,7 @@ describeInChromium('a tour of the console', () => {
     async () => {
       const pause = async () => (await lab.send('GET /v1/overview')).overview.pause
       await visit('')
-      await change('Pause takeovers…', 'Pause', 'Automatic takeovers are paused.')
+      await change(page, 'Pause takeovers…', 'Pause', 'Automatic takeovers are paused.')
       await expect.poll(pause, PATIENCE).toMatchObject({ reason: 'network maintenance' })
       await page.getByRole('listitem').filter({ hasText: 'paused' }).getByRole('link', { name: 'Runbook' }).click()
       await page.getByRole('heading', { name: 'Takeovers paused' }).waitFor()
@@ -120,7 +111,7 @@ describeInChromium('a tour of the console', () => {
       await page.locator('.prose a[href*=failover]').first().click()
       await page.getByRole('heading', { name: 'Pause automatic takeovers' }).waitFor()
       await lookAt(page, 'manual')
-      await change('Resume…', 'Resume', 'Automatic takeovers are on.')
+      await change(page, 'Resume…', 'Resume', 'Automatic takeovers are on.')
       await expect.poll(pause, PATIENCE).toBeUndefined()
     },
     TOUR_MS_MAX,
@@ -133,7 +124,7 @@ describeInChromium('a tour of the console', () => {
       const remove = () => lab.stranger.call('DELETE /v1/keyspaces/trial', { headers })
       expect((await remove()).body.detail).toContain('needs a second person')
       await visit('operations')
-      await change('Approve…', 'Approve it', 'Approved.')
+      await change(page, 'Approve…', 'Approve it', 'Approved.')
       await expect.poll(async () => (await remove()).status, PATIENCE).toBeLessThan(300)
     },
     TOUR_MS_MAX,
@@ -143,7 +134,7 @@ describeInChromium('a tour of the console', () => {
     'prefers a region for the global leader',
     async () => {
       await visit('tax')
-      await change('Prefer a region…', 'Set the preference', 'is preferred.')
+      await change(page, 'Prefer a region…', 'Set the preference', 'is preferred.')
       await expect.poll(async () => (await lab.send('GET /v1/leader')).preferred, PATIENCE).not.toBe('')
     },
     TOUR_MS_MAX,
@@ -161,7 +152,7 @@ describeInChromium('a tour of the console', () => {
       await lab.send('POST /v1/keyspaces/cities/ranges:transfer', order)
       await page.getByRole('button', { name: 'Abort…' }).waitFor()
       await lookAt(page, 'running')
-      await change('Abort…', 'Abort it', /aborted/)
+      await change(page, 'Abort…', 'Abort it', /aborted/)
       resume.dispose()
       await visit('operations/to-asia')
       await page.getByText('aborted', { exact: true }).waitFor()

@@ -1,10 +1,8 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { describeInChromium, loaded, seriousFindings } from '../test/browser.ts'
 import { startConsoleWorld } from '../test/console-world.ts'
-import { meridianProcess } from '../test/meridian-process.ts'
 import { killRegion } from '../test/test-world.ts'
 
 const MARKUP = `it's <img src=x id=injected> & <b>bold</b>`
@@ -24,19 +22,12 @@ describeInChromium('the console in Chromium', () => {
     expect.soft(await seriousFindings(page)).toEqual([])
     expect.soft(await page.locator('#injected').count()).toBe(0)
   }
-  const openAsViewer = async () => {
-    const certs = join(lab.world.dataDir, 'certs')
-    const issued = await meridianProcess(lab.world.dataDir, 'certs', 'issue', '--client', 'vera', '--dir', certs)
-    expect(issued.code, issued.err).toBe(0)
-    await lab.send('POST /v1/access:grant', { subject: 'client:vera', roles: ['viewer'] })
-    return lab.openAs('--tls', join(certs, 'issued/clients/vera'))
-  }
 
   beforeAll(async () => {
     lab = await startConsoleWorld(stack, [1, 1, 1])
     ;[admin, viewer] = await Promise.all([
       lab.openAs(),
-      openAsViewer(),
+      lab.openAsViewer(),
       lab.createKeyspace('cities', { '': ['us-east', 'eu-west'], SG: ['ap-southeast', 'eu-west'] }),
     ])
     for (const key of ['FR', 'SG']) {
@@ -65,7 +56,15 @@ describeInChromium('the console in Chromium', () => {
     // The takeover of the last test takes ten seconds. They pass meanwhile.
     await killRegion(lab.world, 'ap-southeast')
     const { page } = admin
-    for (const [at, name] of ['Ranges', 'Regions', 'Operations', 'Latency tax', 'Drills', 'Audit'].entries()) {
+    for (const [at, name] of [
+      'Ranges',
+      'Regions',
+      'Operations',
+      'Rollouts',
+      'Latency tax',
+      'Drills',
+      'Audit',
+    ].entries()) {
       await page.emulateMedia({ colorScheme: at % 2 === 0 ? 'light' : 'dark' })
       await page.getByRole('navigation').getByRole('link', { name }).first().click()
       await loaded(page)

@@ -84,3 +84,14 @@ export async function lookAt(page: Page, name: string): Promise<void> {
   }
   expect.soft(await seriousFindings(page)).toEqual([])
 }
+
+/** Opens a dialog, gives a reason, and submits it. */
+export async function change(page: Page, button: string, verb: string, outcome: string | RegExp): Promise<void> {
+  await page.getByRole('button', { name: button }).click()
+  await page.getByLabel('Reason').fill('network maintenance')
+  await loaded(page)
+  await lookAt(page, `dialog-${verb.split(' ')[0]?.toLowerCase()}`)
+  await page.getByRole('button', { name: verb, exact: true }).click()
+  await page.getByRole('dialog').getByText(outcome).waitFor()
+  await page.getByRole('button', { name: 'Done' }).click()
+}

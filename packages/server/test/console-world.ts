@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { startApiWorld } from './api-world.ts'
 import { openConsole, startBrowser } from './browser.ts'
 import { httpApi } from './http-api.ts'
+import { meridianProcess } from './meridian-process.ts'
 
 /** A cluster with TLS, and Chromium. `stack` stops them. */
 export async function startConsoleWorld(stack: AsyncDisposableStack, nodes: readonly number[]) {
@@ -17,14 +18,23 @@ export async function startConsoleWorld(stack: AsyncDisposableStack, nodes: read
     if (answer.status >= 400) throw new Error(`${line}: ${answer.status} ${answer.body.detail}`)
     return answer.body
   }
+  const openAs = (...args: readonly string[]) => openConsole(stack, browser, '--data', world.dataDir, ...args)
   return {
     world,
+    certificate,
     browser,
     url,
     send,
     /** Has no certificate. */
     stranger: httpApi(address, { ca }),
-    openAs: (...args: readonly string[]) => openConsole(stack, browser, '--data', world.dataDir, ...args),
+    openAs,
+    openAsViewer: async () => {
+      const certs = join(world.dataDir, 'certs')
+      const issued = await meridianProcess(world.dataDir, 'certs', 'issue', '--client', 'vera', '--dir', certs)
+      if (issued.code !== 0) throw new Error(issued.err)
+      await send('POST /v1/access:grant', { subject: 'client:vera', roles: ['viewer'] })
+      return openAs('--tls', join(certs, 'issued/clients/vera'))
+    },
     ownerOf: async (keyspace: string, of: string) =>
       (await send(`GET /v1/keyspaces/${keyspace}/ranges:lookup?key=${of}`)).range?.owner,
     /** Open ranges with one replica in each region. @param ranges the owner and the standbys, by the first key */

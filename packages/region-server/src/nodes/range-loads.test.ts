@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { silentLogger } from '@meridian/loop'
 import { ManualClock } from '@meridian/loop/testing'
 import { RouteMap } from '@meridian/router'
@@ -33,13 +34,14 @@ const places = (of: RangeDescriptor, change: Partial<RangePlaces> = {}): RangePl
 })
 
 function loads(ranges: readonly RangeDescriptor[], placesOf = (of: RangeDescriptor) => places(of)) {
+  let shown: readonly RangeDescriptor[] = []
   const clock = new ManualClock()
   const indexes = new Map<string, bigint>()
   const silent = new Set<string>()
   const installing = new Set<string>()
   const questions: { address: string; shards: readonly ShardId[] }[] = []
   const heard = new RangeLoads({
-    ranges: () => ranges,
+    ranges: () => (shown = isDeepStrictEqual(shown, ranges) ? shown : [...ranges]),
     places: placesOf,
     ask: (address, shards) => {
       questions.push({ address, shards })

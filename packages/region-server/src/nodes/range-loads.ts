@@ -52,6 +52,7 @@ export interface LogPosition {
 export type Heard = ReadonlyMap<string, ReadonlyMap<string, LogPosition>>
 
 export interface RangeLoadsOptions {
+  /** After a change, it returns another list. */
   readonly ranges: () => readonly RangeDescriptor[]
   readonly places: (range: RangeDescriptor) => RangePlaces | undefined
   readonly ask: (address: string, shards: readonly ShardId[], signal: AbortSignal) => Promise<readonly LogPosition[]>
@@ -79,6 +80,8 @@ export class RangeLoads {
   /** Of each range, whether the copies of the standby regions that were asked are finished. */
   #finished = new Map<RangeId, ReadonlyMap<RegionId, boolean>>()
   #freshness = new Map<RangeId, Freshness>()
+  /** The ranges of the previous round. */
+  #seen: Readonly<Record<'all' | 'open', readonly RangeDescriptor[]>> | undefined
   /** The last range of the previous round. The next round starts after it. */
   #cursor: RangeId | undefined
   #unfinishedCursor: RangeId | undefined
@@ -118,7 +121,9 @@ export class RangeLoads {
   /** Asks about the shards of the next ranges. */
   async round(signal: AbortSignal): Promise<void> {
     const { clock, wallMs, ranges, places } = this.#options
-    const open = ranges().filter(rangeIsOpen)
+    const all = ranges()
+    const hasChanged = all !== this.#seen?.all
+    const open = (hasChanged ? undefined : this.#seen?.open) ?? all.filter(rangeIsOpen)
     const next = placesWithin(after(open, this.#cursor), places)
     this.#cursor = [...next.keys()].at(-1)?.rangeId ?? this.#cursor
     // A takeover may be waiting for these.
@@ -131,10 +136,8 @@ export class RangeLoads {
     const askedWallMs = wallMs?.()
     const heard = await this.#hear([...chosen.values()], signal)
     if (signal.aborted) return
-    const known = new Set(open.map(({ rangeId }) => rangeId))
-    this.#samples = new Map([...this.#samples].filter(([id]) => known.has(id)))
-    this.#freshness = new Map([...this.#freshness].filter(([id]) => known.has(id)))
-    this.#finished = new Map(open.flatMap((range) => this.#stillFinished(range)))
+    if (hasChanged) this.#keepOnly(open)
+    this.#seen = { all, open }
     for (const [range, at] of chosen) {
       const before = this.#samples.get(range.rangeId)
       const finished = finishedCopies(at, heard, this.#finished.get(range.rangeId), before?.commits)
@@ -145,6 +148,13 @@ export class RangeLoads {
       const sample = sampleOf(at, heard, clock.nowMs(), before)
       if (sample !== undefined) this.#samples.set(range.rangeId, sample)
     }
+  }
+
+  #keepOnly(open: readonly RangeDescriptor[]): void {
+    const known = new Set(open.map(({ rangeId }) => rangeId))
+    this.#samples = new Map([...this.#samples].filter(([id]) => known.has(id)))
+    this.#freshness = new Map([...this.#freshness].filter(([id]) => known.has(id)))
+    this.#finished = new Map(open.flatMap((range) => this.#stillFinished(range)))
   }
 
   /** A region that has left the range begins anew if it comes back. */

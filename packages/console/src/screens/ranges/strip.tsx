@@ -62,7 +62,7 @@ interface StripProps {
 function Strip({ keyspace, segments, byLoad }: StripProps): JSX.Element {
   const most = Math.max(0, ...segments.map(({ writesPerS = 0 }) => writesPerS))
   const shares = Map.groupBy(
-    segments.flatMap(({ owners }) => owners),
+    segments.flatMap(({ owners }) => owners).toSorted((a, b) => a.region.localeCompare(b.region)),
     ({ region }) => region,
   )
   const every = Math.ceil(segments.length / (innerWidth < 700 ? 4 : 12))

@@ -51,7 +51,9 @@ const Choice = ({ list, of, states }: ChoiceProps): JSX.Element => (
 )
 
 export const Unreachable = ({ regions }: { readonly regions: readonly string[] }): JSX.Element | null =>
-  regions.length === 0 ? null : <Notice tone="warn">This lacks what did not answer: {regions.join(', ')}.</Notice>
+  regions.length === 0 ? null : (
+    <Notice tone="warn">This list is incomplete: {regions.join(', ')} did not answer.</Notice>
+  )
 
 function noteOf({ state, error, progress, details }: Target): string {
   if (state === 'failed' || state === 'silent') return error
@@ -62,9 +64,9 @@ const TARGETS: readonly Column<Target>[] = [
   { title: 'Target', class: 'version', cell: ({ target }) => target },
   { title: 'Region', class: 'optional', cell: ({ region }) => <RegionName id={region} /> },
   { title: 'State', cell: (of) => <State of={of} /> },
-  { title: 'Has', class: 'optional', cell: ({ has }) => versionText(has) },
-  { title: 'Cause', class: 'text cause', cell: noteOf },
+  { title: 'Version', class: 'version optional', cell: ({ has }) => versionText(has) },
 ]
+const NOTE: Column<Target> = { title: 'Note', class: 'text cause', cell: noteOf }
 
 export function Targets({ of }: { readonly of: Rollout }): JSX.Element {
   const params = paramsOf('targets', of)
@@ -85,7 +87,7 @@ export function Targets({ of }: { readonly of: Rollout }): JSX.Element {
             <Unreachable regions={unreachable} />
             <Table
               label="Targets"
-              columns={TARGETS}
+              columns={targets.some(noteOf) ? [...TARGETS, NOTE] : TARGETS}
               rows={targets}
               keyOf={({ region, target }) => `${region} ${target}`}
               empty={<Empty title="No target matches" />}
@@ -108,24 +110,24 @@ const RANGES: readonly Column<Range>[] = [
     class: 'number optional',
     cell: ({ doneShards, shards }) => `${count(doneShards)} of ${count(shards)}`,
   },
-  {
-    title: 'Cause',
-    class: 'text cause',
-    cell: ({ failures }) => (
-      <>
-        {failures.slice(0, CAUSES_MAX).map(({ shardId, nodeId, error }) => (
-          <p key={`${shardId} ${nodeId}`}>
-            <span class="hint">
-              Shard {shardId} on {nodeId}:
-            </span>{' '}
-            {error}
-          </p>
-        ))}
-        {failures.length > CAUSES_MAX && <p class="hint">and {count(failures.length - CAUSES_MAX)} more</p>}
-      </>
-    ),
-  },
 ]
+const CAUSE: Column<Range> = {
+  title: 'Cause',
+  class: 'text cause',
+  cell: ({ failures }) => (
+    <>
+      {failures.slice(0, CAUSES_MAX).map(({ shardId, nodeId, error }) => (
+        <p key={`${shardId} ${nodeId}`}>
+          <span class="hint">
+            Shard {shardId} on {nodeId}:
+          </span>{' '}
+          {error}
+        </p>
+      ))}
+      {failures.length > CAUSES_MAX && <p class="hint">and {count(failures.length - CAUSES_MAX)} more</p>}
+    </>
+  ),
+}
 
 export function Ranges({ of }: { readonly of: Rollout }): JSX.Element {
   const params = paramsOf('ranges', of)
@@ -147,7 +149,7 @@ export function Ranges({ of }: { readonly of: Rollout }): JSX.Element {
             <Unreachable regions={unreachable} />
             <Table
               label="Ranges"
-              columns={RANGES}
+              columns={ranges.some(({ failures }) => failures.length > 0) ? [...RANGES, CAUSE] : RANGES}
               rows={ranges}
               keyOf={({ region, rangeId }) => `${region} ${rangeId}`}
               empty={<Empty title="No range matches" />}

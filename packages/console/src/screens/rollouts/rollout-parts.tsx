@@ -13,11 +13,11 @@ export function pathOf({ subject }: Pick<Rollout, 'subject'>): { readonly kind: 
   return { kind, name }
 }
 
-/** `3`, `3 (1.10)` */
+/** `3`, or `1.10 (@3)` if its label is not its number */
 export function versionText(version: Schemas['SubjectVersion'] | undefined): string {
   if (version === undefined) return '–'
   const { number, label } = version
-  return number === 0 ? 'none' : label === String(number) ? label : `${number} (${label})`
+  return number === 0 ? 'none' : label === String(number) ? label : `${label} (@${number})`
 }
 
 export const isUnderWay = ({ state }: Rollout): boolean => ['running', 'paused', 'halted'].includes(state)

@@ -2,12 +2,12 @@ import type { JSX } from 'preact'
 import { answer, api } from '../../api/client.ts'
 import { useQuery } from '../../api/use-query.ts'
 import { href, manualHref } from '../../route.ts'
-import { sentence } from '../../ui/format.ts'
+import { duration, sentence } from '../../ui/format.ts'
 import { Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Link } from '../../ui/link.tsx'
 import { Empty, Loaded, Notice } from '../../ui/status.tsx'
 import { Ranges, Targets } from './lists.tsx'
-import { EVERY_MS, pathOf, stageText, State, versionText } from './rollout-parts.tsx'
+import { EVERY_MS, isUnderWay, pathOf, stageText, State, versionText } from './rollout-parts.tsx'
 import type { Rollout } from './rollout-parts.tsx'
 import { SteerButtons } from './steer.tsx'
 import { ValuesInForce } from './values.tsx'
@@ -29,7 +29,8 @@ export function RolloutScreen({ subject }: { readonly subject: string }): JSX.El
       lead={
         of?.operation && (
           <>
-            Its last rollout is the operation <Link href={href(['operations', of.operation])}>{of.operation}</Link>.
+            {isUnderWay(of) ? 'This' : 'The last'} rollout is also an{' '}
+            <Link href={href(['operations', of.operation])}>operation</Link>, with its requester and reason.
           </>
         )
       }
@@ -51,17 +52,26 @@ function Details({ of }: { readonly of: Rollout }): JSX.Element {
         <Stat label="State" hint={stageText(of)}>
           <State of={of} />
         </Stat>
-        <Stat label="Active version" hint={active?.label !== String(active?.number) && active?.label}>
-          {active?.number || 'none'}
-        </Stat>
+        <Stat label="Active version">{versionText(active)}</Stat>
         <Stat
           label="Wanted version"
-          hint={between ? `by way of ${versionText(next)}` : wanted?.label !== String(wanted?.number) && wanted?.label}
+          hint={
+            between
+              ? `by way of ${versionText(next)}`
+              : !isUnderWay(of) && wanted?.digest !== active?.digest && 'not reached'
+          }
         >
-          {wanted?.number || 'none'}
+          {versionText(wanted)}
         </Stat>
-        <Stat label="Soak time" hint={`halts above ${policy?.maxFailurePercent}\u00a0% failures`}>
-          {policy?.soak}
+        <Stat
+          label="Soak time"
+          hint={
+            policy?.maxFailurePercent
+              ? `halts above ${policy.maxFailurePercent}\u00a0% failures`
+              : 'halts at the first failure'
+          }
+        >
+          {soakText(policy?.soak ?? '')}
         </Stat>
       </Stats>
       <Waves of={of} />
@@ -71,15 +81,15 @@ function Details({ of }: { readonly of: Rollout }): JSX.Element {
   )
 }
 
+/** The API says `3600s`. */
+const soakText = (soak: string): string =>
+  soak === '0s' ? 'none' : /^[\d.]+s$/.test(soak) ? duration(1000 * Number.parseFloat(soak)) : soak
+
 function Note({ of: { state, note } }: { readonly of: Rollout }): JSX.Element | null {
   if (state === 'halted')
     return (
-      <Notice
-        tone="bad"
-        title="The rollout has halted."
-        actions={<Link href={manualHref('operating/runbooks.md#meridianrollouthalted')}>Runbook</Link>}
-      >
-        {sentence(note)}
+      <Notice tone="bad" title="The rollout has halted.">
+        {sentence(note)} <Link href={manualHref('operating/runbooks.md#meridianrollouthalted')}>Runbook</Link>
       </Notice>
     )
   if (state === 'paused')

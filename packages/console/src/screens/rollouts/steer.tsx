@@ -5,7 +5,7 @@ import { ChangeDialog } from '../../change/change-dialog.tsx'
 import type { Order, Plan } from '../../change/change-dialog.tsx'
 import { Facts } from '../../ui/layout.tsx'
 import { Notice } from '../../ui/status.tsx'
-import { isUnderWay, pathOf, State, versionText } from './rollout-parts.tsx'
+import { isUnderWay, pathOf, stageText, State, versionText } from './rollout-parts.tsx'
 import type { Rollout } from './rollout-parts.tsx'
 
 interface Steering {
@@ -64,7 +64,10 @@ export const SteerButtons = ({ of }: { readonly of: Rollout }): JSX.Element => (
 function SteerDialog({ verb, of }: { readonly verb: Verb; readonly of: Rollout }): JSX.Element {
   const { name, effect, done } = VERBS[verb]
   // The server refuses it if another rollout has begun since this page showed this one.
-  const steer = (validateOnly: boolean, { reason = '', headers = {}, signal }: Partial<Order> & Pick<Order, 'signal'>) =>
+  const steer = (
+    validateOnly: boolean,
+    { reason = '', headers = {}, signal }: Partial<Order> & Pick<Order, 'signal'>,
+  ) =>
     answer(
       api.POST(`/v1/rollouts/{kind}/{name}:${verb}`, {
         params: { path: pathOf(of) },
@@ -82,7 +85,11 @@ function SteerDialog({ verb, of }: { readonly verb: Verb; readonly of: Rollout }
           of={{
             'Active version': versionText(then.active),
             'Wanted version': versionText(then.wanted),
-            'State then': <State of={then} />,
+            'State then': (
+              <>
+                <State of={then} /> <span class="hint">{stageText(then)}</span>
+              </>
+            ),
           }}
         />
       </>

@@ -14,7 +14,7 @@ import type { Rollout } from './rollout-parts.tsx'
 
 type Row = Schemas['RolloutRegionStatus']
 
-const STATES = ['done', 'working', 'failed', 'silent', 'waiting', 'absent'] as const
+const STATES = ['done', 'working', 'failed', 'silent', 'waiting', 'absent', 'reading'] as const
 
 export function Waves({ of }: { readonly of: Rollout }): JSX.Element {
   const { subject, waves, without, state, stage, wave } = of
@@ -41,9 +41,20 @@ export function Waves({ of }: { readonly of: Rollout }): JSX.Element {
   const steps = ['Check', 'Canary', ...(waves.length === 0 ? ['Waves'] : waves), 'Active']
   const now = stage === 'check' ? 0 : stage === 'expand' ? 1 + wave : steps.length - 1
   return (
-    <Card title="Waves" hint="A canary, then one region after the other. One commit, the gate, makes the version active.">
+    <Card
+      title="Waves"
+      hint={
+        stage === 'revert'
+          ? 'A target is done when it is back at the active version.'
+          : 'A canary, then one region after the other. One commit, the gate, makes the version active.'
+      }
+    >
       {isUnderWay(of) && stage !== 'revert' && (
-        <Steps names={steps} now={now} stopped={state === 'running' ? undefined : state === 'halted' ? 'bad' : 'warn'} />
+        <Steps
+          names={steps}
+          now={now}
+          stopped={state === 'running' ? undefined : state === 'halted' ? 'bad' : 'warn'}
+        />
       )}
       <Loaded query={status}>
         {({ regions }) => (
