@@ -57,6 +57,7 @@ export function addSimCommand(program: Command): void {
     .action(async (_: unknown, command: Command) => {
       const context = contextOf(command)
       const { failingShards, MILLION } = await import('../rollout/failing-shards.ts')
+      context.terminal.note('Simulating a million shards. The five checks take about a minute, and 1.5 GB of memory.')
       for await (const finding of failingShards(MILLION, 500)) {
         if (context.terminal.json) context.terminal.documentLine(finding)
         else context.terminal.print(`${finding.holds ? 'ok    ' : 'FAILED'} ${finding.text}`)

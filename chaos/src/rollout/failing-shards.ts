@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { NO_VERSION, regionId, SUBJECT_PREFIX } from '@meridian/topology'
+import { formatCount } from '../report/figures.ts'
 import { NAMED, playKeyspace, startRollout, STEERING, storeVersion, untilStill } from './played-keyspace.ts'
 import type { KeyspaceSize } from './played-keyspace.ts'
 import { openRolloutWorld } from './rollout-world.ts'
@@ -34,12 +35,12 @@ export async function* failingShards(size: KeyspaceSize, failures: number): Asyn
   let record = await untilStill(world)
   yield {
     holds: record.state === 'halted' && record.active.number === 0 && touched.size === total,
-    text: `${touched.size} shards on ${nodes.length} nodes got the version, and ${broken.size} failed. The rollout is ${record.state}: ${record.note.split(': ', 2).join(': ')}`,
+    text: `Rollout: ${broken.size} of ${formatCount(touched.size)} shards on ${formatCount(nodes.length)} nodes failed. It is ${record.state}, and ${record.active.number === 0 ? 'no' : 'the'} version is active.`,
   }
   const named = await failedShards(world)
   yield {
     holds: isDeepStrictEqual(named, broken),
-    text: `the status names ${named.size} shards with their causes, such as ${[...named][0]?.join(': ')}`,
+    text: `Status: it names ${named.size} shards with their causes, such as shard ${[...named][0]?.join(': ')}.`,
   }
 
   const failed = new Set(broken.keys())
@@ -56,7 +57,7 @@ export async function* failingShards(size: KeyspaceSize, failures: number): Asyn
       asked.every(({ shards }) => shards.some((shard) => failed.has(shard))) &&
       isDeepStrictEqual(left, broken) &&
       record.active.number === 0,
-    text: `${failed.size - broken.size} were mended. The retry touched ${touched.size} shards on ${asked.length} nodes; ${left.size} still fail`,
+    text: `Retry after ${failed.size - broken.size} repairs: it touched ${formatCount(touched.size)} shards, and ${left.size} still fail.`,
   }
 
   const before = changed()
@@ -64,7 +65,7 @@ export async function* failingShards(size: KeyspaceSize, failures: number): Asyn
   record = await untilStill(world)
   yield {
     holds: record.state === 'aborted' && before === total && changed() === 0,
-    text: `the rollback took back ${before} shards, the failed ones too; ${changed()} are changed`,
+    text: `Rollback: it took back ${formatCount(before)} shards, the failed ones too. ${formatCount(changed())} keep the change.`,
   }
 
   broken.clear()
@@ -78,8 +79,8 @@ export async function* failingShards(size: KeyspaceSize, failures: number): Asyn
       changed() === total &&
       isDeepStrictEqual(large, least),
     text:
-      `with all mended, the version became active on ${changed()} shards. That took ${large.commits} commits and a record of ` +
-      `${large.bytes} bytes in the global tier; for ${few} shards, ${least.commits} and ${least.bytes}`,
+      `Rollout after all repairs: ${formatCount(changed())} shards cost the global tier ${large.commits} commits and ` +
+      `${large.bytes} bytes. ${few} shards cost ${least.commits} commits and ${least.bytes} bytes.`,
   }
 }
 

@@ -8,6 +8,7 @@ import {
 import {
   EMPTY_KEY,
   encodeRange,
+  JOURNAL_PREFIX,
   keyOfText,
   makeVersion,
   NO_VERSION,
@@ -25,16 +26,30 @@ import { REGIONS } from './net/geography.ts'
 import { runSeed } from './run-seed.ts'
 import { complaintsOf } from './run-sim.ts'
 
-it('rollouts keep their invariants beside splits, transfers, crashes and failing targets', async () => {
-  const run = await runSeed(1, PROFILES.rollouts)
+it('rollouts keep their invariants beside splits, transfers, takeovers and failing targets', async () => {
+  // A run creates thousands of errors, and nobody reads their stack traces.
+  const { stackTraceLimit } = Error
+  Error.stackTraceLimit = 0
+  const run = await runSeed(8, { ...PROFILES.rollouts, faultyMs: 28_000, healedMs: 12_000 }).finally(() => {
+    Error.stackTraceLimit = stackTraceLimit
+  })
   expect(complaintsOf(run)).toEqual([])
   const verdicts = run.verdicts.filter(({ invariant }) => /^I3[5-8]$/.test(invariant))
   expect(verdicts.map(({ verdict }) => verdict)).toEqual(['valid', 'valid', 'valid', 'valid'])
-  for (const what of ['gates', 'halts', 'rollbacks', 'rangeChangesInRollouts', 'schemaRefusals'])
+  for (const what of [
+    'gates',
+    'rollbacks',
+    'rangeChangesInRollouts',
+    'schemaRefusals',
+    'cuts',
+    'transfers',
+    'regionTakeovers',
+  ])
     expect(run.counts[what], what).toBeGreaterThan(0)
 }, 300_000)
 
 const [A, B, C] = REGIONS.slice(0, 3).map(regionId)
+const NAMED = { kind: 'schema', name: KEYSPACE }
 const M = keyOfText('m')
 const { version, texts } = makeVersion({ subject: SUBJECT, parent: NO_VERSION, label: '1', texts: {} })
 const nodesOf = (region) => [1, 2, 3].map((at) => `${region}-n${at}`)
@@ -85,30 +100,47 @@ async function startCluster() {
   await once((id) => control.open(id, KEYSPACE, [{ start: EMPTY_KEY, shardBounds: [] }]))
   await eventually(write)
 
+  const rollouts = calls.of(RolloutServiceDefinition)
+  const until = (state) =>
+    eventually(async () => {
+      const { rollout } = await rollouts.getRollout({ ...NAMED, withRegions: false, local: false })
+      expect(rollout.state).toBe(state)
+      return rollout
+    })
   const rollOut = async () => {
-    const rollouts = calls.of(RolloutServiceDefinition)
     await answer(rollouts.putTexts({ texts, validateOnly: false }))
-    const policy = { soak: '100ms', patience: '5s', maxFailurePercent: 0, autoRollback: false, regions: [] }
+    const policy = { soak: '100ms', patience: '3s', maxFailurePercent: 0, autoRollback: false, regions: [] }
     const flags = { oneStep: false, checkOnly: false, validateOnly: false, hints: {}, reason: '', requester: '' }
-    const start = { kind: 'schema', name: KEYSPACE, digest: version.digest, policy, ...flags }
-    await once((operation) => rollouts.startRollout({ ...start, operation }))
-    await eventually(async () => expect((await range()).minSchema).toEqual({ version: 1, digest: version.digest }))
+    await once((operation) => rollouts.startRollout({ ...NAMED, digest: version.digest, policy, ...flags, operation }))
   }
-  return { sim, processes, client, behind, pass, answer, eventually, next, once, write, range, rollOut }
+  return { sim, processes, client, behind, pass, answer, eventually, next, once, write, range, rollOut, until }
 }
 
 it('what has missed the gate leads nothing and gets no range, until it has caught up', async () => {
   using _ = forgettableSignals()
-  const { sim, processes, client, behind, pass, answer, eventually, next, once, write, range, rollOut } =
+  const { sim, processes, client, behind, pass, answer, eventually, next, once, write, range, rollOut, until } =
     await startCluster()
   const { control, operations, calls } = client
   await pass(3000)
   for (const name of [`${A}-n3`, ...nodesOf(C)]) behind.add(name)
-  for (const name of behind) processes.kill(name)
-  await pass(20_000)
+  for (const name of [...behind, `${A}-n2`]) processes.kill(name)
+  const down = () =>
+    [A, C]
+      .flatMap((region) => [...client.router.map.region(region).nodes.values()])
+      .filter(({ status }) => status === 'down')
+  await eventually(async () => expect(down()).toHaveLength(behind.size + 1))
   await rollOut()
+  // No target has failed, so only the coverage of the ranges keeps the gate shut.
+  expect((await until('halted')).note).toMatch(/^the gate stays shut: sim.* in us-east: most replicas of 1 shard lack/)
+  processes.start(`${A}-n2`)
+  await eventually(async () => expect(down()).toHaveLength(behind.size))
+  await answer(
+    calls.of(RolloutServiceDefinition).retryRollout({ ...NAMED, rollout: '', validateOnly: false, reason: '' }),
+  )
+  await until('done')
+  expect((await answer(range())).minSchema).toEqual({ version: 1, digest: version.digest })
   for (const name of behind) processes.start(name)
-  await pass(10_000)
+  await pass(3000)
 
   await answer(write({ schemaVersion: 1 }))
   await expect(answer(write({ schemaVersion: 2 }))).rejects.toMatchObject({ status: 'failed', code: 'SCHEMA_BEHIND' })
@@ -147,10 +179,14 @@ it('what has missed the gate leads nothing and gets no range, until it has caugh
 
   const [{ servers, nodes }] = sim.plans
   for (const name of [...servers, ...nodes]) processes.kill(name)
-  await pass(25_000)
-  expect((await answer(range())).owner).toBe(A)
+  const plans = () =>
+    sim
+      .store('g')
+      .cluster.history.list(JOURNAL_PREFIX)
+      .filter(({ value }) => Buffer.from(value).includes(`${C} ${lack}`))
+  await eventually(async () => expect(plans()).toHaveLength(1))
   await answer(operations.failOver(A, { reason: 'test', poweredOff: true, evenStranded: true, dryRun: false }))
-  await pass(5000)
+  await eventually(async () => expect(plans()).toHaveLength(2))
   expect((await answer(range())).owner).toBe(A)
 
   behind.clear()
@@ -161,8 +197,9 @@ it('what has missed the gate leads nothing and gets no range, until it has caugh
 
 it('a restored range has no leader until a node has the version of the backup, and a deleted keyspace leaves none', async () => {
   using _ = forgettableSignals()
-  const { sim, client, behind, pass, answer, eventually, write, range, rollOut } = await startCluster()
+  const { sim, client, behind, pass, answer, eventually, write, range, rollOut, until } = await startCluster()
   await rollOut()
+  await until('done')
   const { cluster } = sim.store('g')
   const record = cluster.history.at(subjectKey(SUBJECT), cluster.revision).value
   const [incarnation, saved] = [2n, await answer(range())]

@@ -112,6 +112,9 @@ export const EXERCISED = [
 /** The same for the profile `upkeep`, in which no region fails. */
 export const UPKEEP_EXERCISED = ['nodeTakeovers', 'transfers', 'deletions'] as const
 
+/** The same for the profile `rollouts`, besides `EXERCISED`. */
+export const ROLLOUTS_EXERCISED = ['gates', 'halts', 'rollbacks', 'rangeChangesInRollouts', 'schemaRefusals'] as const
+
 export interface SimOptions {
   /** Used instead of the schedule drawn from the seed. */
   readonly faults?: readonly FaultStep[]
@@ -256,7 +259,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
   const rules =
     profile.residency && heir ? new RuleSetter(heir.client, heir.life, sim.plans, sim.random('rules')) : undefined
   const changer = schemas && heir && new SchemaChanger(heir.client, heir.life, sim.random('schemas'))
-  if (changer) for (const own of workers) own.versionToName = (random) => changer.versionToName(random)
+  if (changer) for (const own of workers) own.versionToName = (...request) => changer.versionToName(...request)
 
   const nemesis = new Nemesis(sim, processes, recorder)
   let aim: ReturnType<typeof aimedFaults> | undefined

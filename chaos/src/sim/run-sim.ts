@@ -11,7 +11,7 @@ import { eventsBeforeViolation } from './last-events.ts'
 import { mutantNamed } from './mutants/registry.ts'
 import { runMutants } from './mutants/run-mutants.ts'
 import { brokenOf, lineOf, outcomeOf } from './outcome.ts'
-import { EXERCISED, runSeed, UPKEEP_EXERCISED } from './run-seed.ts'
+import { EXERCISED, ROLLOUTS_EXERCISED, runSeed, UPKEEP_EXERCISED } from './run-seed.ts'
 import type { SimRun } from './run-seed.ts'
 import { shrink } from './shrink.ts'
 import { loadRun, profileNamed, saveRun } from './sim-file.ts'
@@ -100,7 +100,9 @@ async function runSeeds(options: SimCommandOptions, profile: Profile, printer: P
   )
   if (signal.aborted) return EXIT_CODES.interrupted
   // Only events that this profile counts.
-  const expected: readonly string[] = profile.upkeep ? UPKEEP_EXERCISED : EXERCISED
+  const expected: readonly string[] = profile.upkeep
+    ? UPKEEP_EXERCISED
+    : [...EXERCISED, ...(profile.rollouts ? ROLLOUTS_EXERCISED : [])]
   const never = done < TELLING_SEEDS ? [] : expected.filter((what) => totals.get(what) === 0)
   if (never.length > 0)
     printer.text(`The whole result is void: these events did not occur in ${done} seeds: ${never.join(', ')}.`)

@@ -118,6 +118,7 @@ export class SimCluster {
       random: life.random,
       tap: this.storeTap,
       bends: this.bends,
+      hasRollouts: this.profile.rollouts === true,
     })
   }
 

@@ -40,6 +40,15 @@ function skipping(handler: SubjectHandler, skips: (order: Order, hasFailed: bool
   }
 }
 
+/** A target that applies each version after the first, and then fails. */
+const failingLate = (handler: SubjectHandler): SubjectHandler => ({
+  ...handler,
+  reach: async (order, signal) => {
+    await handler.reach(order, signal)
+    if (order.stage === 'expand' && order.version.number > 1) throw new Error('a simulated failure')
+  },
+})
+
 function rangesOf({ store }: BendHost): RangeDescriptor[] {
   const { cluster } = store(GLOBAL_TIER)
   return cluster.history.list(keyspacePrefix(KEYSPACE), cluster.revision).map(({ value }) => decodeRange(value))
@@ -94,7 +103,11 @@ export const ROLLOUT_MUTANTS: readonly Mutant[] = [
     breaks: 'a rollback leaves out a node that failed, although it has the version',
     killedBy: ['schema-outcome'],
     bends: () => ({
-      target: (_, handler) => skipping(handler, ({ stage }, hasFailed) => hasFailed && stage !== 'expand'),
+      // The canary never fails, so that the first wave does.
+      target: ({ process: { name } }, handler) =>
+        name.endsWith('-n1')
+          ? handler
+          : skipping(failingLate(handler), ({ stage }, hasFailed) => hasFailed && stage !== 'expand'),
     }),
   },
   {

@@ -15,7 +15,7 @@ import type {
   WatchEvent,
   WatchOptions,
 } from '@meridian/store'
-import { encodeStamp, MeridianError, STAMP_KEY } from '@meridian/topology'
+import { encodeStamp, MeridianError, STAMP_KEY, SUBJECT_PREFIX } from '@meridian/topology'
 import type { Revision } from '@meridian/topology'
 import type { Life } from '../kernel/process.ts'
 import type { SimRandom } from '../kernel/random.ts'
@@ -50,6 +50,8 @@ export interface SimStoreOptions {
   readonly random: SimRandom
   readonly tap: StoreTap | undefined
   readonly bends: Bends
+  /** False: nothing is ever rolled out in this cluster. */
+  readonly hasRollouts: boolean
 }
 
 /** A process's client of a simulated etcd. */
@@ -74,7 +76,10 @@ export class SimStore implements Store {
   }
 
   async list(prefix: string, options: ListOptions = {}): Promise<Listing> {
-    const { etcd, life, tap, bends } = this.#options
+    const { etcd, life, tap, bends, hasRollouts } = this.#options
+    // A request would change the run of every seed, and tests and mutants rely on what their seeds do.
+    if (!hasRollouts && prefix === SUBJECT_PREFIX && options.revision !== undefined)
+      return { records: [], revision: options.revision, raftTerm: etcd.term }
     const listing = await this.#read(options, (applied, member) => {
       const revision = options.revision ?? applied ?? etcd.cluster.settled().revision
       if (applied !== undefined && revision > applied) throw new MeridianError('UNAVAILABLE', 'not applied here yet')

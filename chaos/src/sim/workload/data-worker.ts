@@ -37,7 +37,7 @@ export class DataWorkers {
   readonly client: MeridianClient
   readonly counts: WorkCounts = { ok: 0, failed: 0, unknown: 0, reads: 0, refusedReads: 0 }
   /** The schema version that the next request names. Undefined: requests name none. */
-  versionToName: ((random: SimRandom) => number) | undefined
+  versionToName: ((random: SimRandom, isWrite: boolean) => number) | undefined
   readonly #life: Life
   readonly #recorder: SimRecorder
   readonly #keys: readonly Key[]
@@ -127,7 +127,7 @@ export class DataWorkers {
         cseq: String(cseq),
         key,
         timeoutMs,
-        ...(this.versionToName && { schemaVersion: this.versionToName(random) }),
+        ...(this.versionToName && { schemaVersion: this.versionToName(random, draw < WRITE_SHARE) }),
       }
       this.#busy.set(key, request)
       if (draw < WRITE_SHARE) await this.#write(request)

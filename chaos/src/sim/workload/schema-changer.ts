@@ -22,6 +22,7 @@ export class SchemaChanger {
   readonly #random: SimRandom
   #rollout: Rollout | undefined
   #made = 0
+  #hasRolledBack = false
   #isWindingUp = false
   #isDone = false
 
@@ -41,10 +42,13 @@ export class SchemaChanger {
     return (this.#rollout?.active?.number ?? 0) > 0
   }
 
-  /** What a request may name: mostly the active version, and sometimes the one that has not passed its gate yet. */
-  versionToName(random: SimRandom): number {
+  /**
+   * What a request may name: the active version, or none. A read may also name the one that has not passed its gate yet. A write
+   * that waited for the gate would look like a shard that accepts no writes.
+   */
+  versionToName(random: SimRandom, isWrite: boolean): number {
     const { active, next } = this.#rollout ?? {}
-    return (random.chance(0.1) ? next : active)?.number ?? 0
+    return (!isWrite && random.chance(0.2) ? next : random.pick([active, undefined]))?.number ?? 0
   }
 
   /** It begins no further rollout, and brings the last one to its end. */
@@ -67,6 +71,7 @@ export class SchemaChanger {
     const calls = this.#client.calls.of(RolloutServiceDefinition, OPTIONS)
     const { rollout } = await calls.getRollout({ ...NAMED, withRegions: false, local: false })
     this.#rollout = rollout
+    this.#hasRolledBack ||= rollout?.state === 'aborted'
     const steer = { ...NAMED, rollout: rollout?.operation ?? '', validateOnly: false, reason: 'simulation' }
     const mayRollBack = rollout?.stage === 'expand' && this.hasActive && !this.#isWindingUp
     const draw = this.#random.next()
@@ -74,10 +79,12 @@ export class SchemaChanger {
     else if (rollout?.state === 'halted')
       await (mayRollBack && draw < 0.4 ? calls.rollBackRollout(steer) : calls.retryRollout(steer))
     else if (rollout?.state === 'running') {
-      if (mayRollBack && draw < 0.02) await calls.rollBackRollout(steer)
+      // Eagerly at first, so that nearly every run has a rollback.
+      if (mayRollBack && draw < (this.#hasRolledBack ? 0.02 : 0.4)) await calls.rollBackRollout(steer)
       else if (mayRollBack && draw < 0.04) await calls.pauseRollout(steer)
     } else if (this.#isWindingUp) this.#isDone = true
-    else await this.#start(rollout?.active ?? NO_VERSION)
+    // What a rollback has left is only judged until the next rollout begins.
+    else if (rollout?.state !== 'aborted' || draw < 0.3) await this.#start(rollout?.active ?? NO_VERSION)
   }
 
   async #start(active: Version): Promise<void> {
