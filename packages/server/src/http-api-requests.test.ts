@@ -52,6 +52,7 @@ describe('bad input', () => {
     ['dryRun', 400, 'POST /v1/keyspaces?dryRun=true', NEW],
     ['Idempotency-Key', 400, 'POST /v1/keyspaces', NEW, { 'idempotency-key': 'a b' }],
     ['operation', 400, 'POST /v1/keyspaces', { ...NEW, operation: 'a' }, { 'idempotency-key': 'b' }],
+    ['operation', 400, 'POST /v1/keyspaces', { ...NEW, operation: null }],
     ['If-Match', 400, 'POST /v1/keyspaces', NEW, { 'if-match': '"1"' }],
     ['Meridian-Timeout-Ms', 400, 'POST /v1/keyspaces', NEW, { 'meridian-timeout-ms': '0' }],
     ['Meridian-Reason', 400, 'POST /v1/keyspaces', NEW, { 'meridian-reason': 'x'.repeat(5000) }],

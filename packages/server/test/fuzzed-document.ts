@@ -28,6 +28,7 @@ const EXAMPLES: Partial<Record<string, string>> = {
   nodeId: 'us-east-n3',
   shardId: '1.0',
   kind: 'parameters',
+  name: 'fuzzed',
   'Meridian-Node': 'us-east-n1',
 }
 

@@ -118,7 +118,7 @@ function readHeaders(method: ApiMethod, json: Fields, { headers }: IncomingMessa
     const { jsonName } = method.operationId
     if (json[jsonName] === '') delete json[jsonName]
     if (typeof key === 'string') agree(json, method.operationId, idempotencyKey(key), 'Idempotency-Key')
-    json[jsonName] ??= `http-${randomBytes(12).toString('hex')}`
+    if (!Object.hasOwn(json, jsonName)) json[jsonName] = `http-${randomBytes(12).toString('hex')}`
   }
   // A browser that connects again sends the header, with the query of its first request.
   if (method.lastEventId !== undefined && typeof lastId === 'string' && lastId !== '')
