@@ -2,13 +2,11 @@ import type { CallsOf } from '@meridian/client'
 import { ParameterServiceDefinition, Rollout } from '@meridian/protocol'
 import type { ParameterTarget } from '@meridian/protocol'
 import { TEXT_LIMITS } from '@meridian/topology'
+import { allPages } from './all-pages.ts'
 import { callOptions } from './commands/range-results.ts'
 import type { Connection } from './connection.ts'
-import { persistently } from './following.ts'
 import type { CommandContext } from './program.ts'
 import { wholeNumber } from './whole-number.ts'
-
-const PAGE_SIZE = 1000
 
 export type ParameterService = CallsOf<typeof ParameterServiceDefinition>
 
@@ -18,20 +16,6 @@ export const parameterService = (context: CommandContext, { client }: Connection
 /** An empty shell variable must not mean version 0. */
 export const versionNumber = (text: string): number =>
   wholeNumber('a version', text.trim() || 'nothing', 0, TEXT_LIMITS.versionsMax)
-
-export async function allPages<T extends { readonly nextPageToken: string }>(
-  context: CommandContext,
-  list: (page: { pageSize: number; pageToken: string }) => Promise<T>,
-): Promise<T[]> {
-  const pages: T[] = []
-  for (let pageToken = ''; pages.length === 0 || pageToken !== '';) {
-    const asked = { pageSize: PAGE_SIZE, pageToken }
-    const page = await persistently(context, () => list(asked))
-    pages.push(page)
-    pageToken = page.nextPageToken
-  }
-  return pages
-}
 
 export async function readTargets(
   context: CommandContext,

@@ -1,9 +1,10 @@
 import type { Command } from 'commander'
 import { EXIT_CODES } from '@meridian/protocol'
+import { allPages } from '../all-pages.ts'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
 import { persistently } from '../following.ts'
-import { allPages, parameterService, readTargets, versionNumber } from '../parameter-calls.ts'
+import { parameterService, readTargets, versionNumber } from '../parameter-calls.ts'
 import {
   changeJson,
   changeLines,

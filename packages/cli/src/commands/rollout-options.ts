@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { MeridianClient } from '@meridian/client'
 import { RolloutServiceDefinition } from '@meridian/protocol'
-import type { Rollout, RolloutPolicy, RolloutTargetStatus } from '@meridian/protocol'
+import type { Rollout, RolloutPolicy } from '@meridian/protocol'
 import { MeridianError, operationId, regionId, subjectParts, textBatches } from '@meridian/topology'
 import { persistently } from '../following.ts'
 import { printable } from '../printable.ts'
@@ -62,23 +62,6 @@ export const rolloutCalls = (context: CommandContext, { calls }: Pick<Client, 'c
 export async function putTexts(context: CommandContext, client: Client, texts: Iterable<Buffer>): Promise<void> {
   for (const batch of textBatches(texts))
     await persistently(context, () => rolloutCalls(context, client).putTexts({ texts: batch, validateOnly: false }))
-}
-
-/** All pages. @param state empty: all */
-export async function listTargets(
-  context: CommandContext,
-  client: Client,
-  subject: string,
-  state = '',
-): Promise<RolloutTargetStatus[]> {
-  const all: RolloutTargetStatus[] = []
-  for (let pageToken: string | undefined; pageToken !== '';) {
-    const request = { ...subjectParts(subject), state, pageSize: 1000, pageToken: pageToken ?? '' }
-    const page = await rolloutCalls(context, client).listRolloutTargets(request)
-    all.push(...page.targets)
-    pageToken = page.nextPageToken
-  }
-  return all
 }
 
 export const haltAdvice = ({ subject, stage, operation }: Rollout): string =>

@@ -2,10 +2,11 @@ import type { MeridianClient } from '@meridian/client'
 import { EXIT_CODES } from '@meridian/protocol'
 import type { RolloutCounts, RolloutRangeStatus, RolloutTargetStatus } from '@meridian/protocol'
 import { MeridianError, subjectParts } from '@meridian/topology'
+import { allPages } from '../all-pages.ts'
 import { rangeLines, regionLines, rolloutLines, targetLines } from '../print/rollouts.ts'
 import { printable } from '../printable.ts'
 import type { CommandContext } from '../program.ts'
-import { haltAdvice, listTargets, rolloutCalls } from './rollout-options.ts'
+import { haltAdvice, rolloutCalls } from './rollout-options.ts'
 
 /** Targets that are shown unasked. Of more, only so many that need attention. */
 const TARGETS_SHOWN = 20
@@ -36,29 +37,21 @@ export async function showRolloutStatus(
   const count = (of: keyof RolloutCounts): number => regions.reduce((sum, { counts }) => sum + (counts?.[of] ?? 0), 0)
   const total = ([...ATTENTION, 'done', 'waiting', 'reading'] as const).reduce((sum, each) => sum + count(each), 0)
 
-  let targets: RolloutTargetStatus[] = []
-  const ranges: RolloutRangeStatus[] = []
+  let [targets, ranges]: [RolloutTargetStatus[], RolloutRangeStatus[]] = [[], []]
   const isWhole = options.targets === true || state !== '' || total <= TARGETS_SHOWN
-  if (options.ranges === true)
-    for (let pageToken: string | undefined; pageToken !== '';) {
-      const page = await calls.listRolloutRanges({ ...named, state, pageSize: 1000, pageToken: pageToken ?? '' })
-      ranges.push(...page.ranges)
-      pageToken = page.nextPageToken
+  if (options.ranges === true) {
+    const pages = await allPages(context, (page) => calls.listRolloutRanges({ ...named, state, ...page }))
+    ranges = pages.flatMap((page) => page.ranges)
+  } else if (isWhole) {
+    const pages = await allPages(context, (page) => calls.listRolloutTargets({ ...named, state, ...page }))
+    targets = pages.flatMap((page) => page.targets)
+  } else {
+    for (const each of ATTENTION.filter(count)) {
+      const pageSize = TARGETS_SHOWN - targets.length
+      if (pageSize === 0) break
+      targets.push(...(await calls.listRolloutTargets({ ...named, state: each, pageSize, pageToken: '' })).targets)
     }
-  else if (isWhole) targets = await listTargets(context, client, subject, state)
-  else
-    for (const each of ATTENTION.filter(count))
-      if (targets.length < TARGETS_SHOWN)
-        targets.push(
-          ...(
-            await calls.listRolloutTargets({
-              ...named,
-              state: each,
-              pageSize: TARGETS_SHOWN - targets.length,
-              pageToken: '',
-            })
-          ).targets,
-        )
+  }
 
   const { layout } = terminal
   terminal.show(

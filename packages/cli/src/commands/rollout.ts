@@ -2,6 +2,7 @@ import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { Rollout } from '@meridian/protocol'
 import { keyspaceOfSubject, MeridianError, operationId, subjectParts } from '@meridian/topology'
+import { allPages } from '../all-pages.ts'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
 import { DRY_RUN_NOTE } from '../dry-run.ts'
@@ -135,16 +136,9 @@ export function addRollout(program: Command): void {
 
 async function list(context: CommandContext): Promise<void> {
   await using connection = await connect(context, { need: 'nothing' })
-  const rollouts: Rollout[] = []
-  for (let pageToken: string | undefined; pageToken !== '';) {
-    const page = await rolloutCalls(context, connection.client).listRollouts({
-      kind: '',
-      pageSize: 1000,
-      pageToken: pageToken ?? '',
-    })
-    rollouts.push(...page.rollouts)
-    pageToken = page.nextPageToken
-  }
+  const calls = rolloutCalls(context, connection.client)
+  const pages = await allPages(context, (page) => calls.listRollouts({ kind: '', ...page }))
+  const rollouts = pages.flatMap((page) => page.rollouts)
   context.terminal.show(
     () => ({ rollouts }),
     () =>

@@ -19,6 +19,7 @@ const REGION_TEXTS_MAX = 50_000
 export const UNNAMED_KEPT_MS = 7 * 86_400_000
 /** Of one transaction. Each text needs two operations. */
 const [TXN_TEXTS_MAX, TXN_BYTES_MAX] = [60, 1024 * 1024]
+const READS_AT_ONCE = 20
 
 const indexCodec = new RecordCodec<{ bytes: number; wallMs: number }>('text', { bytes: integer(), wallMs: integer() })
 
@@ -63,9 +64,12 @@ export class TextStore {
     const found: Buffer[] = []
     const lacking: string[] = []
     let bytes = 0
-    for (const asked of digests) {
+    const read = async (digest: string) => (await this.#sources.store.get(TEXT_PREFIX + digest, { signal }))?.value
+    let ahead: (Uint8Array | undefined)[] = []
+    for (const [at, asked] of digests.entries()) {
+      if (at % READS_AT_ONCE === 0) ahead = await Promise.all(digests.slice(at, at + READS_AT_ONCE).map(read))
       for (let [digest, left] = [asked, ancestors]; digest !== ''; left -= 1) {
-        const text = (await this.#sources.store.get(TEXT_PREFIX + digest, { signal }))?.value
+        const text = digest === asked ? ahead[at % READS_AT_ONCE] : await read(digest)
         if (text === undefined) {
           if (digest === asked) lacking.push(digest)
           break
