@@ -74,6 +74,7 @@ it.each([
   ['alter table accounts replica identity full', 'contract freeze ACCESS EXCLUSIVE'],
   ['drop index concurrently accounts_note', 'contract SHARE UPDATE EXCLUSIVE'],
   ['drop table log_old', 'contract freeze ACCESS EXCLUSIVE loses-data'],
+  [`update countries set name = 'France' where code = 'fr'`, 'contract ROW EXCLUSIVE'],
   [`insert into countries values ('fr', upper('France'), 1)`, 'contract ROW EXCLUSIVE'],
 ])('%s: %s', (sql, verdict) => expect(verdicts(sql)).toEqual([verdict]))
 
@@ -111,6 +112,11 @@ it.each([
   ['truncate log_old', 'sharded-data'],
   ['with gone as (delete from payments returning 1) delete from countries', 'sharded-data'],
   ['update countries set rank = (select count(*) from accounts)', 'sharded-data'],
+  [`update countries set code = 'gb' where code = 'uk'`, 'sharded-data'],
+  [`delete from countries where code = 'uk'`, 'sharded-data'],
+  ['truncate countries cascade', 'sharded-data'],
+  [`insert into countries values ('uk', '', 1) on conflict (code) do update set code = 'gb'`, 'sharded-data'],
+  [`merge into countries using (values ('uk')) old (c) on code = c when matched then delete`, 'sharded-data'],
   ['update countries set since = current_timestamp', 'varying-value'],
   [`insert into countries (code) values ('fr')`, 'varying-value'],
   ['drop type mood cascade', 'cascade'],
@@ -127,6 +133,16 @@ it.each([
 ])('refuses %s: %s', (sql, code) => {
   const refused = plan(`-- café 😀\n/* ;\n */\n${sql}\n`).problems.filter(({ severity }) => severity === 'refused')
   expect(refused).toMatchObject([{ code, file: 'V2__test.sql', line: 4 }])
+})
+
+it.each([
+  ['on delete cascade', ['sharded-data']],
+  ['', []],
+])('follows a foreign key "%s" among shared tables to a sharded one', (action, codes) => {
+  const zones = plan(`/* meridian: shared */ create table zones (id int primary key);
+    alter table countries add zone int references zones ${action}`)
+  const { problems } = planVersion(zones.schema, migrationOf('delete from zones'), new Map())
+  expect(problems.map(({ code }) => code)).toEqual(codes)
 })
 
 describe('stages', () => {
@@ -181,8 +197,8 @@ describe('stages', () => {
 })
 
 describe('the down file', () => {
-  const up = `alter table countries add zone int; insert into countries values ('fr', 'France', 1)`
-  const down = `delete from countries where code = 'fr'; alter table countries drop zone`
+  const up = `alter table countries add zone int; update countries set name = 'France' where code = 'fr'`
+  const down = `update countries set name = 'FR' where code = 'fr'; alter table countries drop zone`
 
   it('lets a version run before the gate that has no derived way back', () => {
     expect(plan(up).version.steps.map(({ stage }) => stage)).toEqual(['expand', 'contract'])
@@ -192,7 +208,8 @@ describe('the down file', () => {
   })
 
   it.each([
-    ['leaves something', 'delete from countries'],
+    ['leaves something', 'update countries set name = null'],
+    ['removes rows that sharded ones may need', `${down}; delete from countries`],
     ['cannot be read', 'drop tabel x'],
     ['writes sharded rows', `${down}; delete from accounts`],
   ])('is not used if it %s', (_, text) => {

@@ -97,7 +97,7 @@ export async function at<T>(source: string, work: () => Promise<T>): Promise<T> 
     if (isMeridianError(error)) throw new MeridianError(error.code, `${source}: ${error.message}`)
     const code = String(codeOf(error))
     if (code === '40001' && messageOf(error).startsWith('meridian: ')) {
-      const advice = 'Let the application write them when the version is active'
+      const advice = 'Look for a trigger or a foreign key that does so. Only the application may write them'
       throw new MeridianError('INVALID_ARGUMENT', `${source}: it changes rows of a sharded table. ${advice}`)
     }
     if (!/^[\dA-Z]{5}$/.test(code) || code === 'EPIPE') throw error

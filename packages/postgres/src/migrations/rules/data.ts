@@ -5,11 +5,13 @@ import { isSharded } from '../schema.ts'
 import type { Table } from '../schema.ts'
 import { all, as, nameOf, Statement } from '../statement.ts'
 import { isTime } from '../type-names.ts'
+import { checkReferencedRows } from './referenced-rows.ts'
 import { varyingIn } from './varying.ts'
 import type { Context, Verdict } from './verdict.ts'
 
 /** Every database runs the statement. That is right only for shared tables, and only if all get the same rows. */
-export function changeRows({ schema, statement, running }: Context): Verdict {
+export function changeRows(context: Context): Verdict {
+  const { schema, statement, running } = context
   const { node } = statement
   const writes = (['InsertStmt', 'UpdateStmt', 'DeleteStmt', 'MergeStmt'] as const).flatMap((kind) => all(node, kind))
   const truncated = (as(node, 'TruncateStmt')?.relations ?? []).map((each) => as(each, 'RangeVar'))
@@ -27,6 +29,7 @@ export function changeRows({ schema, statement, running }: Context): Verdict {
     .find(isSharded)
   if (read !== undefined)
     throw new Refusal('sharded-data', `Each region has other rows of ${formatTable(read)}. Write the values out.`)
+  checkReferencedRows(context, tableOf)
   const hasTimes = targets.some(({ columns }) => columns.some(({ type }) => isTime(type)))
   const varying = varyingIn(node, hasTimes)
   if (varying !== undefined)
