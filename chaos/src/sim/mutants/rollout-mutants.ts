@@ -115,7 +115,17 @@ export const ROLLOUT_MUTANTS: readonly Mutant[] = [
     name: 'gate-without-observation',
     breaks: 'the old shape is removed before all have seen the gate',
     killedBy: ['schema-window'],
-    bends: () => committing((record) => (record.stage === 'active' ? { ...record, stage: 'contract' } : record)),
+    bends: () => ({
+      ...committing((record) => (record.stage === 'active' ? { ...record, stage: 'contract' } : record)),
+      // Some nodes are slow to see a gate. Without the bug, the others wait for them.
+      target: ({ process: { name }, clock }, handler) => ({
+        ...handler,
+        reach: async (order, signal) => {
+          if (order.stage !== 'expand' && !name.endsWith('-n3')) await clock.sleep(1500, signal)
+          await handler.reach(order, signal)
+        },
+      }),
+    }),
   },
   {
     ...CALM,
