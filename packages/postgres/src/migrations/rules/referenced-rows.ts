@@ -32,7 +32,7 @@ export function checkReferencedRows(
   }
 }
 
-function writesOf(node: Node): (readonly [RangeVar | undefined, Touched])[] {
+function writesOf(node: Node | undefined): (readonly [RangeVar | undefined, Touched])[] {
   const set = (targets: readonly Node[] = []): Touched => targets.map((each) => as(each, 'ResTarget')?.name)
   return [
     ...(as(node, 'TruncateStmt')?.relations ?? []).map((each) => [as(each, 'RangeVar'), 'rows'] as const),
