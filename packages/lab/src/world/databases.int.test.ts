@@ -37,7 +37,9 @@ it('starts a database in a private folder, adopts it, and keeps its rows and lat
       expect(await value(db, `select has_parameter_privilege('work_mem', 'alter system')`)).toBe(true)
       // As a migration does.
       if (balance === '1001')
-        await db.query(`create table reasons (); insert into meridian.listed_table values ('reasons', null)`)
+        await db.query(
+          `create table public.reasons (); insert into meridian.listed_table values ('public.reasons', null)`,
+        )
       expect((await readInstallation(db)).shared).toEqual([{ schema: 'public', name: 'reasons' }])
     })
   }

@@ -97,7 +97,7 @@ it('waits until `install` has upgraded the tables of version 1', async () => {
     order by table_name, column_name) from information_schema.columns where table_schema = 'meridian'`
   const present = await value(db, layout)
   await db.query(`drop table meridian.schema, meridian.schema_version, meridian.schema_step, meridian.hidden;
-    drop sequence meridian.paused_until, meridian.willing_until; drop function meridian.at_freeze cascade;
+    drop sequence meridian.paused_until, meridian.willing_until cascade; drop function meridian.at_freeze cascade;
     alter table meridian.mark drop level, drop freezes, drop frozen_at; update meridian.installation set version = 1`)
   await using agent = await start(database, region)
   await noted(agent, 'has the fence of an earlier Meridian. Run `meridian postgres install`')

@@ -64,8 +64,10 @@ export async function reveal(context: SchemaContext): Promise<void> {
 async function revealSql(context: SchemaContext, table: Hidden): Promise<string[]> {
   const { db } = context
   const { oid, isNew, column } = table
-  const opened = [...dropGuardsSql(table), `delete from meridian.hidden where relation = ${oid}::oid`]
-  if (!isNew) return [...opened, republishSql(oid)]
+  const forget = `delete from meridian.hidden where relation = ${oid}::oid`
+  // Only dropping a trigger stops the application, so it comes last.
+  if (!isNew) return [forget, republishSql(oid), ...dropGuardsSql(table)]
+  const opened = [forget, ...dropGuardsSql(table)]
   if (column === null) return [...opened, `insert into meridian.listed_table values (${oid}, null)`]
   await interleave(context, [table])
   const fence = await fenceSteps(db, (await readInstallation(db)).keyType, { ...table, column })

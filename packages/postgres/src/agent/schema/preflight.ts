@@ -21,6 +21,9 @@ const TRIAL_BYTES_MAX = 2 ** 20
 /** A time limit, a new value of an enum, or a statement that allows no transaction. */
 const INCONCLUSIVE = new Set(['57014', '55P04', '25001'])
 
+/** What these make, a later statement reaches only by way of the table's name. */
+const ABOUT_TABLES = /^(alter\s+table|create\s+(table|index|unique\s+index))\s/i
+
 const refusal = (message: string): MeridianError => new MeridianError('INVALID_ARGUMENT', message)
 
 /**
@@ -37,7 +40,9 @@ export async function preflight(context: SchemaContext, version: Version): Promi
   const unknown = journal.pending.length === 0 ? await assertNoDrift(context, version, journal.completed) : []
   const role = await tableOwner(db)
   await assertRights(db, role, steps)
-  return [...unknown, ...(await assertSpace(context, steps)), ...(await trial(context, role, steps))]
+  unknown.push(...(await assertSpace(context, steps)))
+  for (const group of independent(steps)) unknown.push(...(await trial(context, role, group)))
+  return unknown
 }
 
 /** The tables that were changed by hand since the last version. */
@@ -140,6 +145,22 @@ async function assertSpace({ db, isLocal }: SchemaContext, steps: readonly Numbe
   return []
 }
 
+/** Steps that are about other tables are tried apart, so that no table stays locked for their time. */
+function independent(steps: readonly NumberedStep[]): (readonly NumberedStep[])[] {
+  const isPlain = ({ stage, sql }: NumberedStep): boolean =>
+    stage === 'expand' && sql.every((text) => ABOUT_TABLES.test(text))
+  if (!steps.every(isPlain)) return [steps]
+  let groups: NumberedStep[][] = []
+  for (const step of steps) {
+    const text = [...step.sql, ...step.tables.map(({ name }) => name)].join().toLowerCase()
+    const isNeeded = (group: readonly NumberedStep[]): boolean =>
+      group.some(({ tables }) => tables.some(({ name }) => text.includes(name.toLowerCase())))
+    const needed = groups.filter(isNeeded).flat()
+    groups = [...groups.filter((group) => !isNeeded(group)), [...needed.toSorted((a, b) => a.number - b.number), step]]
+  }
+  return groups
+}
+
 /** Runs the steps in a transaction that is rolled back, as far as they are quick. */
 async function trial({ db, clock }: SchemaContext, role: string, steps: readonly NumberedStep[]): Promise<string[]> {
   if (steps.length === 0) return []
@@ -164,7 +185,7 @@ async function trial({ db, clock }: SchemaContext, role: string, steps: readonly
         if (each.stage === steps[index + 1]?.stage) return
         await db.query('set local statement_timeout = 0')
         const moment = each.stage === 'expand' ? 'expand' : 'frozen'
-        assertHarmless(shapes, await readShapes(db, true), moment)
+        assertHarmless(shapes, await readShapes(db), moment)
         await db.query(`set local statement_timeout = ${TRIAL_MS}`)
       })
     }

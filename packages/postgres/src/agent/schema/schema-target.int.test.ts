@@ -165,6 +165,21 @@ describe('a database', () => {
     expect(await shop.observe()).toEqual(before)
   })
 
+  it('tries steps together that need each other, and others in spite of a lock', async () => {
+    using shop = await start()
+    await shop.finish(BASELINE)
+    const tags = addTable('tenant bigint, id int, primary key (tenant, id)')
+    const onTags = (sql: string) => step(sql, undefined, { tables: [TAGS] })
+    const refers = step('alter table notes add foreign key (tenant, id) references tags not valid')
+    await shop.check(versionOf(BASELINE, [tags, ADD_COLUMN, onTags('alter table tags add a int'), refers]))
+    await shop.app.query('begin; lock notes in access share mode')
+    const wrong = versionOf(BASELINE, [ADD_COLUMN, onTags('alter table tags add a int')])
+    // A busy machine may end a trial early.
+    await waitFor('it is refused', () =>
+      shop.check(wrong).catch((error: Error) => error.message.includes('does not exist')),
+    )
+  })
+
   it('keeps what IF NOT EXISTS has found when it takes a version back', async () => {
     using shop = await start({ schema: `${SCHEMA}; create table tags (tenant int)` })
     await shop.finish(BASELINE)

@@ -57,11 +57,14 @@ from meridian.listed_table t left join pg_class c on c.oid = t.relation left joi
            coalesce(json_agg(json_build_object('schema', (select nspname from pg_namespace where oid = p.relnamespace), 'name', p.relname))
              filter (where not exists (select from pg_trigger where tgrelid = p.oid and tgname = '${TRUNCATE_TRIGGER}')), '[]') as "newPartitions"
     from pg_class p where p.oid = any(array(select relid::oid from pg_partition_tree(c.oid)) || c.oid)) parts
-where t.tenant_column is not null and (not $1 or t.relation in (select oid from locked))`
+where t.tenant_column is not null and (pg_current_xact_id_if_assigned() is null or t.relation in (select oid from locked))`
 
-/** @param onlyLocked only the tables that this transaction has touched. Others wait while it is read. */
-export async function readShapes(db: Database, onlyLocked = false): Promise<TableShape[]> {
-  return (await db.query<TableShape>({ name: 'meridian shapes', text: SHAPES, values: [onlyLocked] })).rows
+/**
+ * After a change, only the tables that this transaction has touched. Others wait meanwhile, so the statement has no
+ * parameter: it is planned once, when it is read before the change.
+ */
+export async function readShapes(db: Database): Promise<TableShape[]> {
+  return (await db.query<TableShape>({ name: 'meridian shapes', text: SHAPES })).rows
 }
 
 export const addedColumns = (before: readonly TableShape[], table: TableShape): ColumnShape[] => {

@@ -4,7 +4,7 @@ import type { Database } from '../../connection.ts'
 import { truncateTriggerSql } from '../../fence/fence-sql.ts'
 import type { NewTable, SqlStep } from '../../migrations/planned-version.ts'
 import { quoteName, quoteTable } from '../../quoting.ts'
-import { FORGET_DROPPED, hideColumnsSql, hideTableSql } from './hidden.ts'
+import { FORGET_DROPPED, hideColumnsSql, hideTableSql, republishSql } from './hidden.ts'
 import { isLockFailure } from './locks.ts'
 import { addedColumns, assertHarmless, readShapes } from './shape.ts'
 import type { Moment, TableShape } from './shape.ts'
@@ -59,6 +59,8 @@ export async function readBefore(db: Database, steps: readonly SqlStep[]): Promi
   const creates = steps.flatMap((step) => step.creates)
   const drops = new Set(steps.flatMap((step) => step.drops.map(quoteTable)))
   const missing = await missingOf(db, creates)
+  // This changes nothing. A new connection loads PL/pgSQL and the catalogs now, and not while it holds a lock.
+  await db.query(republishSql(0))
   return {
     role: await tableOwner(db),
     shapes: await readShapes(db),
@@ -74,7 +76,7 @@ async function missingOf(db: Database, tables: readonly NewTable[]): Promise<Set
 
 /** Judges what the statements of this transaction have done, and hides or fences what is new. */
 export async function settle(db: Database, before: Before, moment: Moment): Promise<void> {
-  const after = await readShapes(db, true)
+  const after = await readShapes(db)
   assertHarmless(before.shapes, after, moment)
   const gone = await missingOf(db, before.creates)
   const isNew = (table: TableShape): boolean =>
