@@ -18,9 +18,13 @@ export function checkPoolIn(nodesOf: NodesOf, range: InPool, regions: readonly R
   for (const region of regions) {
     const objection = poolObjection(nodesOf(region), range)
     if (objection === undefined) continue
-    throw new MeridianError('NOT_ENOUGH_NODES', `${region} ${objection}: start one there, or choose another region`, {
-      details: { region, pool: range.pool ?? '' },
-    })
+    throw new MeridianError(
+      'NOT_ENOUGH_NODES',
+      `${region} ${objection}: start one there, or choose another region or pool`,
+      {
+        details: { region, pool: range.pool ?? '' },
+      },
+    )
   }
 }
 

@@ -28,12 +28,12 @@ export async function runHistory(context: CommandContext, keyspace: KeyspaceName
   const versions: SchemaVersionInfo[] = []
   for await (const each of connection.client.schemas.versions(keyspace, callOptions(context))) versions.unshift(each)
   if (versions.length === 0) throw noBaseline(keyspace)
-  const columns = ['version', 'label', 'state', 'planned', 'by', 'description'].map((title) => ({
+  const columns = ['version', 'number', 'state', 'planned', 'by', 'description'].map((title) => ({
     title,
     wrap: title === 'description',
   }))
   const rows = versions.map(({ number, label, state, createdAt, createdBy, description }) =>
-    [`@${number}`, label, state, createdAt.replace(/\.\d+Z$/, 'Z'), createdBy, description].map(printable),
+    [label, `@${number}`, state, createdAt.replace(/\.\d+Z$/, 'Z'), createdBy, description].map(printable),
   )
   terminal.show(
     () => ({ keyspace, versions }),

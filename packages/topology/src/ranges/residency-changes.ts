@@ -39,9 +39,10 @@ export function withResidency(map: RangeMap, { keyspace, key, regions }: SetResi
   const steps = broken.slice(0, ADVISED_MAX).flatMap(movesFirst)
   const more = broken.length > ADVISED_MAX ? `; and the same for ${broken.length - ADVISED_MAX} more` : ''
   const forbidden = [...new Set(broken.flatMap(forbiddenRegions))].toSorted()
+  const whole = key === undefined ? '' : '. That is for the whole range: split it first if you mean one tenant'
   return refuse(
     'RESIDENCY_VIOLATION',
-    `the rule forbids ${forbidden.join(', ')}, with copies of ${counted(broken.length, 'range')}. First: ${steps.join('; then: ')}${more}`,
+    `the rule forbids ${forbidden.join(', ')}, with copies of ${counted(broken.length, 'range')}. First: ${steps.join('; then: ')}${more}${whole}`,
     { keyspace, ranges: String(broken.length), forbidden: forbidden.join() },
   )
 }
