@@ -61,6 +61,8 @@ export async function runSchemaChange(options: ShopOptions & { readonly perSecon
       return ended
     })
   }
+  // The first transaction of each session connects to the database. That is no cost of the first change.
+  await shop.until('each session has paid', () => Promise.resolve(payments.paid.length >= 4 * SESSIONS))
   const done = []
   for (let round = 1; round <= rounds; round++) {
     const added = await watched(() => migrations.apply(additive(round)))
