@@ -21,7 +21,7 @@ const NO_WORLDS = [
 const LONG = [
   'packages/server/src/postgres/{schema-command,schema-faults}.int.test.ts',
   'chaos/src/sim/mutants/hunt-*.test.ts',
-  'packages/server/src/{api-clients,console-rollouts,console-tour,events,lost-store,two-versions}.int.test.ts',
+  'packages/server/src/{api-clients,console-rollouts,console-tour,events,lost-store,residency,two-versions}.int.test.ts',
   'packages/server/src/{hosts,region-of-hosts,drill-hosts}.int.test.ts',
   'tools/pack/pack.int.test.ts',
 ]
