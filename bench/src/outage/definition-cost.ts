@@ -120,6 +120,7 @@ export async function runDefinitionCost(
         if (table.columns.length !== Number(version || VERSIONS))
           throw new Error(`assertion: ${name} of another version`)
       }
+      if (pair % 500 === 0) progress(`${asked}: ${pair + WARM_UP} of ${samples + WARM_UP} pairs of calls`)
       await clock.sleep(PAUSE_MS, signal)
     }
     const [smallMs, largeMs] = [distributionOf(sides[0]?.tookMs ?? []), distributionOf(sides[1]?.tookMs ?? [])]

@@ -57,7 +57,8 @@ test('a rollout halts, is shown, taken back, begun again and retried by commands
   expect(status).toMatchObject({ exit: 6, stdout: expect.stringMatching(/eu +app:web-1 +failed +- +no /) })
   expect(status.stdout).not.toContain('\u001b')
   expect(region.sources.facts()?.rollouts).toMatchObject([{ record: { state: 'halted' }, counts: { failed: 1 } }])
-  expect((await command('status')).stdout).toMatch(/1 rollout halted\n.*parameters\/web.*app:web-1/)
+  const shown = async () => (await command('status')).stdout
+  await expect.poll(shown, { timeout: 60_000 }).toMatch(/1 rollout halted\n.*parameters\/web.*app:web-1/)
   const halts = async () => {
     const { overview } = await clientOf(ViewServiceDefinition, region.server).getOverview({}, { timeoutMs: 60_000 })
     return overview?.problems.filter(({ kind }) => kind === 'rollout-halted').map(({ text }) => text)

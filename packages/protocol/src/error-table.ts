@@ -111,6 +111,12 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
     'Writes to the range are paused while it moves to another region.',
   ),
   TRANSFER_ENDED: row(GRPC.failedPrecondition, 'give-up', conflict, 'The transfer was already committed or aborted.'),
+  ROLLOUT_STOPPED: row(
+    GRPC.failedPrecondition,
+    'give-up',
+    conflict,
+    'The rollout has halted or ended, or has passed its gate.',
+  ),
   NOT_ADJACENT: row(GRPC.failedPrecondition, 'give-up', conflict, 'No two ranges meet at that key.'),
   OWNERS_DIFFER: row(GRPC.failedPrecondition, 'give-up', conflict, 'The two ranges belong to different regions.'),
   SPLIT_NOT_AT_SHARD_BOUND: row(

@@ -198,6 +198,7 @@ it.each([
 
 it.each([
   ['GET /v1/parameters/none', 404],
+  ['GET /v1/schemas/none:wait?version=1', 404],
   ['GET /v1/parameters/web?version=9', 404],
   ['GET /v1/schemas/shop/tables/none', 404],
   ['POST /v1/rollouts/schema/none:retry', 404],

@@ -5,7 +5,7 @@ import { systemClock } from '@meridian/loop'
 import { backupAt, readManifest, restoreBackup } from '@meridian/operations'
 import type { MemoryStore } from '@meridian/store/memory'
 import { tempDir } from '@meridian/testkit'
-import { decodeSettings, encodeSettings, SETTINGS_KEY, TEXT_PREFIX } from '@meridian/topology'
+import { decodeSettings, encodeSettings, SETTINGS_KEY, subjectCodec, subjectKey, TEXT_PREFIX } from '@meridian/topology'
 import { expect, test } from 'vitest'
 import { httpApi } from '../test/http-api.ts'
 import { startMemoryRegion } from '../test/memory-region.ts'
@@ -14,7 +14,7 @@ import { shopVersion } from '../test/schema-versions.ts'
 
 const WAIT = { timeout: 60_000, interval: 50 }
 
-test('rollouts need cluster version 4; a restore brings back the active versions and their texts', async () => {
+test('rollouts need cluster version 4; a restore brings back the active versions and their texts; an abort behind the gate shows', async () => {
   const stores: MemoryStore[] = []
   await using region = await startMemoryRegion((store) => (stores.push(store), store))
   await using folder = await tempDir('rollout-backup-')
@@ -31,7 +31,7 @@ test('rollouts need cluster version 4; a restore brings back the active versions
     return command(`parameters apply ${file} --soak 0s`, exit)
   }
   const first = shopVersion('orders')
-  const second = shopVersion('items', first.version)
+  const second = shopVersion('items', first.version, true)
   const store = ({ texts }, more = {}) =>
     api.call('POST /v1/rollouts:putTexts', { body: { texts: texts.map((each) => each.toString('base64')), ...more } })
   const setVersion = async (clusterVersion: number) => {
@@ -102,5 +102,25 @@ test('rollouts need cluster version 4; a restore brings back the active versions
   const targets = async () => (await api.call('GET /v1/rollouts/schema/shop/targets')).body.targets
   await expect.poll(targets, WAIT).toMatchObject([{ state: 'done', has: { number: 1 } }])
   await store(second)
-  expect(await command(`rollout start schema/shop ${second.version.digest} --soak 0s`)).toContain('is active')
+  await command(`rollout start schema/shop ${second.version.digest} --soak 0s`)
+
+  const third = shopVersion('rest', second.version, true)
+  await store(third)
+  await command(`rollout start schema/shop ${third.version.digest} --soak 1h --no-wait --operation third`)
+  await command('rollout pause schema/shop')
+  // No reference node fails in its contract, so the record is set to such a halt.
+  const [key, global] = [subjectKey('schema/shop'), stores.at(-2)]
+  const halt = { state: 'halted', stage: 'contract', active: third.version, next: third.version }
+  const value = subjectCodec.encode({ ...subjectCodec.decode((await global.get(key)).value), ...halt })
+  await global.txn({ guards: [], operations: [{ kind: 'put', key, value }] })
+  expect((await api.call('POST /v1/rollouts/schema/shop:rollback')).body).toMatchObject({ status: 409 })
+  await api.call('POST /v1/operations/third:abort')
+  const seen = async () => [
+    (await api.call('GET /v1/schemas/shop:wait?version=@3')).body.version?.state,
+    JSON.parse(await command('status --json')).haltedRollouts,
+  ]
+  await expect.poll(seen, WAIT).toEqual([undefined, [expect.stringContaining('is unfinished')]])
+  await command('rollout status schema/shop', 6)
+  await command('rollout start schema/shop --soak 0s')
+  await expect.poll(seen, WAIT).toEqual(['applied', []])
 }, 180_000)

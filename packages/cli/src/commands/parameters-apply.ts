@@ -144,7 +144,7 @@ async function change(
     if (waits)
       await followRollout(context, connection.client, parameterSubject(name), operation, isNew ? 'done' : 'aborted')
   } catch (error) {
-    if (!isMeridianError(error, 'TRANSFER_ENDED')) throw error
+    if (!isMeridianError(error, 'ROLLOUT_STOPPED')) throw error
     failure = error
   }
   const { targets = [], unreachable = [] } = waits && isNew ? await readTargets(context, connection, name) : {}

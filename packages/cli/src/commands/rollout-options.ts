@@ -64,17 +64,21 @@ export async function putTexts(context: CommandContext, client: Client, texts: I
     await persistently(context, () => rolloutCalls(context, client).putTexts({ texts: batch, validateOnly: false }))
 }
 
-export const haltAdvice = ({ subject, stage, operation }: Rollout): string =>
-  `Remove the cause, then: meridian rollout retry ${subject}. ` +
-  (stage === 'expand'
-    ? `Or take it back: meridian rollout rollback ${subject}`
-    : `Or give up: meridian ops abort ${operation}`)
+export function haltAdvice({ subject, stage, operation }: Rollout): string {
+  const retry = `Remove the cause, then: meridian rollout retry ${subject}`
+  if (stage === 'expand') return `${retry}. Or take it back: meridian rollout rollback ${subject}`
+  const blocks =
+    stage !== 'revert' && subject.startsWith('schema/') ? ', and refuses transfers until it is finished' : ''
+  return `${retry}. Giving up leaves the targets different${blocks}: meridian ops abort ${operation}`
+}
+
+const statusCommand = (subject: string): string => `meridian ${subject.replace('/', ' status ')}`
 
 /**
  * Follows a rollout, and prints a line for each wave and stage, and what slow targets do. It waits through a pause.
  *
  * @param goal `aborted` for a rollback
- * @throws MeridianError TRANSFER_ENDED if it halts, or ends otherwise
+ * @throws MeridianError ROLLOUT_STOPPED if it halts, or ends otherwise
  */
 export async function followRollout(
   context: CommandContext,
@@ -109,12 +113,17 @@ export async function followRollout(
       if (phase === goal) return (await present()).rollout
       const line = printable(`${phase}: ${note}`)
       const details = { operation, phase }
-      if (ended) throw new MeridianError('TRANSFER_ENDED', `the rollout of ${subject} ended as ${line}`, { details })
+      if (ended)
+        throw new MeridianError(
+          'ROLLOUT_STOPPED',
+          `the rollout of ${subject} ended as ${line}. See: ${statusCommand(subject)}`,
+          { details },
+        )
       if (phase === 'halted') {
         const { rollout } = await present()
         // The server that showed the job may have been behind a retry.
         if (rollout?.state !== 'halted') continue
-        throw new MeridianError('TRANSFER_ENDED', `the rollout of ${subject} has ${line}. ${haltAdvice(rollout)}`, {
+        throw new MeridianError('ROLLOUT_STOPPED', `the rollout of ${subject} has ${line}. ${haltAdvice(rollout)}`, {
           details,
         })
       }

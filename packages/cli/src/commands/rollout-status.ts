@@ -3,7 +3,7 @@ import { EXIT_CODES } from '@meridian/protocol'
 import type { RolloutCounts, RolloutRangeStatus, RolloutTargetStatus } from '@meridian/protocol'
 import { MeridianError, subjectParts } from '@meridian/topology'
 import { allPages } from '../all-pages.ts'
-import { rangeLines, regionLines, rolloutLines, targetLines } from '../print/rollouts.ts'
+import { isUnderWay, rangeLines, regionLines, rolloutLines, targetLines } from '../print/rollouts.ts'
 import { printable } from '../printable.ts'
 import type { CommandContext } from '../program.ts'
 import { haltAdvice, rolloutCalls } from './rollout-options.ts'
@@ -67,6 +67,8 @@ export async function showRolloutStatus(
   if (!isWhole && options.ranges !== true)
     terminal.note(`all ${total} targets: meridian rollout status ${subject} --targets`)
   if (rollout.state === 'halted') terminal.note(printable(haltAdvice(rollout)))
-  if (rollout.state === 'halted' || count('failed') > 0 || regions.some(({ error }) => error !== ''))
+  const isUnfinished = rollout.stage === 'active' && !isUnderWay(rollout)
+  if (isUnfinished) terminal.note(`the active version is unfinished. Finish it: meridian rollout start ${subject}`)
+  if (rollout.state === 'halted' || isUnfinished || count('failed') > 0 || regions.some(({ error }) => error !== ''))
     context.exitWith(EXIT_CODES.findings)
 }

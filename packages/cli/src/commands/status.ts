@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { BackupPlace, Operation } from '@meridian/protocol'
-import { ERROR_TABLE, EXIT_CODES, JobServiceDefinition } from '@meridian/protocol'
+import { ERROR_TABLE, EXIT_CODES, JobServiceDefinition, ViewServiceDefinition } from '@meridian/protocol'
 import { isMeridianError } from '@meridian/topology'
 import { regionsToAsk } from '../asked-regions.ts'
 import type { AskedRegion } from '../asked-regions.ts'
@@ -32,12 +32,13 @@ async function status(context: CommandContext, watch: boolean): Promise<void> {
   let world: WorldStatus = { regions: [], operations: undefined }
   await showing(context, watch, async () => {
     const asked = await toAsk()
-    const [regions, operations, backups] = await Promise.all([
+    const [regions, operations, backups, halts] = await Promise.all([
       Promise.all(asked.map((each) => answerOf(context, each))),
       runningOperations(context, asked),
       backupPlaces(asked),
+      haltedRollouts(asked),
     ])
-    world = { regions, operations, backups }
+    world = { regions, operations, backups, halts }
     return { json: statusJson(world), lines: statusLines(world, context.now().getTime(), terminal.layout) }
   })
   conclude(context, world.regions)
@@ -64,6 +65,17 @@ function backupPlaces(asked: readonly AskedRegion[]): Promise<readonly BackupPla
   )
   return Promise.any(answers).then(
     ({ places }) => places,
+    () => undefined,
+  )
+}
+
+/** Undefined as for `backupPlaces`. */
+function haltedRollouts(asked: readonly AskedRegion[]): Promise<readonly string[] | undefined> {
+  const answers = asked.map((each) =>
+    each.ask(({ calls }, from, call) => calls.of(ViewServiceDefinition, call, from).getOverview({})),
+  )
+  return Promise.any(answers).then(
+    ({ overview }) => overview?.problems.flatMap(({ kind, text }) => (kind === 'rollout-halted' ? text : [])),
     () => undefined,
   )
 }

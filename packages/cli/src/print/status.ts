@@ -34,13 +34,16 @@ export interface WorldStatus {
   /** Running operations; undefined when no server answered. */
   readonly operations: readonly Operation[] | undefined
   readonly backups?: readonly BackupPlace[] | undefined
+  /** One sentence for each rollout that has halted, or is unfinished. */
+  readonly halts?: readonly string[] | undefined
 }
 
-export function statusJson({ regions, operations, backups }: WorldStatus) {
+export function statusJson({ regions, operations, backups, halts }: WorldStatus) {
   return {
     regions: regions.map(regionJson),
     operations: operations?.map(operationJson) ?? null,
     takeoverPause: pauseJson(pauseIn(regions)),
+    ...(halts && { haltedRollouts: halts }),
     ...(backups && { backups: backups.map(backupPlaceJson) }),
   }
 }
@@ -96,7 +99,7 @@ function positionJson({ stream, position, ageMs }: GetStatusResponse['positions'
 
 /** @param wallMs current time, for the ages of operations */
 export function statusLines(
-  { regions, operations = [], backups = [] }: WorldStatus,
+  { regions, operations = [], backups = [], halts = [] }: WorldStatus,
   wallMs: number,
   layout: Layout,
 ): string[] {
@@ -108,20 +111,18 @@ export function statusLines(
   if (releases.length > 0) lines.push('', layout.paint('title', 'versions differ'), ...releases)
   const pause = pauseIn(regions)
   if (pause !== undefined) lines.push('', ...pauseLines(pause, layout))
-  lines.push(...overdueLines(backups, wallMs, layout), ...haltedLines(operations, layout))
+  lines.push(...overdueLines(backups, wallMs, layout), ...haltedLines(halts, layout))
   if (operations.length === 0) return lines
   return [...lines, '', layout.paint('title', 'operations'), ...operationLines(operations, wallMs, layout)]
 }
 
 /** A halted rollout waits for a person, so it must not be lost among the operations that go on by themselves. */
-function haltedLines(operations: readonly Operation[], { width, paint }: Layout): string[] {
-  const halted = operations.filter(({ kind, phase }) => kind === 'rollout' && phase === 'halted')
-  if (halted.length === 0) return []
+function haltedLines(halts: readonly string[], { width, paint }: Layout): string[] {
+  if (halts.length === 0) return []
   return [
     '',
-    paint('bad', `${counted(halted.length, 'rollout')} halted`),
-    ...halted.flatMap(({ subject, note }) => complaintLines(`${subject}: ${note}`, width)),
-    ...complaintLines('see: meridian rollout status SUBJECT', width),
+    paint('bad', `${counted(halts.length, 'rollout')} halted`),
+    ...[...halts, 'see: meridian rollout status SUBJECT'].flatMap((text) => complaintLines(text, width)),
   ]
 }
 

@@ -36,7 +36,7 @@ import { unmetered } from './operation-meter.ts'
 import type { OperationMeter } from './operation-meter.ts'
 import { resentTxn } from './resent-txn.ts'
 import type { LeaderChanges } from './resent-txn.ts'
-import { heirsOf, schemaRefusal } from './schema-guard.ts'
+import { heirsOf, schemaRefusal, unfinishedObstacle } from './schema-guard.ts'
 import type { HeirObjection } from './schema-guard.ts'
 import { decodeOperation, encodeOperation, fingerprintOf } from './operation-record.ts'
 
@@ -193,7 +193,10 @@ export class OwnershipService {
         nextRangeId: rangeId(Number(Buffer.from(nextRangeIdRecord.value).toString())),
       })
       const heirs = decided.ok ? heirsOf(command, decided) : []
-      const behind = heirObjection && schemaRefusal(heirs, heirObjection)
+      const unfinished = command.kind === 'begin-transfer' && unfinishedObstacle(view.subjects, command.keyspace)
+      const behind = unfinished
+        ? new MeridianError('SCHEMA_BEHIND', unfinished)
+        : heirObjection && schemaRefusal(heirs, heirObjection)
       const decision = behind === undefined ? decided : ({ ok: false, error: behind } as const)
       if (!decision.ok) {
         // The mirror may be behind. Also, a repeated split finds the bound that it made itself. So the error is thrown

@@ -1,5 +1,5 @@
-import { formatKey, MeridianError, rangeIsOpen } from '@meridian/topology'
-import type { OwnershipChange, OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
+import { formatKey, isUnfinished, MeridianError, rangeIsOpen, schemaSubject } from '@meridian/topology'
+import type { OwnershipChange, OwnershipCommand, RangeDescriptor, RegionId, SubjectRecord } from '@meridian/topology'
 
 /** Why a region may not get the range because of its schema; follows the name of the region. Undefined: it may. */
 export type HeirObjection = (range: RangeDescriptor, region: RegionId) => string | undefined
@@ -18,6 +18,13 @@ export function heirsOf(command: OwnershipCommand, { puts, touched }: OwnershipC
     if (command.kind === 'begin-transfer') return { range, region: command.target }
     return range.owner === put.owner && rangeIsOpen(range) ? [] : { range, region: put.owner }
   })
+}
+
+/** Why no planned transfer of the keyspace may begin. A takeover may, because it is the lesser harm. */
+export function unfinishedObstacle(subjects: ReadonlyMap<string, SubjectRecord>, keyspace: string): string | undefined {
+  const subject = schemaSubject(keyspace)
+  if (!isUnfinished(subjects.get(subject))) return undefined
+  return `the schema of ${keyspace} is unfinished, so its regions may differ. Finish it: meridian rollout start ${subject}`
 }
 
 /** The refusal of a change with an heir below the active schema version (T14). */

@@ -9,6 +9,8 @@ export interface PlanWorld {
   readonly suspicion: (region: RegionId) => string | undefined
   /** What is wrong with a region's lease, in words. Undefined: the region renews it. */
   readonly illness: (region: RegionId) => string | undefined
+  /** Why no range of a keyspace may be transferred. Undefined: they may. */
+  readonly unfinished?: (keyspace: string) => string | undefined
   readonly standbyFacts: (range: RangeId, region: RegionId) => StandbyFacts
   /** Number of shards of a range. 0 if not known. */
   readonly shards: (range: RangeId) => number
@@ -87,6 +89,8 @@ function obstaclesOf(range: RangeDescriptor, target: RegionId | undefined, world
   }
   const forbidden = residencyObjection(range, target)
   if (forbidden !== undefined) return [...found, { text: `${target} ${forbidden}`, blocks: true }]
+  const unfinished = world.unfinished?.(range.keyspace)
+  if (unfinished !== undefined) add(true, unfinished)
   const weakness = range.status === 'vacant' ? undefined : world.illness(range.owner)
   if (weakness !== undefined) add(true, `${range.owner} ${weakness}, and a transfer needs it`)
   if (!range.standbys.includes(target) && range.standbys.length >= STANDBYS_MAX) {

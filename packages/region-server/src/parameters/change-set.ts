@@ -120,7 +120,7 @@ export async function rollBackSet(
   }
   if (!isRollingOut(record))
     throw new MeridianError(
-      'TRANSFER_ENDED',
+      'ROLLOUT_STOPPED',
       `no rollout of ${name} is under way, and version ${active} is active. Name the version to go back to: ` +
         `meridian parameters rollback ${name} --to ${Math.max(0, active - 1)}`,
     )

@@ -71,6 +71,12 @@ test.each<[string, Partial<SubjectRecord>, Partial<Facts>, Partial<SubjectRecord
     { active: V1 },
   ],
   ['nor does a rollback', { ...SHARE, stage: 'revert' }, of({ done: 9, failed: 1 }), HALTED],
+  [
+    'equal causes are told once',
+    {},
+    of({ failed: 3 }, { failures: ['app:a: no: full', 'b: other', 'c: no: full'] }),
+    { note: '3 of 3 targets failed: app:a, c: no: full; b: other' },
+  ],
   ['silence is waited for', {}, { ...of({ silent: 1 }), silentMs: 29 }, undefined],
   ['and then fails', {}, { ...of({ silent: 1 }), silentMs: 30 }, HALTED],
   ['a region is waited for', {}, { unanswered: [{ region: US, isLost: false }] }, undefined],
@@ -120,6 +126,8 @@ test.each<[Parameters<typeof steer>[1], Partial<SubjectRecord>, Partial<SubjectR
   ['rollback', GATED, 'has passed the gate'],
   ['rollback', { state: 'aborted' }, undefined],
   ['abort', GATED, { state: 'aborted', stage: 'active' }],
+  ['abort', { ...GATED, stage: 'contract' }, { state: 'aborted', stage: 'active' }],
+  ['abort', { ...GATED, stage: 'contract', subject: 'parameters/p' }, { state: 'aborted', stage: 'contract' }],
   ['abort', { ...HALTED, stage: 'revert' }, { state: 'failed' }],
 ])('%s of %j', (verb, record, expected) => {
   const next = () => steer({ ...RECORD, ...record }, verb, '')

@@ -1,5 +1,5 @@
 import type { RolloutCounts, SurveyRegionResponse } from '@meridian/protocol'
-import { counted, keyspaceOfSubject, versionText } from '@meridian/topology'
+import { counted, cutText, keyspaceOfSubject, versionText } from '@meridian/topology'
 import type { RegionId, StoredVersion, SubjectRecord, Version } from '@meridian/topology'
 
 export type Survey = Pick<SurveyRegionResponse, 'hasTexts' | 'canary' | 'failures' | 'silences'> & {
@@ -52,7 +52,7 @@ export function decide(record: SubjectRecord, facts: Facts): SubjectRecord | und
   const failed = totalOf(surveys, 'failed') + (isOverdue ? totalOf(surveys, 'silent') : 0)
   const failure = (): string => {
     const causes = surveys.flatMap(({ failures, silences }) => (isOverdue ? [...failures, ...silences] : failures))
-    return `${failed} of ${counted(ordered, 'target')} failed: ${causes.slice(0, CAUSES_MAX).join('; ')}`
+    return `${failed} of ${counted(ordered, 'target')} failed: ${causesText(causes)}`
   }
   const isSchema = keyspaceOfSubject(record.subject) !== undefined
   const allowsShare = stage === 'check' || (stage === 'expand' ? wave > 0 : stage !== 'revert' && !isSchema)
@@ -93,6 +93,25 @@ export function decide(record: SubjectRecord, facts: Facts): SubjectRecord | und
   }
 }
 
+/** Each cause once, after the targets that have it. @param causes `TARGET: why` */
+function causesText(causes: readonly string[]): string {
+  const split = causes.map((each) => /^(.*?): (.*)$/s.exec(each) ?? ['', '', each])
+  return [...Map.groupBy(split, ([, , why]) => why)]
+    .slice(0, CAUSES_MAX)
+    .map(
+      ([why, same]) =>
+        `${same
+          .slice(0, CAUSES_MAX)
+          .map(([, target]) => target)
+          .join(', ')}: ${why}`,
+    )
+    .join('; ')
+}
+
+/** Ends at a word, and shows that more followed. */
+export const shortened = (text: string, length: number): string =>
+  text.length <= length ? text : `${cutText(text, length - 1).replace(/(?<=\s)\S{1,40}$/, '')}…`
+
 /** Begins the check of the version after the active one. */
 export function nextVersion(record: SubjectRecord, pending: readonly Version[]): SubjectRecord {
   const { active, wanted, rules } = record
@@ -129,6 +148,12 @@ function failing(record: SubjectRecord, why: string): SubjectRecord {
 export function reverting(record: SubjectRecord, why: string): SubjectRecord {
   const note = `${versionText(record.next)} is taken back${why === '' ? '' : `: ${why}`}`
   return { ...record, state: 'running', stage: 'revert', next: record.active, note }
+}
+
+/** Ends a rollout where it is. Behind its gate a schema stays unfinished: some targets may lack its contract. */
+export function givenUp(record: SubjectRecord, note: string): SubjectRecord {
+  const isOpen = !isBeforeGate(record) && keyspaceOfSubject(record.subject) !== undefined
+  return ended(isOpen ? { ...record, stage: 'active' } : record, 'aborted', note)
 }
 
 /** Targets keep an order after the end. It lets them contract only if all have seen the gate. */

@@ -14,7 +14,7 @@ import type { SubjectRecord } from '@meridian/topology'
 import type { BackupParts } from '../backup/handlers.ts'
 import { checkJobsVersion } from '../jobs/job-request.ts'
 import { badField } from '../request-fields.ts'
-import { ended } from './decide.ts'
+import { givenUp } from './decide.ts'
 import { checkTexts } from './handlers.ts'
 
 const RECORDS_MAX = 100
@@ -24,7 +24,7 @@ function restored(bytes: Uint8Array): SubjectRecord {
   try {
     const record = subjectCodec.decode(bytes)
     subjectParts(record.subject)
-    const still = isRollingOut(record) ? ended(record, 'aborted', 'a backup was restored') : record
+    const still = isRollingOut(record) ? givenUp(record, 'a backup was restored') : record
     return { ...still, wanted: record.active, without: [] }
   } catch (error) {
     throw badField('records', messageOf(error))

@@ -4,7 +4,6 @@ import type { Clock } from '@meridian/loop'
 import type { SurveyRegionRequest, SurveyRegionResponse } from '@meridian/protocol'
 import type { Guard } from '@meridian/store'
 import {
-  cutText,
   isMeridianError,
   isRollingOut,
   keyspaceOfSubject,
@@ -15,7 +14,7 @@ import {
 } from '@meridian/topology'
 import type { RegionId, SubjectRecord, Versions } from '@meridian/topology'
 import type { SchemaGate } from '../nodes/schema-gate.ts'
-import { decide, isBusy, totalOf } from './decide.ts'
+import { decide, isBusy, shortened, totalOf } from './decide.ts'
 import type { Facts, Survey } from './decide.ts'
 import { steer } from './steer.ts'
 
@@ -52,7 +51,7 @@ export function stepTo(
 ): JobStep {
   const { subject, state, stage, next, wave, waves, canary } = record
   const key = subjectKey(subject)
-  const note = cutText(record.note, NOTE_CHARS_MAX)
+  const note = shortened(record.note, NOTE_CHARS_MAX)
   const where =
     stage !== 'expand'
       ? ''

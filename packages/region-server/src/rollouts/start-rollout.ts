@@ -116,7 +116,7 @@ export async function startRollout(
     }
     if (before?.stage !== 'active') return nextVersion(record, history)
     if (!rules.checkOnly) return record
-    throw badField('checkOnly', `${versionText(active)} was stopped before its contract: roll it out again first`)
+    throw badField('checkOnly', `${versionText(active)} is unfinished. First: meridian rollout start ${subject}`)
   }
 
   const present = () => {

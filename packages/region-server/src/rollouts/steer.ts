@@ -1,6 +1,6 @@
 import { invalidField, isRollingOut, MeridianError, versionText } from '@meridian/topology'
 import type { SubjectRecord } from '@meridian/topology'
-import { ended, isBeforeGate, reverting } from './decide.ts'
+import { ended, givenUp, isBeforeGate, reverting } from './decide.ts'
 
 export type Verb = 'pause' | 'resume' | 'retry' | 'rollback' | 'abort'
 
@@ -9,14 +9,14 @@ const refusal = (message: string): MeridianError => invalidField('rollout', mess
 /**
  * The record after a request of an operator. Undefined: it is so already.
  *
- * @throws MeridianError TRANSFER_ENDED, INVALID_ARGUMENT
+ * @throws MeridianError ROLLOUT_STOPPED, INVALID_ARGUMENT
  */
 export function steer(record: SubjectRecord, verb: Verb, reason: string): SubjectRecord | undefined {
-  const { subject, state, stage, active, operation } = record
+  const { subject, state, stage, active } = record
   if (!isRollingOut(record)) {
     if (verb === 'rollback' && state !== 'done') return undefined
     const back = verb === 'rollback' ? `. The way back from ${versionText(active)} is a new version` : ''
-    throw new MeridianError('TRANSFER_ENDED', `the last rollout of ${subject} has ended as ${state}${back}`)
+    throw new MeridianError('ROLLOUT_STOPPED', `the last rollout of ${subject} has ended as ${state}${back}`)
   }
   const again = { ...record, state: 'running', attempt: record.attempt + 1, note: '' } as const
   switch (verb) {
@@ -32,13 +32,14 @@ export function steer(record: SubjectRecord, verb: Verb, reason: string): Subjec
     case 'rollback':
       if (stage === 'revert') return state === 'running' ? undefined : again
       if (isBeforeGate(record)) return reverting(record, reason)
-      throw refusal(
+      throw new MeridianError(
+        'ROLLOUT_STOPPED',
         `${versionText(active)} has passed the gate, so the way back is a new version. ` +
-          `To stop the rollout here: meridian ops abort ${operation}`,
+          `Let this rollout finish first; if it has halted: meridian rollout retry ${subject}`,
       )
     case 'abort':
       if (!isBeforeGate(record))
-        return ended(record, 'aborted', `stopped after the gate of ${versionText(active)}: ${reason}`)
+        return givenUp(record, `stopped after the gate of ${versionText(active)}${reason && `: ${reason}`}`)
       if (stage !== 'revert') return reverting(record, reason)
       return state === 'running' ? undefined : ended(record, 'failed', `the rollback was given up: ${record.note}`)
   }

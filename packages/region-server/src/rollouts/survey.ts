@@ -8,6 +8,7 @@ import type {
 import type { RegionView } from '@meridian/region'
 import { cutText, factsOf, keyspaceOfSubject, nodesOfShard, rangeIsOpen, shardAt, shardCount } from '@meridian/topology'
 import type { Page, RangeDescriptor, RegionId, SubjectRecord } from '@meridian/topology'
+import { shortened } from './decide.ts'
 import { causeOf, stateOf } from './target-state.ts'
 import type { TargetFacts, TargetState } from './target-state.ts'
 
@@ -46,7 +47,7 @@ export function surveyOf(
     judged
       .filter(({ state }) => state === of)
       .slice(0, CAUSES_MAX)
-      .map(({ id, cause }) => `${id}: ${cutText(cause, 300)}`)
+      .map(({ id, cause }) => `${id}: ${shortened(cause, 300)}`)
   const listed = request.list === 'targets' ? pageOf(targetRows(region, judged, request.after), request) : undefined
   const ranges =
     request.list === 'ranges' ? pageOf(rangeRows(sources, record, judged, request.after), request) : undefined

@@ -12,7 +12,7 @@ import {
   tableNameOf,
   versionText,
 } from '@meridian/topology'
-import type { SubjectRecord, TableDefinition, Versions } from '@meridian/topology'
+import type { RangeMap, SubjectRecord, TableDefinition, Versions } from '@meridian/topology'
 import { SchemaCatalog } from './schema-catalog.ts'
 import type { History } from './schema-catalog.ts'
 
@@ -25,6 +25,8 @@ const NAME_CHARACTERS_MAX = 128
 export interface SchemaParts {
   readonly globalView: {
     readonly subjects: ReadonlyMap<string, SubjectRecord>
+    readonly ranges: Pick<RangeMap, 'list'>
+    readonly isRestoring: boolean
     subscribe(listener: () => void): () => void
   }
   readonly rollouts: { readonly texts: { readonly versions: Versions } }
@@ -94,6 +96,14 @@ export function schemaHandlers(parts: () => SchemaParts): HandlersOf<typeof Sche
         for (; ; record = recordOf(keyspace)) {
           const history = await catalog().history(record, ended.signal)
           const [version, leftMs] = [history.applied(name), Math.ceil(endMs - clock.nowMs())]
+          // Only at the end: this server may not have heard of a new keyspace yet.
+          if (
+            leftMs <= 0 &&
+            record === undefined &&
+            !globalView.isRestoring &&
+            globalView.ranges.list(keyspaceName(keyspace)).length === 0
+          )
+            throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`, { details: { keyspace } })
           if (version !== undefined || leftMs <= 0) return { version, active: history.active }
           if (recordOf(keyspace) === record) await pause.wait(leftMs, ended.signal)
         }

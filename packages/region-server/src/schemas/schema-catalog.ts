@@ -1,5 +1,14 @@
 import type { SchemaVersionInfo } from '@meridian/protocol'
-import { compareLabels, isRollingOut, pageFor, pagesOf, tableIn, tableKey, tablesIn } from '@meridian/topology'
+import {
+  compareLabels,
+  isRollingOut,
+  isUnfinished,
+  pageFor,
+  pagesOf,
+  tableIn,
+  tableKey,
+  tablesIn,
+} from '@meridian/topology'
 import type { StoredVersion, SubjectRecord, TableDefinition, TableName, TablePage, Versions } from '@meridian/topology'
 
 /** A version without its texts. */
@@ -32,7 +41,7 @@ export class History {
     const { hasContract, ...version } = entry
     const { stage, active } = record
     const isBehindGate = stage === 'active' || (stage === 'contract' && isRollingOut(record))
-    const isContracting = number === active.number && hasContract && isBehindGate
+    const isContracting = number === active.number && ((hasContract && isBehindGate) || isUnfinished(record))
     return { ...version, state: number > active.number ? 'pending' : isContracting ? 'contracting' : 'applied' }
   }
 

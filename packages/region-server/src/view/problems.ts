@@ -1,7 +1,7 @@
 import { pauseOf, pauseText, processesOf } from '@meridian/global'
 import type { Problem, RegionCounts } from '@meridian/protocol'
-import { counted, formatMs, getOrInsert } from '@meridian/topology'
-import type { NodeRecord, RegionId, RegionRecord } from '@meridian/topology'
+import { counted, formatMs, getOrInsert, isUnfinished, versionText } from '@meridian/topology'
+import type { NodeRecord, RegionId, RegionRecord, SubjectRecord } from '@meridian/topology'
 import { impairment, IMPAIRMENTS, SEVERITIES } from '../region-health/impairments.ts'
 import type { Impairment, ImpairmentKind } from '../region-health/impairments.ts'
 import { MAP_OLD_MS } from '../region-health/region-health.ts'
@@ -55,14 +55,21 @@ export function ofCluster({ globalView, nodesOf }: ViewParts): Impairment[] {
     [...globalView.regions.values()].flatMap((record) => versionsIn(record, nodesOf(record.region))),
   )
   const pause = pauseOf(globalView)
-  const halted = [...globalView.subjects.values()].filter(({ state }) => state === 'halted')
   return [
     ...(pause === undefined ? [] : [impairment('takeovers-paused', pauseText(pause))]),
-    ...halted.map(({ subject, note }) => impairment('rollout-halted', `the rollout of ${subject} has halted: ${note}`)),
+    ...globalView.subjects.values().flatMap(ofRollout),
     ...(versions.size < 2
       ? []
       : [impairment('versions-differ', `versions differ: ${[...versions].toSorted().join(', ')}`)]),
   ]
+}
+
+function ofRollout(record: SubjectRecord): Impairment[] {
+  const { subject, state, active, note } = record
+  if (state === 'halted') return [impairment('rollout-halted', `the rollout of ${subject} has halted: ${note}`)]
+  if (!isUnfinished(record)) return []
+  const text = `${versionText(active)} of ${subject} is unfinished, so its nodes may differ. Finish it: meridian rollout start ${subject}`
+  return [impairment('rollout-halted', text)]
 }
 
 const nodeVersions = new WeakMap<Iterable<NodeRecord>, readonly string[]>()

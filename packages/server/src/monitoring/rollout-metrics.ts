@@ -1,4 +1,5 @@
 import type { ServerFacts } from '@meridian/region-server'
+import { isUnfinished } from '@meridian/topology'
 import type { GaugeRow, Labels } from './process-metrics.ts'
 
 export const ROLLOUT_GAUGES: readonly GaugeRow<ServerFacts>[] = [
@@ -10,13 +11,13 @@ export const ROLLOUT_GAUGES: readonly GaugeRow<ServerFacts>[] = [
   },
   {
     name: 'meridian_rollout_state',
-    help: '1 if the rollout of a subject is in this state: running, paused or halted.',
+    help: '1 if the rollout of a subject is in this state: running, paused or halted. An unfinished one counts as halted.',
     labels: ['subject', 'state'],
     read: ({ rollouts = [] }) =>
       rollouts.flatMap(({ record }) =>
         ['running', 'paused', 'halted'].map((state): [Labels, number] => [
           { subject: record.subject, state },
-          record.state === state ? 1 : 0,
+          (isUnfinished(record) ? 'halted' : record.state) === state ? 1 : 0,
         ]),
       ),
   },

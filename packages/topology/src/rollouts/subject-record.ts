@@ -68,7 +68,7 @@ export interface SubjectRecord extends InPool {
   readonly wanted: Version
   readonly operation: OperationId
   readonly state: (typeof ROLLOUT_STATES)[number]
-  /** After the end: `contract`, or `active` if the rollout was aborted before the contract. */
+  /** After the end: `contract`, or `active` if the rollout of a schema was given up behind its gate. */
   readonly stage: RolloutStage
   /** Regions with targets, in their order. */
   readonly waves: readonly RegionId[]
@@ -87,6 +87,10 @@ export interface SubjectRecord extends InPool {
 /** True also while it is paused or halted. */
 export const isRollingOut = (record: SubjectRecord | undefined): boolean =>
   record?.state === 'running' || record?.state === 'paused' || record?.state === 'halted'
+
+/** Its rollout was given up behind the gate, so the targets may differ. The next rollout of the subject finishes that first. */
+export const isUnfinished = (record: SubjectRecord | undefined): boolean =>
+  record?.stage === 'active' && !isRollingOut(record)
 
 const version = object<Version>({ number: integer(), digest: text(), label: text() })
 
