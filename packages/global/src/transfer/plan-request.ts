@@ -7,6 +7,7 @@ import type { OwnershipService } from '../ownership/ownership-service.ts'
 import { knownRegion } from '../request-checks.ts'
 import type { Authority, RegionSight } from '../takeover/authority.ts'
 import type { StandbyFacts } from '../takeover/takeover-plan.ts'
+import { unfinishedObstacle } from '../ownership/schema-guard.ts'
 import { planTransfer, returnTargetOf } from './transfer-plan.ts'
 import type { PlannedTransfer, PlanWorld } from './transfer-plan.ts'
 import { suspicionOf } from './transfer-requests.ts'
@@ -31,7 +32,7 @@ export interface CopySights {
 
 /** What plans are made from. */
 export interface PlanParts {
-  readonly globalView: Pick<GlobalView, 'range' | 'ranges' | 'regions' | 'drained' | 'journal'>
+  readonly globalView: Pick<GlobalView, 'range' | 'ranges' | 'regions' | 'drained' | 'journal' | 'subjects'>
   readonly authority: Pick<Authority, 'regions'>
   readonly copies: CopySights
   readonly wallMs: () => number
@@ -98,6 +99,7 @@ export function planWorldOf(server: PlanParts): PlanWorld {
       return suspicions.get(region)
     },
     illness: (region) => illnessOf(sights.get(region)),
+    unfinished: (keyspace) => unfinishedObstacle(server.globalView.subjects, keyspace),
     standbyFacts: (range, region) => copies.standbyFacts(range, region),
     shards: (range) => shardsIn(copies.ownerPage(range)),
     lagEntries: (range, region) => copies.load(range)?.lagEntries.get(region),
