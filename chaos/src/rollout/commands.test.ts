@@ -47,7 +47,10 @@ test('a rollout halts, is shown, taken back, begun again and retried by commands
   )
   const start = `rollout start ${subject} ${version.digest} --soak 0s`
 
-  expect(await command(`${start} --dry-run`)).toMatchObject({ exit: 0 })
+  expect(await command(`${start} --dry-run`)).toMatchObject({
+    exit: 0,
+    stdout: expect.stringContaining('would be running'),
+  })
   expect(await command(`rollout status ${subject}`)).toMatchObject({ exit: 3 })
   for (const bad of ['rollout status web', `${start} --patience 5`, `${start} --max-failures 101`])
     expect(await command(bad), bad).toMatchObject({ exit: 2 })

@@ -69,6 +69,13 @@ export async function showRolloutStatus(
   if (rollout.state === 'halted') terminal.note(printable(haltAdvice(rollout)))
   const isUnfinished = rollout.stage === 'active' && !isUnderWay(rollout)
   if (isUnfinished) terminal.note(`the active version is unfinished. Finish it: meridian rollout start ${subject}`)
-  if (rollout.state === 'halted' || isUnfinished || count('failed') > 0 || regions.some(({ error }) => error !== ''))
+  const hasFailed = rollout.state === 'failed' && !rollout.checkOnly
+  if (
+    rollout.state === 'halted' ||
+    isUnfinished ||
+    hasFailed ||
+    count('failed') > 0 ||
+    regions.some(({ error }) => error !== '')
+  )
     context.exitWith(EXIT_CODES.findings)
 }

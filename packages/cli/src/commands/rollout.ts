@@ -159,6 +159,11 @@ async function start(
   const { client } = connection
   const calls = rolloutCalls(context, client)
   const { rollout: last } = await calls.getRollout({ ...subjectParts(subject), withRegions: false, local: false })
+  if (given === undefined && last?.checkOnly === true)
+    throw new MeridianError(
+      'ROLLOUT_STOPPED',
+      `the last version of ${subject} was only checked. To roll it out: meridian ${subjectParts(subject).kind} apply`,
+    )
   const digest = given ?? last?.wanted?.digest
   if (digest === undefined)
     throw new MeridianError('OPERATION_UNKNOWN', `${subject} has had no rollout: name the digest of a version`)
@@ -208,7 +213,7 @@ async function steer(
 function show({ terminal }: CommandContext, rollout: Rollout | undefined, changed: boolean, dryRun: boolean): void {
   terminal.show(
     () => ({ rollout: rollout ?? null, changed, dryRun }),
-    () => (rollout === undefined ? [] : rolloutLines(rollout)),
+    () => (rollout === undefined ? [] : rolloutLines(rollout, changed && dryRun)),
   )
   if (!changed) terminal.note('nothing to do: it is so already')
   else if (dryRun) terminal.note(DRY_RUN_NOTE)

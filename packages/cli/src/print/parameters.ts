@@ -120,7 +120,7 @@ export function readerLines(targets: readonly ParameterTarget[]): string[] {
 const NAMES_MAX = 5
 
 function namesOf(some: readonly ParameterTarget[], all: readonly ParameterTarget[]): string {
-  if (some.length === all.length && all.length > 1) return 'all'
+  if (some.length === all.length && all.length > 1) return 'all targets'
   const names = some.slice(0, NAMES_MAX).map(({ target }) => printable(target))
   return names.join(', ') + (some.length > NAMES_MAX ? ` and ${some.length - NAMES_MAX} more` : '')
 }

@@ -34,15 +34,21 @@ function whereText(rollout: Rollout): string {
 export const rolloutListLines = (rollouts: readonly Rollout[], layout: Layout): string[] =>
   table(
     ['subject', 'active', 'wanted', 'last rollout'],
-    rollouts.map((each) => [each.subject, versionCell(each.active), versionCell(each.wanted), whereText(each)]),
+    rollouts.map((each) => [
+      each.subject,
+      versionCell(each.active),
+      versionCell(each.checkOnly ? each.active : each.wanted),
+      whereText(each),
+    ]),
     layout,
   )
 
-export function rolloutLines(rollout: Rollout): string[] {
+/** @param isPlanned it is the result of a dry run */
+export function rolloutLines(rollout: Rollout, isPlanned = false): string[] {
   const { subject, active, wanted, operation, note, without } = rollout
   return [
     `${subject}: ${active === undefined ? '?' : versionText(active)} is active`,
-    `rollout${operation && ` ${operation}`}${wanted === undefined ? '' : ` of ${versionText(wanted)}`}: ${whereText(rollout)}`,
+    `${rollout.checkOnly ? 'check' : 'rollout'}${operation && ` ${operation}`}${wanted === undefined ? '' : ` of ${versionText(wanted)}`}: ${isPlanned ? 'would be ' : ''}${whereText(rollout)}`,
     ...(note === '' ? [] : [note]),
     ...(without.length === 0 ? [] : [`passed over: ${without.join(', ')}. A lost region catches up when it returns`]),
   ].map(printable)

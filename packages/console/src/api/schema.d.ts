@@ -5317,6 +5317,8 @@ export interface components {
             note: string;
             operation: string;
             policy?: components["schemas"]["RolloutPolicy"];
+            /** @description It only lets the targets check `wanted`, and changes nothing. */
+            checkOnly: boolean;
         };
         /** @description Targets by state. See `RolloutTargetStatus.state`. */
         RolloutCounts: {

@@ -1,4 +1,4 @@
-import { invalidField, isRollingOut, MeridianError, versionText } from '@meridian/topology'
+import { invalidField, isRollingOut, MeridianError, subjectParts, versionText } from '@meridian/topology'
 import type { SubjectRecord } from '@meridian/topology'
 import { ended, givenUp, isBeforeGate, reverting } from './decide.ts'
 
@@ -15,7 +15,9 @@ export function steer(record: SubjectRecord, verb: Verb, reason: string): Subjec
   const { subject, state, stage, active } = record
   if (!isRollingOut(record)) {
     if (verb === 'rollback' && state !== 'done') return undefined
-    const back = verb === 'rollback' ? `. The way back from ${versionText(active)} is a new version` : ''
+    const anew =
+      state === 'done' ? '' : `. Remove the cause, then run again: meridian ${subjectParts(subject).kind} apply`
+    const back = verb === 'rollback' ? `. The way back from ${versionText(active)} is a new version` : anew
     throw new MeridianError('ROLLOUT_STOPPED', `the last rollout of ${subject} has ended as ${state}${back}`)
   }
   const again = { ...record, state: 'running', attempt: record.attempt + 1, note: '' } as const

@@ -36,6 +36,7 @@ export function toWireRollout(record: SubjectRecord): Rollout {
     attempt,
     note,
     operation,
+    checkOnly: rules.checkOnly,
     policy: {
       soak: durationText(rules.soakMs),
       patience: durationText(rules.patienceMs),

@@ -18,7 +18,9 @@ const workMem = (): Promise<unknown[]> =>
 it('rolls out parameters of PostgreSQL, halts at a canary that fails, and goes back', async () => {
   for (const site of world.sites) await (await site.database.connect('postgres')).query('alter role meridian superuser')
   await using shop = await parameterCommands(world, 'pool', 'shop')
-  expect(await shop.run('plan', 'values: { work_mem: 8mb }', 6)).toContain('problem at all: work_mem: must be a number')
+  expect(await shop.run('plan', 'values: { work_mem: 8mb }', 6)).toContain(
+    'problem at all targets: work_mem: must be a number',
+  )
   const first =
     'values: { work_mem: 8MB, max_connections: 120 }\nregions: { eu: { work_mem: 16MB, max_connections: null } }'
   expect(await shop.run('apply', first)).toContain(

@@ -59,7 +59,11 @@ export interface Rollout {
   /** Why it halted or ended. */
   note: string;
   operation: string;
-  policy: RolloutPolicy | undefined;
+  policy:
+    | RolloutPolicy
+    | undefined;
+  /** It only lets the targets check `wanted`, and changes nothing. */
+  checkOnly: boolean;
 }
 
 /** Targets by state. See `RolloutTargetStatus.state`. */
@@ -396,6 +400,7 @@ function createBaseRollout(): Rollout {
     note: "",
     operation: "",
     policy: undefined,
+    checkOnly: false,
   };
 }
 
@@ -448,6 +453,9 @@ export const Rollout: MessageFns<Rollout> = {
     }
     if (message.policy !== undefined) {
       RolloutPolicy.encode(message.policy, writer.uint32(130).fork()).join();
+    }
+    if (message.checkOnly !== false) {
+      writer.uint32(136).bool(message.checkOnly);
     }
     return writer;
   },
@@ -591,6 +599,14 @@ export const Rollout: MessageFns<Rollout> = {
             }
 
             message.policy = RolloutPolicy.decode(reader, reader.uint32());
+            continue;
+          }
+          case 17: {
+            if (tag !== 136) {
+              break;
+            }
+
+            message.checkOnly = reader.bool();
             continue;
           }
         }
