@@ -17,7 +17,8 @@ import {
 import { ageOf, checkedSchedule } from './backup-schedule.ts'
 import { nextBackupWallMs } from './backup-scheduler.ts'
 import type { RunBackupTask } from './backup-storage.ts'
-import { askedBy, checkJobsVersion, invalidField } from './job-request.ts'
+import { askedBy, checkJobsVersion } from './job-request.ts'
+import { badField } from '../request-fields.ts'
 
 const PLACES_MAX = 16
 const URL_CHARS_MAX = 200
@@ -98,7 +99,7 @@ export function backupJobHandlers(
     startBackup: async (request, { caller, signal }) => {
       const server = parts()
       const { globalView: view, ownership, jobs, runBackupTask } = server
-      if (request.without.length > WITHOUT_MAX) throw invalidField('without', `name at most ${WITHOUT_MAX} regions`)
+      if (request.without.length > WITHOUT_MAX) throw badField('without', `name at most ${WITHOUT_MAX} regions`)
       const without = [...new Set(request.without.map(regionId))].toSorted()
       const asked = request.validateOnly ? undefined : askedBy(request, caller)
       await ownership.catchUp(signal)
@@ -109,8 +110,7 @@ export function backupJobHandlers(
         if (view.backupPlaces.get(place.name) !== place)
           throw new MeridianError('RANGE_BUSY', `${place.name} changed just now; try again`)
         for (const region of without) knownRegion(server, region)
-        if (without.includes(place.region))
-          throw invalidField('without', `${place.region} makes the backups of this place`)
+        if (without.includes(place.region)) throw badField('without', `${place.region} makes the backups of this place`)
         checkRunsJobs(server, place.region)
         restricted = restrictedKeyspaces(view, place)
       }
@@ -162,7 +162,7 @@ async function changePlace<Next extends BackupPlaceRecord | undefined>(
 /** It is also the name of files on the servers. */
 function checkedName(name: string): string {
   if (/^[a-z][a-z0-9-]{0,31}$/.test(name)) return name
-  throw invalidField(
+  throw badField(
     'place',
     'write the name of a place: 1 to 32 lower-case letters, digits and "-", beginning with a letter',
   )
@@ -170,7 +170,7 @@ function checkedName(name: string): string {
 
 function checkedUrl(text: string): string {
   if (text.length <= URL_CHARS_MAX && parseS3Url(text) !== undefined) return text.replace(/\/$/, '')
-  throw invalidField(
+  throw badField(
     'url',
     `write s3://BUCKET/PREFIX with letters, digits, ".", "_" and "-", at most ${URL_CHARS_MAX} characters`,
   )
@@ -180,7 +180,7 @@ function knownPlace(view: GlobalView, name: string): BackupPlaceRecord {
   const place = view.backupPlaces.get(checkedName(name))
   if (place !== undefined) return place
   const known = backupPlacesOf(view).map((each) => each.name)
-  throw invalidField(
+  throw badField(
     'place',
     `there is no ${name}; known are: ${known.join(', ') || 'none'}. Add one: meridian backup place set`,
   )
@@ -188,15 +188,14 @@ function knownPlace(view: GlobalView, name: string): BackupPlaceRecord {
 
 function checkBesideOthers(view: GlobalView, name: string, url: string): void {
   const others = backupPlacesOf(view).filter((other) => other.name !== name)
-  if (others.length >= PLACES_MAX) throw invalidField('place', `there are ${PLACES_MAX} places already; remove one`)
+  if (others.length >= PLACES_MAX) throw badField('place', `there are ${PLACES_MAX} places already; remove one`)
   const shared = others.find((other) => `${other.url}/`.startsWith(`${url}/`) || url.startsWith(`${other.url}/`))
-  if (shared !== undefined) throw invalidField('url', `it overlaps ${shared.url} of ${shared.name}; use another prefix`)
+  if (shared !== undefined) throw badField('url', `it overlaps ${shared.url} of ${shared.name}; use another prefix`)
 }
 
 function checkRunsJobs({ confinement, globalView }: BackupJobParts, region: RegionId): void {
-  if (confinement.has(region)) throw invalidField('region', `${region} is confined, so its servers run no jobs`)
-  if ((globalView.regions.get(region)?.servers.length ?? 0) === 0)
-    throw invalidField('region', `${region} has no servers`)
+  if (confinement.has(region)) throw badField('region', `${region} is confined, so its servers run no jobs`)
+  if ((globalView.regions.get(region)?.servers.length ?? 0) === 0) throw badField('region', `${region} has no servers`)
 }
 
 function toWirePlace({ globalView: view, wallMs }: BackupJobParts, record: BackupPlaceRecord): BackupPlace {

@@ -1,7 +1,7 @@
 import { formatDuration, parseDuration } from '@meridian/deploy'
 import type { BackupPlaceRecord, BackupScheduleRecord, JobRecord } from '@meridian/global'
 import type { SetBackupScheduleRequest } from '@meridian/protocol'
-import { invalidField } from './job-request.ts'
+import { badField } from '../request-fields.ts'
 
 const [MINUTE_MS, HOUR_MS] = [60_000, 3_600_000]
 const [EVERY_MS_MIN, EVERY_MS_MAX] = [10 * MINUTE_MS, 720 * HOUR_MS]
@@ -17,13 +17,13 @@ export function checkedSchedule(
 ): BackupScheduleRecord {
   const everyMs = parseDuration(every) ?? 0
   if (everyMs < EVERY_MS_MIN || everyMs > EVERY_MS_MAX || everyMs % MINUTE_MS !== 0)
-    throw invalidField('every', 'write whole minutes or hours from 10m to 720h, such as 24h')
+    throw badField('every', 'write whole minutes or hours from 10m to 720h, such as 24h')
   const [, hours, minutes] = /^([01]?\d|2[0-3]):([0-5]\d)$/.exec(at === '' ? '00:00' : at) ?? []
-  if (hours === undefined) throw invalidField('at', 'write a time of day in UTC, such as 03:00')
-  if (keep < 1 || keep > KEEP_MAX) throw invalidField('keep', `write how many backups stay, from 1 to ${KEEP_MAX}`)
+  if (hours === undefined) throw badField('at', 'write a time of day in UTC, such as 03:00')
+  if (keep < 1 || keep > KEEP_MAX) throw badField('keep', `write how many backups stay, from 1 to ${KEEP_MAX}`)
   const maxAgeMs = maxAge === '' ? 2 * everyMs : (parseDuration(maxAge) ?? 0)
   if (maxAgeMs <= everyMs || maxAgeMs > MAX_AGE_MS_MAX)
-    throw invalidField('maxAge', `write a duration above ${formatDuration(everyMs)} and up to 2160h`)
+    throw badField('maxAge', `write a duration above ${formatDuration(everyMs)} and up to 2160h`)
   return { everyMs, atMs: Number(hours) * HOUR_MS + Number(minutes) * MINUTE_MS, keep, maxAgeMs, sinceWallMs }
 }
 

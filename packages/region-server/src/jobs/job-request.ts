@@ -31,6 +31,3 @@ export function busyWith({ operation, subject }: JobRecord): MeridianError {
   const message = `"${subject}" is running. Wait for it: meridian ops wait ${operation}; or end it: meridian ops abort ${operation}`
   return new MeridianError('REGION_BUSY', message, { details: { operation } })
 }
-
-export const invalidField = (field: string, why: string): MeridianError =>
-  new MeridianError('INVALID_ARGUMENT', `${field}: ${why}`, { details: { field } })

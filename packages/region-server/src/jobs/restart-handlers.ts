@@ -7,7 +7,8 @@ import type { RegionView } from '@meridian/region'
 import type { HandlersOf } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
-import { askedBy, busyWith, checkJobsVersion, invalidField } from './job-request.ts'
+import { askedBy, busyWith, checkJobsVersion } from './job-request.ts'
+import { badField } from '../request-fields.ts'
 import { restartClient, RESTARTING, restartsOf } from './restart-job.ts'
 import type { RestartSources } from './restart-job.ts'
 
@@ -66,7 +67,7 @@ export function restartHandlers(
         throw new MeridianError('FORBIDDEN', `this is not the running restart of ${region}`)
       const nodes = regionView.nodeRecords().map((node) => node.address)
       if (![...nodes, ...(view.regions.get(region)?.servers ?? [])].includes(address))
-        throw invalidField('address', `${region} has no such process`)
+        throw badField('address', `${region} has no such process`)
       await new Processes(restarts.pool).end(address, startedWallMs, { timeoutMs: ASKED_MS_MAX, signal })
       return {}
     },
@@ -75,6 +76,6 @@ export function restartHandlers(
 
 function timeOf(text: string): Date {
   const time = new Date(/^\d{4}-\d\d-\d\dT[\d:.]{5,18}(Z|[+-]\d\d:\d\d)$/.test(text) ? text : Number.NaN)
-  if (Number.isNaN(time.getTime())) throw invalidField('before', 'write a time as 2026-12-23T12:00:00Z')
+  if (Number.isNaN(time.getTime())) throw badField('before', 'write a time as 2026-12-23T12:00:00Z')
   return time
 }

@@ -1,14 +1,9 @@
 import { MeridianError } from '../errors.ts'
-import type { ErrorCode } from '../errors.ts'
 import type { Page } from './page.ts'
 
 export type PageDecision =
   | { readonly ok: true; readonly page: Page }
   | { readonly ok: false; readonly error: MeridianError }
-
-export function refuse(code: ErrorCode, message: string, details: Readonly<Record<string, string>> = {}): never {
-  throw new MeridianError(code, message, { details })
-}
 
 /** A refusal is a result, anything else thrown a broken invariant. */
 export function deciding(decide: () => Page): PageDecision {

@@ -1,6 +1,6 @@
 import { formatKey, formatKeyRange, keyBytes, keyOfBytes, rangeContains } from '../keys/key.ts'
 import type { Key } from '../keys/key.ts'
-import { refuse } from '../pages/page-decision.ts'
+import { refuse } from './ownership-rules.ts'
 import { SHARDS_PER_PAGE_MAX } from '../pages/page.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
 import { cutText } from '../text/text.ts'
