@@ -1,9 +1,10 @@
 import { hash, randomUUID } from 'node:crypto'
+import { asApplied } from '@meridian/global'
+import type { GlobalView } from '@meridian/global'
 import type { WebhookServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
-import type { Guard, Operation, Store } from '@meridian/store'
+import type { Operation, Store } from '@meridian/store'
 import { MeridianError, operationId, WEBHOOKS_VERSION } from '@meridian/topology'
-import type { Revision } from '@meridian/topology'
 import { checkedTypes } from '../events/event-types.ts'
 import { toWireEvent } from '../events/wire-event.ts'
 import { badField } from '../request-fields.ts'
@@ -26,6 +27,7 @@ export interface WebhookParts extends WebhookSights, Omit<SendMeans, 'post'> {
   /** Name of this server. */
   readonly server: string
   readonly globalStore: Store
+  readonly globalView: WebhookSights['globalView'] & Pick<GlobalView, 'record'>
   readonly ownership: { catchUp(signal: AbortSignal): Promise<unknown> }
   readonly clusterVersion: () => number
   readonly postWebhook: PostWebhook | undefined
@@ -144,7 +146,7 @@ async function change(
     const record = { ...decided, made, operation, requestHash, updatedWallMs: wallMs }
     const result = answer(record, state ?? old?.state ?? { after: events.end })
     if (request.validateOnly) return result
-    const guards = [unchanged(mirror, webhookKey(name))]
+    const guards = [asApplied(globalView, webhookKey(name))]
     const operations: Operation[] = [{ kind: 'put', key: webhookKey(name), value: webhookCodec.encode(record) }]
     if (state !== undefined) operations.push({ kind: 'put', key: stateKey(name), value: stateCodec.encode(state) })
     const { committed, revision } = await globalStore.txn({ guards, operations }, signal)
@@ -153,12 +155,6 @@ async function change(
   }
   throw new MeridianError('RANGE_BUSY', `others are changing the webhook ${name} at the same time; try again`)
 }
-
-const unchanged = (mirror: WebhookSights['globalView']['mirror'], key: string): Guard => ({
-  kind: 'mod-revision',
-  key,
-  equals: mirror.get(key)?.modRevision ?? (0n as Revision),
-})
 
 function checkRoom({ clusterVersion, webhookNames }: WebhookParts): void {
   if (clusterVersion() < WEBHOOKS_VERSION)
