@@ -1,4 +1,4 @@
-import { backoffMs, InterruptibleSleep, LoopScope, tracedFrom, withTimeLimit } from '@meridian/loop'
+import { backoffMs, InterruptibleSleep, LoopScope, tracedFrom, unlessAborted, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger, SpanFacts } from '@meridian/loop'
 import { CONFIRM_RANGES_MAX } from '@meridian/protocol'
 import type {
@@ -75,9 +75,9 @@ export interface MembershipOptions {
   readonly onLifeLost: () => void
   /**
    * Applies one message of assignments completely before it returns. Returns true if the node led a shard before and no
-   * longer does.
+   * longer does. A node whose fence takes time to close returns a promise: the region hears of the message after it.
    */
-  readonly onAssignments: (message: Assignments) => boolean
+  readonly onAssignments: (message: Assignments) => boolean | Promise<boolean>
 }
 
 /** A complete answer of the watch: the whole set, or a change. */
@@ -400,7 +400,7 @@ export class Membership {
     const api = this.#options.api()
     for (let failures = 0; ;) {
       try {
-        await this.#follow(api.client.watchAssignments({ nodeId, digest: this.#digest }, { signal }), () => {
+        await this.#follow(api.client.watchAssignments({ nodeId, digest: this.#digest }, { signal }), signal, () => {
           failures = 0
         })
         throw new MeridianError('UNAVAILABLE', 'the stream of assignments ended')
@@ -413,7 +413,11 @@ export class Membership {
     }
   }
 
-  async #follow(stream: AsyncIterable<WatchAssignmentsResponse>, heard: () => void): Promise<void> {
+  async #follow(
+    stream: AsyncIterable<WatchAssignmentsResponse>,
+    signal: AbortSignal,
+    heard: () => void,
+  ): Promise<void> {
     let pending: { complete: boolean; shards: WatchAssignmentsResponse['shards']; removed: string[] } | undefined
     for await (const message of stream) {
       pending ??= { complete: message.complete, shards: [], removed: [] }
@@ -432,9 +436,10 @@ export class Membership {
       const assignments = pending
       // If only a part of them is applied, no digest fits.
       this.#digest = 0n
-      const gaveUp = tracedFrom(message.trace, 'adopt tokens', message.trace === '' ? {} : tokensOf(assignments), () =>
+      const applied = tracedFrom(message.trace, 'adopt tokens', message.trace === '' ? {} : tokensOf(assignments), () =>
         this.#options.onAssignments(assignments),
       )
+      const gaveUp = typeof applied === 'boolean' ? applied : await unlessAborted(applied, signal)
       this.#appliedRevision = message.revision
       this.#digest = message.digest
       // The change of a leader waits until the old leader reports that it has stopped. It reports this with its next

@@ -6,7 +6,7 @@ import type { ClockGuardLoop } from '@meridian/hlc'
 import { InterruptibleSleep, unlessAborted } from '@meridian/loop'
 import type { ChannelPool, FaultGate } from '@meridian/rpc'
 import { keyBytes, keyspaceName, MeridianError, RELEASE } from '@meridian/topology'
-import type { NodeEpoch } from '@meridian/topology'
+import type { KeyRange, NodeEpoch } from '@meridian/topology'
 import { ParameterHandler } from '../parameters/parameter-handler.ts'
 import type { PostgresAgentConfig } from './agent-config.ts'
 import { shared } from './connections.ts'
@@ -202,7 +202,14 @@ export class AgentRun {
   #leaseLeft(of: Duty | Term): number {
     const { guard, config } = this.#parts
     guard.look()
+    if (!this.#leads(of)) return 0
     return Math.max(0, this.#leases.validUntil(pairOf(of)) - config.clock.nowMs())
+  }
+
+  /** Until the region has told a new life its duties, the fence stays as it is. */
+  #leads(keys: KeyRange): boolean {
+    const { duties } = this
+    return duties === undefined || overlapping(duties, keys).some(({ role }) => role === 'leader')
   }
 
   #ledPairs(): RangeGeneration[] {
@@ -261,8 +268,8 @@ export class AgentRun {
     })
   }
 
-  /** Returns true if the node led a shard before and does not lead it now. */
-  #assign(message: Assignments): boolean {
+  /** Returns true if the node led a shard before and does not lead it now. Then its fence takes no writes (N9). */
+  #assign(message: Assignments): boolean | Promise<boolean> {
     const before = this.duties ?? []
     this.#duties?.apply(message)
     const after = this.duties ?? []
@@ -273,7 +280,10 @@ export class AgentRun {
     const nowMs = this.#parts.config.clock.nowMs()
     if (this.#ledPairs().some((pair) => !this.#leases.check(pair, nowMs, MEMBERSHIP_LIMITS.confirmReserveMs)))
       this.#membership.confirmRegionLease()
-    return before.some((duty) => duty.role === 'leader' && !isIn(after, duty))
+    const lost = before.filter((duty) => duty.role === 'leader' && !isIn(after, duty))
+    if (lost.every((duty) => this.#leads(duty))) return lost.length > 0
+    this.#hasLeases = true
+    return this.#passLeasesOn().then(() => true)
   }
 
   async #isReleased(copy: Copy, signal: AbortSignal): Promise<boolean> {
