@@ -80,7 +80,7 @@ export interface PostgresRegions extends AsyncDisposable {
   command(line: string, exits?: readonly number[]): Promise<string>
   /** Creates and opens the keyspace `shop`, owned by `us`. Only a person takes it over. */
   open(standbys?: readonly Name[]): Promise<void>
-  until<T>(what: string, probe: () => T | NotYet | Promise<T | NotYet>): Promise<T>
+  readonly until: <T>(what: string, probe: () => T | NotYet | Promise<T | NotYet>) => Promise<T>
   /** Until every shard is served, and so many standbys of each follow its present term. */
   settled(standbys?: number): Promise<void>
   /** Cuts the connections between its database and agent and the other databases, or lets them through again. */

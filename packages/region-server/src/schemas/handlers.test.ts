@@ -26,7 +26,7 @@ function open() {
     read,
     listeners,
     api: schemaHandlers(() => ({ ...parts, closing: new AbortController().signal })),
-    store(parent: Version, label: string, tables: TableDefinition[], facts = {}) {
+    store: (parent: Version, label: string, tables: TableDefinition[], facts = {}) => {
       const made = makeVersion({
         subject: 'schema/shop',
         parent,
@@ -38,7 +38,7 @@ function open() {
       for (const text of made.texts) stored.set(digestOf(text), text)
       return made.version
     },
-    commit(active: Version, wanted = active, state = 'done', stage = 'contract') {
+    commit: (active: Version, wanted = active, state = 'done', stage = 'contract') => {
       subjects.set('schema/shop', { subject: 'schema/shop', active, wanted, state, stage } as SubjectRecord)
       for (const listener of listeners) listener()
     },
