@@ -32,7 +32,11 @@ export const SCREENS: readonly Screen[] = [
   },
   { path: 'regions', name: 'Regions', show: (id) => <RegionScreen id={id} /> },
   { path: 'operations', name: 'Operations', show: (id) => <OperationsScreen id={id} /> },
-  { path: 'rollouts', name: 'Rollouts', show: (kind, name) => name === undefined ? <RolloutsScreen /> : <RolloutScreen subject={`${kind}/${name}`} /> },
+  {
+    path: 'rollouts',
+    name: 'Rollouts',
+    show: (kind, name) => (name === undefined ? <RolloutsScreen /> : <RolloutScreen subject={`${kind}/${name}`} />),
+  },
   { path: 'tax', name: 'Latency tax', show: () => <TaxScreen /> },
   { path: 'drills', name: 'Drills', show: () => <DrillsScreen /> },
   { path: 'audit', name: 'Audit', show: () => <AuditScreen /> },

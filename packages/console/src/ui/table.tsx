@@ -54,7 +54,13 @@ export function Table<Row>({ label, columns, rows, keyOf, empty }: TableProps<Ro
 export const pageToken = (name = 'page'): string => route.value.query.get(name) ?? ''
 
 /** Links to the first and the next page. The browser's Back goes to the one before. */
-export function Pager({ next, name = 'page' }: { readonly next: string | undefined; readonly name?: string }): JSX.Element | null {
+export function Pager({
+  next,
+  name = 'page',
+}: {
+  readonly next: string | undefined
+  readonly name?: string
+}): JSX.Element | null {
   if (!next && pageToken(name) === '') return null
   return (
     <nav class="pager" aria-label="Pages">

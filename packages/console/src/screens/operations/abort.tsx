@@ -29,7 +29,9 @@ function effectOf({ kind, phase, ended, source }: Operation): string | undefined
     case 'restart-region':
       return 'No further process is restarted.'
     case 'rollout':
-      return phase === 'revert' ? undefined : 'Before the gate, the targets go back to the active version. After it, the rollout stops where it is.'
+      return phase === 'revert'
+        ? undefined
+        : 'Before the gate, the targets go back to the active version. After it, the rollout stops where it is.'
     case 'backup':
       return 'The backup stops. Earlier backups stay.'
     default:

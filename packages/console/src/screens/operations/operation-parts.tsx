@@ -34,7 +34,14 @@ export function Subject({ of: { source, target, subject } }: { readonly of: Oper
   return <RegionName id={source || target} />
 }
 
-const TONES: Partial<Record<string, Tone>> = { done: 'good', failed: 'bad', braked: 'bad', halted: 'bad', paused: 'warn', aborting: 'warn' }
+const TONES: Partial<Record<string, Tone>> = {
+  done: 'good',
+  failed: 'bad',
+  braked: 'bad',
+  halted: 'bad',
+  paused: 'warn',
+  aborting: 'warn',
+}
 
 export const Phase = ({ of: { phase, ended } }: { readonly of: Operation }): JSX.Element => (
   <Badge tone={TONES[phase] ?? (ended ? undefined : 'info')}>{phase}</Badge>

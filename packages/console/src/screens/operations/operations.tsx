@@ -99,7 +99,18 @@ function OneOperation({ id }: { readonly id: string }): JSX.Element {
       title={of === undefined ? 'Operation' : titleOf(of)}
       above={<Link href={href(['operations'])}>Operations</Link>}
       lead={<code>{id}</code>}
-      actions={of && <>{of.kind === 'rollout' && <Link class="button small" href={href(['rollouts'])}>Rollouts</Link>}<AbortButton of={of} /></>}
+      actions={
+        of && (
+          <>
+            {of.kind === 'rollout' && (
+              <Link class="button small" href={href(['rollouts'])}>
+                Rollouts
+              </Link>
+            )}
+            <AbortButton of={of} />
+          </>
+        )
+      }
     >
       <Loaded query={state}>
         {() =>

@@ -13,6 +13,7 @@ it('targets with the same value are one group, and the largest comes first', () 
   ])
 })
 
-it.each([undefined, '', '{', 'null', '{}', '[1]', '[["a", {}, "applied", ""]]'])('the report %j has no values', (text) =>
-  expect(valueGroups([target('a', text)])).toEqual([]),
+it.each([undefined, '', '{', 'null', '{}', '[1]', '[["a", {}, "applied", ""]]'])(
+  'the report %j has no values',
+  (text) => expect(valueGroups([target('a', text)])).toEqual([]),
 )
