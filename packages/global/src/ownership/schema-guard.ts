@@ -23,8 +23,11 @@ export function heirsOf(command: OwnershipCommand, { puts, touched }: OwnershipC
 /** Why no planned transfer of the keyspace may begin. A takeover may, because it is the lesser harm. */
 export function unfinishedObstacle(subjects: ReadonlyMap<string, SubjectRecord>, keyspace: string): string | undefined {
   const subject = schemaSubject(keyspace)
-  if (!isUnfinished(subjects.get(subject))) return undefined
-  return `the schema of ${keyspace} is unfinished, so its regions may differ. Finish it: meridian rollout start ${subject}`
+  const record = subjects.get(subject)
+  const isHalted = record?.state === 'halted' && record.stage === 'contract'
+  if (!isHalted && !isUnfinished(record)) return undefined
+  const remedy = `meridian rollout ${isHalted ? 'retry' : 'start'} ${subject}`
+  return `the schema of ${keyspace} is unfinished, so its regions may differ. Finish it: ${remedy}`
 }
 
 /** The refusal of a change with an heir below the active schema version (T14). */

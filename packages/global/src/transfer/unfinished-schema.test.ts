@@ -45,9 +45,14 @@ it('no transfer begins while the schema of its keyspace is unfinished', async ()
   const obstacles = () =>
     planTransfer(w.range(), WEST, world).obstacles.filter(({ text }) => text.includes('unfinished'))
 
-  await end('aborted', 'active')
-  expect(obstacles()).toMatchObject([{ blocks: true }])
-  await expect(w.begin(WEST)).rejects.toMatchObject({ code: 'SCHEMA_BEHIND' })
+  for (const [state, stage] of [
+    ['aborted', 'active'],
+    ['halted', 'contract'],
+  ]) {
+    await end(state, stage)
+    expect(obstacles()).toMatchObject([{ blocks: true }])
+    await expect(w.begin(WEST)).rejects.toMatchObject({ code: 'SCHEMA_BEHIND' })
+  }
   await end('done', 'contract')
   expect(obstacles()).toEqual([])
   await w.begin(WEST)
