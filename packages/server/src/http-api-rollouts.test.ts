@@ -80,6 +80,9 @@ it('only a named application halts parameters; events, webhooks, operations and 
   await expect.poll(targets, WAIT).toEqual(['app:other reading it does not start', 'app:web done'])
   expect([web.version, other.version]).toEqual([1, 0])
 
+  await apply({ ...setOf({ size: '2' }), operation: 'plan', checkOnly: true })
+  expect((await get('/v1/operations/plan?waitMs=30000')).operation).toMatchObject({ ended: true })
+
   const second = { ...setOf({ bad: 'web' }), operation: 'second', reason: 'a try' }
   await apply(second)
   await until('parameters/web', 'halted')
@@ -94,6 +97,7 @@ it('only a named application halts parameters; events, webhooks, operations and 
   const event = { type: 'rollout.halted', data: { operation: 'second' } }
   await expect.poll(() => received, WAIT).toMatchObject([event])
   expect((await get('/v1/events?types=rollout.halted')).events).toMatchObject([{ type: event.type }])
+  expect((await get('/v1/events')).events.map(({ data }) => data.operation)).not.toContain('plan')
 
   for (const line of ['rollouts/parameters/web:retry', 'rollouts/parameters/web:rollback', 'parameters/web:rollback'])
     expect(await call(`POST /v1/${line}`, { validateOnly: true }), line).toMatchObject({ status: 200 })

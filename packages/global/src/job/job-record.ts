@@ -1,5 +1,5 @@
 import type { Operation } from '@meridian/protocol'
-import { cutText, integer, operationId, RecordCodec, text, textsByName } from '@meridian/topology'
+import { cutText, flag, integer, operationId, optional, RecordCodec, text, textsByName } from '@meridian/topology'
 import type { OperationId } from '@meridian/topology'
 
 /** A job with one of these phases has ended. No release adds one: all versions must agree on which jobs run. */
@@ -17,6 +17,8 @@ export interface JobRecord {
   readonly order: Readonly<Record<string, string>>
   /** The order on one line, for people. */
   readonly subject: string
+  /** It only checks. Whoever asked gets the outcome, so that is no event. */
+  readonly checkOnly?: boolean
   /** A step of the kind, or `done`, `failed` or `aborted`. */
   readonly phase: string
   /** What it waits for, or why it ended; for people. */
@@ -41,6 +43,7 @@ const jobs = new RecordCodec<JobRecord>('job', {
   kind: text(),
   order: textsByName,
   subject: text(),
+  checkOnly: optional(flag),
   phase: text(),
   note: text(),
   reason: text(),

@@ -20,7 +20,7 @@ export interface JobsOptions {
   readonly wallMs: () => number
 }
 
-export type JobRequest = Pick<JobRecord, 'operation' | 'kind' | 'order' | 'subject' | 'reason' | 'requester'>
+export type JobRequest = Pick<JobRecord, 'operation' | 'kind' | 'order' | 'subject' | 'checkOnly' | 'reason' | 'requester'>
 
 /** Requests at the same moment may exceed it a little. */
 export const JOBS_RUNNING_MAX = 64

@@ -118,7 +118,8 @@ function evacuationEvents(region: string, change: AuditChange, { operation }: Au
 
 function jobEvents(operation: string, change: AuditChange): Derived[] {
   const phase = change.after?.['phase']
-  const { kind, subject, note } = fieldsOf(change)
+  const { kind, subject, note, checkOnly } = fieldsOf(change)
+  if (checkOnly === 'true') return []
   const type = kind === 'rollout' && phase === 'halted' ? 'rollout.halted' : ENDS[phase ?? '']
   return type === undefined ? [] : [{ type, operation, kind, phase, subject, note }]
 }

@@ -134,6 +134,7 @@ export async function startRollout(
     {
       ...asked,
       kind: ROLLOUT,
+      ...(rules.checkOnly && { checkOnly: true }),
       order: { subject, digest, ...(keyspace && { keyspace }) },
       subject: `${rules.checkOnly ? 'check' : 'roll out'} ${versionText(wanted)} of ${subject} (${digest.slice(0, 8)})`,
     },

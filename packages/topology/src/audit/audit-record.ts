@@ -102,7 +102,7 @@ const ABOUT = ['keyspace', 'rangeId', 'end', 'shardId', 'evacuation'] as const
 const ALSO_ABOUT: Readonly<Record<string, readonly string[]>> = {
   [JOURNAL_PREFIX]: ['kind', 'region', 'source', 'target', 'ranges', 'left'],
   [EVACUATION_PREFIX]: ['verb'],
-  [JOB_PREFIX]: ['kind', 'subject'],
+  [JOB_PREFIX]: ['kind', 'subject', 'checkOnly'],
   '/region/': ['status'],
 }
 /** Fields whose value stays out of the log. */
