@@ -16,7 +16,7 @@ const read = async (path) => {
 }
 const ranges = async (query = '') =>
   (await read(`/v1/ranges${query}`)).ranges.map(({ keyspace, start }) => `${keyspace}/${start}`)
-const state = async () => [await ranges(), (await read('/v1/settings')).revision]
+const state = async () => [(await read('/v1/ranges')).ranges, (await read('/v1/settings')).revision]
 
 beforeAll(async () => {
   region = await startMemoryRegion()
@@ -47,8 +47,8 @@ describe('bad input', () => {
     ['the body', 400, 'POST /v1/keyspaces', [NEW]],
     ['the body', 413, 'POST /v1/keyspaces', '{}', { 'content-length': '5000000' }],
     ['Content-Type', 415, 'POST /v1/keyspaces', NEW, { 'content-type': 'text/plain' }],
-    ['validateOnly', 400, 'POST /v1/keyspaces?validateOnly=true', NEW],
-    ['validateOnly', 400, 'POST /v1/keyspaces', { ...NEW, validateOnly: true }],
+    ['validateOnly', 400, 'POST /v1/nodes:balance?validateOnly=true', {}],
+    ['validateOnly', 400, 'POST /v1/nodes:balance', { validateOnly: true }],
     ['dryRun', 400, 'POST /v1/keyspaces?dryRun=true', NEW],
     ['Idempotency-Key', 400, 'POST /v1/keyspaces', NEW, { 'idempotency-key': 'a b' }],
     ['operation', 400, 'POST /v1/keyspaces', { ...NEW, operation: 'a' }, { 'idempotency-key': 'b' }],
@@ -130,6 +130,12 @@ describe('pages', () => {
 
 describe('changes', () => {
   it.each([
+    ['POST /v1/keyspaces?validateOnly=true', NEW],
+    ['POST /v1/keyspaces/shop/ranges:split', { at: ['x'], validateOnly: true }],
+    ['POST /v1/keyspaces/shop/ranges:merge?validateOnly=true', { at: '1' }],
+    ['POST /v1/keyspaces/shop/ranges:assign?validateOnly=true', { assignments: [{ start: '1', owner: 'eu' }] }],
+    ['POST /v1/keyspaces/shop/ranges:setReplication?validateOnly=true', { starts: ['1'], replicas: 5 }],
+    ['POST /v1/keyspaces/shop/ranges:setPolicy?validateOnly=true', { key: '1', failover: 'manual', budgetMs: '60000' }],
     ['DELETE /v1/keyspaces/shop?validateOnly=true'],
     ['DELETE /v1/keyspaces/shop?validateOnly=true&dryRun=false'],
     ['PATCH /v1/settings?validateOnly=true', { nodeLeaseMs: 7000 }],
@@ -138,6 +144,12 @@ describe('changes', () => {
     const before = await state()
     expect(await api.call(line, { body })).toMatchObject({ status: 200 })
     expect(await state()).toEqual(before)
+  })
+
+  it('a dry run shows the ranges as they would be, or the refusal', async () => {
+    const split = (at) => api.call('POST /v1/keyspaces/shop/ranges:split?validateOnly=true', { body: { at } })
+    expect((await split(['x'])).body.ranges).toMatchObject([{ end: 'x' }, { start: 'x' }])
+    expect((await split(['1'])).status).toBeGreaterThanOrEqual(400)
   })
 
   it('one Idempotency-Key has one effect', async () => {

@@ -3053,6 +3053,8 @@ export interface components {
             operation?: string;
             assignments?: components["schemas"]["Assignment"][];
             expected?: components["schemas"]["ExpectedGeneration"][];
+            /** @description Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+            validateOnly?: boolean;
         };
         AssignRangesResponse: {
             ranges: components["schemas"]["Range"][];
@@ -3366,6 +3368,8 @@ export interface components {
             pool?: string;
             /** @description The residency rule of the keyspace. Absent: none. Servers of 0.3.0 ignore it too. */
             residency?: components["schemas"]["AllowedRegions"];
+            /** @description Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+            validateOnly?: boolean;
         };
         CreateKeyspaceResponse: {
             ranges: components["schemas"]["Range"][];
@@ -4304,6 +4308,8 @@ export interface components {
              */
             at?: string;
             expected?: components["schemas"]["ExpectedGeneration"][];
+            /** @description Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+            validateOnly?: boolean;
         };
         MergeRangesResponse: {
             ranges: components["schemas"]["Range"][];
@@ -5614,6 +5620,8 @@ export interface components {
              * @description 0: no limit. Absent: it stays as it is.
              */
             maxLagMs?: number;
+            /** @description Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+            validateOnly?: boolean;
         };
         SetRangePolicyResponse: {
             range?: components["schemas"]["Range"];
@@ -5633,6 +5641,8 @@ export interface components {
             load?: components["schemas"]["LoadPolicyInput"];
             /** @description Over which failure domains the replicas of a shard are spread. Absent: as before. */
             spread?: components["schemas"]["SpreadLabels"];
+            /** @description Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+            validateOnly?: boolean;
         };
         SetReplicationResponse: {
             /** @description Those that changed. */
@@ -5806,6 +5816,8 @@ export interface components {
             operation?: string;
             at?: string[];
             expected?: components["schemas"]["ExpectedGeneration"][];
+            /** @description Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+            validateOnly?: boolean;
         };
         SplitRangeResponse: {
             ranges: components["schemas"]["Range"][];
@@ -7517,7 +7529,10 @@ export interface operations {
     };
     createKeyspace: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
             header?: {
                 /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
                 "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
@@ -7604,7 +7619,10 @@ export interface operations {
     };
     assignRanges: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
             header?: {
                 /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
                 "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
@@ -7714,7 +7732,10 @@ export interface operations {
     };
     mergeRanges: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
             header?: {
                 /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
                 "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
@@ -7788,7 +7809,10 @@ export interface operations {
     };
     setRangePolicy: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
             header?: {
                 /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
                 "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
@@ -7825,7 +7849,10 @@ export interface operations {
     };
     setReplication: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
             header?: {
                 /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
                 "Idempotency-Key"?: components["parameters"]["idempotencyKey"];
@@ -7862,7 +7889,10 @@ export interface operations {
     };
     splitRange: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description A dry run: checks the call, and changes nothing. */
+                validateOnly?: components["parameters"]["validateOnly"];
+            };
             header?: {
                 /** @description The operation id: calls with the same one have one effect. Default: a new one, which the answer has in this header. */
                 "Idempotency-Key"?: components["parameters"]["idempotencyKey"];

@@ -41,6 +41,7 @@ import { checkedRule } from '../residency/handlers.ts'
 import { keepOpening } from './openings.ts'
 import type { Company, OwnershipService } from './ownership-service.ts'
 import { checkPoolIn, checkPoolsVersion, checkRangeCan, rangeCan } from './pool-checks.ts'
+import { mutateOrPreview } from './preview.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 import { checkMergedShards, checkSameShards, checkShardBounds, shardToCut } from './shard-bounds.ts'
 import type { BoundsParts } from './shard-bounds.ts'
@@ -67,8 +68,8 @@ const SHARD_BOUNDS_MAX = 4096
 export function ownershipHandlers(
   parts: () => OwnershipParts,
 ): Omit<HandlersOf<typeof OwnershipServiceDefinition>, 'mergeShards' | 'deleteKeyspace'> {
-  const mutate = async (call: Call, operation: string, command: OwnershipCommand) => {
-    const { ranges, revision } = await parts().ownership.mutate(operationId(operation), command, call.signal)
+  const mutate = async (call: Call, request: Parameters<typeof mutateOrPreview>[1], command: OwnershipCommand) => {
+    const { ranges, revision } = await mutateOrPreview(parts(), request, command, call.signal)
     return { ranges: ranges.map(toWireRange), revision }
   }
   return {
@@ -82,7 +83,7 @@ export function ownershipHandlers(
       }
       if (request.pool === undefined) {
         checkPoolIn(nodesOf, {}, [owner, ...standbys])
-        return mutate(call, request.operation, { ...command, ...(rule && { placement: rule }) })
+        return mutate(call, request, { ...command, ...(rule && { placement: rule }) })
       }
       const pool = poolName(request.pool)
       checkPoolsVersion(globalView.clusterVersion, 'pools')
@@ -94,14 +95,14 @@ export function ownershipHandlers(
         ...(!rangeCan(nodesOf, placed, 'replicas') && { replicas: 1 }),
         ...(rangeCan(nodesOf, placed, 'integer-keys') && { integerKeys: true }),
       }
-      return mutate(call, request.operation, { ...command, placement })
+      return mutate(call, request, { ...command, placement })
     },
 
     splitRange: async (request, call) => {
       const keyspace = keyspaceName(request.keyspace)
       const at = bounded('split points', request.at, OWNERSHIP_BATCH_MAX).map(keyOfBytes)
       checkShardBounds(parts(), keyspace, at)
-      return mutate(call, request.operation, { kind: 'split', keyspace, at, ...expectedOf(request.expected) })
+      return mutate(call, request, { kind: 'split', keyspace, at, ...expectedOf(request.expected) })
     },
 
     splitShard: async ({ operation, keyspace, key, dryRun }, { signal }) =>
@@ -111,7 +112,7 @@ export function ownershipHandlers(
       const keyspace = keyspaceName(request.keyspace)
       const at = keyOfBytes(request.at)
       checkMergedShards(parts(), keyspace, at)
-      return mutate(call, request.operation, {
+      return mutate(call, request, {
         kind: 'merge',
         keyspace,
         at,
@@ -134,7 +135,7 @@ export function ownershipHandlers(
         const added = [owner, ...standbys].filter((each) => each !== range?.owner && !range?.standbys.includes(each))
         if (range !== undefined) checkPoolIn(parts().nodesOf, range, owner === range.owner ? added : [owner, ...added])
       }
-      return mutate(call, request.operation, { kind: 'assign', keyspace, assignments, ...expectedOf(request.expected) })
+      return mutate(call, request, { kind: 'assign', keyspace, assignments, ...expectedOf(request.expected) })
     },
 
     openRanges: async (request, call) => {
@@ -148,7 +149,7 @@ export function ownershipHandlers(
       const ranges = openings.map(({ start }) => ownRange(server, keyspace, start))
       for (const [index, range] of ranges.entries()) checkSameShards(server, range, openings[index]?.bounds ?? [])
       for (const range of ranges) if (range.status === 'vacant') checkNodes(server, range)
-      const outcome = await mutate(call, request.operation, { kind: 'activate', keyspace, openings })
+      const outcome = await mutate(call, request, { kind: 'activate', keyspace, openings })
       await server.globalView.mirror.waitFor(outcome.revision as Revision, call.signal)
       // The region's controller creates the pages from what this commit says. So they are created even if the caller
       // gives up.
@@ -198,7 +199,7 @@ export function ownershipHandlers(
         ...(leaderZones !== undefined && { leaderZones: leaderZones.zones.map(zoneId) }),
         ...(spares !== undefined && { spares: spares.regions.map((region) => knownRegion(parts(), region)) }),
       }
-      return mutate(call, request.operation, { kind: 'set-replication', keyspace, starts, policy })
+      return mutate(call, request, { kind: 'set-replication', keyspace, starts, policy })
     },
 
     lookupRange: async (request, call) => {

@@ -7,17 +7,17 @@ import {
   invalidField,
   keyOfBytes,
   keyspaceName,
-  operationId,
 } from '@meridian/topology'
 import type { FailoverPolicy } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 import type { OwnershipService } from './ownership-service.ts'
 import { checkPoolsVersion, checkRangeCan } from './pool-checks.ts'
+import { mutateOrPreview } from './preview.ts'
 
 export interface PolicyParts {
-  readonly ownership: Pick<OwnershipService, 'mutate' | 'lookup' | 'lookupLocal'>
-  readonly globalView: Pick<GlobalView, 'clusterVersion'>
+  readonly ownership: Pick<OwnershipService, 'mutate' | 'catchUp' | 'lookup' | 'lookupLocal'>
+  readonly globalView: GlobalView
   readonly nodesOf: NodesOf
 }
 
@@ -27,7 +27,6 @@ export function policyHandlers(
   return {
     setRangePolicy: async (request, call) => {
       const { ownership, globalView, nodesOf } = parts()
-      const operation = operationId(request.operation)
       const keyspace = keyspaceName(request.keyspace)
       const { maxLagMs } = request
       const asked = request.failover === '' && maxLagMs !== undefined ? undefined : policyOf(request.failover)
@@ -50,7 +49,7 @@ export function policyHandlers(
         budgetMs,
         ...(maxLagMs !== undefined && { maxLagMs }),
       } as const
-      const { ranges } = await ownership.mutate(operation, command, call.signal)
+      const { ranges } = await mutateOrPreview(parts(), request, command, call.signal)
       // If the range has this policy already, nothing was written.
       return { range: toWireRange(ranges[0] ?? ownership.lookupLocal(keyspace, start)) }
     },

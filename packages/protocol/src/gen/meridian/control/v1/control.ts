@@ -27,7 +27,11 @@ export interface CreateKeyspaceRequest {
     | string
     | undefined;
   /** The residency rule of the keyspace. Absent: none. Servers of 0.3.0 ignore it too. */
-  residency?: AllowedRegions | undefined;
+  residency?:
+    | AllowedRegions
+    | undefined;
+  /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+  validateOnly?: boolean | undefined;
 }
 
 export interface AllowedRegions {
@@ -81,7 +85,11 @@ export interface SetReplicationRequest {
     | LoadPolicy
     | undefined;
   /** Over which failure domains the replicas of a shard are spread. Absent: as before. */
-  spread: SpreadLabels | undefined;
+  spread:
+    | SpreadLabels
+    | undefined;
+  /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+  validateOnly?: boolean | undefined;
 }
 
 export interface SpreadLabels {
@@ -110,6 +118,8 @@ export interface SplitRangeRequest {
   keyspace: string;
   at: Buffer[];
   expected: ExpectedGeneration[];
+  /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+  validateOnly?: boolean | undefined;
 }
 
 export interface SplitRangeResponse {
@@ -157,6 +167,8 @@ export interface MergeRangesRequest {
   /** The bound that disappears. */
   at: Buffer;
   expected: ExpectedGeneration[];
+  /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+  validateOnly?: boolean | undefined;
 }
 
 export interface MergeRangesResponse {
@@ -175,6 +187,8 @@ export interface AssignRangesRequest {
   keyspace: string;
   assignments: Assignment[];
   expected: ExpectedGeneration[];
+  /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+  validateOnly?: boolean | undefined;
 }
 
 export interface AssignRangesResponse {
@@ -469,7 +483,15 @@ export const ExpectedGeneration: MessageFns<ExpectedGeneration> = {
 };
 
 function createBaseCreateKeyspaceRequest(): CreateKeyspaceRequest {
-  return { operation: "", keyspace: "", owner: "", standbys: [], pool: undefined, residency: undefined };
+  return {
+    operation: "",
+    keyspace: "",
+    owner: "",
+    standbys: [],
+    pool: undefined,
+    residency: undefined,
+    validateOnly: undefined,
+  };
 }
 
 export const CreateKeyspaceRequest: MessageFns<CreateKeyspaceRequest> = {
@@ -491,6 +513,9 @@ export const CreateKeyspaceRequest: MessageFns<CreateKeyspaceRequest> = {
     }
     if (message.residency !== undefined) {
       AllowedRegions.encode(message.residency, writer.uint32(50).fork()).join();
+    }
+    if (message.validateOnly !== undefined) {
+      writer.uint32(56).bool(message.validateOnly);
     }
     return writer;
   },
@@ -554,6 +579,14 @@ export const CreateKeyspaceRequest: MessageFns<CreateKeyspaceRequest> = {
             }
 
             message.residency = AllowedRegions.decode(reader, reader.uint32());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.validateOnly = reader.bool();
             continue;
           }
         }
@@ -890,6 +923,7 @@ function createBaseSetReplicationRequest(): SetReplicationRequest {
     spares: undefined,
     load: undefined,
     spread: undefined,
+    validateOnly: undefined,
   };
 }
 
@@ -918,6 +952,9 @@ export const SetReplicationRequest: MessageFns<SetReplicationRequest> = {
     }
     if (message.spread !== undefined) {
       SpreadLabels.encode(message.spread, writer.uint32(482).fork()).join();
+    }
+    if (message.validateOnly !== undefined) {
+      writer.uint32(64).bool(message.validateOnly);
     }
     return writer;
   },
@@ -997,6 +1034,14 @@ export const SetReplicationRequest: MessageFns<SetReplicationRequest> = {
             }
 
             message.spread = SpreadLabels.decode(reader, reader.uint32());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.validateOnly = reader.bool();
             continue;
           }
         }
@@ -1211,7 +1256,7 @@ export const SetReplicationResponse: MessageFns<SetReplicationResponse> = {
 };
 
 function createBaseSplitRangeRequest(): SplitRangeRequest {
-  return { operation: "", keyspace: "", at: [], expected: [] };
+  return { operation: "", keyspace: "", at: [], expected: [], validateOnly: undefined };
 }
 
 export const SplitRangeRequest: MessageFns<SplitRangeRequest> = {
@@ -1227,6 +1272,9 @@ export const SplitRangeRequest: MessageFns<SplitRangeRequest> = {
     }
     for (const v of message.expected) {
       ExpectedGeneration.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.validateOnly !== undefined) {
+      writer.uint32(40).bool(message.validateOnly);
     }
     return writer;
   },
@@ -1274,6 +1322,14 @@ export const SplitRangeRequest: MessageFns<SplitRangeRequest> = {
             }
 
             message.expected.push(ExpectedGeneration.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.validateOnly = reader.bool();
             continue;
           }
         }
@@ -1636,7 +1692,7 @@ export const MergeShardsResponse: MessageFns<MergeShardsResponse> = {
 };
 
 function createBaseMergeRangesRequest(): MergeRangesRequest {
-  return { operation: "", keyspace: "", at: Buffer.alloc(0), expected: [] };
+  return { operation: "", keyspace: "", at: Buffer.alloc(0), expected: [], validateOnly: undefined };
 }
 
 export const MergeRangesRequest: MessageFns<MergeRangesRequest> = {
@@ -1652,6 +1708,9 @@ export const MergeRangesRequest: MessageFns<MergeRangesRequest> = {
     }
     for (const v of message.expected) {
       ExpectedGeneration.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.validateOnly !== undefined) {
+      writer.uint32(40).bool(message.validateOnly);
     }
     return writer;
   },
@@ -1699,6 +1758,14 @@ export const MergeRangesRequest: MessageFns<MergeRangesRequest> = {
             }
 
             message.expected.push(ExpectedGeneration.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.validateOnly = reader.bool();
             continue;
           }
         }
@@ -1843,7 +1910,7 @@ export const Assignment: MessageFns<Assignment> = {
 };
 
 function createBaseAssignRangesRequest(): AssignRangesRequest {
-  return { operation: "", keyspace: "", assignments: [], expected: [] };
+  return { operation: "", keyspace: "", assignments: [], expected: [], validateOnly: undefined };
 }
 
 export const AssignRangesRequest: MessageFns<AssignRangesRequest> = {
@@ -1859,6 +1926,9 @@ export const AssignRangesRequest: MessageFns<AssignRangesRequest> = {
     }
     for (const v of message.expected) {
       ExpectedGeneration.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.validateOnly !== undefined) {
+      writer.uint32(40).bool(message.validateOnly);
     }
     return writer;
   },
@@ -1906,6 +1976,14 @@ export const AssignRangesRequest: MessageFns<AssignRangesRequest> = {
             }
 
             message.expected.push(ExpectedGeneration.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.validateOnly = reader.bool();
             continue;
           }
         }

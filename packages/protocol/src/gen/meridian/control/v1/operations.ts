@@ -404,7 +404,11 @@ export interface SetRangePolicyRequest {
   failover: string;
   budgetMs: bigint;
   /** 0: no limit. Absent: it stays as it is. */
-  maxLagMs?: number | undefined;
+  maxLagMs?:
+    | number
+    | undefined;
+  /** Only checks. Leave `operation` empty then: a server of 0.3.0 ignores this field, but refuses that. */
+  validateOnly?: boolean | undefined;
 }
 
 export interface SetRangePolicyResponse {
@@ -4023,7 +4027,15 @@ export const Member: MessageFns<Member> = {
 };
 
 function createBaseSetRangePolicyRequest(): SetRangePolicyRequest {
-  return { operation: "", keyspace: "", key: Buffer.alloc(0), failover: "", budgetMs: 0n, maxLagMs: undefined };
+  return {
+    operation: "",
+    keyspace: "",
+    key: Buffer.alloc(0),
+    failover: "",
+    budgetMs: 0n,
+    maxLagMs: undefined,
+    validateOnly: undefined,
+  };
 }
 
 export const SetRangePolicyRequest: MessageFns<SetRangePolicyRequest> = {
@@ -4048,6 +4060,9 @@ export const SetRangePolicyRequest: MessageFns<SetRangePolicyRequest> = {
     }
     if (message.maxLagMs !== undefined) {
       writer.uint32(48).uint32(message.maxLagMs);
+    }
+    if (message.validateOnly !== undefined) {
+      writer.uint32(56).bool(message.validateOnly);
     }
     return writer;
   },
@@ -4111,6 +4126,14 @@ export const SetRangePolicyRequest: MessageFns<SetRangePolicyRequest> = {
             }
 
             message.maxLagMs = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.validateOnly = reader.bool();
             continue;
           }
         }

@@ -1,0 +1,31 @@
+import { ZERO_TIMESTAMP } from '@meridian/hlc'
+import { decideOwnership, MeridianError, NEXT_RANGE_ID_KEY, operationId, rangeId } from '@meridian/topology'
+import type { OwnershipCommand } from '@meridian/topology'
+import type { GlobalView } from '../global-view.ts'
+import type { OwnershipOutcome, OwnershipService } from './ownership-service.ts'
+
+export interface PreviewParts {
+  readonly ownership: Pick<OwnershipService, 'mutate' | 'catchUp'>
+  readonly globalView: Pick<GlobalView, 'ranges' | 'deleted' | 'record' | 'revision'>
+}
+
+/** Commits the command. With `validateOnly`, returns the ranges as they would be: new ones may get other ids. */
+export async function mutateOrPreview(
+  { ownership, globalView: view }: PreviewParts,
+  { operation, validateOnly }: { readonly operation: string; readonly validateOnly?: boolean | undefined },
+  command: OwnershipCommand,
+  signal: AbortSignal,
+): Promise<OwnershipOutcome> {
+  if (validateOnly !== true) return ownership.mutate(operationId(operation), command, signal)
+  await ownership.catchUp(signal)
+  const next = view.record(NEXT_RANGE_ID_KEY)
+  if (next === undefined) throw new MeridianError('UNAVAILABLE', 'the global tier is not bootstrapped yet')
+  const decision = decideOwnership(view.ranges, command, {
+    operation: operationId('dry-run'),
+    stamp: ZERO_TIMESTAMP,
+    deleted: view.deleted.get(command.keyspace),
+    nextRangeId: rangeId(Number(Buffer.from(next.value).toString())),
+  })
+  if (!decision.ok) throw decision.error
+  return { ranges: decision.puts, revision: view.revision }
+}
