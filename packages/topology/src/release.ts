@@ -88,3 +88,13 @@ export function checkRelease({ version, format, oldestFormat }: Release, cluster
     )
   }
 }
+
+/** @param what such as "to delete a keyspace" @throws MeridianError VERSION_MISMATCH while a process may run that cannot do it */
+export function checkClusterVersion(clusterVersion: number, needed: number, what: string): void {
+  if (clusterVersion >= needed) return
+  throw new MeridianError(
+    'VERSION_MISMATCH',
+    `${what}, the cluster version must be ${needed}, and it is ${clusterVersion}: ` +
+      'upgrade every process, then run meridian upgrade finalize',
+  )
+}

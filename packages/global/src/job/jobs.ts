@@ -20,7 +20,10 @@ export interface JobsOptions {
   readonly wallMs: () => number
 }
 
-export type JobRequest = Pick<JobRecord, 'operation' | 'kind' | 'order' | 'subject' | 'checkOnly' | 'reason' | 'requester'>
+export type JobRequest = Pick<
+  JobRecord,
+  'operation' | 'kind' | 'order' | 'subject' | 'checkOnly' | 'reason' | 'requester'
+>
 
 /** Requests at the same moment may exceed it a little. */
 export const JOBS_RUNNING_MAX = 64

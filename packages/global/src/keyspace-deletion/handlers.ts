@@ -1,6 +1,7 @@
 import type { OwnershipServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
+  checkClusterVersion,
   DELETE_KEYSPACE_VERSION,
   deletedKey,
   identityText,
@@ -100,10 +101,6 @@ function earlierDeletion(view: GlobalView, keyspace: KeyspaceName): DeletedKeysp
     if (tombstone !== undefined) return tombstone
     throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`, { details: { keyspace } })
   }
-  if (view.clusterVersion >= DELETE_KEYSPACE_VERSION) return undefined
-  throw new MeridianError(
-    'VERSION_MISMATCH',
-    `to delete a keyspace, the cluster version must be ${DELETE_KEYSPACE_VERSION}, and it is ${view.clusterVersion}: ` +
-      'upgrade every process, then run meridian upgrade finalize',
-  )
+  checkClusterVersion(view.clusterVersion, DELETE_KEYSPACE_VERSION, 'to delete a keyspace')
+  return undefined
 }

@@ -3,6 +3,7 @@ import type { ExpectedGeneration as WireExpected, OwnershipServiceDefinition, Wi
 import type { Call, HandlersOf } from '@meridian/rpc'
 import type { Store, StoreRecord } from '@meridian/store'
 import {
+  checkClusterVersion,
   generation,
   isLostRange,
   isMeridianError,
@@ -11,10 +12,11 @@ import {
   lostRangeError,
   MeridianError,
   nodesIn,
-  operationId,
   openingKey,
+  operationId,
   OWNERSHIP_BATCH_MAX,
   poolName,
+  POOLS_VERSION,
   poolText,
   rangeKey,
   regionLeaseKey,
@@ -40,7 +42,7 @@ import { bounded, knownRegion } from '../request-checks.ts'
 import { checkedRule } from '../residency/handlers.ts'
 import { keepOpening } from './openings.ts'
 import type { Company, OwnershipService } from './ownership-service.ts'
-import { checkPoolIn, checkPoolsVersion, checkRangeCan, rangeCan } from './pool-checks.ts'
+import { checkPoolIn, checkRangeCan, rangeCan } from './pool-checks.ts'
 import { mutateOrPreview } from './preview.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 import { checkMergedShards, checkSameShards, checkShardBounds, shardToCut } from './shard-bounds.ts'
@@ -86,7 +88,7 @@ export function ownershipHandlers(
         return mutate(call, request, { ...command, ...(rule && { placement: rule }) })
       }
       const pool = poolName(request.pool)
-      checkPoolsVersion(globalView.clusterVersion, 'pools')
+      checkClusterVersion(globalView.clusterVersion, POOLS_VERSION, 'for pools')
       checkPoolIn(nodesOf, { pool }, [owner, ...standbys])
       const placed = { ...command, pool }
       const placement = {

@@ -3,16 +3,18 @@ import type { RegionServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
   BUDGET_MS_MAX,
+  checkClusterVersion,
   FAILOVER_POLICIES,
   invalidField,
   keyOfBytes,
   keyspaceName,
+  POOLS_VERSION,
 } from '@meridian/topology'
 import type { FailoverPolicy } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 import type { OwnershipService } from './ownership-service.ts'
-import { checkPoolsVersion, checkRangeCan } from './pool-checks.ts'
+import { checkRangeCan } from './pool-checks.ts'
 import { mutateOrPreview } from './preview.ts'
 
 export interface PolicyParts {
@@ -35,7 +37,7 @@ export function policyHandlers(
       }
       const range = await ownership.lookup(keyspace, keyOfBytes(request.key), call.signal)
       if (maxLagMs !== undefined && maxLagMs > 0) {
-        checkPoolsVersion(globalView.clusterVersion, 'a lag limit')
+        checkClusterVersion(globalView.clusterVersion, POOLS_VERSION, 'for a lag limit')
         checkRangeCan(nodesOf, range, 'lag', 'maxLagMs')
       }
       const { start } = range

@@ -1,7 +1,7 @@
 import { poolName, regionId } from '@meridian/topology'
 import type { NodeRecord } from '@meridian/topology'
 import { expect, test } from 'vitest'
-import { checkPoolIn, checkPoolsVersion, rangeCan } from './pool-checks.ts'
+import { checkPoolIn, rangeCan } from './pool-checks.ts'
 
 const [US, EU] = [regionId('us'), regionId('eu')]
 const shop = { pool: poolName('shop') }
@@ -25,9 +25,4 @@ test('a range can do what the nodes of all its regions can', () => {
   const range = { ...shop, owner: US, standbys: [EU] }
   expect([rangeCan(nodesOf, range, 'lag'), rangeCan(nodesOf, range, 'split')]).toEqual([true, false])
   expect(rangeCan(nodesOf, { ...range, standbys: [] }, 'split')).toBe(true)
-})
-
-test('pools wait until the upgrade is finalized', () => {
-  expect(() => checkPoolsVersion(3, 'pools')).toThrow('meridian upgrade status')
-  expect(() => checkPoolsVersion(4, 'pools')).not.toThrow()
 })

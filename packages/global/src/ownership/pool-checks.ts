@@ -1,17 +1,8 @@
-import { inability, MeridianError, poolCan, poolObjection, POOLS_VERSION } from '@meridian/topology'
+import { inability, MeridianError, poolCan, poolObjection } from '@meridian/topology'
 import type { Ability, InPool, NodeRecord, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 
 type Placed = InPool & Pick<RangeDescriptor, 'owner' | 'standbys'>
-
-/** @param what such as "pools" @throws MeridianError VERSION_MISMATCH while a server may run that would ignore it */
-export function checkPoolsVersion(clusterVersion: number, what: string): void {
-  if (clusterVersion >= POOLS_VERSION) return
-  throw new MeridianError(
-    'VERSION_MISMATCH',
-    `${what} can be used once every process runs this release and the upgrade is finalized: meridian upgrade status`,
-  )
-}
 
 /** @throws MeridianError NOT_ENOUGH_NODES if one of the regions has no node that the range may use */
 export function checkPoolIn(nodesOf: NodesOf, range: InPool, regions: readonly RegionId[]): void {

@@ -3,6 +3,7 @@ import { toWireRange } from '@meridian/protocol'
 import type { ResidencyServiceDefinition, SetResidencyRequest, SetResidencyResponse } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
+  checkClusterVersion,
   EMPTY_KEY,
   generation,
   invalidField,
@@ -48,11 +49,8 @@ export function checkedRule(
     names.map((name) => knownRegion(server, name)),
     field,
   )
-  if (server.globalView.clusterVersion >= RESIDENCY_VERSION) return rule
-  throw new MeridianError(
-    'VERSION_MISMATCH',
-    'residency can be used once every process runs this release and the upgrade is finalized: meridian upgrade status',
-  )
+  checkClusterVersion(server.globalView.clusterVersion, RESIDENCY_VERSION, 'for residency')
+  return rule
 }
 
 async function change(

@@ -3,7 +3,14 @@ import type { PauseTakeoversRequest, TakeoverPause, TakeoverServiceDefinition } 
 import type { HandlersOf } from '@meridian/rpc'
 import { StampedWriter } from '@meridian/store'
 import type { Operation, Store, TxnOutcome } from '@meridian/store'
-import { identityText, invalidField, MeridianError, operationId, quoted } from '@meridian/topology'
+import {
+  checkClusterVersion,
+  identityText,
+  invalidField,
+  MeridianError,
+  operationId,
+  wallMsIn,
+} from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { asApplied } from '../ownership/ownership-service.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
@@ -26,8 +33,6 @@ export interface PauseParts {
   readonly hlc: HybridClock
   readonly wallMs: () => number
 }
-
-const RFC_3339 = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?(?:Z|[+-]\d\d:\d\d)$/i
 
 export function pauseHandlers(parts: () => PauseParts): HandlersOf<typeof TakeoverServiceDefinition> {
   return {
@@ -52,12 +57,8 @@ export function pauseHandlers(parts: () => PauseParts): HandlersOf<typeof Takeov
         ...(operation !== undefined && { operation }),
         ...checkedEnd(request, Math.round(wallMs())),
       }
-      if (view.clusterVersion < PAUSE_VERSION)
-        throw new MeridianError(
-          'VERSION_MISMATCH',
-          `to pause takeovers, the cluster version must be ${PAUSE_VERSION}, and it is ${view.clusterVersion}: ` +
-            'older servers would still take over. Upgrade every process, then run meridian upgrade finalize',
-        )
+      // Older servers would still take over.
+      checkClusterVersion(view.clusterVersion, PAUSE_VERSION, 'to pause takeovers')
       if (!request.validateOnly) {
         const txn = guarded(view, { kind: 'put', key: PAUSE_KEY, value: pauseCodec.encode(pause) })
         // With a stamp, so that a server with a wrong clock sets no end.
@@ -101,7 +102,7 @@ async function applied(view: GlobalView, outcome: TxnOutcome, signal: AbortSigna
 function checkedEnd({ forMs, until }: PauseTakeoversRequest, nowMs: number): Pick<PauseRecord, 'until' | 'lengthMs'> {
   if ((forMs === undefined) === (until === undefined))
     throw invalidField('forMs', 'a pause of takeovers needs an end: give either forMs or until')
-  const lengthMs = forMs ?? timeOf(until ?? '') - nowMs
+  const lengthMs = forMs ?? wallMsIn('until', until ?? '') - nowMs
   if (lengthMs >= PAUSE_MS_MIN && lengthMs <= PAUSE_MS_MAX)
     return { until: new Date(nowMs + lengthMs).toISOString(), lengthMs }
   const field = until === undefined ? 'forMs' : 'until'
@@ -109,16 +110,5 @@ function checkedEnd({ forMs, until }: PauseTakeoversRequest, nowMs: number): Pic
     field,
     `${field}: a pause lasts from 1s to 24h, and it is now ${new Date(nowMs).toISOString()}. ` +
       'For a longer one, pause again before the end',
-  )
-}
-
-function timeOf(text: string): number {
-  const day = RFC_3339.exec(text)?.[1]
-  const wallMs = Date.parse(text.toUpperCase().replace(' ', 'T'))
-  // Date.parse takes February 30 for a day in March.
-  if (day !== undefined && !Number.isNaN(wallMs) && new Date(day).toISOString().startsWith(day)) return wallMs
-  throw invalidField(
-    'until',
-    `until: ${quoted(text)} is not a time with a zone: write 2027-03-01T18:00:00Z or 2027-03-01T19:00+01:00`,
   )
 }

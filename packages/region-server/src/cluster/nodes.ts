@@ -1,6 +1,7 @@
 import type { NodeOperationServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
+  checkClusterVersion,
   counted,
   EXPECTED_NODES_VERSION,
   expectedKey,
@@ -83,13 +84,7 @@ function addressOf({ host, port }: { readonly host: string; readonly port: numbe
 }
 
 function checkRoom({ globalView: { clusterVersion }, inventory, region }: ClusterParts): void {
-  if (clusterVersion < EXPECTED_NODES_VERSION) {
-    throw new MeridianError(
-      'VERSION_MISMATCH',
-      `to register a node before its start, the cluster version must be ${EXPECTED_NODES_VERSION}, and it is ${clusterVersion}: ` +
-        'upgrade every process, then run meridian upgrade finalize',
-    )
-  }
+  checkClusterVersion(clusterVersion, EXPECTED_NODES_VERSION, 'to register a node before its start')
   if (inventory.pending(region).length >= PENDING_MAX)
     throw new MeridianError('REGION_BUSY', `${PENDING_MAX} nodes of ${region} are pending: start or remove some first`)
 }

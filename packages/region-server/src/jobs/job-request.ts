@@ -1,6 +1,6 @@
 import { checkedReason } from '@meridian/global'
 import type { GlobalView, JobRecord } from '@meridian/global'
-import { identityText, MeridianError, operationId } from '@meridian/topology'
+import { checkClusterVersion, identityText, MeridianError, operationId } from '@meridian/topology'
 import type { Identity } from '@meridian/topology'
 
 const SERVER_JOBS_VERSION = 4
@@ -19,12 +19,7 @@ export function askedBy(
 
 /** Older nodes and servers refuse the calls that a job makes. @throws MeridianError VERSION_MISMATCH */
 export function checkJobsVersion({ clusterVersion }: Pick<GlobalView, 'clusterVersion'>, what: string): void {
-  if (clusterVersion >= SERVER_JOBS_VERSION) return
-  throw new MeridianError(
-    'VERSION_MISMATCH',
-    `for ${what}, the cluster version must be ${SERVER_JOBS_VERSION}, and it is ${clusterVersion}: ` +
-      'upgrade every process, then run meridian upgrade finalize',
-  )
+  checkClusterVersion(clusterVersion, SERVER_JOBS_VERSION, `for ${what}`)
 }
 
 export function busyWith({ operation, subject }: JobRecord): MeridianError {

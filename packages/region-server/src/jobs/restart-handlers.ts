@@ -5,7 +5,7 @@ import { restartRegion } from '@meridian/operations/restart'
 import type { JobServiceDefinition } from '@meridian/protocol'
 import type { RegionView } from '@meridian/region'
 import type { HandlersOf } from '@meridian/rpc'
-import { MeridianError } from '@meridian/topology'
+import { MeridianError, wallMsIn } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { askedBy, busyWith, checkJobsVersion } from './job-request.ts'
 import { badField } from '../request-fields.ts'
@@ -34,9 +34,9 @@ export function restartHandlers(
       const server = parts()
       const { globalView: view, ownership, jobs, restarts, clock, wallMs } = server
       const region = knownRegion(server, request.region)
-      const given = request.before === '' ? undefined : timeOf(request.before)
+      const given = request.before === '' ? undefined : wallMsIn('before', request.before)
       // With a time in the future, a server would restart itself again and again.
-      const before = new Date(Math.min(given?.getTime() ?? Infinity, wallMs()))
+      const before = new Date(Math.min(given ?? Infinity, wallMs()))
       const asked = request.validateOnly ? undefined : askedBy(request, caller)
       const first = (): JobStep => {
         checkJobsVersion(view, 'a restart by the servers')
@@ -54,7 +54,7 @@ export function restartHandlers(
       await ownership.catchUp(signal)
       const planned = asked !== undefined && view.jobs.has(asked.operation) ? NO_PLAN : await plan()
       if (asked === undefined) return { ...planned, operation: undefined }
-      const subject = `restart ${region}${given === undefined ? '' : `, what started before ${given.toISOString()}`}`
+      const subject = `restart ${region}${given === undefined ? '' : `, what started before ${new Date(given).toISOString()}`}`
       const order = { region, before: before.toISOString() }
       const job = await jobs.begin({ ...asked, kind: RESTART_REGION, order, subject }, first, signal)
       return { ...planned, operation: toWireJob(job) }
@@ -72,10 +72,4 @@ export function restartHandlers(
       return {}
     },
   }
-}
-
-function timeOf(text: string): Date {
-  const time = new Date(/^\d{4}-\d\d-\d\dT[\d:.]{5,18}(Z|[+-]\d\d:\d\d)$/.test(text) ? text : Number.NaN)
-  if (Number.isNaN(time.getTime())) throw badField('before', 'write a time as 2026-12-23T12:00:00Z')
-  return time
 }
