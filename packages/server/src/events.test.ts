@@ -12,6 +12,7 @@ import { clientOf } from '@meridian/rpc'
 import { StampedStore } from '@meridian/store'
 import type { MemoryStore } from '@meridian/store/memory'
 import { waitFor } from '@meridian/testkit'
+import { NO_VERSION, subjectCodec, subjectKey } from '@meridian/topology'
 import { Webhook } from 'standardwebhooks'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { RECEIVERS, startMemoryRegion } from '../test/memory-region.ts'
@@ -32,14 +33,26 @@ beforeAll(async () => {
 afterAll(() => region[Symbol.asyncDispose]())
 
 const jobs = new Map()
+/** Without it, the server would abort the job of a rollout. */
+function haltedSubject(subject: string, operation: string) {
+  const flags = { autoRollback: false, oneStep: true, checkOnly: false }
+  const rules = { soakMs: 0, patienceMs: 1000, failuresPerMillion: 0, regions: [], ...flags }
+  const versions = { active: NO_VERSION, next: NO_VERSION, wanted: NO_VERSION }
+  const progress = { state: 'halted', stage: 'expand', waves: [], wave: 0, canary: '', without: [], attempt: 1 }
+  const record = { subject, operation, nodes: false, note: '', hints: {}, rules, ...versions, ...progress }
+  return { kind: 'put', key: subjectKey(subject), value: subjectCodec.encode(record) }
+}
+
 /** One step of a job, with the audit record that a server would write. */
 async function step(operation: string, phase: string, kind = 'rollout') {
-  const job = { operation, kind, order: {}, subject: 'v2', phase, note: '', reason: '', requester: '' }
+  const subject = `parameters/${operation}`
+  const beside = phase === 'run' || phase === 'halted' ? [haltedSubject(subject, operation)] : []
+  const job = { operation, kind, order: { subject }, subject: 'v2', phase, note: '', reason: '', requester: '' }
   const [key, value] = [
     `/job/${operation}`,
     Buffer.from(JSON.stringify({ ...job, startedWallMs: 1, updatedWallMs: 2 })),
   ]
-  await global.txn({ guards: [], operations: [{ kind: 'put', key, value }] })
+  await global.txn({ guards: [], operations: [{ kind: 'put', key, value }, ...beside] })
   jobs.set(key, { key, value })
 }
 

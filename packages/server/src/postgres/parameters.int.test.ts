@@ -97,7 +97,7 @@ it('lets applications refuse a version, halt it, and go away', async () => {
 it('answers a repeated request with its operation, and refuses wrong ones', async () => {
   await using client = await connect({ servers: [world.serverOf('us')] })
   const service = client.calls.of(ParameterServiceDefinition)
-  const set = { audience: 'application', values: { a: '1' }, regions: [] }
+  const set = { audience: 'application', values: { a: '1' }, regions: [], clients: [] }
   const flags = { force: false, checkOnly: false, validateOnly: false }
   const request = { name: 'api', set, operation: 'once', policy: undefined, reason: '', requester: '', ...flags }
   expect(await service.applyParameters({ ...request, validateOnly: true })).toMatchObject({
