@@ -89,6 +89,17 @@ it('is the only agent of its database, under one id', async () => {
   await noted(second, 'this database belongs to the agent pg, not to other')
 })
 
+it('can make each unlogged sequence again, since nothing depends on one', async () => {
+  const db = await (await installed('sequences')).connect()
+  const names = await value<string>(
+    db,
+    `select string_agg(oid::regclass::text, ', ') from pg_class
+     where relnamespace = 'meridian'::regnamespace and relkind = 'S' and relpersistence = 'u'`,
+  )
+  expect(names).toContain('meridian.paused_until')
+  await db.query(`drop sequence ${names}`)
+})
+
 it('waits until `install` has upgraded the tables of version 1', async () => {
   await using region = await PlayedRegion.listen('127.0.0.1:0')
   const database = await installed('earlier')
@@ -97,7 +108,7 @@ it('waits until `install` has upgraded the tables of version 1', async () => {
     order by table_name, column_name) from information_schema.columns where table_schema = 'meridian'`
   const present = await value(db, layout)
   await db.query(`drop table meridian.schema, meridian.schema_version, meridian.schema_step, meridian.hidden;
-    drop sequence meridian.paused_until, meridian.willing_until cascade; drop function meridian.at_freeze cascade;
+    drop sequence meridian.paused_until, meridian.willing_until; drop function meridian.at_freeze cascade;
     alter table meridian.mark drop level, drop freezes, drop frozen_at; update meridian.installation set version = 1`)
   await using agent = await start(database, region)
   await noted(agent, 'has the fence of an earlier Meridian. Run `meridian postgres install`')

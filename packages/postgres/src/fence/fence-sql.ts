@@ -138,10 +138,11 @@ begin
 end $$;
 
 -- The token under which writes of a tenant are admitted now, or NULL.
+-- It finds sequences by name at run time: a dependency would keep the agent from making them again after a promotion.
 create or replace function meridian.open_token(tenant text) returns text language sql volatile
   return (select case when meridian.gauge('meridian.open_', gate) = opening
                        and meridian.gauge('meridian.until_', gate) > meridian.now_ms()
-                       and coalesce(pg_sequence_last_value('meridian.paused_until'), 0) <= meridian.now_ms() then token end
+                       and coalesce(pg_sequence_last_value('meridian.paused_until'::text::regclass), 0) <= meridian.now_ms() then token end
           from meridian.shard where gate is not null and ${holds(`tenant::${type}`)});
 
 grant execute on function meridian.now_ms, meridian.gauge, meridian.refuse, meridian.admit, meridian.open_token to public;
