@@ -14,4 +14,9 @@ MERIDIAN_ETCDUTL=$home/libexec/etcdutl
 MERIDIAN_NATS_SERVER=$home/libexec/nats-server
 export MERIDIAN_REGIONS MERIDIAN_STATE MERIDIAN_HOME MERIDIAN_ETCD MERIDIAN_ETCDCTL MERIDIAN_ETCDUTL
 export MERIDIAN_NATS_SERVER
+# Node keeps the compiled program there, and runs what it finds. So the folder must not be another user's, as after sudo.
+cache=${XDG_CACHE_HOME:-${HOME:-}}
+if [ -z "${NODE_COMPILE_CACHE:-}" ] && [ -O "$cache" ]; then
+  export NODE_COMPILE_CACHE="${XDG_CACHE_HOME:-$HOME/.cache}/meridian/node-compile"
+fi
 exec "$home/libexec/node" "$MERIDIAN_HOME/dist/main.mjs" "$@"

@@ -150,6 +150,6 @@ on_signal() {
 clean_up() {
   if [ -z "$scratch" ]; then return 0; fi
   release_all_locks
-  rm -rf "$scratch"
+  rm -rf "$scratch" "$MERIDIAN_HOME/.cache/builds/new.$$" "$MERIDIAN_HOME/.cache/builds/new.$$.last"
   scratch=
 }

@@ -23,6 +23,7 @@ prepare() {
 # settle NEEDS: looks for everything and obtains what is missing.
 settle() {
   local server outcome=0 missing=''
+  node_path=
   if [ -n "${MERIDIAN_ETCD_VERSION:-}" ]; then
     case $MERIDIAN_ETCD_VERSION in
       *[!0-9.]* | .* | *.) usage_error "MERIDIAN_ETCD_VERSION=$MERIDIAN_ETCD_VERSION is not a version like 3.6.16" ;;
@@ -30,6 +31,7 @@ settle() {
   fi
   look_for node || outcome=$?
   case $outcome in
+    0) node_path=$found_path ;;
     1) missing=node ;;
     2) usage_error "$found_remark" ;;
   esac
@@ -66,12 +68,15 @@ obtain() {
 # hand_over_node: also puts Node at the front of PATH, for tools whose first line asks for `node`. Node keeps the
 # compiled sources of the program between runs.
 hand_over_node() {
-  if ! look_for node; then
-    say 'Node was there a moment ago and is not any more; run the same command again'
-    exit 1
+  if [ -z "$node_path" ]; then
+    if ! look_for node; then
+      say 'Node was there a moment ago and is not any more; run the same command again'
+      exit 1
+    fi
+    node_path=$found_path
   fi
-  MERIDIAN_NODE=$found_path
-  PATH=${found_path%/*}:$PATH
+  MERIDIAN_NODE=$node_path
+  PATH=${node_path%/*}:$PATH
   : "${NODE_COMPILE_CACHE:=$cache/node-compile}"
   export MERIDIAN_NODE PATH NODE_COMPILE_CACHE
 }

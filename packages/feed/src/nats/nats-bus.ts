@@ -3,7 +3,7 @@ import type { ConnectionOptions as ConnectionOptionsOfNode } from 'node:tls'
 import { backoffMs, certificateComplaint, LoopScope, systemClock, TLS_FILES } from '@meridian/loop'
 import type { Logger, TlsIdentity } from '@meridian/loop'
 import { hasRole, MeridianError } from '@meridian/topology'
-import { connect, headers } from '@nats-io/transport-node'
+import type * as Nats from '@nats-io/transport-node'
 import type {
   ConnectionOptions,
   Msg,
@@ -69,12 +69,17 @@ export async function openNatsBus(options: NatsBusOptions): Promise<FeedBus> {
       )
     }
   }
-  const bus = new NatsBus(options)
+  // Most commands follow no changes, and start faster without the library.
+  const { connect, headers } = await import('@nats-io/transport-node')
+  const bus = new NatsBus({ connect, headers }, options)
   await bus.firstConnection(options.connectWaitMs ?? 2_000)
   return bus
 }
 
+type Library = Pick<typeof Nats, 'connect' | 'headers'>
+
 class NatsBus implements FeedBus {
+  readonly #library: Library
   readonly #log: Logger
   readonly #scope: LoopScope
   readonly #signatures: FeedSignatures | undefined
@@ -89,7 +94,8 @@ class NatsBus implements FeedBus {
   #dropped = 0
   #closed: Promise<void> | undefined
 
-  constructor(options: NatsBusOptions) {
+  constructor(library: Library, options: NatsBusOptions) {
+    this.#library = library
     this.#log = options.log.child({ bus: options.name })
     this.#scope = new LoopScope(this.#log)
     this.#signatures = options.tls === undefined ? undefined : new FeedSignatures(options.tls)
@@ -168,7 +174,7 @@ class NatsBus implements FeedBus {
     for (let attempt = 0; ; attempt++) {
       signal.throwIfAborted()
       try {
-        const nats = await connect(connectionOptions(options))
+        const nats = await this.#library.connect(connectionOptions(options))
         if (signal.aborted) return await nats.close()
         this.#nats = nats
         this.#connected = true
@@ -260,7 +266,7 @@ class NatsBus implements FeedBus {
   #signed(subject: string, payload: Uint8Array): PublishOptions {
     if (this.#signatures === undefined) return {}
     const { signature, certificates } = this.#signatures.sign(subject, payload)
-    const signed = headers()
+    const signed = this.#library.headers()
     signed.set(SIGNATURE_HEADER, signature)
     signed.set(CERTIFICATES_HEADER, certificates)
     return { headers: signed }

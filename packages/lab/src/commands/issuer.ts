@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { contextOf, wholeNumber, withExamples } from '@meridian/cli'
+import { aborted } from '@meridian/loop'
 
 export function addIssuerCommand(program: Command): void {
   const command = program
@@ -13,7 +14,6 @@ export function addIssuerCommand(program: Command): void {
     .action(async ({ port }: { readonly port: string }, self: Command) => {
       const { terminal, signal } = contextOf(self)
       const { startIssuer } = await import('@meridian/global/lab-issuer')
-      const { aborted } = await import('@meridian/loop')
       await using issuer = await startIssuer({ port: wholeNumber('--port', port, 0, 65_535) })
       const { url, clientId } = issuer
       terminal.show(
