@@ -21,11 +21,12 @@ it.each([
 })
 
 it.each([
-  ['8 MiB per second by default', {}, 8 * 2 ** 20],
-  ['less on request', { atLeast: 128 * 1024 }, 128 * 1024],
-])('a copy that slows writes down keeps %s', async (_, rates, expected) => {
+  ['8 MiB per second by default', {}, 1e9, 8 * 2 ** 20],
+  ['enough to copy all data of the node in five minutes', {}, 6e9, 20e6],
+  ['less on request', { atLeast: 128 * 1024 }, 6e9, 128 * 1024],
+])('a copy that slows writes down keeps %s', async (_, rates, storedBytes, expected) => {
   const clock = new ManualClock()
-  const budget = new CopyBudget(clock, rates)
+  const budget = new CopyBudget(clock, rates, undefined, () => storedBytes)
   const writeForSeconds = async (tookMs: number) => {
     for (let write = 0; write < 40; write += 1) {
       budget.wrote(tookMs)

@@ -8,11 +8,17 @@ import { CopyPace } from './copy-pace.ts'
 export interface CopyRates {
   readonly perNode?: number | undefined
   readonly perLink?: number | undefined
-  /** What the node sends and gets for replicas that move, even if that slows its writes down. */
+  /** What the node sends and gets for replicas that move, even if that slows its writes down. Default: see `REPAIR_S`. */
   readonly atLeast?: number | undefined
 }
 
 export const COPY_RATES = { perNode: 64 * 2 ** 20, perLink: 32 * 2 ** 20, atLeast: 8 * 2 ** 20 } as const
+
+/**
+ * The deadline for redundancy, s. A lost node had about as much as this one. So a node copies at least so fast that all its data
+ * would take this long, and never less than `COPY_RATES.atLeast`.
+ */
+const REPAIR_S = 300
 
 export interface CopyPart {
   readonly shard: ShardId
@@ -43,12 +49,12 @@ export class CopyBudget {
   /** The nodes that copy to this one, and when each was last heard. */
   readonly #senders = new Map<string, number>()
 
-  /** @param ended ends all waits */
-  constructor(clock: Clock, rates: CopyRates = {}, ended?: AbortSignal) {
+  /** @param ended ends all waits. @param storedBytes the keys and values of all shards of this node */
+  constructor(clock: Clock, rates: CopyRates = {}, ended?: AbortSignal, storedBytes = (): number => 0) {
     this.#clock = clock
     this.#rates = rates
     this.#ended = ended
-    this.#pace = new CopyPace(rates.atLeast ?? COPY_RATES.atLeast)
+    this.#pace = new CopyPace(() => rates.atLeast ?? Math.max(COPY_RATES.atLeast, storedBytes() / REPAIR_S))
   }
 
   /** A write of a client was committed, `tookMs` after it arrived. */

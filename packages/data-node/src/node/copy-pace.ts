@@ -1,5 +1,5 @@
-/** Copies may make the median write this much slower. The median of few writes varies, so the result is lower. */
-const SLOWDOWN_MAX = 1.12
+/** Copies may make the median write this much slower. The median of few writes varies by a fifth, also without copies. */
+const SLOWDOWN_MAX = 1.4
 /** Copies begin with this multiple of the least rate. */
 const FIRST = 4
 /** The pace is decided again after this many writes, and not more often than this, ms. */
@@ -16,18 +16,17 @@ const CALM_AFTER_MS = 10_000
  * the copies. If it is slower, the rate is at least halved. Otherwise it grows by a quarter, if at least half of it was used.
  */
 export class CopyPace {
-  readonly #least: number
-  #rate: number
+  readonly #least: () => number
+  #rate = Infinity
   /** The median write without copies, ms. */
   #calmMs: number | undefined
   #window = { sinceMs: -Infinity, tookMs: [] as number[], bytes: 0 }
   #decidedMs = -Infinity
   #copiedMs = -Infinity
 
-  /** @param least bytes per second below which the rate never falls, so that every repair ends */
-  constructor(least: number) {
+  /** @param least bytes per second below which the rate never falls, so that every repair ends in time. Asked once for each decision */
+  constructor(least: () => number) {
     this.#least = least
-    this.#rate = FIRST * least
   }
 
   /** Bytes per second. Infinity: writes set no limit. */
@@ -51,16 +50,19 @@ export class CopyPace {
     this.#decidedMs = nowMs
     const medianMs = all.toSorted((a, b) => a - b)[all.length >> 1] ?? 0
     const calmMs = (this.#calmMs ??= medianMs)
+    const least = this.#least()
+    if (this.#rate === Infinity) this.#rate = FIRST * least
     if (sinceMs - this.#copiedMs > CALM_AFTER_MS) {
       this.#calmMs = calmMs + (medianMs - calmMs) / 8
-      this.#rate = FIRST * this.#least
+      this.#rate = FIRST * least
       return
     }
     // Writes that stay slow at the least rate have another cause, such as more clients. After some minutes they count as normal.
-    if (this.#rate === this.#least) this.#calmMs = calmMs + (medianMs - calmMs) / 512
+    if (this.#rate <= least) this.#calmMs = calmMs + (medianMs - calmMs) / 512
     const reached = Math.min(this.#rate, (1000 * bytes) / (nowMs - sinceMs))
-    if (medianMs > SLOWDOWN_MAX * calmMs) this.#rate = Math.max(this.#least, reached / Math.max(2, medianMs / calmMs))
+    if (medianMs > SLOWDOWN_MAX * calmMs) this.#rate = reached / Math.max(2, medianMs / calmMs)
     // Fast writes say nothing about a rate that was not used. It would grow without limit, and the next copies would use it all.
     else if (2 * reached >= this.#rate) this.#rate *= 1.25
+    this.#rate = Math.max(least, this.#rate)
   }
 }

@@ -133,7 +133,8 @@ export class DataNode implements AsyncDisposable {
     this.#sideDuties = new SideDuties({ clock, log, random: config.random ?? Math.random })
     this.#loops = new LoopScope(config.log, (_loop, error) => this.#broken(error))
     this.#region = new LoopScope(config.log, (_loop, error) => this.#broken(error))
-    this.#copies = new CopyBudget(clock, config.copyBudget, this.#loops.signal)
+    const storedBytes = (): number => this.#hosts.values().reduce((sum, { shard }) => sum + shard.bytes, 0)
+    this.#copies = new CopyBudget(clock, config.copyBudget, this.#loops.signal, storedBytes)
     this.#retries = new RetryPacer(clock, this.#loops.signal)
     for (const shard of storage.shards) this.#hosts.set(shard, this.#open(shard))
   }
