@@ -1,8 +1,17 @@
-import type { AssignedShard, NodeId, ShardId } from '@meridian/topology'
+import type { AssignedShard, NodeId, NodeRecord, ShardId } from '@meridian/topology'
 import { RegionLimits } from '../region-timing.ts'
 import type { RegionView } from '../region-view.ts'
 import { copiedOf } from './move-core.ts'
 import type { PositionSurvey } from './position-survey.ts'
+
+/** The record of each running move is read in every round, and its nodes are asked. */
+const MOVES_EVER_MAX = 256
+
+/** Replica moves that may run at once: as many as keep the nodes that are up busy, and at least `movesMax`. A copy has two ends. */
+export function movesAtOnce(nodes: readonly NodeRecord[]): number {
+  const up = nodes.filter(({ status }) => status === 'up').length
+  return Math.min(MOVES_EVER_MAX, Math.max(RegionLimits.movesMax, (up * RegionLimits.copiesPerNodeMax) / 2))
+}
 
 /** The shards that their leaders copy to a new replica now. */
 export function copyingShards(view: Pick<RegionView, 'moves' | 'shard'>): AssignedShard[] {

@@ -12,6 +12,11 @@ export interface MoveBatchOptions {
   readonly log: Logger
 }
 
+/** Failovers wait while a batch is committed, one transaction after the other. */
+const PAGES_MAX = 16
+/** Each step is a guard and an operation. With those of the page, they stay below 128, etcd's limit. */
+const STEPS_PER_PAGE_MAX = 100
+
 interface Step {
   readonly move: ReplicaMove
   /** Of the record before. 0: there is none. */
@@ -33,6 +38,16 @@ export class MoveBatch {
 
   has(shard: ShardId): boolean {
     return this.#steps.values().some((steps) => steps.some(({ move }) => move.shardId === shard))
+  }
+
+  get isEmpty(): boolean {
+    return this.#steps.size === 0
+  }
+
+  /** Whether one more step of this page fits. */
+  hasRoom(stored: StoredPage | undefined): boolean {
+    const steps = this.#steps.get(stored)
+    return steps === undefined ? this.#steps.size < PAGES_MAX : steps.length < STEPS_PER_PAGE_MAX
   }
 
   /** The page after the steps so far. */

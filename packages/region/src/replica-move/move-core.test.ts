@@ -15,6 +15,7 @@ import {
 } from '@meridian/topology'
 import type { NodeId, NodeRecord, Page, ReplicaChange, Shard } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
+import { movesAtOnce } from './copies.ts'
 import { packedSamples, pageSample, rangeSample } from '@meridian/topology/testing'
 import { missingReplicas } from '../node-leases/node-leases.ts'
 import { lostNodes } from './lost-nodes.ts'
@@ -215,7 +216,7 @@ describe('the choice of replicas to move', () => {
     const down = ['c', 'd'].map((id) => node(id, { status: 'down', downSinceMs: 0 }))
     const sight = world([...up, ...down, node('x', { duty: 'leaving' })])
     const pages = [pageSample(1, [one, other].map(shard))]
-    const moves = Array.from({ length: RegionLimits.movesMax - 1 }, () => MOVE)
+    const moves = Array.from({ length: movesAtOnce(sight.nodes) - 1 }, () => MOVE)
     expect(movesToBegin({ ...sight, pages, moves, wanted: () => 4 }).map((move) => move.from)).toEqual(
       from === '' ? [] : [from],
     )
@@ -223,7 +224,7 @@ describe('the choice of replicas to move', () => {
 
   it.each(['abc a', 'abcef a'])('of many shards such as %s, unpacks only as many as may move', (text) => {
     const nodes = ['a', 'b', 'd', 'e', 'f'].map((id) => node(id)).concat(node('c', { status: 'down', downSinceMs: 0 }))
-    const { pages, unpacked } = packedSamples(8, Array<Shard>(RegionLimits.movesMax).fill(shard(text)))
+    const { pages, unpacked } = packedSamples(8, Array<Shard>(movesAtOnce(nodes)).fill(shard(text)))
     expect(movesToBegin({ ...world(nodes), pages, wanted: () => text.length - 2 })).not.toEqual([])
     expect(unpacked()).toBe(1)
   })
@@ -231,7 +232,7 @@ describe('the choice of replicas to move', () => {
   it('finds a more urgent shard behind many others', () => {
     const down = ['c', 'd'].map((id) => node(id, { status: 'down', downSinceMs: 0 }))
     const nodes = ['a', 'b', 'e', 'f', 'g'].map((id) => node(id)).concat(down)
-    const { pages } = packedSamples(3, Array<Shard>(RegionLimits.movesMax).fill(shard('abcef a')))
+    const { pages } = packedSamples(3, Array<Shard>(movesAtOnce(nodes)).fill(shard('abcef a')))
     const sight = { ...world(nodes), pages: [...pages, pageSample(4, [shard('abcde a')])], wanted: () => 5 }
     expect(movesToBegin(sight)[0]?.shardId).toBe('4.0')
   })
@@ -261,6 +262,16 @@ describe('the choice of replicas to move', () => {
     expect([begun('a'), begun('abc')]).toEqual([RegionLimits.copiesPerLinkMax, RegionLimits.copiesPerNodeMax])
     expect(begun('a', ['abc+d a'])).toBe(RegionLimits.copiesPerLinkMax - 1)
     expect(begun('a', Array<string>(RegionLimits.copiesPerNodeMax).fill('abc+e a'))).toBe(0)
+  })
+
+  it.each([
+    [3, 16],
+    [20, 80],
+    [1000, 256],
+  ])('with %i nodes, begins %i moves at once', (count, moves) => {
+    const nodes = Array.from({ length: count }, (_, at) => node(at < 3 ? 'abc'.charAt(at) : `n${at}`))
+    const pages = [pageSample(1, Array<Shard>(300).fill(shard('abc a')))]
+    expect(movesToBegin({ ...world(nodes), pages, wanted: () => 2 })).toHaveLength(moves)
   })
 
   it('removes no second replica while the first removal goes on', () => {

@@ -18,7 +18,7 @@ import {
   shardsOn,
 } from '@meridian/topology'
 import type { NodeId, OperationId, Page, PageDecision, Revision, ShardId } from '@meridian/topology'
-import { copyingShards } from './copies.ts'
+import { copyingShards, movesAtOnce } from './copies.ts'
 import { downCountsFrom, lossText, lostNodes, untimedNodes } from './lost-nodes.ts'
 import { MoveBatch } from './move-batch.ts'
 import { copiedOf, nextStep, progressOf } from './move-core.ts'
@@ -74,8 +74,11 @@ export interface MoveOrder {
   readonly reason?: string
 }
 
+/** While a repair makes steps, its rounds are so many times as frequent. Most steps take the nodes only milliseconds. */
+const HURRY = 5
+
 /**
- * Moves replicas from node to node, a few at a time (R18). All state is in the pages and the move records, so a new
+ * Moves replicas from node to node, `movesAtOnce` at a time (R18). All state is in the pages and the move records, so a new
  * controller continues where the old one stopped. Also begins the moves that lost nodes and the ranges need (R22), and
  * decommissions the nodes that were leaving.
  */
@@ -134,9 +137,10 @@ export class MoveDriver {
         throw invalidField('to', `Node ${order.to} is a replica of shard ${order.shardId} already.`)
       }
       const moves = this.#moves()
-      if (moves.filter((move) => !isOver(move)).length >= RegionLimits.movesMax)
-        throw new MeridianError('OVERLOADED', `${RegionLimits.movesMax} replicas are moving already.`)
       const nodes = view.nodeRecords()
+      const running = moves.filter((move) => !isOver(move)).length
+      if (running >= movesAtOnce(nodes))
+        throw new MeridianError('OVERLOADED', `${running} replicas are moving already.`)
       const pool = poolOfShard(nodes, found.shard)
       if (!poolCan(nodes, pool, 'replicas')) throw inability(pool, 'replicas')
       const { load } = view
@@ -213,25 +217,27 @@ export class MoveDriver {
   async run(signal: AbortSignal): Promise<void> {
     const { clock, timing, log } = this.#options
     while (!signal.aborted) {
+      let isRepairing = false
       try {
-        await this.round(signal)
+        isRepairing = await this.round(signal)
       } catch (error) {
         if (signal.aborted) return
         if (!isMeridianError(error)) throw error
         log.warn({ err: error }, 'moves of replicas interrupted')
       }
-      await clock.sleep(timing.moveEveryMs, signal).catch(() => {})
+      await clock.sleep(timing.moveEveryMs / (isRepairing ? HURRY : 1), signal).catch(() => {})
     }
   }
 
-  async round(signal: AbortSignal): Promise<void> {
+  /** @returns whether a move made a step while the region lacks nodes or replicas */
+  async round(signal: AbortSignal): Promise<boolean> {
     const open = this.#moves().filter((move) => !isOver(move))
     const { view } = this.#options
     const isIncomplete =
       nodesOutOfService(view.nodeRecords()).some(
         ({ status, duty }) => status === 'down' || duty === 'leaving' || duty === 'decommissioned',
       ) || this.#miscounted().length > 0
-    if (open.length === 0 && !isIncomplete && view.moves.size === 0) return
+    if (open.length === 0 && !isIncomplete && view.moves.size === 0) return false
     const survey = await this.#survey.ask(
       open.flatMap(({ shardId, to }) => {
         const shard = view.shard(shardId)?.shard
@@ -239,17 +245,18 @@ export class MoveDriver {
       }),
       signal,
     )
-    const handing = await this.#options.turns.take(signal, async (either) => {
+    const { handing, isRepairing } = await this.#options.turns.take(signal, async (either) => {
       const leading: ShardId[] = []
       const batch = new MoveBatch(this.#options)
       for (const move of open)
         if ((await this.#advance(move, survey, batch, either)) === 'hand-over') leading.push(move.shardId)
       await batch.commit(either)
-      if (isIncomplete) await this.#complete(either)
+      const hasBegun = isIncomplete && (await this.#complete(either))
       await this.#sweep(either)
-      return leading
+      return { handing: leading, isRepairing: hasBegun || (isIncomplete && !batch.isEmpty) }
     })
     for (const shard of handing) void this.#handOver(shard, signal)
+    return isRepairing
   }
 
   #moves(): ReplicaMove[] {
@@ -283,7 +290,7 @@ export class MoveDriver {
     if (step.kind === 'wait' || step.kind === 'hand-over') return step.kind
     const page = owned && batch.pageOf(owned.stored)
     // Another move has changed this shard in this round, so the step is out of date.
-    if (batch.has(move.shardId)) return 'wait'
+    if (batch.has(move.shardId) || !batch.hasRoom(owned?.stored)) return 'wait'
     const decision = page === undefined || step.kind === 'close' ? undefined : decide(step.kind, page, stored.move)
     if (decision?.ok === false) {
       log.warn({ operation: move.operation, step: step.kind, err: decision.error }, 'move waits')
@@ -313,8 +320,12 @@ export class MoveDriver {
     }
   }
 
-  /** Begins the moves that `movesToBegin` names. Decommissions those that were leaving and hold nothing any more. */
-  async #complete(signal: AbortSignal): Promise<void> {
+  /**
+   * Begins the moves that `movesToBegin` names. Decommissions the nodes that were leaving and hold nothing any more.
+   *
+   * @returns whether a move began
+   */
+  async #complete(signal: AbortSignal): Promise<boolean> {
     const { view, ranges, writer, timing, isBraked, log } = this.#options
     const wanted = (page: Page): number => replicasWanted(ranges, page)
     const spread = (page: Page) => spreadWanted(ranges, page)
@@ -340,6 +351,7 @@ export class MoveDriver {
       wallMs,
       shortlistNodes: timing.shortlistNodes,
     })) {
+      if (!batch.hasRoom(view.shard(planned.shardId)?.stored)) continue
       const operation = operationId(`${planned.why}${planned.shardId}.${view.revision}`)
       const left = lost.has(planned.from) ? view.nodes.get(planned.from)?.node : undefined
       this.#begin({ ...planned, ...(left && { reason: lossText(left, wallMs) }) }, operation, batch)
@@ -353,6 +365,7 @@ export class MoveDriver {
       if (await writer.commit(guards, [{ kind: 'put', key: nodeKey(node.nodeId), value }], signal))
         log.info({ nodeId: node.nodeId }, 'node decommissioned')
     }
+    return !batch.isEmpty
   }
 
   /** Records since when nodes are down, so that the time goes on if the controller changes. */
@@ -421,7 +434,7 @@ export class MoveDriver {
 
   async #handOver(shard: ShardId, signal: AbortSignal): Promise<void> {
     const { handOver, log } = this.#options
-    if (this.#handing.has(shard)) return
+    if (this.#handing.has(shard) || this.#handing.size >= RegionLimits.handOversMax) return
     this.#handing.add(shard)
     try {
       await handOver(shard, signal)

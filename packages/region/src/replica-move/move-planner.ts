@@ -16,7 +16,7 @@ import {
   upCounts,
 } from '@meridian/topology'
 import type { AssignedShard, NodeId, NodeRecord, Page, ReplicaStep, Shard, ShardId, Spread } from '@meridian/topology'
-import { CopySlots } from './copies.ts'
+import { CopySlots, movesAtOnce } from './copies.ts'
 import { COUNT_MOVE, isOver, LEAVE_MOVE } from './move-record.ts'
 import type { ReplicaMove } from './move-record.ts'
 import { RegionLimits } from '../region-timing.ts'
@@ -98,7 +98,8 @@ interface NeededMove {
 export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
   const { pages, nodes, lost, wanted, moves, wallMs, load } = world
   const running = moves.filter((move) => !isOver(move))
-  const room = RegionLimits.movesMax - running.length
+  const most = movesAtOnce(nodes)
+  const room = most - running.length
   if (room <= 0 || (lost.size === 0 && pages.every((page) => haveReplicas(page, wanted(page))))) return []
   const up = new Set(nodes.filter(({ status }) => status === 'up').map(({ nodeId }) => nodeId))
   const suspects = suspectsOf(moves, wallMs)
@@ -114,14 +115,14 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
     const { held } = factsOf(page)
     if (haveReplicas(page, count) && lost.isDisjointFrom(held)) continue
     // After the loss of a zone, all shards wait. Only a page with more urgent ones is unpacked.
-    const enough = waiting.findIndex((_, spare) => waiting.slice(0, spare + 1).flat().length >= RegionLimits.movesMax)
+    const enough = waiting.findIndex((_, spare) => waiting.slice(0, spare + 1).flat().length >= most)
     if (enough === 0) break
     const failed = [...held.keys()].filter((node) => lost.has(node) || !up.has(node))
     if (failed.length > 0 && leastSpare(page, up) >= (enough < 0 ? Infinity : enough)) continue
     // Shards whose nodes all work are equally urgent if they have equally many replicas. So the first ones are enough.
     const needsAll = [...factsOf(page).replicaCounts].some((there) => {
       const spare = there > count ? REPLICAS_MAX : Math.ceil(there / 2) - 1
-      return there !== count && (waiting[spare]?.length ?? 0) < RegionLimits.movesMax
+      return there !== count && (waiting[spare]?.length ?? 0) < most
     })
     const spread = world.spread?.(page)
     for (const shard of needsAll ? page.shards : shardsOn(page, failed)) {
@@ -136,7 +137,7 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
       if (needed.to === undefined && peers.every(({ nodeId }) => replicas.includes(nodeId))) continue
       // Nothing is in danger while a shard has too many replicas.
       const others = (waiting[needed.to === undefined ? spare : REPLICAS_MAX] ??= [])
-      if (others.length < RegionLimits.movesMax) others.push({ ...needed, spread })
+      if (others.length < most) others.push({ ...needed, spread })
     }
   }
   const tally = new LoadTally(load)
@@ -145,7 +146,7 @@ export function movesToBegin(world: MovePlanWorld): PlannedMove[] {
   const slots = new CopySlots(world.copying ?? [])
   const shortlist = shortlists(targets, load, world.shortlistNodes)
   const planned: PlannedMove[] = []
-  for (const { shard, from: first, to: known, why, spread } of waiting.flat().slice(0, RegionLimits.movesMax)) {
+  for (const { shard, from: first, to: known, why, spread } of waiting.flat().slice(0, most)) {
     if (planned.length === room) break
     const to =
       known ??

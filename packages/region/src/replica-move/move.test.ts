@@ -551,3 +551,19 @@ it('moves of one page share their commits', async () => {
   expect(stored.map(({ move }) => move.phase)).toEqual(['done', 'done'])
   expect(new Set(stored.map(({ modRevision }) => modRevision)).size).toBe(1)
 })
+
+it('a region of 40 nodes repairs 300 shards of one page in a few quick rounds, each within the limit of a transaction', async () => {
+  await using rig = new Rig({ ...REGION_TIMING, balanceAfterMs: Infinity })
+  const server = await rig.server('s1')
+  await rig.pass(1000)
+  await rig.join(Array.from({ length: 40 }, (_, at) => `n${at}@z${at % 3}`).join(' '))
+  await rig.open('1:-@eu/us', ...Array.from({ length: 299 }, (_, at) => `k${1000 + at}`))
+  await rig.pass(1000)
+  rig.ranges.want(rangeId(1), { replicas: 2 })
+  await rig.pass(2500)
+  const stored = [...server.view.moves.values()]
+  expect(stored.filter(({ move }) => move.phase === 'done')).toHaveLength(300)
+  const commits = Map.groupBy(stored, ({ modRevision }) => modRevision)
+  expect(Math.max(...commits.values().map((steps) => steps.length))).toBe(100)
+  expect(rig.violations()).toEqual([])
+})
