@@ -11,6 +11,7 @@ import { Router } from '@meridian/router'
 import type { Key, KeyRange, KeyspaceName, RegionId } from '@meridian/topology'
 import type { ClientObserver } from './client-event.ts'
 import { Control } from './control.ts'
+import { ExpectedRoutes } from './expected-routes.ts'
 import { NodeReports } from './node-reports.ts'
 import { Operations } from './operations.ts'
 import { ParameterWatch } from './parameter-watch.ts'
@@ -100,15 +101,16 @@ export class MeridianClient implements AsyncDisposable {
     this.nodes = new NodeReports(this.#pool)
     this.processes = new Processes(this.#pool)
     const calls = new ShardCalls(this.#pool, this.router, clock, observe)
-    this.#reroutes = new Reroutes(this.router, clock)
+    const routes = new ExpectedRoutes(this.router, this.#pool)
+    this.#reroutes = new Reroutes(routes, clock)
     const home = (): RegionId | undefined => {
       if (options.region !== undefined) return options.region
       const { regions } = this.router.map.global
       return [...regions.values()].find(({ servers }) => servers.some((known) => options.servers.includes(known)))
         ?.region
     }
-    this.#writer = new Writer(this.router, calls, this.#reroutes, this.id, clock, random, home, observe)
-    this.#reader = new Reader(this.router, calls, this.#reroutes, clock, random, home, observe)
+    this.#writer = new Writer(routes, calls, this.#reroutes, this.id, clock, random, home, observe)
+    this.#reader = new Reader(routes, calls, this.#reroutes, clock, random, home, observe)
     const parts = { pool: this.#pool, servers: options.servers, clock, log, random }
     this.#watch = (name, own) => new ParameterWatch(name, own, parts, this.#watches)
     if (options.name === null) return

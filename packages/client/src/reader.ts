@@ -51,7 +51,7 @@ export interface Row {
 }
 
 export class Reader {
-  readonly #router: Router
+  readonly #router: Pick<Router, 'route' | 'replicas'>
   readonly #calls: ShardCalls
   readonly #reroutes: Pick<Reroutes, 'pause'>
   readonly #clock: Clock
@@ -61,7 +61,7 @@ export class Reader {
 
   /** @param home the client's own region, with its nearest replicas */
   constructor(
-    router: Router,
+    router: Pick<Router, 'route' | 'replicas'>,
     calls: ShardCalls,
     reroutes: Pick<Reroutes, 'pause'>,
     clock: Clock,

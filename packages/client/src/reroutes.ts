@@ -1,8 +1,9 @@
 import { LinkedAbort } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
-import type { Router } from '@meridian/router'
+import type { Route, Router } from '@meridian/router'
 import { compareTokens } from '@meridian/topology'
 import type { Key, KeyspaceName, Token } from '@meridian/topology'
+import { isExpected } from './expected-routes.ts'
 
 /** One attempt for a key. */
 export interface Tried {
@@ -79,16 +80,19 @@ export class Reroutes implements Disposable {
     for (const { keyspace, start, waiting } of this.#slots.values()) {
       const now = this.#router.route(keyspace, start)
       if (!now.ok) continue
-      const { token } = now.route
       // Another shard may begin at this start key by now. So check the route of the key itself.
-      for (const { tried, wake } of waiting) if (isNewer(token, tried) && this.#isRerouted(tried)) wake()
+      for (const { tried, wake } of waiting) if (isNewer(now.route, tried) && this.#isRerouted(tried)) wake()
     }
   }
 
   #isRerouted(tried: Tried): boolean {
     const now = this.#router.route(tried.keyspace, tried.key)
-    return now.ok && isNewer(now.route.token, tried)
+    return now.ok && isNewer(now.route, tried)
   }
 }
 
-const isNewer = (now: Token, { route }: Tried): boolean => route === undefined || compareTokens(now, route.token) > 0
+/** A committed route may name another leader than the one that was expected under its token. */
+function isNewer(now: Route, { route }: Tried): boolean {
+  if (route === undefined) return true
+  return (compareTokens(now.token, route.token) || Number(isExpected(route)) - Number(isExpected(now))) > 0
+}

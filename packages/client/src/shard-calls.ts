@@ -1,3 +1,4 @@
+import { LinkedAbort } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { DataServiceDefinition, fromWireToken, toWireToken } from '@meridian/protocol'
 import type { Refusal, ShardRecord } from '@meridian/protocol'
@@ -15,12 +16,17 @@ import {
 } from '@meridian/topology'
 import type { ErrorCode, Key, Token } from '@meridian/topology'
 import type { ClientObserver } from './client-event.ts'
+import { isExpected } from './expected-routes.ts'
 import { HighestTokens } from './highest-tokens.ts'
 import { RequestWindows } from './request-window.ts'
 import type { TimeLeft } from './request-window.ts'
 
 /** Longest wait for the answer of a single attempt, ms. The caller's deadline may be shorter. */
 const ATTEMPT_MS_MAX = 5000
+/** An expected leader that is alive answers sooner, ms. Its refusal is worth the wait: to give up leaves the outcome unknown. */
+const SILENT_MS = 1000
+const SILENT_EVERY_MS = 100
+const OVER = new Error('the attempt is over')
 
 /** An attempt that was refused or not answered. */
 export interface Refused {
@@ -56,14 +62,14 @@ export class ShardCalls {
   readonly #pool: Pick<ChannelPool, 'channel'>
   readonly #router: Pick<Router, 'adopt' | 'refresh' | 'route'>
   readonly #observe: ClientObserver
-  readonly #clock: Pick<Clock, 'nowMs'>
+  readonly #clock: Clock
   readonly #highestTokens: HighestTokens
   readonly #windows: RequestWindows
 
   constructor(
     pool: Pick<ChannelPool, 'channel'>,
     router: Pick<Router, 'adopt' | 'refresh' | 'route'>,
-    clock: Pick<Clock, 'nowMs'>,
+    clock: Clock,
     observe: ClientObserver,
   ) {
     this.#highestTokens = new HighestTokens(ATTEMPT_MS_MAX, () => clock.nowMs())
@@ -119,11 +125,12 @@ export class ShardCalls {
   ): Promise<Attempt<T>> {
     const where = { operation, shard: route.shardId, node: route.leader, token: route.token }
     this.#observe({ kind: 'attempt', ...where, items })
+    using watched = isExpected(route) ? this.#untilReplaced(route, deadline.signal) : undefined
     try {
       const client = clientOf(DataServiceDefinition, this.#pool.channel(route.address))
       const outcome = await send(client, toWireToken(route.token), {
         timeoutMs: Math.max(1, Math.min(ATTEMPT_MS_MAX, deadline.remainingMs)),
-        signal: deadline.signal,
+        signal: watched?.signal ?? deadline.signal,
       })
       if (outcome === undefined) throw new MeridianError('INTERNAL', `${route.address}: the answer has no outcome`)
       if (outcome.$case === 'refusal') return this.#refused(where, route, outcome.value)
@@ -150,6 +157,25 @@ export class ShardCalls {
         unknown: error.code === 'OUTCOME_UNKNOWN',
       }
     }
+  }
+
+  /** Aborts with `outer`, and when an expected leader has been silent for a while and the map names another one. It may be dead. */
+  #untilReplaced(route: Route, outer: AbortSignal): Disposable & { readonly signal: AbortSignal } {
+    const wanted = new LinkedAbort(outer)
+    const ended = new AbortController()
+    const watch = async (): Promise<void> => {
+      for (let pauseMs = SILENT_MS; ; pauseMs = SILENT_EVERY_MS) {
+        await this.#clock.sleep(pauseMs, ended.signal)
+        const now = this.#router.route(route.keyspace, route.start)
+        if (now.ok && now.route.leader !== route.leader) return wanted.abort(OVER)
+      }
+    }
+    watch().catch(() => {})
+    const end = (): void => {
+      ended.abort(OVER)
+      wanted[Symbol.dispose]()
+    }
+    return { signal: wanted.signal, [Symbol.dispose]: end }
   }
 
   #refused(

@@ -134,8 +134,13 @@ export class TransferRig implements TransferPorts {
     return () => this.#listeners.delete(listener)
   }
 
-  async askBarriers(node: NodePlace, operation: OperationId, shards: readonly ShardId[]): Promise<readonly Barrier[]> {
-    await this.#clock.sleep(this.#manners.nodeMs(), this.#signal)
+  async askBarriers(
+    node: NodePlace,
+    operation: OperationId,
+    shards: readonly ShardId[],
+    signal: AbortSignal,
+  ): Promise<readonly Barrier[]> {
+    await this.#clock.sleep(this.#manners.nodeMs(), signal)
     const [region, replica] = this.#find(node)
     const page = this.#pages.get(region)
     const frozen = page?.leadersFrozenFor === operation || this.#manners.hastyBarriers === true
@@ -144,12 +149,12 @@ export class TransferRig implements TransferPorts {
       const last = replica.log.get(shard) ?? { index: 0, generation: 1n }
       return { shardId: shard, token: token(last.generation, 1), index: BigInt(last.index) }
     })
-    await this.#clock.sleep(this.#manners.nodeMs(), this.#signal)
+    await this.#clock.sleep(this.#manners.nodeMs(), signal)
     return barriers
   }
 
-  async askPositions(node: NodePlace, shards: readonly ShardId[], _signal?: AbortSignal): Promise<readonly Position[]> {
-    await this.#clock.sleep(this.#manners.nodeMs(), this.#signal)
+  async askPositions(node: NodePlace, shards: readonly ShardId[], signal: AbortSignal): Promise<readonly Position[]> {
+    await this.#clock.sleep(this.#manners.nodeMs(), signal)
     const [, replica] = this.#find(node)
     if (replica.down) throw new Error('it is down')
     const positions = shards.map((shard): Position => {
@@ -157,7 +162,7 @@ export class TransferRig implements TransferPorts {
       const lastIndex = BigInt(this.#manners.boastful === true ? index + 1000 : index)
       return { shardId: shard, lastIndex, lastToken: token(gen, 1), commitIndex: BigInt(index), installing: false }
     })
-    await this.#clock.sleep(this.#manners.nodeMs(), this.#signal)
+    await this.#clock.sleep(this.#manners.nodeMs(), signal)
     return positions
   }
 

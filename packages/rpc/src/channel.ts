@@ -27,6 +27,8 @@ export interface StreamOptions {
  */
 export interface Channel extends AsyncDisposable {
   readonly address: string
+  /** Begins to open the connection for calls of this service, unless it is open. Then the first call waits for no handshake. */
+  prepare?(service: ServiceDefinition): void
   unary<M extends MethodDefinition>(
     service: ServiceDefinition,
     method: M,

@@ -76,6 +76,10 @@ export class GrpcChannel implements Channel {
     })
   }
 
+  prepare(service: ServiceDefinition): void {
+    if (!this.#isClosed) withConnectLimits(() => this.#clientFor(service).getChannel().getConnectivityState(true))
+  }
+
   unary<M extends MethodDefinition>(
     service: ServiceDefinition,
     method: M,

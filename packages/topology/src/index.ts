@@ -345,7 +345,7 @@ export {
 } from './nodes/placement.ts'
 export type { NodeLoad, NodeLoads } from './nodes/placement.ts'
 export { freezePage, heldShards, sameShards, standbyPage, thawPage } from './pages/page-transitions.ts'
-export { adoptPages, failOver, handOver, openPage } from './pages/shard-transitions.ts'
+export { adoptPages, designatedLeader, failOver, handOver, openPage } from './pages/shard-transitions.ts'
 export type { PageDecision } from './pages/page-decision.ts'
 export { abortMove, beginMove, finishMove, joinMove, replicasAfter } from './pages/shard-moves.ts'
 export type { ReplicaStep } from './pages/shard-moves.ts'

@@ -8381,6 +8381,8 @@ export interface operations {
                 shardIds?: string[];
                 /** @description Asks for `holdings` instead of positions. */
                 holdings?: boolean;
+                /** @description The answer comes after this time at the latest, ms. */
+                "awaited.waitMs"?: number;
             };
             header: {
                 /** @description The node with this id answers. */

@@ -18,6 +18,7 @@ import type { ShardRecord } from '@meridian/agent/fence'
 import type { WriteItem } from '../replica/log-entry.ts'
 import type { ItemOutcome, ShardState } from '../replica/shard-state.ts'
 import { checkedSession, fromWireItem, SEQUENCE_MAX, toWireKey, toWireRefusal, toWireValue } from '../wire.ts'
+import { untilOwner } from './new-owner.ts'
 import { NODE_LIMITS } from './node-config.ts'
 import { asRefusal, evaluate, recordOf, refusal, Refused, refusalOf, schemaRefusal } from './read-modes.ts'
 import type { DataServiceOptions } from './read-modes.ts'
@@ -45,7 +46,8 @@ async function write(
   const session = checkedSession(request.session)
   checkWriteBounds(request)
   // A refusal would cost the client a pause, and this node more requests while it has the most to do.
-  const starting = options.shard(request.shardId)?.starting
+  const before = options.shard(request.shardId)
+  const starting = untilOwner(options, before, fromWireToken(request.token)) ?? before?.starting
   if (starting !== undefined) await starting
   const host = options.shard(request.shardId)
   const behind = schemaRefusal(options, host, request)

@@ -83,6 +83,9 @@ export const NODE_LIMITS = {
   startingMsMax: 2_000,
   /** For this long after a leadership began, writes wait until it serves. Later they are refused: it may have no quorum. */
   holdWritesMs: 300,
+  /** Limits for requests that wait for a change of one shard: see `HeldRequests`. */
+  heldMsMax: 1_000,
+  heldRequestsMax: 4_096,
   appendMs: 2_000,
   replicaCallMs: 1_000,
   /**

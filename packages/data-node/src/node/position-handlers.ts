@@ -1,5 +1,6 @@
 import { fromWireToken, toWireToken } from '@meridian/protocol'
 import type {
+  AwaitedPositions,
   Barrier,
   DropQuarantineRequest,
   DropQuarantineResponse,
@@ -14,9 +15,10 @@ import type {
   LossReport,
   ShardPosition,
 } from '@meridian/protocol'
-import { EMPTY_KEY, MeridianError, operationId, parseShardId } from '@meridian/topology'
+import { compareTokens, EMPTY_KEY, MeridianError, operationId, parseShardId } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import { entryBytes } from '../replica/log-entry.ts'
+import type { LogPosition } from '../replica/log-entry.ts'
 import type { NodeStorage, QuarantinePlace } from '../storage/node-storage.ts'
 import { fromWireIndex, toWireEntry, toWireKey } from '../wire.ts'
 import { holdingsOf } from './holdings.ts'
@@ -46,12 +48,20 @@ export function positionHandlers({ hosts, withheld, isUnchecked, storage }: Posi
     if (shardIds.length === 0) return [...known.values()]
     return shardIds.flatMap((id) => known.get(parseShardId(id)) ?? [])
   }
+  const reached = async ({ ends, waitMs }: AwaitedPositions): Promise<void> => {
+    const waits = ends.flatMap(({ shardId, index, token }) => {
+      const end = { index: fromWireIndex(index), token: fromWireToken(token) }
+      return asked([shardId]).map((host) => ({ host, end }))
+    })
+    await Promise.all(waits.map(({ host, end }) => host.held.until(() => hasReached(host, end), waitMs)))
+  }
   return {
     getPositions: async (request: GetPositionsRequest): Promise<GetPositionsResponse> => {
       if (request.holdings === true) {
         const items = [...hosts().values(), ...withheld()].flatMap(holdingsOf)
         return { positions: [], withheld: [], holdings: { items } }
       }
+      if (request.awaited !== undefined) await reached(request.awaited)
       const reported = (host: ShardHost): ShardPosition => ({
         ...positionOf(host),
         losses: lossReportOf(host, isUnchecked(host)),
@@ -70,14 +80,17 @@ export function positionHandlers({ hosts, withheld, isUnchecked, storage }: Posi
       const entry = { index: fromWireIndex(index), token: fromWireToken(token) }
       return Promise.resolve({ hasEntry: host?.position.role === 'serving' && host.holds(entry) })
     },
-    getBarriers: (request: GetBarriersRequest): Promise<GetBarriersResponse> => {
+    getBarriers: async (request: GetBarriersRequest): Promise<GetBarriersResponse> => {
       const operation = operationId(request.operation)
+      const frozen = (host: ShardHost): Promise<void> =>
+        host.held.until(() => host.barrier(operation) !== undefined, request.waitMs ?? 0)
+      await Promise.all(asked(request.shardIds).map(frozen))
       const barriers = asked(request.shardIds).flatMap((host): Barrier[] => {
         const barrier = host.barrier(operation)
         if (barrier === undefined) return []
         return [{ shardId: host.shardId, token: toWireToken(barrier.token), index: BigInt(barrier.index) }]
       })
-      return Promise.resolve({ barriers })
+      return { barriers }
     },
     listQuarantine: (request: ListQuarantineRequest): Promise<ListQuarantineResponse> => {
       const known = hosts()
@@ -98,6 +111,10 @@ export function positionHandlers({ hosts, withheld, isUnchecked, storage }: Posi
       return { entries: BigInt(entries) }
     },
   }
+}
+
+function hasReached({ position: { last, installing } }: ShardHost, end: LogPosition): boolean {
+  return !installing && last.index >= end.index && compareTokens(last.token, end.token) >= 0
 }
 
 function positionOf(host: ShardHost): ShardPosition {

@@ -6,6 +6,7 @@ import { isMeridianError, MeridianError, ZERO_TOKEN } from '@meridian/topology'
 import type { ErrorCode, KeyspaceName, Token } from '@meridian/topology'
 import type { ConfirmedIndex } from '../replica/freshness.ts'
 import type { ShardState } from '../replica/shard-state.ts'
+import { untilOwner } from './new-owner.ts'
 import type { RequestCounter } from './request-counter.ts'
 import type { ShardHost } from './shard-host.ts'
 
@@ -60,12 +61,14 @@ type Look<T> = (state: ShardState, record: ShardRecord, requests: RequestCounter
 
 /** Runs `look` on the state at the moment when the read linearizes. @throws Refused */
 export async function evaluate<T>(options: DataServiceOptions, request: ReadHow, look: Look<T>): Promise<Evaluated<T>> {
-  const host = options.shard(request.shardId)
   const token: Token = fromWireToken(request.token)
   const mode = request.mode === '' ? 'quorum' : request.mode
   if (mode !== 'quorum' && mode !== 'lease' && mode !== 'stale') {
     throw new MeridianError('INVALID_ARGUMENT', 'the read mode must be "quorum", "lease" or "stale"')
   }
+  const early = mode === 'stale' ? undefined : untilOwner(options, options.shard(request.shardId), token)
+  if (early !== undefined) await early
+  const host = options.shard(request.shardId)
   const behind = schemaRefusal(options, host, request)
   if (behind !== undefined) throw new Refused(behind)
   if (mode === 'stale') return await evaluateStale(host, Number(request.maxStalenessMs), look)

@@ -33,6 +33,7 @@ import { roleName } from '../replica/turn.ts'
 import type { NodeStorage, ShardKeys } from '../storage/node-storage.ts'
 import { backlogBytes, stateBytes } from './copy-budget.ts'
 import type { CopyBudget } from './copy-budget.ts'
+import { HeldRequests } from './held-requests.ts'
 import { NODE_LIMITS } from './node-config.ts'
 import type { ReplicaPeers } from './replica-peers.ts'
 import { RequestCounter } from './request-counter.ts'
@@ -78,6 +79,7 @@ interface EarlyRequest {
 export class ShardHost {
   readonly shardId: ShardId
   readonly requests = new RequestCounter()
+  readonly held: HeldRequests
   readonly #options: ShardHostOptions
   readonly #state: ReplicaState
   #newest: ShardRecord | undefined
@@ -112,6 +114,7 @@ export class ShardHost {
 
   constructor(options: ShardHostOptions) {
     this.shardId = options.shardId
+    this.held = new HeldRequests(options.clock)
     this.#options = options
     const { bounds, rules } = options
     this.#storedKeys = options.storage.keysOf(options.shardId)
@@ -563,6 +566,7 @@ export class ShardHost {
   end(): void {
     this.#ended = true
     this.#start?.resolve()
+    this.held.releaseAll()
     for (const waiting of this.#waiting.values())
       waiting.reject(new MeridianError('OUTCOME_UNKNOWN', 'the node is shutting down'))
     this.#waiting.clear()
@@ -599,6 +603,7 @@ export class ShardHost {
     }
     for (const effect of effects) this.#perform(effect)
     this.#staleReads.moved()
+    this.held.look()
     if (
       this.#start !== undefined &&
       (this.#role() !== 'sealing' || this.#options.clock.nowMs() >= this.#start.untilMs)

@@ -1,5 +1,6 @@
 import { keyOfText, rangeContains } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
+import { sendAppends } from './feed.ts'
 import { historyNote } from './key-history.ts'
 import { appendOwn } from './lead.ts'
 import type { WriteItem } from './log-entry.ts'
@@ -41,6 +42,9 @@ export function onAbsorb(
   const floors = state.shard.full().sessions.map((record) => ({ ...expired(record, through), runs: [] }))
   for (const items of [...sessionPieces(state, floors).map(mergeItems), ...pieces])
     appendOwn(state, turn, role, { index: log.lastIndex + 1, token: role.token, session: '', items })
+  // Writes wait until every replica has the pieces. So they go together, and do not wait for the answer to an earlier append.
+  for (const progress of role.progress.values()) progress.inFlight = undefined
+  sendAppends(state, turn, role)
 }
 
 function sessionPieces({ bounds }: ReplicaState, sessions: readonly SessionRecord[]): MergePiece[] {

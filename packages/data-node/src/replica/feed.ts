@@ -4,12 +4,16 @@ import { foreignThrough } from './foreign-writes.ts'
 import { lastPossible } from './lineage.ts'
 import { voters } from './members.ts'
 import type { AppendRequest, ReplicaResponse } from './replica-message.ts'
-import type { Leading, Progress, ReplicaState } from './replica-state.ts'
+import type { Leading, Progress, ReplicaState, Sealing } from './replica-state.ts'
 import { send } from './turn.ts'
 import type { Turn } from './turn.ts'
 
-/** All receivers of the leader's appends: the other members and the learners. */
-export function feedAll(state: ReplicaState, role: Leading): void {
+/**
+ * All receivers of the leader's appends: the other members and the learners.
+ *
+ * @param fedFrom see `Sealing`
+ */
+export function feedAll(state: ReplicaState, role: Leading, fedFrom?: Sealing['fedFrom']): void {
   const fed = new Set([...voters(role.members), ...role.learners])
   fed.delete(state.self)
   for (const replica of role.progress.keys()) if (!fed.has(replica)) role.progress.delete(replica)
@@ -17,7 +21,7 @@ export function feedAll(state: ReplicaState, role: Leading): void {
     if (role.progress.has(replica)) continue
     role.progress.set(replica, {
       match: 0,
-      next: state.log.lastIndex + 1,
+      next: Math.min(state.log.lastIndex + 1, fedFrom?.get(replica) ?? Infinity),
       inFlight: undefined,
       pausedUntilMs: 0,
       commitSent: 0,

@@ -37,12 +37,13 @@ export function onWrite(
   const entry: LogEntry = { index: state.log.lastIndex + 1, token: role.token, session, items: fresh }
   role.writes.push({ id, index: entry.index, sinceMs: turn.nowMs, outcomes })
   appendOwn(state, turn, role, entry)
+  sendAppends(state, turn, role)
 }
 
+/** The caller sends the appends. */
 export function appendOwn(state: ReplicaState, turn: Turn, role: Leading, entry: LogEntry): void {
   role.uncommittedBytes += entryBytes(entry)
   appendEntry(state, turn, entry)
-  sendAppends(state, turn, role)
 }
 
 export function expireWrites(state: ReplicaState, turn: Turn, role: Leading): void {

@@ -73,6 +73,11 @@ export interface Mandate {
 /** Named leader. It collects the promises of a write quorum and the ends of their logs. */
 export interface Sealing extends Mandate {
   readonly kind: 'sealing'
+  /**
+   * If this node led until now: the next entry for each other replica. It is only a hint. Without it, a distant replica refuses
+   * the first append, because the last entries are still on their way.
+   */
+  readonly fedFrom: ReadonlyMap<NodeId, number> | undefined
   readonly votes: Map<NodeId, LogPosition>
   /** The replica's own promise counts when this write is on disk. */
   readonly selfTicket: number

@@ -111,12 +111,9 @@ describe('a shard replica', () => {
       trio.messages = []
       trio.lead(A, token(1, 3))
       trio.run([A, C], ['seal'])
-      // The barrier does not connect to C's log. Then C receives the old entry and nothing more.
-      for (let sent = 0; sent < 2; sent++) {
-        const next = trio.messages.find(({ to, request }) => to === C && request.kind === 'append')
-        trio.messages = []
-        if (next !== undefined) trio.deliver(next)
-      }
+      // C receives the old entry and nothing more.
+      const next = trio.messages.find(({ to, request }) => to === C && request.kind === 'append')
+      if (next !== undefined) trio.deliver(next)
       trio.messages = []
       return trio
     }

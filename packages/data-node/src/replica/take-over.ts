@@ -14,6 +14,7 @@ import type { Turn } from './turn.ts'
 /** Starts, or restarts, to seal a write quorum under `token`. */
 export function startSealing(state: ReplicaState, turn: Turn, mandate: Mandate, why: string, delayMs = 0): void {
   const { token, members, freeze, learners } = mandate
+  const before = state.role.kind === 'leading' ? state.role.progress : undefined
   if (!promise(state, turn, token, why)) return
   if (!voters(members).includes(state.self) || compareTokens(token, state.promisedAtStart) <= 0) return
   // Write also if the token was already promised, because the promise may not be on disk yet.
@@ -25,6 +26,7 @@ export function startSealing(state: ReplicaState, turn: Turn, mandate: Mandate, 
     members,
     freeze,
     learners,
+    fedFrom: before && new Map(Array.from(before, ([replica, { next }]) => [replica, next])),
     votes: new Map(),
     selfTicket: state.nextTicket,
     resendAtMs: turn.nowMs + delayMs,
@@ -142,7 +144,7 @@ function startLeading(state: ReplicaState, turn: Turn, from: Sealing | Fetching)
     markIndex: 0,
     sinceMs: turn.nowMs,
   }
-  feedAll(state, role)
+  feedAll(state, role, from.kind === 'sealing' ? from.fedFrom : undefined)
   appendEntry(state, turn, barrier)
   changeRole(state, turn, role, 'write quorum sealed')
   sendAppends(state, turn, role)

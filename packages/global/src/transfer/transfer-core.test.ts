@@ -160,3 +160,15 @@ describe('a target that copies', () => {
     expect(after(reports)).toMatchObject({ command, note: expect.stringContaining(note) })
   })
 })
+
+it('an aborted transfer ends when its source has lost the range, although the page there stays frozen', () => {
+  const aborting = { ...entry, phase: 'aborting' as const }
+  const effectsUnder = (owner: typeof US) =>
+    step(initialTransfer(aborting, 0), {
+      kind: 'observed',
+      nowMs: 1,
+      facts: { ...facts, entry: aborting, range: { ...range, status: 'active', owner } },
+    })[1]
+  expect(effectsUnder(US)).toEqual([])
+  expect(effectsUnder(EU)).toMatchObject([{ command: 'end', phase: 'aborted' }])
+})

@@ -83,7 +83,7 @@ describe('a planned transfer', () => {
   })
 })
 
-describe('a server of the source that is not elected', () => {
+describe('a server that is not elected', () => {
   /** The elected server freezes the range, and then ends. */
   async function frozenWorld() {
     const w = await transferWorld()
@@ -97,8 +97,9 @@ describe('a server of the source that is not elected', () => {
 
   it.each([
     [EAST, 'clean'],
-    [WEST, 'freeze'],
-  ])('commits a frozen transfer out of its region, and no other: in %s it ends at %s', async (region, phase) => {
+    [WEST, 'clean'],
+    [SOUTH, 'freeze'],
+  ])('commits a frozen transfer out of its region or into it, and no other: in %s it ends at %s', async (region, phase) => {
     await using w = await frozenWorld()
     w.commitFrom(region)
     await w.pass(1000)
@@ -136,8 +137,8 @@ describe('a node that does not answer', () => {
     await using w = await transferWorld()
     const answered = w.rig.askPositions.bind(w.rig)
     const silent = new Set<string>()
-    w.rig.askPositions = (node, shards, signal: AbortSignal = w.first.signal) => {
-      if (silent.has(node.nodeId)) return answered(node, shards)
+    w.rig.askPositions = (node, shards, signal) => {
+      if (silent.has(node.nodeId)) return answered(node, shards, signal)
       silent.add(node.nodeId)
       return new Promise((_, reject) => {
         signal.addEventListener('abort', () => reject(new Error('nobody waits any more')), { once: true })

@@ -2,7 +2,7 @@ import { aborted, InterruptibleSleep, LoopScope, withTimeLimit } from '@meridian
 import type { Clock, Logger } from '@meridian/loop'
 import type { Leadership, Store } from '@meridian/store'
 import { isMeridianError } from '@meridian/topology'
-import type { NodeId, OperationId, RangeId, RegionId, ShardId } from '@meridian/topology'
+import type { OperationId, RangeId, RegionId, ShardId } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import { hasEnded } from '../journal/journal.ts'
 import type { TransferEntry } from '../journal/journal.ts'
@@ -31,6 +31,7 @@ export interface TransferPorts {
   subscribe(listener: () => void): () => void
   /**
    * Barriers of those shards that the node leads and has frozen for the operation, and whose entries are all decided.
+   * The node may wait a while until it has all of them.
    */
   askBarriers(
     node: NodePlace,
@@ -38,7 +39,13 @@ export interface TransferPorts {
     shards: readonly ShardId[],
     signal: AbortSignal,
   ): Promise<readonly Barrier[]>
-  askPositions(node: NodePlace, shards: readonly ShardId[], signal: AbortSignal): Promise<readonly Position[]>
+  /** @param awaited the node may wait a while until its logs have reached these */
+  askPositions(
+    node: NodePlace,
+    shards: readonly ShardId[],
+    signal: AbortSignal,
+    awaited?: readonly Barrier[],
+  ): Promise<readonly Position[]>
 }
 
 export interface TransferDriverOptions {
@@ -93,12 +100,13 @@ export class TransferDriver {
   }
 
   /**
-   * Commits the frozen transfers out of `region`, until `signal` aborts. It is for one server of that region, which has the barriers
-   * at once. The elected server may be far away, and writes wait for each of its questions (decision 0048).
+   * Commits the frozen transfers out of `region` and into it, until `signal` aborts. It is for one server of that region. The elected
+   * server may be far away, and writes wait for each of its questions (decision 0048). It asks the nodes from `follow` on, so its
+   * connections are open when writes begin to wait.
    */
   async commitFrom(region: RegionId, signal: AbortSignal): Promise<void> {
-    const covers = ({ source, phase }: TransferEntry): boolean =>
-      source === region && phase === 'freeze' && !this.#isElected
+    const covers = ({ source, target, phase }: TransferEntry): boolean =>
+      (source === region || target === region) && (phase === 'follow' || phase === 'freeze') && !this.#isElected
     // After a bug, the transfers are left to the elected server. The other duties of this one must go on.
     const failed = new AbortController()
     await this.#drive({ leadership: undefined, covers }, () => failed.abort(), AbortSignal.any([signal, failed.signal]))
@@ -256,7 +264,8 @@ class Transfer {
   /** Asks each node one question at a time, and not more often than the timing allows. */
   #ask(effect: Ask, scope: LoopScope, signal: AbortSignal): void {
     const { clock, ports, log } = this.#options
-    const key = askKey(effect.kind, effect.node.nodeId)
+    // A question from before the freeze must not delay the next one.
+    const key = `${effect.kind} ${effect.node.nodeId}${isFrozenStage(this.#state.phase) ? ' frozen' : ''}`
     const nowMs = clock.nowMs()
     if (this.#asking.has(key) || nowMs - (this.#askedMs.get(key) ?? -Infinity) < this.#everyMs) return
     this.#asking.add(key)
@@ -265,7 +274,8 @@ class Transfer {
       try {
         const { node, shards } = effect
         if (effect.kind === 'ask-positions') {
-          const ask = (late: AbortSignal) => ports.askPositions(node, shards, late)
+          const awaited = shards.flatMap((shard) => this.#state.barriers.get(shard) ?? [])
+          const ask = (late: AbortSignal) => ports.askPositions(node, shards, late, awaited)
           const positions = await withTimeLimit(clock, ASK_MS_MAX, ask, signal)
           this.#tell({ kind: 'positions', node: node.nodeId, asked: shards, positions })
         } else {
@@ -282,5 +292,3 @@ class Transfer {
     })
   }
 }
-
-const askKey = (kind: Ask['kind'], node: NodeId): string => `${kind} ${node}`

@@ -70,6 +70,8 @@ export function find(state: TransferState, facts: TransferFacts): Finding {
   if (phase === 'done' || phase === 'aborted') return waits(state.note)
   if (phase === 'clean') return cleaning(facts, waits)
   if (phase === 'aborting') {
+    // After a takeover, nothing is frozen for this transfer any more, even if the old page never changes.
+    if (range !== undefined && range.owner !== entry.source) return waits(entry.note, { signal: 'thawed' })
     const { source } = facts
     if (source === undefined) return waits(`for ${entry.source} to publish its page`)
     if (source.frozenFor === entry.operation) return waits(`for ${entry.source} to thaw`)
@@ -89,7 +91,7 @@ export function find(state: TransferState, facts: TransferFacts): Finding {
     case 'follow':
       return following(state, entry, source, target, waits)
     case 'freeze':
-      return barring(state, entry, source, target, waits)
+      return barring(state, entry, source, waits)
     case 'catch-up':
       return catchingUp(state, entry, target, waits)
     case 'commit':
@@ -156,21 +158,15 @@ function positionsOf({ positions }: TransferState, shards: readonly TransferShar
   )
 }
 
-function barring(
-  state: TransferState,
-  entry: TransferEntry,
-  source: TransferPage,
-  target: TransferPage,
-  waits: Waits,
-): Finding {
+function barring(state: TransferState, entry: TransferEntry, source: TransferPage, waits: Waits): Finding {
   const missing = source.shards.filter(({ shardId }) => !state.barriers.has(shardId))
   const score = source.shards.length - missing.length
   if (missing.length === 0) return waits('every barrier is known', { signal: 'barred', score })
-  // Asks for the target's positions as well: they may be known by the time the last barrier is.
-  const asks = [...asksOf({ ...source, shards: missing }, 'barriers'), ...asksOf(target, 'replicas')]
+  // The question may arrive before the freeze. The leader then holds it, and answers as soon as it can.
+  const asks = asksOf({ ...source, shards: missing }, 'barriers')
   const frozen = source.frozenFor === entry.operation
   const what = frozen ? `${missing.length} of ${source.shards.length} barriers` : `${entry.source} to freeze its page`
-  return waits(`for ${what}`, { asks: frozen ? asks : [], score: frozen ? score + 1 : 0 })
+  return waits(`for ${what}`, { asks, score: frozen ? score + 1 : 0 })
 }
 
 function catchingUp(state: TransferState, entry: TransferEntry, target: TransferPage, waits: Waits): Finding {

@@ -110,10 +110,10 @@ export class PostgresAgent implements AsyncDisposable {
   }
 
   async #start(): Promise<void> {
-    const { listen, log, protoDir, authorize, services = [] } = this.#config
+    const { listen, clock, log, protoDir, authorize, services = [] } = this.#config
     this.#server = await this.#transport.serve({
       listen,
-      services: [...services, shardService(() => this.#current())],
+      services: [...services, shardService(() => this.#current(), clock)],
       log,
       hlc: this.#hlc,
       drainMs: DRAIN_MS,

@@ -1,16 +1,24 @@
-import { ShardServiceDefinition } from '@meridian/protocol'
+import { pollUntil } from '@meridian/loop'
+import type { Clock } from '@meridian/loop'
+import { fromWireToken, ShardServiceDefinition } from '@meridian/protocol'
+import type { Barrier, ShardPosition } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
-import { isMeridianError, MeridianError, messageOf, operationId, parseShardId } from '@meridian/topology'
+import { compareTokens, isMeridianError, MeridianError, messageOf, operationId, parseShardId } from '@meridian/topology'
 import type { AgentRun } from './agent-run.ts'
 import { holdingsOf } from './holdings.ts'
 import { dropQuarantine, listQuarantine } from './lost/quarantine.ts'
 import { barriersOf, positionsOf } from './positions.ts'
 
 const SHARDS_PER_QUESTION_MAX = 4_096
+const HELD_EVERY_MS = 10
+const HELD_MS_MAX = 1_000
 
 /** Answers the control plane from the database. @param current throws UNAVAILABLE while there is no run */
-export function shardService(current: () => AgentRun): Service {
+export function shardService(current: () => AgentRun, clock: Clock): Service {
+  /** Reads again until the answer is the awaited one. That is faster than a new question from another region. */
+  const held = <T>(look: () => Promise<T>, isDone: (seen: T) => boolean, waitMs: number, signal: AbortSignal) =>
+    pollUntil(look, isDone, { clock, signal, everyMs: HELD_EVERY_MS, limitMs: Math.min(waitMs, HELD_MS_MAX) })
   const answer = async <T>(work: (run: AgentRun) => Promise<T>): Promise<T> => {
     try {
       return await work(current())
@@ -21,21 +29,24 @@ export function shardService(current: () => AgentRun): Service {
     }
   }
   return implement(ShardServiceDefinition, {
-    getPositions: ({ shardIds, holdings }) =>
+    getPositions: ({ shardIds, holdings, awaited }, { signal }) =>
       answer(async (run) => {
         if (holdings === true) return { positions: [], withheld: [], holdings: { items: await holdingsOf(run) } }
         const isAsked = among(shardIds)
         const isWhole = shardIds.length === 0
-        const positions = positionsOf(await run.read(isWhole)).filter(isAsked)
+        const look = async () => positionsOf(await run.read(isWhole)).filter(isAsked)
+        const isDone = (seen: ShardPosition[]) => (awaited?.ends ?? []).every((end) => hasReached(seen, end))
+        const positions = await held(look, isDone, awaited?.waitMs ?? 0, signal)
         return {
           positions: isWhole ? positions : positions.map((each) => ({ ...each, losses: undefined })),
           withheld: [],
         }
       }),
-    getBarriers: ({ operation, shardIds }) =>
+    getBarriers: ({ operation, shardIds, waitMs = 0 }, { signal }) =>
       answer(async (run) => {
         const [isAsked, id] = [among(shardIds), operationId(operation)]
-        return { barriers: barriersOf(await run.read(false), id).filter(isAsked) }
+        const look = async () => barriersOf(await run.read(false), id).filter(isAsked)
+        return { barriers: await held(look, (seen) => seen.length >= shardIds.length, waitMs, signal) }
       }),
     listQuarantine: (request) => answer(({ session }) => session.forSteps.use((db) => listQuarantine(db, request))),
     dropQuarantine: ({ shardId }) =>
@@ -48,6 +59,12 @@ export function shardService(current: () => AgentRun): Service {
     getLoad: () =>
       Promise.reject(new MeridianError('INVALID_ARGUMENT', 'an agent of PostgreSQL does not tell its load')),
   })
+}
+
+function hasReached(positions: readonly ShardPosition[], { shardId, index, token }: Barrier): boolean {
+  const own = positions.find((each) => each.shardId === shardId)
+  if (own === undefined || own.installing || own.lastIndex < index) return false
+  return compareTokens(fromWireToken(own.lastToken), fromWireToken(token)) >= 0
 }
 
 function among(shardIds: readonly string[]): (answer: { readonly shardId: string }) => boolean {

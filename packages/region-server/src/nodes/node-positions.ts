@@ -1,5 +1,6 @@
+import type { Barrier } from '@meridian/global'
 import { withTimeLimit } from '@meridian/loop'
-import { fromWireToken } from '@meridian/protocol'
+import { fromWireToken, toWireToken } from '@meridian/protocol'
 import type { ShardPosition as WirePosition } from '@meridian/protocol'
 import { copyingShards, copyProgress, isServed, PositionSurvey } from '@meridian/region'
 import type { PositionSurveyOptions, RegionView, ReplicaPositions, ShardPosition } from '@meridian/region'
@@ -14,15 +15,21 @@ const ASKED_MS_MAX = 5000
 const PROGRESS_MS_MAX = 500
 const ROLES = ['serving', 'sealing', 'follower', 'none'] as const
 
-/** What the data node at `address` reports about its logs, unchanged. */
+/** How long a node may hold a question back while writes wait, ms. The question may be the wrong one by then. */
+export const HELD_MS = 500
+
+/** @param awaited see `AwaitedPositions`. @returns what the data node at `address` reports about its logs, unchanged */
 export async function askLogPositions(
   pool: ChannelPool,
   address: string,
   shards: readonly ShardId[],
   signal: AbortSignal,
+  awaited: readonly Barrier[] = [],
 ): Promise<readonly WirePosition[]> {
   const client = shardClient(pool.channel(address))
-  return (await client.getPositions({ shardIds: [...shards] }, { timeoutMs: ASKED_MS_MAX, signal })).positions
+  const ends = awaited.map(({ shardId, index, token }) => ({ shardId, index, token: toWireToken(token) }))
+  const request = { shardIds: [...shards], awaited: ends.length === 0 ? undefined : { ends, waitMs: HELD_MS } }
+  return (await client.getPositions(request, { timeoutMs: ASKED_MS_MAX, signal })).positions
 }
 
 /** Whether the leader of a shard here reports that it serves. @throws MeridianError if it does not answer */

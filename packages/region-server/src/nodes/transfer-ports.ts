@@ -6,7 +6,7 @@ import type { ChannelPool } from '@meridian/rpc'
 import { shardClient } from '@meridian/rpc'
 import { parseShardId } from '@meridian/topology'
 import type { NodeId, Page, RegionId } from '@meridian/topology'
-import { askLogPositions } from './node-positions.ts'
+import { askLogPositions, HELD_MS } from './node-positions.ts'
 import { regionSights } from '../region-sights.ts'
 
 export interface TransferSources {
@@ -37,7 +37,7 @@ export function transferPorts({ region, regionView, router, others, pool }: Tran
     },
     askBarriers: async ({ address }, operation, shards, signal) => {
       if (address === '') return []
-      const request = { operation, shardIds: [...shards] }
+      const request = { operation, shardIds: [...shards], waitMs: HELD_MS }
       const { barriers } = await shardClient(pool.channel(address)).getBarriers(request, {
         timeoutMs: ASKED_MS_MAX,
         signal,
@@ -48,9 +48,9 @@ export function transferPorts({ region, regionView, router, others, pool }: Tran
         index,
       }))
     },
-    askPositions: async ({ address }, shards, signal) => {
+    askPositions: async ({ address }, shards, signal, awaited) => {
       if (address === '') return []
-      const positions = await askLogPositions(pool, address, shards, signal)
+      const positions = await askLogPositions(pool, address, shards, signal, awaited)
       return positions.map(({ shardId, lastIndex, lastToken, commitIndex, installing, ...told }) => ({
         shardId: parseShardId(shardId),
         lastIndex,

@@ -1,9 +1,10 @@
-import { fromWireToken, ReplicaServiceDefinition } from '@meridian/protocol'
+import { fromWireToken, ReplicaServiceDefinition, toWireToken } from '@meridian/protocol'
 import type { ShardPosition } from '@meridian/protocol'
 import { clientOf, shardClient } from '@meridian/rpc'
 import type { Channel, ChannelPool } from '@meridian/rpc'
 import { isMeridianError, MeridianError, nodesOfShard, shardToken, tokensEqual } from '@meridian/topology'
 import type { NodeId, RangeDescriptor, RegionId, ShardId, Token } from '@meridian/topology'
+import { HELD_MS } from '../nodes/node-positions.ts'
 import type { RegionSight } from '../region-sights.ts'
 
 /** Time limit for one answer of a node, ms. */
@@ -53,7 +54,7 @@ export class ShardCopies {
     if (!tokensEqual(this.#leader.token, token))
       throw new MeridianError('RANGE_BUSY', `the leader or the replicas of shard ${shardId} changed; try again`)
     const check = async (node: NodeId): Promise<void> => {
-      const found = await this.#position(node, signal)
+      const found = await this.#position(node, signal, { index, token })
       if (found !== undefined && found.quarantinedEntries > 0n)
         throw new MeridianError(
           'RANGE_BUSY',
@@ -83,12 +84,13 @@ export class ShardCopies {
 
   /** Where the log ends, once its leader is frozen for the operation of the range. */
   async barrier(signal: AbortSignal): Promise<LogEnd> {
-    const request = { operation: this.#range.operation, shardIds: [this.shardId] }
-    const { node, token } = this.#leader
-    const { barriers } = await shardClient(this.#channel(node)).getBarriers(request, {
+    const request = { operation: this.#range.operation, shardIds: [this.shardId], waitMs: HELD_MS }
+    const { barriers } = await shardClient(this.#channel(this.#leader.node)).getBarriers(request, {
       timeoutMs: ASKED_MS_MAX,
       signal,
     })
+    // The freeze may have come while the leader held the question.
+    const { token } = this.#leader
     const found = barriers.find((barrier) => tokensEqual(fromWireToken(barrier.token), token))
     if (found === undefined) throw notYet(`shard ${this.shardId} is not frozen yet`)
     return { index: found.index, token }
@@ -141,9 +143,11 @@ export class ShardCopies {
     return { page, shard }
   }
 
-  async #position(node: NodeId, signal: AbortSignal): Promise<ShardPosition | undefined> {
+  async #position(node: NodeId, signal: AbortSignal, end?: LogEnd): Promise<ShardPosition | undefined> {
+    const { shardId } = this
+    const awaited = end && { ends: [{ shardId, index: end.index, token: toWireToken(end.token) }], waitMs: HELD_MS }
     try {
-      const request = { shardIds: [this.shardId] }
+      const request = { shardIds: [shardId], awaited }
       return (await shardClient(this.#channel(node)).getPositions(request, { timeoutMs: ASKED_MS_MAX, signal }))
         .positions[0]
     } catch (cause) {

@@ -374,7 +374,7 @@ describe('ranges that move into or out of a region', () => {
   it('turn their standby page into an owner page: leaders get epoch 1, before all other work', () => {
     const taken = world(['1:-x@eu/us#2', '2:x-@us/eu'], ['1:-x@us/eu 1.0@ -, 1.1@m -'], theirs('2:x- 2.0@x y'))
     const plan = planPages(taken)
-    expect(text(plan)).toEqual(['10: 1#2[1.0 a e1 1.1 b e1]', '0: 2#1s[2.0 - e1]'])
+    expect(text(plan)).toEqual(['10: 1#2[1.0 b e1 1.1 c e1]', '0: 2#1s[2.0 - e1]'])
     expect(plan.txns.map(({ purpose }) => purpose)).toEqual(['own', 'follow'])
   })
 
@@ -394,7 +394,7 @@ describe('ranges that move into or out of a region', () => {
 
   it('get no leader while an old leader here may still serve reads (R6)', () => {
     const taken = world(['1:-@eu/us#3'], ['1:-@us/eu#2 1.0@ -, 1.1@m -'], { isHeld: (id) => id === '1.0' })
-    expect(text(planPages(taken))).toEqual(['10: 1#3[1.0 - e1 1.1 b e1]'])
+    expect(text(planPages(taken))).toEqual(['10: 1#3[1.0 - e1 1.1 c e1]'])
   })
 
   it('leave a standby page behind, whether the feed works or not', () => {

@@ -62,7 +62,7 @@ describe('a range that another region owns', () => {
     // No time passes: nothing waits for the next regular round.
     await rig.clock.advance(0)
     expect(pageOf(server)).toMatchObject({ role: 'owner', generation: 2n })
-    expect(leadersOf(pageOf(server))).toBe('ab')
+    expect(leadersOf(pageOf(server))).toBe('bc')
     expect(rig.violations()).toEqual([])
   })
 

@@ -4,7 +4,7 @@ import { keyOfText } from '../keys/key.ts'
 import type { Page } from './page.ts'
 import { freezePage, sameShards, standbyPage, thawPage } from './page-transitions.ts'
 import type { RangeDescriptor } from '../ranges/range-descriptor.ts'
-import { adoptPages, openPage } from './shard-transitions.ts'
+import { adoptPages, designatedLeader, openPage } from './shard-transitions.ts'
 import type { PageDecision } from './page-decision.ts'
 import { revision } from '../token.ts'
 import { nodesOf, pageText, rangesOf } from '../../test/one-line-states.ts'
@@ -91,3 +91,14 @@ test.each(['1:-@us/eu#5!', '1:-@us/eu#9='])(
     expect(adopted.rangeId).toBe(rangeId(1))
   },
 )
+
+test('the designated replica of a standby shard leads it first, unless it is down', () => {
+  const standby = paged(standbyPage(owned, opened, [], away, 3, NONE))
+  const leadersOn = (nodes: typeof away) =>
+    paged(adoptPages(range('1:-@us/eu#5!'), [standby], nodes, NONE)).shards.map(
+      (shard) => shard.status === 'assigned' && shard.leader,
+    )
+  expect(standby.shards.map(designatedLeader)).toEqual(['y', 'z'])
+  expect(leadersOn(away)).toEqual(['y', 'z'])
+  expect(leadersOn(nodesOf('x@x y@y- z@z'))).toEqual(['x', 'z'])
+})

@@ -3,6 +3,7 @@ import type { NodeId, RangeId, ShardId } from '../ids.ts'
 import { compareEnds, formatKeyRange, rangesOverlap } from '../keys/key.ts'
 import type { Key } from '../keys/key.ts'
 import { spreadOf } from '../nodes/failure-domains.ts'
+import { canGetReplicas } from '../nodes/node-record.ts'
 import type { NodeRecord } from '../nodes/node-record.ts'
 import { chooseLeader, LoadTally, nodesById, nodesOfPage, placeReplicas } from '../nodes/placement.ts'
 import type { NodeLoads } from '../nodes/placement.ts'
@@ -67,8 +68,8 @@ export function openPage(
  * A shard that reaches beyond the range is cut there (T10). Both parts get new ids, from G's ranges alone. So every region names them
  * in the same way.
  *
- * A standby page becomes an owner page in the same way: its shards get leaders. A freeze ends, because its transfer has ended
- * under a higher generation.
+ * A standby page becomes an owner page in the same way: its shards get leaders, if possible the designated ones. A freeze
+ * ends, because its transfer has ended under a higher generation.
  *
  * The caller guarantees that this region owned or followed every key of the range since the generations of `old`. If another region
  * had the range in between, these replicas have an old state.
@@ -102,9 +103,10 @@ export function adoptPages(
     checkCount(range, adopted.length)
     const tally = new LoadTally(load)
     const byId = nodesById(nodes)
+    const isFromStandby = pages.every(({ role }) => role === 'standby')
     const shards = joined(adopted, range).map(({ shard }): Shard => {
       if (shard.status === 'assigned' && leads(lifeOf(shard), byId)) return { ...shard, epoch: FIRST_EPOCH }
-      return withNewLeader(shard, range, nodes, tally)
+      return withNewLeader(shard, range, nodes, tally, isFromStandby ? designatedLeader(shard) : undefined)
     })
     // The start of a range id never changes. So if this region had a page of this id, it is among `pages`.
     const known = pages.find((page) => page.rangeId === range.rangeId)?.nextOrdinal ?? 0
@@ -112,6 +114,15 @@ export function adoptPages(
     const nextOrdinal = Math.max(known, ...own.map(({ ordinal }) => ordinal + 1))
     return pageOf(range, shards, nextOrdinal)
   })
+}
+
+/**
+ * The replica of a standby shard that leads it first when its region gets the range, if it is able to. It follows from the standby page
+ * alone, so clients need not wait for the new page. Shards take turns, so each replica has the same chance.
+ */
+export function designatedLeader({ shardId: id, replicas }: Pick<Shard, 'shardId' | 'replicas'>): NodeId | undefined {
+  const { range, ordinal } = shardIdParts(id)
+  return replicas.toSorted()[(range + ordinal) % replicas.length]
 }
 
 /**
@@ -182,6 +193,7 @@ function withNewLeader(
   range: SchemaDemand,
   nodes: readonly NodeRecord[],
   tally: LoadTally,
+  preferred?: NodeId,
 ): Shard {
   const { shardId: id, start, replicas, change, origin } = shard
   const kept = {
@@ -192,7 +204,10 @@ function withNewLeader(
     ...(origin && { origin }),
     epoch: FIRST_EPOCH,
   }
-  const leader = chooseLeader(fitToLead(replicas, nodesById(nodes), range), nodes, tally.loads)
+  const byId = nodesById(nodes)
+  const fit = fitToLead(replicas, byId, range)
+  const named = preferred !== undefined && fit.includes(preferred) ? byId.get(preferred) : undefined
+  const leader = named !== undefined && canGetReplicas(named) ? named : chooseLeader(fit, nodes, tally.loads)
   if (leader === undefined) return { ...kept, status: 'leaderless' }
   tally.add(leader.nodeId, { leaders: 1 })
   return { ...kept, status: 'assigned', leader: leader.nodeId, leaderNodeEpoch: leader.nodeEpoch }

@@ -345,7 +345,18 @@ export interface LogEnd {
 export interface GetPositionsRequest {
   shardIds: string[];
   /** Asks for `holdings` instead of positions. */
-  holdings?: boolean | undefined;
+  holdings?:
+    | boolean
+    | undefined;
+  /** The node should hold its answer back until its logs have reached these positions. It may answer sooner. */
+  awaited?: AwaitedPositions | undefined;
+}
+
+export interface AwaitedPositions {
+  /** A log has reached one if it ends at or above the index, under the token or a higher one. */
+  ends: Barrier[];
+  /** The answer comes after this time at the latest, ms. */
+  waitMs: number;
 }
 
 export interface GetPositionsResponse {
@@ -474,6 +485,8 @@ export interface ShardCounts_WritesEntry {
 export interface GetBarriersRequest {
   operation: string;
   shardIds: string[];
+  /** The node should hold its answer back until it has the barriers of all these shards, at most so long, ms. It may answer sooner. */
+  waitMs?: number | undefined;
 }
 
 export interface GetBarriersResponse {
@@ -3515,7 +3528,7 @@ export const LogEnd: MessageFns<LogEnd> = {
 };
 
 function createBaseGetPositionsRequest(): GetPositionsRequest {
-  return { shardIds: [], holdings: undefined };
+  return { shardIds: [], holdings: undefined, awaited: undefined };
 }
 
 export const GetPositionsRequest: MessageFns<GetPositionsRequest> = {
@@ -3525,6 +3538,9 @@ export const GetPositionsRequest: MessageFns<GetPositionsRequest> = {
     }
     if (message.holdings !== undefined) {
       writer.uint32(16).bool(message.holdings);
+    }
+    if (message.awaited !== undefined) {
+      AwaitedPositions.encode(message.awaited, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -3556,6 +3572,71 @@ export const GetPositionsRequest: MessageFns<GetPositionsRequest> = {
             }
 
             message.holdings = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.awaited = AwaitedPositions.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAwaitedPositions(): AwaitedPositions {
+  return { ends: [], waitMs: 0 };
+}
+
+export const AwaitedPositions: MessageFns<AwaitedPositions> = {
+  encode(message: AwaitedPositions, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.ends) {
+      Barrier.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.waitMs !== 0) {
+      writer.uint32(16).uint32(message.waitMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AwaitedPositions {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAwaitedPositions();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.ends.push(Barrier.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.waitMs = reader.uint32();
             continue;
           }
         }
@@ -4454,7 +4535,7 @@ export const ShardCounts_WritesEntry: MessageFns<ShardCounts_WritesEntry> = {
 };
 
 function createBaseGetBarriersRequest(): GetBarriersRequest {
-  return { operation: "", shardIds: [] };
+  return { operation: "", shardIds: [], waitMs: undefined };
 }
 
 export const GetBarriersRequest: MessageFns<GetBarriersRequest> = {
@@ -4464,6 +4545,9 @@ export const GetBarriersRequest: MessageFns<GetBarriersRequest> = {
     }
     for (const v of message.shardIds) {
       writer.uint32(18).string(v!);
+    }
+    if (message.waitMs !== undefined) {
+      writer.uint32(24).uint32(message.waitMs);
     }
     return writer;
   },
@@ -4495,6 +4579,14 @@ export const GetBarriersRequest: MessageFns<GetBarriersRequest> = {
             }
 
             message.shardIds.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.waitMs = reader.uint32();
             continue;
           }
         }

@@ -1,0 +1,90 @@
+import type { MeridianClient } from '@meridian/client'
+import { EMPTY_KEY, keyOfText, operationId, regionId } from '@meridian/topology'
+import type { RegionId } from '@meridian/topology'
+import { expect, it } from 'vitest'
+import { KEYSPACE, PROFILES } from './cluster/plan.ts'
+import { SimCluster } from './cluster/sim-cluster.ts'
+import { Processes } from './cluster/start.ts'
+import { forgettableSignals } from './kernel/forgettable-signals.ts'
+import { REGIONS, rttMs } from './net/geography.ts'
+
+/** The global leader is in the first. */
+const [NEAR, MIDDLE, FAR] = REGIONS.slice(0, 3).map(regionId) as [RegionId, RegionId, RegionId]
+const [TRIP_MS, COMMIT_MS] = [rttMs(NEAR, FAR), rttMs(NEAR, MIDDLE)]
+const BOUND = keyOfText('m')
+const WRITE_EVERY_MS = 20
+/** For disks, calls inside regions, and the time between two writes. One more trip across the WAN does not fit. */
+const LOCAL_MS = 50 + WRITE_EVERY_MS
+
+/** A range of two shards in NEAR, with a standby in FAR. */
+async function startCluster() {
+  const sim = new SimCluster(1, { ...PROFILES.small, moratorium: false })
+  const processes = new Processes(sim)
+  processes.startAll()
+  const clients = new Map(sim.plans.map((plan) => [plan.region, processes.startClient(plan, () => {})]))
+  const clientIn = (region: RegionId) => clients.get(region) as MeridianClient
+  const pass = (ms: number, done?: () => boolean) => sim.scheduler.run(sim.nowMs + ms, done)
+  const answer = async <T>(call: Promise<T>): Promise<T> => {
+    let ended = false
+    const end = (): boolean => (ended = true)
+    call.then(end, end)
+    await pass(60_000, () => ended)
+    return call
+  }
+  const { control } = clientIn(NEAR)
+  await pass(5000)
+  await answer(control.createKeyspace(operationId('create'), KEYSPACE, NEAR, [FAR]))
+  await answer(control.open(operationId('open'), KEYSPACE, [{ start: EMPTY_KEY, shardBounds: [BOUND] }]))
+  await pass(3000)
+
+  /** The longest time in which a shard acknowledged nothing to a client in `region`, ms. */
+  const pauseOf = async (region: RegionId, change: () => Promise<unknown>): Promise<number> => {
+    const acknowledged = new Map<string, number>()
+    const writes: Promise<string | undefined>[] = []
+    let longestMs = 0
+    const write = async (name: string): Promise<string | undefined> => {
+      const [outcome] = await clientIn(region).write(KEYSPACE, [{ key: keyOfText(name), value: Buffer.from(name) }])
+      longestMs = Math.max(longestMs, sim.nowMs - (acknowledged.get(name) ?? Infinity))
+      acknowledged.set(name, sim.nowMs)
+      return outcome?.status
+    }
+    const writeFor = async (ms: number): Promise<void> => {
+      for (const untilMs = sim.nowMs + ms; sim.nowMs < untilMs; await pass(WRITE_EVERY_MS))
+        writes.push(write('a'), write('x'))
+    }
+    await writeFor(500)
+    const changed = change()
+    await writeFor(3000)
+    await answer(changed)
+    expect(new Set(await answer(Promise.all(writes)))).toEqual(new Set(['ok']))
+    return longestMs
+  }
+  let transfers = 0
+  const transferPause = async (writer: RegionId, target: RegionId): Promise<number> => {
+    const order = { keyspace: KEYSPACE, key: EMPTY_KEY, target, reason: 'test' }
+    const id = operationId(`transfer-${(transfers += 1)}`)
+    const pauseMs = await pauseOf(writer, () => clientIn(NEAR).operations.transfer(id, order))
+    expect(clientIn(writer).router.route(KEYSPACE, BOUND)).toMatchObject({ route: { region: target } })
+    return pauseMs
+  }
+  return {
+    sim,
+    processes,
+    pass,
+    answer,
+    clientIn,
+    transferPause,
+    mergePause: () => pauseOf(NEAR, () => control.mergeShards(KEYSPACE, BOUND, false)),
+  }
+}
+
+it('a transfer or a merge pauses writes for two round trips and one global commit, in virtual time', async () => {
+  using _ = forgettableSignals()
+  const { transferPause, mergePause } = await startCluster()
+  const mostMs = 2 * TRIP_MS + COMMIT_MS + LOCAL_MS
+  expect(await transferPause(NEAR, FAR), 'away from the global leader').toBeLessThan(mostMs)
+  expect(await transferPause(FAR, NEAR), 'towards the global leader').toBeLessThan(mostMs)
+  expect(await transferPause(FAR, FAR), 'towards the client').toBeLessThan(TRIP_MS + COMMIT_MS + LOCAL_MS)
+  expect(await transferPause(NEAR, NEAR), 'towards the leader and the client').toBeLessThan(COMMIT_MS + LOCAL_MS)
+  expect(await mergePause(), 'a merge').toBeLessThan(mostMs)
+})
