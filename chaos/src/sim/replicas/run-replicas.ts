@@ -266,6 +266,8 @@ export async function runReplicas(
   for (const client of clients) client.stop()
   if (options.leases !== undefined) {
     await scheduler.run(scheduler.nowMs + 10_000)
+    // A leader without a clock never ends the pause that it gives a replica to fetch the state.
+    if (options.leases.clocksStandStill === true) for (const node of all) node.process.machine.setRate(1)
     name(random.pick(controller.candidates), false)
   }
   await scheduler.run(scheduler.nowMs + HEALED_MS_MAX, () => clients.every(({ idle }) => idle))
