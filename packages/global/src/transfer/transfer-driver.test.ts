@@ -99,13 +99,16 @@ describe('a server that is not elected', () => {
     [EAST, 'clean'],
     [WEST, 'clean'],
     [SOUTH, 'freeze'],
-  ])('commits a frozen transfer out of its region or into it, and no other: in %s it ends at %s', async (region, phase) => {
-    await using w = await frozenWorld()
-    w.commitFrom(region)
-    await w.pass(1000)
-    expect(w.entry().phase).toBe(phase)
-    expect(w.rig.violations).toEqual([])
-  })
+  ])(
+    'commits a frozen transfer out of its region or into it, and no other: in %s it ends at %s',
+    async (region, phase) => {
+      await using w = await frozenWorld()
+      w.commitFrom(region)
+      await w.pass(1000)
+      expect(w.entry().phase).toBe(phase)
+      expect(w.rig.violations).toEqual([])
+    },
+  )
 
   it('makes an abort that it overtakes say that the transfer is committed', async () => {
     await using w = await frozenWorld()
