@@ -50,6 +50,7 @@ describe('bad input', () => {
     ['validateOnly', 400, 'POST /v1/nodes:balance?validateOnly=true', {}],
     ['validateOnly', 400, 'POST /v1/nodes:balance', { validateOnly: true }],
     ['dryRun', 400, 'POST /v1/keyspaces?dryRun=true', NEW],
+    ['operation', 400, 'POST /v1/keyspaces?validateOnly=true', { ...NEW, operation: {} }],
     ['Idempotency-Key', 400, 'POST /v1/keyspaces', NEW, { 'idempotency-key': 'a b' }],
     ['operation', 400, 'POST /v1/keyspaces', { ...NEW, operation: 'a' }, { 'idempotency-key': 'b' }],
     ['operation', 400, 'POST /v1/keyspaces', { ...NEW, operation: null }],

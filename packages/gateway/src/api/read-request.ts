@@ -45,7 +45,8 @@ export function requestReader(method: ApiMethod, hasIntegerKeys: (keyspace: stri
     const validateOnly = readDryRun(method, json, query.get('validateOnly')?.[0])
     const hasIfMatch = readHeaders(method, json, incoming)
     // An optional dry run is newer than its method. An older server ignores it, but refuses a call without an operation id.
-    if (validateOnly && method.dryRun?.proto.proto3Optional === true) delete json['operation']
+    if (validateOnly && method.dryRun?.proto.proto3Optional === true && typeof json['operation'] === 'string')
+      delete json['operation']
     const size = whole('pageSize', parameter('pageSize') ?? '0', 0, 2 ** 31 - 1)
     const page = method.list && pageOf(method, size, parameter('pageToken') ?? '')
     const waitMs = whole('waitMs', parameter('waitMs') ?? '0', 0, WAIT_MS_MAX)
