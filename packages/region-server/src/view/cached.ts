@@ -17,3 +17,6 @@ export class Cached<T> {
 
 /** For figures that drift all the time: loads, lags, lease margins and ages. */
 export const DRIFT_MS = 5000
+
+/** For such figures that need a look at each range. Each range adds 1 ms, so their share of a core has a bound. */
+export const driftMsOf = (ranges: number): number => DRIFT_MS + ranges

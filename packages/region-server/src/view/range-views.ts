@@ -42,7 +42,7 @@ import type {
   RegionId,
 } from '@meridian/topology'
 import { MAP_OLD_MS } from '../region-health/region-health.ts'
-import { Cached, DRIFT_MS } from './cached.ts'
+import { Cached, driftMsOf } from './cached.ts'
 import { chosenUpTo, pageToken, readPageToken } from './limits.ts'
 import { readable } from './page-counts.ts'
 import { isLeaving } from './range-moves.ts'
@@ -63,7 +63,7 @@ export function keyStrip(server: ViewParts, request: GetKeyStripRequest): GetKey
   return getOrInsert(strips, ranges, () => new Cached<GetKeyStripResponse>()).get(
     server.clock,
     [wanted],
-    DRIFT_MS,
+    driftMsOf(ranges.length),
     () => {
       const count = Math.min(wanted, ranges.length)
       const bound = (at: number): number => Math.floor((at * ranges.length) / count)

@@ -2,12 +2,9 @@ import { regionLoss } from '@meridian/global'
 import type { DescribeRegionResponse, LossGroup, LossSummary, RangeLoss, ZoneSummary } from '@meridian/protocol'
 import { getOrInsert, MeridianError, regionId, shardCount } from '@meridian/topology'
 import type { RegionId, RegionRecord } from '@meridian/topology'
-import { Cached, DRIFT_MS } from './cached.ts'
+import { Cached, driftMsOf } from './cached.ts'
 import { mapAgeMs } from './view-parts.ts'
 import type { ViewParts } from './view-parts.ts'
-
-/** A forecast looks at every range. Each one lets it be used for this much longer, ms: 40,000 ranges for 45 s. */
-const LOSS_AGE_MS_PER_RANGE = 1
 
 interface Kept {
   readonly zones: Cached<ZoneSummary[]>
@@ -35,7 +32,7 @@ export function describeRegion(server: ViewParts, name: string): DescribeRegionR
     loss: loss.get(
       clock,
       [globalView.ranges, views.voters.leader, ...health],
-      DRIFT_MS + globalView.ranges.size * LOSS_AGE_MS_PER_RANGE,
+      driftMsOf(globalView.ranges.size),
       () => lossOf(server, region),
     ),
   }
