@@ -133,11 +133,7 @@ export async function benchDefinitions(options: OutageBenchOptions, signal: Abor
   const samples = number('--samples', options.samples, 3000, 100_000)
   const tables = number('--tables', options.tables, 10_000, 20_000)
   const lines = await runDefinitionCost({ ...(await common(options, signal)), samples, tables })
-  const medians = lines.map(
-    ({ asked, smallMs, largeMs, ratio, verdict }) =>
-      [asked, { smallMs: smallMs.p50, largeMs: largeMs.p50, ratio, verdict }] as const,
-  )
-  return publish(options, 'definitions', lines, Object.fromEntries(medians))
+  return publishSpeed(options, 'definitions', resultsText({ load: Number(loadavg()[0]?.toFixed(1)) }, lines))
 }
 
 /** `meridian bench region-loss`. @returns the exit code */

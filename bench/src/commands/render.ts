@@ -37,8 +37,9 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
       if (name === 'repair' || name === 'split') return upkeepFigures(name, texts)
       if (name === 'scale') return scaleFigures(texts.get(name))
       if (name === 'outages') return outageFigures(texts)
-      if (['api', 'map', 'region', 'idle', 'console', 'postgres'].includes(name))
+      if (['api', 'definitions', 'map', 'region', 'idle', 'console', 'postgres'].includes(name))
         return speedFigures(name, texts.get(name))
+      if (name === 'postgres-schema') return speedFigures('postgres --only schema', texts.get(name))
       return resultsBlock(name, texts.get(name))
     }),
   )

@@ -11,25 +11,10 @@ import {
 } from '@meridian/topology'
 import type { KeyspaceName, TableDefinition } from '@meridian/topology'
 import { distributionOf } from '../distribution.ts'
-import type { Distribution } from '../distribution.ts'
-import { verdictOf } from '../verdict.ts'
-import type { GoalVerdict } from '../verdict.ts'
+import { figure, speedLine } from '../speed-line.ts'
+import type { SpeedLine } from '../speed-line.ts'
 import { OutageWorld } from './outage-world.ts'
 import type { OutageOptions } from './outage-world.ts'
-
-/** `GetTable` in a small and a large schema, ms. */
-export interface DefinitionCostLine {
-  readonly bench: 'definition-cost'
-  /** `any`: a random table of a random version. `active`: a random table of the active version. */
-  readonly asked: 'any' | 'active'
-  readonly versions: number
-  readonly tables: number
-  readonly smallMs: Distribution
-  readonly largeMs: Distribution
-  /** Of the medians. */
-  readonly ratio: number
-  readonly verdict: GoalVerdict
-}
 
 const SMALL = 100
 const VERSIONS = 10
@@ -39,8 +24,6 @@ const WARM_UP = 1000
 /** Keeps one caller below its limit of calls per second, ms. */
 const PAUSE_MS = 2
 const ROLLOUT_MS_MAX = 600_000
-
-const round = (value: number): number => Math.round(value * 100) / 100
 
 /** Each version adds a column to every table, so no two versions share a page. */
 function tableOf(index: number, version: number): TableDefinition {
@@ -71,7 +54,7 @@ function tableOf(index: number, version: number): TableDefinition {
 /** Rolls out two schemas, and asks one server for tables of both, in turns. */
 export async function runDefinitionCost(
   options: OutageOptions & { readonly samples: number; readonly tables: number },
-): Promise<DefinitionCostLine[]> {
+): Promise<SpeedLine[]> {
   const { clock, signal, samples, tables, progress } = options
   await using world = await OutageWorld.open(options)
   const [home] = world.world.regions
@@ -108,7 +91,7 @@ export async function runDefinitionCost(
   }
   const sizes = [await prepare(keyspaceName('small'), SMALL), await prepare(keyspaceName('large'), tables)]
 
-  const compare = async (asked: DefinitionCostLine['asked']): Promise<DefinitionCostLine> => {
+  const compare = async (asked: 'any' | 'the active'): Promise<SpeedLine> => {
     const sides = sizes.map((size) => ({ ...size, tookMs: [] as number[] }))
     for (let pair = -WARM_UP; pair < samples; pair += 1) {
       const version = asked === 'any' ? String(1 + Math.floor(Math.random() * VERSIONS)) : ''
@@ -116,17 +99,16 @@ export async function runDefinitionCost(
         const name = `table_${Math.floor(Math.random() * count)}`
         const fromMs = clock.nowMs()
         const { table } = await client.schemas.table(keyspace, name, { version, signal })
-        if (pair >= 0) tookMs.push(round(clock.nowMs() - fromMs))
+        if (pair >= 0) tookMs.push(clock.nowMs() - fromMs)
         if (table.columns.length !== Number(version || VERSIONS))
           throw new Error(`assertion: ${name} of another version`)
       }
-      if (pair % 500 === 0) progress(`${asked}: ${pair + WARM_UP} of ${samples + WARM_UP} pairs of calls`)
+      if (pair % 500 === 0) progress(`${asked} version: ${pair + WARM_UP} of ${samples + WARM_UP} pairs of calls`)
       await clock.sleep(PAUSE_MS, signal)
     }
-    const [smallMs, largeMs] = [distributionOf(sides[0]?.tookMs ?? []), distributionOf(sides[1]?.tookMs ?? [])]
-    const ratio = round(largeMs.p50 / smallMs.p50)
-    const verdict = verdictOf(ratio <= RATIO_MAX)
-    return { bench: 'definition-cost', asked, versions: VERSIONS, tables, smallMs, largeMs, ratio, verdict }
+    const [smallMs = 0, largeMs = 0] = sides.map(({ tookMs }) => distributionOf(tookMs).p50)
+    const what = `${figure(tables)} tables: a table of ${asked} version, p50`
+    return speedLine(what, 'ms', largeMs, { within: RATIO_MAX }, [`${SMALL} tables`, smallMs])
   }
-  return [await compare('active'), await compare('any')]
+  return [await compare('the active'), await compare('any')]
 }
