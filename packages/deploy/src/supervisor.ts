@@ -50,13 +50,15 @@ export class Supervisor implements AsyncDisposable {
    * Starts `specs` stage by stage. May be called again for more, also while a call runs. After a failure the running
    * processes stay until `stopAll`. If a part of a stage is enough, others may not be ready yet when this resolves.
    *
+   * @param after the processes are known at once, but start when this has resolved
    * @throws MeridianError of the first process that failed: TOOL_MISSING, UNAVAILABLE or INTERRUPTED.
    */
-  async start(specs: readonly ProcessSpec[], signal?: AbortSignal): Promise<void> {
+  async start(specs: readonly ProcessSpec[], signal?: AbortSignal, after?: Promise<void>): Promise<void> {
     for (const spec of specs) {
       if (this.#processes.has(spec.name)) throw new Error(`assertion: two processes named ${spec.name}`)
       this.#processes.set(spec.name, new SupervisedProcess(spec, this.#around))
     }
+    if (after !== undefined) await after
     for (const stage of stagesOf(specs)) {
       if (this.#closed || this.#stopping !== undefined || signal?.aborted === true) {
         throw new MeridianError('INTERRUPTED', 'stopped before everything was started')

@@ -41,6 +41,8 @@ const SAMPLES_DEFAULT = 15
 const ATTEMPTS_MAX = 3
 /** About the size of a Raft append with one small entry. */
 const MESSAGE_BYTES = 128
+/** A sample does not wait for the answer to the one before it: a link delays each message by itself. */
+const SAMPLE_EVERY_MS = 20
 const SAMPLE_MS_MAX = 10_000
 
 /** Maximum difference between the measured and the configured round trip, ms. */
@@ -48,7 +50,7 @@ export const calibrationBoundMs = (nominalMs: number): number => 2 + 0.02 * nomi
 
 /**
  * Measures every ordered pair over the same path that all traffic uses. All pairs run at the same time: each has only
- * one small message on the way, so they hardly disturb each other.
+ * a few small messages on the way, so they hardly disturb each other.
  *
  * @throws MeridianError CALIBRATION_FAILED when a pair does not answer; a pair out of bound is returned as a row.
  */
@@ -69,14 +71,16 @@ async function calibratePair(source: string, target: string, options: CalibrateO
   })
   const message = Buffer.alloc(MESSAGE_BYTES, '.')
   const nominalMs = options.nominalRttMs(source, target)
+  if ((await probe.roundTripMs(message, SAMPLE_MS_MAX)) === undefined) throw unanswered()
   let minMs = Infinity
   for (let attempts = 1; ; attempts++) {
-    const samplesMs: number[] = []
-    for (let sample = 0; sample <= (options.samples ?? SAMPLES_DEFAULT); sample++) {
-      const tookMs = await probe.roundTripMs(message, SAMPLE_MS_MAX)
-      if (tookMs === undefined) throw unanswered()
-      if (sample > 0) samplesMs.push(tookMs)
-    }
+    const samplesMs = await probe.roundTripsMs(
+      message,
+      options.samples ?? SAMPLES_DEFAULT,
+      SAMPLE_EVERY_MS,
+      SAMPLE_MS_MAX,
+    )
+    if (samplesMs === undefined) throw unanswered()
     const measuredMs = quantile(samplesMs, 0.5)
     const withinBound = Math.abs(measuredMs - nominalMs) <= calibrationBoundMs(nominalMs)
     const p99Ms = quantile(samplesMs, 0.99)

@@ -33,7 +33,11 @@ export interface CanaryOptions {
   /** Names the connections of this run; canaries that run at the same time need different names. */
   readonly nonce: string
   readonly style?: CutStyle
+  /** Runs the time from the cut to the heal, for a caller that decides when. Default: at once. */
+  readonly inTurn?: CanaryTurn | undefined
 }
+
+export type CanaryTurn = (cutAndHeal: () => Promise<void>) => Promise<void>
 
 const ECHO_MS_MAX = 10_000
 const WATCH_MS_MIN = 500
@@ -51,7 +55,7 @@ const MESSAGE = Buffer.from('canary')
  * @throws MeridianError UNAVAILABLE when no echo crosses before the cut, INVALID_ARGUMENT when the pair is already cut.
  */
 export async function canary(a: string, b: string, options: CanaryOptions): Promise<CanaryReport> {
-  const { links, style = 'blackhole' } = options
+  const { links, style = 'blackhole', inTurn = (work) => work() } = options
   if (links.state(a, b).cut !== false || links.state(b, a).cut !== false) {
     throw new MeridianError('INVALID_ARGUMENT', `the pair ${a}, ${b} is already cut`)
   }
@@ -60,11 +64,16 @@ export async function canary(a: string, b: string, options: CanaryOptions): Prom
   const leaks: string[] = []
   try {
     await Promise.all(ways.map((way) => way.connect()))
-    await links.cutPair(a, b, style)
-    await delay(SETTLE_MS)
-    leaks.push(...(await Promise.all(ways.map((way) => way.watch(watchedMs)))).flat())
+    await inTurn(async () => {
+      try {
+        await links.cutPair(a, b, style)
+        await delay(SETTLE_MS)
+        leaks.push(...(await Promise.all(ways.map((way) => way.watch(watchedMs)))).flat())
+      } finally {
+        await links.healPair(a, b)
+      }
+    })
   } finally {
-    await links.healPair(a, b)
     for (const way of ways) way.close()
   }
   const healed = (await Promise.all(ways.map((way) => way.echoes()))).every(Boolean)

@@ -6,7 +6,7 @@ import { MeridianError } from '@meridian/topology'
 import { calibrate } from './calibrate.ts'
 import type { Calibration } from './calibrate.ts'
 import { canary } from './canary.ts'
-import type { CanaryReport } from './canary.ts'
+import type { CanaryReport, CanaryTurn } from './canary.ts'
 import { FrontProcess } from './front-process.ts'
 import type { FrontConfig } from './front/config.ts'
 import { assertPortsFree, PortPlan } from './lab-ports.ts'
@@ -44,7 +44,7 @@ export interface Lab extends AsyncDisposable {
   /** Environment for grpc-js in a process of a region: names are reached over the WAN, loopback addresses directly. */
   grpcEnv(region: string): Record<string, string>
   calibrate(options?: { readonly samples?: number }): Promise<Calibration>
-  canary(a: string, b: string, style?: CutStyle): Promise<CanaryReport>
+  canary(a: string, b: string, style?: CutStyle, inTurn?: CanaryTurn): Promise<CanaryReport>
 }
 
 /**
@@ -153,9 +153,10 @@ class RunningLab implements Lab {
     })
   }
 
-  async canary(a: string, b: string, style: CutStyle = 'blackhole'): Promise<CanaryReport> {
+  async canary(a: string, b: string, style: CutStyle = 'blackhole', inTurn?: CanaryTurn): Promise<CanaryReport> {
     return canary(a, b, {
       style,
+      inTurn,
       links: this.links,
       egressPort: (region) => this.#plan.egress(region),
       rttMs: this.#matrix.emulatedRttMs(a, b),

@@ -101,6 +101,29 @@ export class Probe {
     return echo === undefined ? undefined : performance.now() - start
   }
 
+  /** As `roundTripMs`, `count` times. It sends a message every `everyMs`, whether or not the last has come back. */
+  async roundTripsMs(
+    message: Uint8Array,
+    count: number,
+    everyMs: number,
+    timeoutMs: number,
+  ): Promise<number[] | undefined> {
+    const sentMs: number[] = []
+    const send = (): void => {
+      if (sentMs.length === count) return
+      sentMs.push(performance.now())
+      this.send(message)
+    }
+    using _ = setInterval(send, everyMs)
+    send()
+    const tookMs: number[] = []
+    while (tookMs.length < count) {
+      if ((await this.take(message.length, timeoutMs)) === undefined) return undefined
+      tookMs.push(performance.now() - (sentMs[tookMs.length] ?? 0))
+    }
+    return tookMs
+  }
+
   /** Reads until the other side ends the connection. */
   async takeAll(timeoutMs: number): Promise<Buffer> {
     await this.take(Number.POSITIVE_INFINITY, timeoutMs)

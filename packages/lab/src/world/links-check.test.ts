@@ -1,5 +1,7 @@
+import { setImmediate } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { calibrated } from './links-check.ts'
+import type { Lab } from '../lab.ts'
+import { calibrated, canaries } from './links-check.ts'
 
 /** Two links of 70 ms on a busy machine. @param fastestMs the fastest round trip of each link, for each calibration */
 function calibrate(fastestMs: (attempt: number) => readonly number[]) {
@@ -19,4 +21,23 @@ it('links count as correct if each was as fast as configured once', async () => 
 
 it.each([80, 1])('a link that always takes %i ms is refused', async (ms) => {
   await expect(calibrate(() => [71, ms])).rejects.toMatchObject({ code: 'CALIBRATION_FAILED' })
+})
+
+it('three regions have one cut at a time, and a leak is named', async () => {
+  const steps: string[] = []
+  const canary: Lab['canary'] = async (a, b, style = 'refuse', inTurn) => {
+    await inTurn?.(async () => {
+      steps.push('cut')
+      await setImmediate()
+      steps.push('heal')
+    })
+    const leaks = a + b === 'bc' ? ['outward'] : []
+    return { a, b, style, ok: leaks.length === 0, leaks, healed: true, watchedMs: 0 }
+  }
+  const checked = canaries(
+    { regions: ['a', 'b', 'c'], canary },
+    { signal: new AbortController().signal, report: () => {} },
+  )
+  await expect(checked).rejects.toThrow(/did not heal\nb - c: outward$/)
+  expect(steps).toEqual(['cut', 'heal', 'cut', 'heal', 'cut', 'heal'])
 })

@@ -63,22 +63,32 @@ export async function calibrated(
  * @throws MeridianError LINK_LEAK with what crossed, or with the pairs that did not heal.
  */
 export async function canaries(
-  lab: Lab,
+  lab: Pick<Lab, 'regions' | 'canary'>,
   options: { readonly signal: AbortSignal; readonly report: (report: CanaryReport) => void },
 ): Promise<CanaryReport[]> {
-  const reports: CanaryReport[] = []
-  for (const round of canaryRounds(lab.regions)) {
-    const done = await interruptible(Promise.all(round.map(([a, b]) => lab.canary(a, b))), options.signal)
-    for (const report of done) options.report(report)
-    const bad = done.filter((report) => !report.ok)
-    if (bad.length > 0) {
-      const lines = bad.map(({ a, b, leaks, healed }) =>
-        [`${a} - ${b}`, ...leaks, ...(healed ? [] : ['nothing crosses after the heal'])].join(': '),
-      )
-      throw new MeridianError('LINK_LEAK', `some links did not cut or did not heal\n${lines.join('\n')}`)
-    }
-    reports.push(...done)
-  }
+  // Only the cuts take turns. Connecting before and the echo after take round trips too.
+  let healed: Promise<unknown> = Promise.resolve()
+  const running = canaryRounds(lab.regions).flatMap((round) => {
+    const turn = healed
+    const ofRound = round.map(([a, b]) => {
+      const cut = Promise.withResolvers<void>()
+      const report = lab.canary(a, b, 'blackhole', (cutAndHeal) => turn.then(cutAndHeal).then(cut.resolve))
+      return { report, isHealed: Promise.race([cut.promise, report]) }
+    })
+    healed = Promise.all(ofRound.map(({ isHealed }) => isHealed))
+    // A failure ends the later rounds; its own report tells it.
+    healed.catch(() => {})
+    return ofRound.map(({ report }) => report)
+  })
+  const reports = await interruptible(Promise.all(running), options.signal)
+  for (const report of reports) options.report(report)
+  const lines = reports
+    .filter((report) => !report.ok)
+    .map(({ a, b, leaks, healed: crosses }) =>
+      [`${a} - ${b}`, ...leaks, ...(crosses ? [] : ['nothing crosses after the heal'])].join(': '),
+    )
+  if (lines.length > 0)
+    throw new MeridianError('LINK_LEAK', `some links did not cut or did not heal\n${lines.join('\n')}`)
   return reports
 }
 

@@ -3,7 +3,7 @@ import type { SupervisorEvent } from '@meridian/deploy'
 import type { Calibration } from '../calibrate.ts'
 import type { CanaryReport } from '../canary.ts'
 
-/** The steps of a start, in this order. */
+/** The steps of a start, in the order in which they begin. `canary` runs beside the next ones. */
 export const WORLD_STEPS = [
   'folder',
   'ports',

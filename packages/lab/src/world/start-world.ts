@@ -36,6 +36,7 @@ import { Steps } from './progress.ts'
 import type { WorldProgress } from './progress.ts'
 import { missingAfter, readiness } from './readiness.ts'
 import { ExitListeners, RunningWorld } from './running-world.ts'
+import { startSideBySide } from './side-by-side.ts'
 import { stopInOrder } from './stop-in-order.ts'
 import { until } from './until.ts'
 import { removeWorldFile, writeWorldFile } from './world-file.ts'
@@ -179,10 +180,12 @@ export async function startWorld(options: WorldOptions): Promise<World> {
     return { result, text: `${result.rows.length} ordered pairs are within 2 ms + 2 %` }
   })
 
-  await steps.step('canary', 'testing that links can be cut', async () => {
+  // The databases and etcd start meanwhile.
+  const linksChecked = steps.step('canary', 'testing that links can be cut', async () => {
     const reports = await canaries(lab, { signal, report: (report) => progress({ kind: 'canary', report }) })
     return { result: undefined, text: `nothing crossed ${reports.length} cut pairs, all healed` }
   })
+  linksChecked.catch(() => {})
 
   // Otherwise, at a first run, each process compiles the modules that this one has loaded.
   flushCompileCache()
@@ -207,7 +210,7 @@ export async function startWorld(options: WorldOptions): Promise<World> {
   )
   const databases = await startDatabases({ ...options, dataDir, topology, supervisor, steps, env: lock.mark, signal })
   await steps.step('regions', 'starting all regions in parallel', async () => {
-    const failed = await startSideBySide(supervisor, processes, state === 'kept', signal)
+    const failed = await startSideBySide(supervisor, processes, { linksChecked, tolerant: state === 'kept', signal })
     processes.push(...databases)
     for (const [region, error] of failed) {
       note(`${region} did not start: ${messageOf(error)}`)
@@ -300,39 +303,6 @@ async function etcdLeaders(regions: readonly WorldRegion[]): Promise<ReadonlySet
     }
   })
   return new Set((await Promise.all(leaders)).flat())
-}
-
-/**
- * All starts have ended when this resolves or rejects.
- *
- * @param tolerant a majority of the regions is enough; otherwise the first failure aborts the starts of the others
- * @returns why each of the others did not start
- */
-async function startSideBySide(
-  supervisor: Supervisor,
-  processes: readonly WorldProcessSpec[],
-  tolerant: boolean,
-  signal: AbortSignal,
-): Promise<ReadonlyMap<string, unknown>> {
-  const ended = new AbortController()
-  const either = AbortSignal.any([signal, ended.signal])
-  const failed = new Map<string, unknown>()
-  const regions = [...new Set(processes.map((each) => each.region))]
-  const starts = regions.map(async (region) => {
-    try {
-      await supervisor.start(
-        processes.filter((each) => each.region === region).map((each) => each.spec),
-        either,
-      )
-    } catch (error) {
-      failed.set(region, error)
-      if (!tolerant) ended.abort()
-    }
-  })
-  await Promise.all(starts)
-  const [first] = failed.values()
-  if (failed.size > 0 && (!tolerant || signal.aborted || 2 * failed.size >= regions.length)) throw first
-  return failed
 }
 
 /** A process that refuses its configuration will never serve, so waiting is useless. */
