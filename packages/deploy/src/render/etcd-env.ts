@@ -110,7 +110,13 @@ export function regionMemberEnv(
       tier: topology.etcd.regional,
       dataDir: dataRoot === undefined ? undefined : `${dataRoot}/${name}`,
     },
-    tlsVariables(topology, name, regionalAccess(topology.name, region.id)),
+    {
+      ...tlsVariables(topology, name, regionalAccess(topology.name, region.id)),
+      // A commit is durable in etcd's log. By default, each renewal also rewrites several pages of the database file.
+      // Voters of G keep the default: `global recover` reads only that file.
+      ETCD_BACKEND_BATCH_INTERVAL: '5s',
+      ETCD_BACKEND_BATCH_LIMIT: '256',
+    },
   )
 }
 
