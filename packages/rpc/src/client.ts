@@ -1,4 +1,4 @@
-import { Client, credentials, experimental, Metadata } from '@grpc/grpc-js'
+import { Client, credentials, Metadata } from '@grpc/grpc-js'
 import type { ServiceError } from '@grpc/grpc-js'
 import type { MessageClock } from '@meridian/hlc'
 import { currentTrace, serverCheck, tracedFrom } from '@meridian/loop'
@@ -15,6 +15,7 @@ import { forwardingFor } from './forwarded.ts'
 import { FLOW_CONTROL_WINDOW_BYTES, KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS, MESSAGE_BYTES_MAX } from './limits.ts'
 import { decodeMessage, encodeMessage } from './stamped-message.ts'
 import { ACCESS_TOKEN_HEADER, FORWARDED_HEADER, INSIDE_HEADER, REASON_HEADER, TRACE_HEADER } from './headers.ts'
+import { tlsCredentials } from './tls-credentials.ts'
 import type { LoginTokens, Via } from './transport.ts'
 
 /**
@@ -54,9 +55,7 @@ export class GrpcChannel implements Channel {
     // The certificate is for the host of the address, wherever the connection leads.
     const check = serverCheck(address, hasRole(roles))
     const channelCredentials =
-      via.tls === undefined
-        ? credentials.createInsecure()
-        : experimental.createCertificateProviderChannelCredentials(via.tls, via.tls, check.verify)
+      via.tls === undefined ? credentials.createInsecure() : tlsCredentials(via.tls, check.verify)
     return new Client(dialled, withAnswerLimits(channelCredentials), {
       // grpc-js sets the same option when the environment names a proxy.
       ...(via.proxy === undefined ? {} : { 'grpc.http_connect_target': `dns:${address}` }),

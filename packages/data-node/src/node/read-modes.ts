@@ -17,6 +17,8 @@ export interface DataServiceOptions {
   readonly clock: Clock
   /** Drops every lease if the clocks disagree. */
   readonly lookAtClocks: () => void
+  /** See `Membership.mayReadLocally`. Absent: the node lease is enough. */
+  readonly mayReadLocally?: () => boolean
   /** Absent: no keyspace has a schema. */
   readonly schema?: (keyspace: KeyspaceName) => SchemaStanding
 }
@@ -79,7 +81,8 @@ export async function evaluate<T>(options: DataServiceOptions, request: ReadHow,
     if (!admission.admitted || host === undefined) throw new Refused(refusalOf(admission))
     const record = recordOf(host)
     // Read in the same turn as the check. There must be no await in between.
-    return { result: look(host.shard, record, host.requests), token: record.token, stalenessMs: 0 }
+    if (options.mayReadLocally?.() ?? true)
+      return { result: look(host.shard, record, host.requests), token: record.token, stalenessMs: 0 }
   }
   const admission = admitQuorumRead(host?.view, token, options.leases.region, options.clock.nowMs())
   if (!admission.admitted || host === undefined) throw new Refused(refusalOf(admission))
