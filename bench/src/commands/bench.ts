@@ -74,8 +74,9 @@ export function addBenchCommands(program: Command): void {
   outage(
     bench
       .command('failover')
-      .summary('Measure how long writes stop after SIGKILL of a leader node.')
-      .option('--kills <n>', 'number of nodes to kill, one after the other (default 30)')
+      .summary('Measure how long writes stop after SIGKILL of a leader node, and after SIGTERM.')
+      .option('--kills <n>', 'number of nodes to kill, and of nodes to stop (default 30)')
+      .option('--lease-reads', 'also send lease reads, so that a killed node is waited for')
       .option('--node-lease <ms>', 'node lease; the failover wait follows from it (default 6000)'),
     async (options, signal) => (await import('./outage.ts')).benchFailover(options, signal),
   )

@@ -31,6 +31,7 @@ export interface OutageBenchOptions {
   readonly writes?: string
   readonly kills?: string
   readonly nodeLease?: string
+  readonly leaseReads?: boolean
   readonly transfers?: string
   readonly rounds?: string
   readonly keys?: string
@@ -79,14 +80,16 @@ const number = (name: string, text: string | undefined, standard: number, max: n
 /** `meridian bench failover`. @returns the exit code */
 export async function benchFailover(options: OutageBenchOptions, signal: AbortSignal): Promise<number> {
   const nodeLeaseMs = number('--node-lease', options.nodeLease, 6000, 60_000)
+  const { leaseReads = false } = options
   const { lines, result } = await runFailover({
     ...(await common(options, signal)),
     kills: number('--kills', options.kills, 30, 1000),
     writesPerS: number('--writes', options.writes, 200, 2000),
     nodeLeaseMs,
     nodeWaitMs: waitMsOf(nodeLeaseMs),
+    leaseReads,
   })
-  return publish(options, `failover-${nodeLeaseMs}`, [...lines, result], result)
+  return publish(options, `failover-${nodeLeaseMs}${leaseReads ? '-lease-reads' : ''}`, [...lines, result], result)
 }
 
 /** `meridian bench transfer`. @returns the exit code */

@@ -1,6 +1,6 @@
 import { waitUntil } from '@meridian/drill/wait-until'
 import { SlotWriter } from '@meridian/drill/workload/slot-writer'
-import { regionId } from '@meridian/topology'
+import { LoopScope, silentLogger } from '@meridian/loop'
 import { distributionOf } from '../distribution.ts'
 import type { Distribution } from '../distribution.ts'
 import { KEYSPACE, keyIn, OutageWorld } from './outage-world.ts'
@@ -12,6 +12,8 @@ export interface FailoverOptions extends OutageOptions {
   readonly nodeLeaseMs: number
   readonly nodeWaitMs: number
   readonly writesPerS: number
+  /** A client also sends lease reads to every shard, so the nodes rely on their leases. */
+  readonly leaseReads: boolean
 }
 
 export interface FailoverLine {
@@ -34,21 +36,29 @@ export interface FailoverResult {
   /** Over all shards of all kills. */
   readonly perShardMs: Distribution
   readonly lastShardMs: Distribution
+  readonly leaseReads: boolean
+  /** The longest time between two acknowledged writes of a shard, after SIGTERM and after SIGKILL, and the ratio of their medians. */
+  readonly stopGapMs: Distribution
+  readonly killGapMs: Distribution
+  readonly ratio: number
   readonly failed: number
   readonly unknown: number
 }
 
 const SHARDS = 12
-const SETTLE_WRITES = 40
+const SETTLE_WRITES = 100
+const READ_EVERY_MS = 500
+/** A gap begins with the last write before the fault, at most so long before it. */
+const BEFORE_MS = 250
 
 /**
- * Measures how long shards acknowledge no writes after SIGKILL of their leader node. Kills one node after the other, each time
- * the one that leads most shards.
+ * Measures how long shards acknowledge no writes after SIGTERM and after SIGKILL of their leader node, in turns. Each time
+ * it is the node that leads most shards.
  */
 export async function runFailover(
   options: FailoverOptions,
 ): Promise<{ readonly lines: readonly FailoverLine[]; readonly result: FailoverResult }> {
-  const { kills, nodeLeaseMs, nodeWaitMs, writesPerS, clock, signal, progress } = options
+  const { kills, nodeLeaseMs, nodeWaitMs, writesPerS, leaseReads, clock, signal, progress } = options
   await using world = await OutageWorld.open(options, {
     nodeLease: `${nodeLeaseMs}ms`,
   })
@@ -70,44 +80,70 @@ export async function runFailover(
     signal,
   })
   writer.start()
-  const lines: FailoverLine[] = []
-  const perShard: number[] = []
-  for (let kill = 1; kill <= kills; kill += 1) {
-    const settled = writer.acks.length + SETTLE_WRITES
-    await waitUntil(options, 'writes before the kill', () => writer.acks.length >= settled && routed())
-    const led = Map.groupBy(slots, (shard) => {
-      const found = route(shard)
-      return found.ok ? found.route.leader : ''
+  await using readers = new LoopScope(silentLogger)
+  for (const shard of leaseReads ? slots : [])
+    readers.start('lease reads', async (abort) => {
+      for (; ; await clock.sleep(READ_EVERY_MS, abort))
+        await client.get(KEYSPACE, keyIn(0, shard, 'read'), { mode: 'lease', signal: abort }).catch(() => {})
     })
-    const [most] = [...led].filter(([node]) => node !== '').toSorted(([, a], [, b]) => b.length - a.length)
-    const node = home.nodes.find(({ id }) => id === most?.[0])
+  const leaderOf = (shard: number): string => {
+    const found = route(shard)
+    return found.ok ? found.route.leader : ''
+  }
+  let calmMs = clock.nowMs() + nodeWaitMs
+
+  /** Ends the node that leads most shards, and starts it again. */
+  async function strike(by: 'SIGTERM' | 'SIGKILL') {
+    const settled = writer.acks.length + SETTLE_WRITES
+    // Of three nodes, the brake lets only one be declared dead early within one failover wait.
+    const isCalm = () => by === 'SIGTERM' || clock.nowMs() >= calmMs
+    await waitUntil(options, 'writes before the fault', () => writer.acks.length >= settled && routed() && isCalm())
+    const [most] = [...Map.groupBy(slots, leaderOf)].toSorted(([, a], [, b]) => b.length - a.length)
+    const node = home?.nodes.find(({ id }) => id === most?.[0])
     if (most === undefined || node === undefined) throw new Error('assertion: nobody leads')
-    const killedMs = clock.nowMs()
-    const fault = await world.world.faults.begin({ kind: 'kill', region: regionId(home.id), id: node.id })
-    const served = () => writer.servedSince(killedMs)
+    const [, led] = most
+    const struckMs = clock.nowMs()
+    const ended = by === 'SIGKILL' ? world.world.kill(node.processName) : world.world.restart(node.processName)
+    await waitUntil(options, `new leaders for the shards of ${node.id}`, () =>
+      led.every((shard) => ![node.id, ''].includes(leaderOf(shard))),
+    )
+    const movedMs = clock.nowMs()
     await waitUntil(options, `the shards of ${node.id} to be served again`, () =>
-      most[1].every((shard) => served()[shard] !== undefined),
+      led.every((shard) => writer.servedSince(movedMs)[shard] !== undefined),
     )
-    const afterMs = most[1].map((shard) => (served()[shard] ?? 0) - killedMs)
-    perShard.push(...afterMs)
-    const line: FailoverLine = {
-      bench: 'failover',
-      kill,
-      node: node.id,
-      shards: most[1].length,
-      firstMs: round(Math.min(...afterMs)),
-      lastMs: round(Math.max(...afterMs)),
-    }
-    lines.push(line)
-    progress(
-      `kill ${kill} of ${kills}: ${node.id}, ${line.shards} shards, the last one accepts writes after ${line.lastMs} ms`,
-    )
-    await fault.end(signal)
+    if (by === 'SIGKILL') calmMs = movedMs + nodeWaitMs
+    const [served, gaps] = [writer.servedSince(struckMs), writer.gapsMs(struckMs - BEFORE_MS, clock.nowMs())]
+    await ended
+    if (by === 'SIGKILL') await world.world.restart(node.processName)
     await waitUntil(options, `${node.id} to be back`, async () => {
       const { nodes } = await client.control.status(undefined, { signal })
       return nodes.some(({ nodeId, status }) => nodeId === node.id && status === 'up')
     })
+    const afterMs = led.map((shard) => (served[shard] ?? 0) - struckMs)
+    return { node: node.id, afterMs, gapsMs: led.map((shard) => gaps[shard] ?? 0) }
   }
+
+  const lines: FailoverLine[] = []
+  const [perShard, stopGaps, killGaps]: [number[], number[], number[]] = [[], [], []]
+  for (let kill = 1; kill <= kills; kill += 1) {
+    const stopped = await strike('SIGTERM')
+    const { node, afterMs, gapsMs } = await strike('SIGKILL')
+    perShard.push(...afterMs)
+    stopGaps.push(...stopped.gapsMs)
+    killGaps.push(...gapsMs)
+    const line: FailoverLine = {
+      bench: 'failover',
+      kill,
+      node,
+      shards: afterMs.length,
+      firstMs: round(Math.min(...afterMs)),
+      lastMs: round(Math.max(...afterMs)),
+    }
+    lines.push(line)
+    const [afterStop, afterKill] = [stopped.gapsMs, gapsMs].map((each) => round(Math.max(...each)))
+    progress(`round ${kill} of ${kills}: longest gap ${afterStop} ms after SIGTERM, ${afterKill} ms after SIGKILL`)
+  }
+  const [stopGapMs, killGapMs] = [rounded(distributionOf(stopGaps)), rounded(distributionOf(killGaps))]
   await writer.stop()
   const result: FailoverResult = {
     bench: 'failover-summary',
@@ -117,6 +153,10 @@ export async function runFailover(
     writesPerS,
     perShardMs: rounded(distributionOf(perShard)),
     lastShardMs: rounded(distributionOf(lines.map(({ lastMs }) => lastMs))),
+    leaseReads,
+    stopGapMs,
+    killGapMs,
+    ratio: Number((killGapMs.p50 / stopGapMs.p50).toFixed(2)),
     failed: writer.failed,
     unknown: writer.unknown,
   }

@@ -1,4 +1,5 @@
 import { fromWireToken } from '@meridian/protocol'
+import type { RenewNodeRequest } from '@meridian/protocol'
 import { formatToken, SETTINGS_KEY } from '@meridian/topology'
 import { ALL_CHECKERS, judgeAll } from '@meridian/drill/checkers/all-checkers'
 import type { Judged } from '@meridian/drill/checkers/checker'
@@ -9,7 +10,7 @@ import type { HistoryEvent } from '@meridian/drill/history/event'
 import { formatEvent } from '@meridian/drill/history/history-text'
 import { GLOBAL_TIER } from '@meridian/drill/history/store-event'
 import { aimedFaults } from './faults/aimed-faults.ts'
-import { drawForgeries, drawSchedule, drawUpgrades } from './faults/schedule.ts'
+import { drawForgeries, drawRejections, drawSchedule, drawUpgrades } from './faults/schedule.ts'
 import type { FaultKind, FaultStep } from './faults/fault-step.ts'
 import { drawLosses } from './faults/losses.ts'
 import { Nemesis } from './faults/nemesis.ts'
@@ -101,6 +102,7 @@ export const EXERCISED = [
   'refusals',
   'unknown',
   'nodeTakeovers',
+  'earlyDeaths',
   'plannedStops',
   'regionTakeovers',
   'transfers',
@@ -204,7 +206,11 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
   const ledger = new LedgerRecording(sim, recorder)
   const schemas = profile.rollouts ? new SchemaRecording(sim, recorder) : undefined
   sim.network.tap = {
-    arrived: (life, method, request) => net.arrived(life, method, request),
+    arrived: (life, method, request) => {
+      if (method === 'NodeService/RenewNode') stores.renewing(request as RenewNodeRequest)
+      return net.arrived(life, method, request)
+    },
+    refused: (caller, server) => stores.refused(caller, server),
     handled: (call) => {
       net.handled(call)
       ledger.handled(call)
@@ -238,12 +244,16 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
   options.trace?.(sim, processes)
 
   processes.startAll(faults.flatMap(({ kind, target }) => (kind === 'node-joins' ? [target] : [])))
+  const leaseReads = options.mutant === undefined ? drawLeaseReads(sim) : profile.leaseReads
   const clients = sim.plans.map((plan) => {
     const client = processes.startClient(plan, () => {})
     const life = lifeOf(sim, plan.client)
     recordFeed(client.router, life, recorder)
     recordRoutes(sim, client.router, life, recorder)
-    const own = new DataWorkers(client, life, recorder, keysOf(profile), profile)
+    const own = new DataWorkers(client, life, recorder, keysOf(profile), {
+      ...profile,
+      ...(leaseReads && { leaseReads }),
+    })
     workers.push(own)
     return { client, life }
   })
@@ -345,6 +355,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
   const { trace } = sim.scheduler
   for (const event of history) trace.text(formatEvent(event))
   const work = workSum(workers)
+  const verdicts = judgeAll(history, CHECKERS)
   const counts = {
     events: sim.scheduler.fired,
     ...work,
@@ -360,6 +371,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
     refusals: net.counts.refused,
     leaseReads: net.counts.leaseReads,
     nodeTakeovers: stores.counts.takes,
+    earlyDeaths: verdicts.find(({ name }) => name === 'takeovers')?.counts['refusal'] ?? 0,
     plannedStops: stores.counts.surrenders,
     regionTakeovers: stores.counts.regionTakes,
     transfers: moves.counts.committed,
@@ -380,7 +392,7 @@ export async function runSeed(seed: number, profile: Profile, options: SimOption
     profile: profile.name,
     traceHash: trace.value,
     faults,
-    verdicts: judgeAll(history, CHECKERS),
+    verdicts,
     failures,
     voidBecause: voidOf(counts),
     counts,
@@ -398,7 +410,15 @@ function drawFaults(sim: SimCluster): FaultStep[] {
     ...drawSchedule(sim, random),
     ...drawUpgrades(sim, sim.random('upgrades')),
     ...drawForgeries(sim, sim.random('forger')),
+    ...drawRejections(sim, sim.random('firewall')),
   ]
+}
+
+/** In half of the runs, clients send lease reads only for a while. So nodes begin and cease to rely on their leases. */
+function drawLeaseReads(sim: SimCluster): Profile['leaseReads'] {
+  const random = sim.random('lease reads')
+  const fromMs = random.between(0, sim.profile.faultyMs)
+  return sim.profile.leaseReads ?? (random.chance(0.5) ? [fromMs, fromMs + random.between(2000, 10_000)] : undefined)
 }
 
 /** Why the run proves nothing; undefined if it does. */

@@ -3,6 +3,8 @@ export const MEMBERSHIP_LIMITS = {
   renewEveryMs: 2_000,
   /** Minimum number of renewals per lease, so that two of them may be lost. */
   renewalsPerLease: 3,
+  /** A node asks for a lease that it can rely on until so long after its last lease read. */
+  readLeaseIdleMs: 10_000,
   confirmEveryMs: 2_000,
   /** A node asks at the latest when a confirmation has this much left. That is enough if two servers are silent. */
   confirmReserveMs: 3_500,

@@ -14,7 +14,7 @@ const SERVERS = ['s1:1', 's2:1', 's3:1']
 const LED = { rangeId: rangeId(1), generation: generation(1) }
 
 /** A node that leads one range, and three servers that answer as the test says. */
-function world() {
+function world(leasesOnDemand = false) {
   const clock = new ManualClock()
   const region = {
     silent: new Set<string>(),
@@ -25,6 +25,8 @@ function world() {
     awaited: 0n,
     minSchema: undefined as object | undefined,
     calls: [] as string[],
+    /** Whether the last renewal forwent its lease. */
+    isForgone: undefined as boolean | undefined,
     assignments: Promise.withResolvers<bigint>(),
   }
   // The region renews its own lease of 9 s every 2 s.
@@ -39,6 +41,7 @@ function world() {
       throw new MeridianError('UNAVAILABLE', 'no answer in time')
     }
     if (method !== 'RenewNode') return { nodeEpoch: 1n, ...confirmation() }
+    region.isForgone = request.forgoesLease
     await clock.sleep(400, signal)
     const { leaseMs, awaited, isOlder } = region
     const details = { behind: String(awaited), leaseMs: String(leaseMs) }
@@ -76,6 +79,7 @@ function world() {
     storeIdentity: () => Promise.resolve(),
     probe: () => Promise.resolve(),
     nodeLease,
+    leasesOnDemand,
     regionLeases,
     guard: { jumps: 0, cleared: () => true },
     ledPairs: () => [LED],
@@ -142,6 +146,27 @@ test.each([
     expect(nodeLease.check(clock.nowMs())).toBe(true)
   },
 )
+
+test('a node asks for a lease to read with only while it gets lease reads, and uses no other', async () => {
+  const { region, membership, pass } = world(true)
+  await pass(3000)
+  expect(region.isForgone).toBe(true)
+  expect(membership.mayReadLocally()).toBe(false)
+  await pass(500)
+  expect(region.isForgone).toBe(false)
+  expect(membership.mayReadLocally()).toBe(true)
+  membership.clockJumped()
+  expect(membership.mayReadLocally()).toBe(false)
+  await pass(16_000)
+  expect(region.isForgone).toBe(true)
+  expect(membership.mayReadLocally()).toBe(false)
+})
+
+test('a node that may rely on its lease at any time never forgoes it', async () => {
+  const { region, pass } = world()
+  await pass(3000)
+  expect(region.isForgone).toBe(false)
+})
 
 test('a node has the region lease of a range only while it has the active schema version', async () => {
   const { region, schemas, membership, pass } = world()

@@ -33,6 +33,7 @@ import type { LeaseClock, RangeGeneration, RegionLeases } from './fence/lease-cl
 import type { NodeIdentity } from './node-identity.ts'
 import type { LagMeter } from './lag-meter.ts'
 import { MEMBERSHIP_LIMITS } from './membership-limits.ts'
+import { ReadLease } from './read-lease.ts'
 import { awaitedBy } from './region-api.ts'
 import type { RegionApi } from './region-api.ts'
 
@@ -61,6 +62,11 @@ export interface MembershipOptions {
   /** Writes a test value. Resolves when it is on disk. */
   readonly probe: (signal: AbortSignal) => Promise<void>
   readonly nodeLease: LeaseClock
+  /**
+   * The node relies on its lease only where `mayReadLocally` allows it. Tokens keep all else correct, also while another node
+   * leads its shards. Without lease reads, these get new leaders as soon as its process is dead.
+   */
+  readonly leasesOnDemand?: boolean
   readonly regionLeases: RegionLeases
   /** A confirmation that was asked for earlier does not count: see `FaultGate.leasesFromMs`. */
   readonly leasesFromMs?: () => number
@@ -101,6 +107,7 @@ export class Membership {
   readonly #options: MembershipOptions
   readonly #confirmSleep: InterruptibleSleep
   readonly #renewalSleep: InterruptibleSleep
+  readonly #readLease = new ReadLease(() => this.#renewalSleep.interrupt())
   #appliedRevision = 0n
   /** Of the assignments that this life has applied; 0 if it needs them all. */
   #digest = 0n
@@ -119,8 +126,14 @@ export class Membership {
 
   /** The clocks disagreed, and every lease was dropped. Renew them; only requests sent from now on count. */
   clockJumped(): void {
+    this.#readLease.drop()
     this.#renewalSleep.interrupt()
     this.#confirmSleep.interrupt()
+  }
+
+  /** With `leasesOnDemand`, ask in the turn of each lease read. If false, answer it as a quorum read: a lease is asked for. */
+  mayReadLocally(): boolean {
+    return this.#readLease.use(this.#options.clock.nowMs())
   }
 
   /** The node leads a new shard: have the region lease confirmed at once. */
@@ -164,6 +177,7 @@ export class Membership {
       } finally {
         signal.removeEventListener('abort', stop)
         nodeLease.drop()
+        this.#readLease.drop()
         regionLeases.drop()
         onLifeLost()
         await life[Symbol.asyncDispose]()
@@ -250,7 +264,7 @@ export class Membership {
   }
 
   async #renew(epoch: NodeEpoch, signal: AbortSignal, stale: () => void): Promise<void> {
-    const { nodeId, clock, log, lag, probe, nodeLease, random, guard } = this.#options
+    const { nodeId, clock, log, lag, probe, nodeLease, leasesOnDemand = false, random, guard } = this.#options
     const api = this.#options.api()
     // At least every second renewal must run to its end, however often shards are lost.
     let mayCut = true
@@ -277,9 +291,11 @@ export class Membership {
             // Read for each attempt, before sending: the lease counts from here.
             const sentMs = clock.nowMs()
             const { jumps } = guard
+            const forgoesLease = leasesOnDemand && !this.#readLease.isWanted(sentMs)
             const request = {
               nodeId,
               nodeEpoch: epoch,
+              forgoesLease,
               appliedRevision: this.#appliedRevision,
               ranges: this.#ledRanges(),
               ...this.#heldSchemas(),
@@ -288,7 +304,7 @@ export class Membership {
               timeoutMs: MEMBERSHIP_LIMITS.regionCallMs,
               signal: mayCut ? cut : signal,
             })
-            return { sentMs, leaseMs, confirmation, jumps }
+            return { sentMs, leaseMs, confirmation, jumps, forgoesLease }
           }),
         )
         signal.throwIfAborted()
@@ -297,6 +313,7 @@ export class Membership {
         // The request is from before a clock jump. Its answer grants nothing, because the clock was wrong.
         if (answered.jumps !== guard.jumps) continue
         nodeLease.granted(answered.sentMs, answered.leaseMs)
+        if (!answered.forgoesLease) this.#readLease.granted(answered.sentMs, answered.leaseMs)
         if (answered.confirmation !== undefined) {
           this.#takeConfirmation(answered.sentMs, answered.confirmation)
           this.#confirmedWithRenewal = { atMs: clock.nowMs(), server: api.address }

@@ -328,6 +328,9 @@ export const ACCESS: AccessTable = {
     releaseShards: nodeItself,
     findSuccessors: nodeItself,
   },
+  RelayService: {
+    relay: { processes: { server: 'region' } },
+  },
   DataService: {
     write: inOwnRegion('data:write'),
     read: inOwnRegion('data:read'),

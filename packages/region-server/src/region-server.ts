@@ -10,7 +10,7 @@ import {
   runJanitor,
 } from '@meridian/global'
 import { keepCeiling } from '@meridian/hlc'
-import { LinkedAbort, LoopScope, SideDuties } from '@meridian/loop'
+import { LoopScope, SideDuties } from '@meridian/loop'
 import type { DutyReport, Logger, SideDuty } from '@meridian/loop'
 import { Assignments, CONTROLLER_ROLE, NodeRegistry, REGION_TIMING, RegionController } from '@meridian/region'
 import type { LargeRegionLimits } from '@meridian/region'
@@ -30,6 +30,7 @@ import { loadPorts } from './nodes/load-ports.ts'
 import { openFeed } from './map/feed.ts'
 import { whileMember } from './start/membership.ts'
 import { openMoratorium } from './moratorium.ts'
+import { nodeParts } from './nodes/node-parts.ts'
 import { askCopyProgress, leaderServes, nodePositions } from './nodes/node-positions.ts'
 import { heirObjection } from './nodes/schema-gate.ts'
 import { composeOperations } from './operations.ts'
@@ -381,10 +382,7 @@ async function open(
     regionWriter: writer,
     inventory: new Inventory({ region, globalView, regionView, router }),
     registry: new NodeRegistry({ region, store: regionStore, view: regionView, writer }),
-    assignments: async function* (node, abort, digest) {
-      using either = new LinkedAbort(abort, closing)
-      yield* assignments.follow(node, either.signal, digest)
-    },
+    ...nodeParts({ controller, assignments, pool, clock, scope, closing }),
     clusterVersion: () => globalView.clusterVersion,
     copyProgress: (abort) => askCopyProgress({ view: regionView, positions, clock, log }, abort),
     isServed: (page, shard, abort) => leaderServes(positions, regionView.nodes, page, shard, abort),

@@ -21,6 +21,7 @@ import {
   ParameterServiceDefinition,
   ProbeServiceDefinition,
   RegionServiceDefinition,
+  RelayServiceDefinition,
   ResidencyServiceDefinition,
   SchemaServiceDefinition,
   SettingsServiceDefinition,
@@ -136,6 +137,7 @@ export function servicesOf(parts: () => ServerParts, probed: () => ProbeParts = 
     implement(StandstillServiceDefinition, { standStill: global.moratorium.standStill }),
     implement(LeadershipServiceDefinition, regional.leadership),
     implement(NodeServiceDefinition, { ...regional.node, ...global.node }),
+    implement(RelayServiceDefinition, regional.relay),
     implement(NodeOperationServiceDefinition, {
       ...regional.nodeOperation,
       ...explainWithPause(parts, regional.nodeOperation),

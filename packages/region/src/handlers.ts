@@ -10,6 +10,7 @@ import { loadHandlers } from './load/handlers.ts'
 import type { LoadParts } from './load/handlers.ts'
 import { nodeHandlers } from './node-leases/handlers.ts'
 import type { ConfirmRanges, NodeParts } from './node-leases/handlers.ts'
+import { relayHandlers } from './node-leases/relay.ts'
 import { moveHandlers } from './replica-move/handlers.ts'
 import type { MoveParts } from './replica-move/handlers.ts'
 
@@ -30,6 +31,7 @@ export function regionalHandlers(parts: () => RegionalParts, confirmRanges: Conf
   return {
     leadership: leadershipHandlers(parts),
     node: { ...nodeHandlers(parts, confirmRanges), ...assignmentHandlers(parts) },
+    relay: relayHandlers(parts),
     nodeOperation: {
       ...drainHandlers(parts),
       ...moveHandlers(parts),

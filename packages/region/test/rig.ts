@@ -153,6 +153,8 @@ export class RigNode {
   paused = false
   /** While true the node goes on renewing, but does not apply its assignments. */
   deaf = false
+  /** Whether its renewals say that it relies on no lease. */
+  forgoesLease = false
   readonly leases: (RenewalAnswer & { nodeEpoch: NodeEpoch; untilMs: number; grantedMs: number })[] = []
   /** The assignments that it got from the server that it followed last. */
   readonly held = new Map<string, ShardRecord>()
@@ -222,11 +224,12 @@ export class RigNode {
   }
 
   async renew(servers: readonly RigServer[], signal: AbortSignal): Promise<void> {
-    const request = { nodeId: this.id, nodeEpoch: this.epoch, appliedRevision: this.applied }
+    const request = { nodeId: this.id, nodeEpoch: this.epoch, appliedRevision: this.applied, forgoesLease: this.forgoesLease }
     const sentMs = this.#clock.nowMs()
     for (const server of servers.filter(({ controller }) => controller.isController)) {
       try {
         const answer = await server.controller.renew(request, signal)
+        if (request.forgoesLease) return
         const grantedMs = this.#clock.nowMs()
         this.leases.push({ ...answer, nodeEpoch: request.nodeEpoch, untilMs: sentMs + answer.leaseMs, grantedMs })
         return

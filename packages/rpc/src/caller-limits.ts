@@ -93,6 +93,7 @@ export function processLimits(nowMs: () => number): (caller: Identity, path: str
 function processKindOf(path: string): keyof typeof PROCESS_LIMITS {
   switch (path.slice(path.lastIndexOf('/') + 1)) {
     case 'RenewNode':
+    case 'Relay':
     case 'StandStill':
       return 'renewals'
     case 'Seal':

@@ -23,6 +23,8 @@ export interface Profile {
   readonly pauseMs: number
   /** Least and most time for which a worker tries a request. Absent: less than the takeover of a region takes. */
   readonly timeoutMs?: readonly [number, number]
+  /** From when until when workers send lease reads, after their start. Absent: the seed decides; with a mutant, always. */
+  readonly leaseReads?: readonly [number, number]
   /** Mean pause between two changes of metadata by the operator of a region. */
   readonly operatorPauseMs: number
   /** Share of planned transfers of ranges with data among those changes. */

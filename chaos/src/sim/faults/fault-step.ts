@@ -24,6 +24,8 @@ export const FAULT_KINDS = [
   'cut',
   /** No message passes between a process and all others. */
   'isolate',
+  /** A firewall resets and refuses the connections between a node and its servers. Clients and other nodes reach it. */
+  'reject',
   /** Messages take longer; amount: up to this many ms. */
   'slow-link',
   /** Messages are lost, and requests arrive twice; amount: share of each. */
@@ -66,8 +68,8 @@ export const FAULT_KINDS = [
 
 export type FaultKind = (typeof FAULT_KINDS)[number]
 
-/** Those of `upkeep.ts` are left out. */
-export type CommonFault = Exclude<FaultKind, 'node-lost' | 'node-joins' | 'disk-full'>
+/** Rejections and the faults of `upkeep.ts` are left out: they are drawn apart. */
+export type CommonFault = Exclude<FaultKind, 'reject' | 'node-lost' | 'node-joins' | 'disk-full'>
 
 /** Faults that may excuse a delay. A forger must not cause any, so histories do not tell of it. */
 export type RecordedFault = Exclude<FaultKind, 'forge'>
@@ -79,6 +81,7 @@ export const FAULT_NAMES: Readonly<Record<RecordedFault, FaultName>> = {
   'cut-one-way': 'cut',
   cut: 'cut',
   isolate: 'cut',
+  reject: 'cut',
   'slow-link': 'slow-link',
   'lossy-link': 'lossy-link',
   'clock-jump': 'clock-jump',

@@ -24,6 +24,7 @@ const SETTLING: ReadonlySet<RecordedFault> = new Set([
   'cut',
   'cut-one-way',
   'isolate',
+  'reject',
   'store-down',
   'lossy-link',
   'slow-link',
@@ -100,6 +101,11 @@ export class Nemesis {
       case 'cut':
       case 'isolate':
         return this.#cut(step)
+      case 'reject': {
+        const { servers = [] } = this.#sim.plans.find(({ nodes }) => nodes.includes(target)) ?? {}
+        const heals = servers.map((server) => this.#sim.links.reject(server, target))
+        return this.#told(kind, this.#nameOf(target), {}, () => heals.forEach((heal) => heal()))
+      }
       case 'slow-link':
       case 'lossy-link':
         return this.#trouble(step)

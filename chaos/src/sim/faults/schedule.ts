@@ -65,6 +65,16 @@ export const drawUpgrades = (sim: SimCluster, random: SimRandom): FaultStep[] =>
 export const drawForgeries = (sim: SimCluster, random: SimRandom): FaultStep[] =>
   random.chance(0.5) ? forgeries(sim, random) : []
 
+/** In a third of the runs, some live nodes look dead to their servers. */
+export function drawRejections({ plans, profile: { faultyMs } }: SimCluster, random: SimRandom): FaultStep[] {
+  if (!random.chance(1 / 3)) return []
+  return [0, 1, 2].map(() => {
+    const atMs = Math.round(random.between(0, faultyMs))
+    const forMs = Math.min(Math.round(random.between(1000, 9000)), faultyMs - atMs)
+    return { kind: 'reject', target: random.pick(plans.flatMap(({ nodes }) => nodes)), atMs, forMs, amount: 0 }
+  })
+}
+
 export function forgeries({ plans, profile: { faultyMs } }: SimCluster, random: SimRandom): FaultStep[] {
   const nodes = plans.flatMap((plan) => plan.nodes)
   return nodes.map((target) => {

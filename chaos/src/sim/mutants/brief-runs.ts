@@ -28,6 +28,7 @@ const FAULTY_MS: Readonly<Record<string, number>> = {
   'quarantine-truncated': 32_000,
   'ranges-not-compared': 6000,
   'reads-of-the-past': 10_000,
+  'refusal-is-proof': 12_000,
   'residency-not-compared': 6000,
   'rollback-skips-failed': 12_000,
   'schema-not-stored': 2000,

@@ -1,4 +1,4 @@
-import type { RenewNodeResponse } from '@meridian/protocol'
+import type { RenewNodeRequest, RenewNodeResponse } from '@meridian/protocol'
 import { NODE_PREFIX, RENEWALS_KEY } from '@meridian/topology'
 import { GLOBAL_TIER } from '@meridian/drill/history/store-event'
 import type { Life } from '../kernel/process.ts'
@@ -52,6 +52,18 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     }),
     faults: (sim, random) =>
       again(sim, random, { kind: 'pause', targets: nodesOf(sim), everyMs: 4000, forMs: [5500, 8500] }),
+  },
+  {
+    name: 'refusal-is-proof',
+    breaks: 'a node that refuses connections is declared dead at once, although it relies on its lease',
+    killedBy: ['takeovers', 'lease-reads'],
+    seeds: 5,
+    bends: () => ({
+      request: (_, method, request) =>
+        method === 'NodeService/RenewNode' ? { ...(request as RenewNodeRequest), forgoesLease: true } : request,
+    }),
+    faults: (sim, random) =>
+      again(sim, random, { kind: 'reject', targets: nodesOf(sim), everyMs: 3000, forMs: [2000, 5000] }),
   },
   {
     name: 'keep-alive-for-renewal',

@@ -61,6 +61,12 @@ export const ROWS: readonly Row[] = [
     mutants: ['takeover-without-compare', 'region-taken-without-compare'],
   },
   {
+    mistake: 'a refused connection taken for proof of death',
+    caughtBy: ['I12', 'I9'],
+    mutants: ['refusal-is-proof'],
+    elsewhere: [model('early-death', 'REFUSAL_IS_PROOF')],
+  },
+  {
     mistake: 'silence counted through an outage of the store',
     caughtBy: ['I12'],
     mutants: ['silence-through-an-outage'],

@@ -1,6 +1,7 @@
 import type { SimRandom } from '../kernel/random.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 import { rttMs } from './geography.ts'
+import { SILENCE_MS_MAX } from './wire.ts'
 
 /** One end of a link: a process, or a member of a store. */
 export interface Place {
@@ -28,6 +29,8 @@ export class Links {
   readonly #random: SimRandom
   /** Time of the cut, by `from>to`; either side is a place, a region, or `*`. */
   readonly #cuts = new Map<string, { count: number; readonly sinceMs: number }>()
+  /** By the names of two places, in both orders: how many of their cuts reject. */
+  readonly #rejects = new Map<string, number>()
   readonly #troubles = new Map<string, LinkTrouble>()
   readonly #watchers = new Set<() => void>()
 
@@ -52,6 +55,26 @@ export class Links {
     cut.count -= 1
     if (cut.count === 0) this.#cuts.delete(key)
     this.#changed()
+  }
+
+  /** Cuts two places from each other, as a firewall does that resets their connections. @returns heals the cut */
+  reject(a: string, b: string): () => void {
+    const count = (step: number): void => {
+      for (const key of [`${a}>${b}`, `${b}>${a}`]) this.#rejects.set(key, (this.#rejects.get(key) ?? 0) + step)
+    }
+    count(1)
+    this.cut(a, b)
+    this.cut(b, a)
+    return () => {
+      count(-1)
+      this.heal(a, b)
+      this.heal(b, a)
+    }
+  }
+
+  /** How long a cut between two places lasts until their connection is known to be broken, ms. */
+  unnoticedMs(a: Place, b: Place): number {
+    return this.#rejects.size > 0 && (this.#rejects.get(`${a.name}>${b.name}`) ?? 0) > 0 ? 0 : SILENCE_MS_MAX
   }
 
   /** @param pair `from>to` of two regions, which may be equal */

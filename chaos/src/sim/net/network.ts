@@ -46,6 +46,8 @@ export interface NetworkTap {
   arrived(life: Life, method: string, request: unknown): unknown
   handled(call: Handled): void
   answered(call: Answered): void
+  /** A call to that process ended with UNAVAILABLE. */
+  refused(caller: Life, server: string): void
 }
 
 /** Delivers calls and answers between processes, encoded and decoded by the real codecs. */

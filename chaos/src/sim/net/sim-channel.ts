@@ -14,7 +14,7 @@ import { asSentBy } from '../cluster/next-release.ts'
 import type { Life, SimProcess } from '../kernel/process.ts'
 import type { Listener, SimNetwork } from './network.ts'
 import { SimStream } from './sim-stream.ts'
-import { cutShort, errorOverWire, namesOf, SILENCE_MS_MAX } from './wire.ts'
+import { cutShort, errorOverWire, namesOf } from './wire.ts'
 
 /** A broken connection is retried in the background; calls do not wait for it. */
 const REFUSED_MS = 20
@@ -83,13 +83,14 @@ export class SimChannel implements Channel {
           caller.deliver(() =>
             settle(() => {
               caller.heard.hearMessage(heard, bytes)
+              const server = network.processAt(this.address)?.name ?? this.address
               if (error !== undefined) {
+                if (error.code === 'UNAVAILABLE') network.tap?.refused(caller, server)
                 receiveStamp(bytes, this.#hlc)
                 reject(bends.error?.(caller, name, error) ?? error)
                 return
               }
               const response: ResponseOf<M> = decodeMessage(method.responseType, bytes, this.#hlc)
-              const server = network.processAt(this.address)?.name ?? this.address
               const call = {
                 client: process,
                 life: caller,
@@ -164,7 +165,7 @@ export class SimChannel implements Channel {
     }
     counts.calls += 1
     const cutSince = links.cutSince(from, to) ?? links.cutSince(to, from)
-    if (cutSince !== undefined && scheduler.nowMs - cutSince > SILENCE_MS_MAX) {
+    if (cutSince !== undefined && scheduler.nowMs - cutSince > links.unnoticedMs(from, to)) {
       refuse(REFUSED_MS)
       return
     }
@@ -272,7 +273,7 @@ export class SimChannel implements Channel {
     const from = this.#life.process
     const to = this.#network.processAt(this.address)
     if (to === undefined) return
-    const ms = links.passes(from, to) ? links.delayMs(from, to) : SILENCE_MS_MAX
+    const ms = links.passes(from, to) ? links.delayMs(from, to) : links.unnoticedMs(from, to)
     scheduler.after(ms, 'cancel', () => to.life?.deliver(() => cancel.abort(cutShort('the caller gave up'))))
   }
 }

@@ -6,7 +6,7 @@ import { asSentBy } from '../cluster/next-release.ts'
 import type { Life } from '../kernel/process.ts'
 import type { Timer } from '../kernel/scheduler.ts'
 import type { Listener, SimNetwork } from './network.ts'
-import { cutShort, errorOverWire, namesOf, SILENCE_MS_MAX } from './wire.ts'
+import { cutShort, errorOverWire, namesOf } from './wire.ts'
 
 export interface SimStreamOptions {
   readonly network: SimNetwork
@@ -86,7 +86,7 @@ export class SimStream<T> implements AsyncIterable<T> {
       return
     }
     if (!links.connected(from, to)) {
-      scheduler.after(SILENCE_MS_MAX / 4, this.#name, () => caller.deliver(() => this.#end(refused)))
+      scheduler.after(links.unnoticedMs(from, to) / 4 + 1, this.#name, () => caller.deliver(() => this.#end(refused)))
       return
     }
     this.#watchLink()
@@ -157,7 +157,7 @@ export class SimStream<T> implements AsyncIterable<T> {
       const sinceMs = links.cutSince(to, caller.process) ?? links.cutSince(caller.process, to)
       if (sinceMs === undefined) {
         for (const arrive of this.#held.splice(0)) this.#arriveInOrder(links.delayMs(to, caller.process), arrive)
-      } else if (scheduler.nowMs - sinceMs > SILENCE_MS_MAX) {
+      } else if (scheduler.nowMs - sinceMs > links.unnoticedMs(to, caller.process)) {
         caller.deliver(() => this.#end(this.#dropped()))
         this.#breakThere()
         return
@@ -171,7 +171,9 @@ export class SimStream<T> implements AsyncIterable<T> {
     const { scheduler, links } = network
     const to = network.processAt(address)
     if (to === undefined || this.#cancel.signal.aborted) return
-    const ms = links.passes(caller.process, to) ? links.delayMs(caller.process, to) : SILENCE_MS_MAX
+    const ms = links.passes(caller.process, to)
+      ? links.delayMs(caller.process, to)
+      : links.unnoticedMs(caller.process, to)
     scheduler.after(ms, 'cancel', () => to.life?.deliver(() => this.#cancel.abort(cutShort('the caller gave up'))))
   }
 

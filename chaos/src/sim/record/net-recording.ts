@@ -48,12 +48,15 @@ export interface NetSources {
  * Records what nodes served and refused, what replicas promised and which leases were granted. The sources are the
  * messages on the wire, the content of the disks and the clocks of the machines.
  */
-export class NetRecording implements NetworkTap {
+export class NetRecording implements Omit<NetworkTap, 'refused'> {
   readonly counts = { served: 0, refused: 0, leaseReads: 0 }
   readonly #recorder: SimRecorder
   readonly #sources: NetSources
   /** Until when, on the node's clock, its region confirmed a range under a generation; for this life. */
   readonly #authority = new WeakMap<Life, Map<string, number>>()
+
+  /** When each read arrived. A lease read that is answered later has asked other replicas. */
+  readonly #askedAt = new WeakMap<object, number>()
 
   /** By shard and token. */
   readonly #ranges = new Map<string, number>()
@@ -67,6 +70,7 @@ export class NetRecording implements NetworkTap {
   /** For a replica: the promise on its disk at that time. */
   arrived(life: Life, method: string, request: unknown): Token | undefined {
     if (method === 'NodeService/EndNodeLife') this.#surrendered(life, request as EndNodeLifeRequest)
+    if (method === 'DataService/Read') this.#askedAt.set(request as ReadRequest, this.#recorder.nowNs())
     if (method !== 'ReplicaService/Seal' && method !== 'ReplicaService/Append') return undefined
     return this.#promisedAt(life.process.name, (request as SealRequest | AppendRequest).shardId)
   }
@@ -144,7 +148,8 @@ export class NetRecording implements NetworkTap {
     if (outcome?.$case !== 'results') return
     const own = formatToken(fromWireToken(outcome.value.token))
     if (request.mode === 'stale') return
-    const lease = request.mode === 'lease'
+    const nowNs = this.#recorder.nowNs()
+    const lease = request.mode === 'lease' && (this.#askedAt.get(request) ?? nowNs) === nowNs
     if (lease) {
       this.counts.leaseReads += 1
       this.#check(life, request.shardId, own, 'read-lease', 'node', GUARD_MS)
@@ -282,6 +287,7 @@ export class NetRecording implements NetworkTap {
       localMs: life.clock.nowMs(),
       leaseMs: response.leaseMs,
       sentAt: Math.round(sentMs * NS_PER_MS),
+      ...(request.forgoesLease === true && { forgone: true }),
     })
   }
 

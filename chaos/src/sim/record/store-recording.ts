@@ -1,7 +1,8 @@
 import { decodeRegionLease, REGION_LEASE_PREFIX } from '@meridian/global'
 import type { RegionLeaseRecord } from '@meridian/global'
+import type { RenewNodeRequest } from '@meridian/protocol'
 import type { StoreRecord, Txn, TxnOutcome } from '@meridian/store'
-import { decodeNode, INCARNATION_KEY, NODE_PREFIX, RENEWALS_KEY, SETTINGS_KEY } from '@meridian/topology'
+import { decodeNode, getOrInsert, INCARNATION_KEY, NODE_PREFIX, RENEWALS_KEY, SETTINGS_KEY } from '@meridian/topology'
 import type { Revision } from '@meridian/topology'
 import { UNLISTED } from '@meridian/drill/history/authority-event'
 import type { HistoryEntry } from '@meridian/drill/history/event'
@@ -37,6 +38,9 @@ export class StoreRecording implements StoreTap {
   readonly #listsAllNodes: boolean
   readonly #sentAt = new WeakMap<Txn, number>()
   readonly #incarnations = new Map<string, string>()
+  /** The processes that have refused a call of each life. */
+  readonly #refusers = new WeakMap<Life, Set<Holding>>()
+  readonly #forgoneAt = new Map<Holding, number>()
   readonly counts = { takes: 0, surrenders: 0, regionTakes: 0, promises: 0, refusedCommits: 0 }
 
   /**
@@ -51,6 +55,15 @@ export class StoreRecording implements StoreTap {
     this.#recorder = recorder
     this.#listsAllNodes = listsAllNodes
     this.#settingsAt = settingsAt
+  }
+
+  refused(caller: Life, server: string): void {
+    getOrInsert(this.#refusers, caller, () => new Set()).add(`node:${server}`)
+  }
+
+  /** A renewal has reached a server. */
+  renewing({ nodeId, forgoesLease }: RenewNodeRequest): void {
+    if (forgoesLease === true) this.#forgoneAt.set(`node:${nodeId}`, this.#recorder.nowNs())
   }
 
   sent(_: Life, txn: Txn): void {
@@ -185,6 +198,7 @@ export class StoreRecording implements StoreTap {
     sentAt?: number,
   ): void {
     const who = life.process.name
+    const forgoneAt = this.#refusers.get(life)?.has(what) === true ? this.#forgoneAt.get(what) : undefined
     const entry = {
       kind: 'take.commit',
       who,
@@ -193,6 +207,7 @@ export class StoreRecording implements StoreTap {
       counter,
       localMs,
       ...(sentAt !== undefined && { sentAt }),
+      ...(forgoneAt !== undefined && { forgoneAt }),
       forced: false,
       approvals: [],
       rev,

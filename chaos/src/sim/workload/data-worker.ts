@@ -43,6 +43,7 @@ export class DataWorkers {
   readonly #keys: readonly Key[]
   readonly #pauseMs: number
   readonly #timeoutMs: readonly [number, number]
+  readonly #leaseReads: readonly [number, number]
   /** The running request for a key. */
   readonly #busy = new Map<Key, { readonly client: string; readonly cseq: string }>()
   readonly #said = new Map<string, Said>()
@@ -55,7 +56,11 @@ export class DataWorkers {
     life: Life,
     recorder: SimRecorder,
     keys: readonly Key[],
-    { pauseMs, timeoutMs = TIMEOUT_MS }: Pick<Profile, 'pauseMs' | 'timeoutMs'>,
+    {
+      pauseMs,
+      timeoutMs = TIMEOUT_MS,
+      leaseReads = [0, Infinity],
+    }: Pick<Profile, 'pauseMs' | 'timeoutMs' | 'leaseReads'>,
   ) {
     this.client = client
     this.#life = life
@@ -63,6 +68,7 @@ export class DataWorkers {
     this.#keys = keys
     this.#pauseMs = pauseMs
     this.#timeoutMs = timeoutMs
+    this.#leaseReads = leaseReads
   }
 
   get name(): string {
@@ -115,6 +121,7 @@ export class DataWorkers {
   }
 
   async #work(worker: string, random: SimRandom): Promise<void> {
+    const [[fromMs, untilMs], begunMs] = [this.#leaseReads, this.#life.clock.nowMs()]
     for (let cseq = 1; !this.#stopped; cseq++) {
       await this.#life.clock.sleep(-Math.log(1 - random.next()) * this.#pauseMs)
       if (this.#stopped) return
@@ -130,8 +137,10 @@ export class DataWorkers {
         ...(this.versionToName && { schemaVersion: this.versionToName(random, draw < WRITE_SHARE) }),
       }
       this.#busy.set(key, request)
+      const sinceMs = this.#life.clock.nowMs() - begunMs
+      const leaseShare = fromMs <= sinceMs && sinceMs < untilMs ? LEASE_SHARE : 0
       if (draw < WRITE_SHARE) await this.#write(request)
-      else await this.#read(request, draw < WRITE_SHARE + LEASE_SHARE ? 'lease' : 'quorum')
+      else await this.#read(request, draw < WRITE_SHARE + leaseShare ? 'lease' : 'quorum')
       this.#busy.delete(key)
     }
   }

@@ -12,7 +12,7 @@ const ROUNDING_MS = 0.001
  * Safety I11: leases are counted correctly. A check passes only before its deadline minus the guard. The deadline is at most
  * (sent + granted) of an acknowledged renewal of the same life of the node. For the region lease, the answer must also have
  * confirmed this range under this generation. `sent` comes from the sent renewal, not from its answer. No answer grants more
- * than L. A witness of G saw the commit of every renewal that G acknowledged.
+ * than L. A lease that the node has forgone allows no read. A witness of G saw the commit of every renewal that G acknowledged.
  */
 export function checkLeaseArithmetic(history: readonly HistoryEvent[]): Verdict {
   const findings = new Findings()
@@ -33,6 +33,8 @@ export function checkLeaseArithmetic(history: readonly HistoryEvent[]): Verdict 
       findings.violation(
         `${what}, with a deadline of ${deadlineMs} ms, but its acknowledged ${lease} lease ended at ${until}`,
       )
+    else if (lease === 'node' && localMs >= (grants.until(check, 'relied') ?? -Infinity) - guardMs)
+      findings.violation(`${what}, with a lease that it had forgone`)
   }
   if (checks.length === 0) findings.gap('no lease was checked')
   return findings.verdict(`${checks.length} checks, each within an acknowledged lease`, {
@@ -55,9 +57,11 @@ class Grants {
   constructor(history: readonly HistoryEvent[]) {
     const { nodeLeaseMs, regionLeaseMs } = constantsOf(history)
     const sent = sentTimes(history)
-    for (const { node, nodeEpoch, counter, sentLocalMs, leaseMs, t } of eventsOf(history, 'nl.ack')) {
+    for (const { node, nodeEpoch, counter, sentLocalMs, leaseMs, forgone, t } of eventsOf(history, 'nl.ack')) {
       const from = Math.min(sentLocalMs, sent.get(`nl ${node} ${nodeEpoch} ${counter}`) ?? sentLocalMs)
-      this.#note(`node ${node} ${nodeEpoch}`, { t, untilMs: from + Math.min(leaseMs, nodeLeaseMs) })
+      const grant = { t, untilMs: from + Math.min(leaseMs, nodeLeaseMs) }
+      this.#note(`node ${node} ${nodeEpoch}`, grant)
+      if (forgone !== true) this.#note(`relied ${node} ${nodeEpoch}`, grant)
     }
     for (const { node, pinc, sentLocalMs, remainingMs, ranges, t } of eventsOf(history, 'rl.confirm')) {
       const untilMs = sentLocalMs + Math.min(remainingMs, regionLeaseMs)
@@ -66,9 +70,9 @@ class Grants {
   }
 
   /** The latest possible end of the lease of a check, on the node's clock; undefined: there was no lease. */
-  until({ node, nodeEpoch, pinc, lease, range, token, t }: Check): number | undefined {
+  until({ node, nodeEpoch, pinc, lease, range, token, t }: Check, kind: 'node' | 'relied' = 'node'): number | undefined {
     const gen = parseToken(token).generation
-    const name = lease === 'node' ? `node ${node} ${nodeEpoch}` : `region ${node} ${pinc} ${range} ${gen}`
+    const name = lease === 'node' ? `${kind} ${node} ${nodeEpoch}` : `region ${node} ${pinc} ${range} ${gen}`
     const earlier = (this.#grants.get(name) ?? []).filter((grant) => grant.t <= t)
     return earlier.length === 0 ? undefined : Math.max(...earlier.map(({ untilMs }) => untilMs))
   }

@@ -11,11 +11,12 @@ const APPROVALS_MIN = 2
 type Take = EventOf<'take.commit'>
 
 /**
- * Safety I12: every takeover is justified in one of four ways.
+ * Safety I12: every takeover is justified in one of five ways.
  * - Silence: the process that takes over saw the same counter for at least W on its own clock. Every longer lease that was granted
  *   before has run out. No later renewal of the holder was acknowledged, before or after. For a region, only silence towards a
  *   working global tier counts: if a pause of the global tier was recorded, W counts from its end. Where counters are not stored, W has
  *   passed since each acknowledged renewal was sent.
+ * - Refusal: the node refused a call, and forgoes its leases. W has passed since each other acknowledged renewal was sent.
  * - Surrender: the holder had surrendered exactly that term, epoch, generation or token before.
  * - Loss of the holder: the region or node that held the range or shard had been taken over because of silence.
  * - Force: two different people had approved it.
@@ -28,7 +29,7 @@ export function checkTakeovers(history: readonly HistoryEvent[]): Verdict {
       .toReversed()
       .map((event) => [`${event.what} ${event.under}`, event.t]),
   )
-  const ways = { silence: 0, surrender: 0, fall: 0, force: 0 }
+  const ways = { silence: 0, refusal: 0, surrender: 0, fall: 0, force: 0 }
   for (const take of takes) {
     const what = `${take.who} took over ${take.what}, held under ${take.under}`
     if (take.forced) {
@@ -38,9 +39,13 @@ export function checkTakeovers(history: readonly HistoryEvent[]): Verdict {
       continue
     }
     if (take.counter !== '') {
-      ways.silence += 1
-      const complaint = (take.counter === UNLISTED ? unlistedComplaint : silenceComplaint)(take, history)
-      if (complaint !== undefined) findings.violation(`${what}, ${complaint}`)
+      const complaint =
+        take.counter === UNLISTED
+          ? sentComplaint(take, acksOf(take, history), history)
+          : silenceComplaint(take, history)
+      if (complaint === undefined) ways.silence += 1
+      else if (reliesOnNothing(take, history)) ways.refusal += 1
+      else findings.violation(`${what}, ${complaint}`)
       continue
     }
     const given = surrenders.get(`${take.what} ${take.under}`)
@@ -80,11 +85,23 @@ function silenceComplaint(take: Take, history: readonly HistoryEvent[]): string 
   return `with counter ${counter}, although renewal ${renewed.counter} was acknowledged at ${renewed.t}`
 }
 
-/** Judges by the renewals that the node got acknowledged, before or after, in true time. The clock of the controller may run fast. */
-function unlistedComplaint({ what, under, t }: Take, history: readonly HistoryEvent[]): string | undefined {
+type Ack = EventOf<'nl.ack'>
+
+/** The renewals of that life that the node got acknowledged, before or after. */
+const acksOf = ({ what, under }: Take, history: readonly HistoryEvent[]): Ack[] =>
+  eventsOf(history, 'nl.ack').filter(({ node, nodeEpoch }) => `node:${node}` === what && nodeEpoch === under)
+
+function reliesOnNothing(take: Take, history: readonly HistoryEvent[]): boolean {
+  const { forgoneAt } = take
+  if (forgoneAt === undefined) return false
+  const relied = acksOf(take, history).filter(({ forgone }) => forgone !== true)
+  return relied.every(({ t, sentAt = t }) => sentAt < forgoneAt) && sentComplaint(take, relied, history) === undefined
+}
+
+/** Judges by when these renewals were sent, in true time. The clock of the controller may run fast. */
+function sentComplaint({ t }: Take, acks: readonly Ack[], history: readonly HistoryEvent[]): string | undefined {
   const constants = constantsOf(history)
-  for (const { node, nodeEpoch, leaseMs, t: answeredAt, sentAt = answeredAt } of eventsOf(history, 'nl.ack')) {
-    if (`node:${node}` !== what || nodeEpoch !== under) continue
+  for (const { leaseMs, t: answeredAt, sentAt = answeredAt } of acks) {
     const [waited, needed] = [(t - sentAt) / NS_PER_MS, waitMs(leaseMs, constants) / (1 + constants.rate)]
     if (waited < needed) return `${waited.toFixed(0)} ms after a renewal was sent instead of ${needed.toFixed(0)} ms`
   }

@@ -91,6 +91,8 @@ export interface NodeLeaseAckEvent {
   readonly leaseMs: number
   /** Time of sending, on the clock of `t`. Absent if not known. */
   readonly sentAt?: number
+  /** The renewal said that the node does not rely on this lease. */
+  readonly forgone?: boolean
 }
 
 /** Instead of a counter: a large region keeps them in the memory of its controller, where no witness sees them. */
@@ -123,6 +125,11 @@ export interface TakeCommitEvent {
   readonly localMs: number
   /** Time of sending, on the clock of `t`. Absent if not known. */
   readonly sentAt?: number
+  /**
+   * When a renewal that forgoes its lease last reached a server, on the clock of `t`. Absent if none did, or if the node has refused
+   * no call of `who`.
+   */
+  readonly forgoneAt?: number
   /** An operator forced it, so silence was not required. */
   readonly forced: boolean
   readonly approvals: readonly string[]

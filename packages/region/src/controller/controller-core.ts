@@ -24,6 +24,8 @@ import type {
 } from '@meridian/topology'
 import { BRAKE_OFF, braked } from '../node-leases/brake.ts'
 import type { Brake } from '../node-leases/brake.ts'
+import { diesEarly, LeaseUse } from '../node-leases/early-death.ts'
+import type { LostLife } from '../node-leases/early-death.ts'
 import { NodeWatches } from '../node-leases/node-liveness.ts'
 import { planPages } from '../pages/page-plan.ts'
 import type { HandOver, PagePlan, PageTxn, PageWorld } from '../pages/page-world.ts'
@@ -48,6 +50,8 @@ export interface ControllerState {
   readonly nodeWaitMs: number
   /** `step` changes it in place. */
   readonly watches: NodeWatches
+  /** Each renewal changes it in place. */
+  readonly leaseUse: LeaseUse
   /** Time of the last linearizable read that E answered; undefined before the first one, and after a failure of E. */
   readonly provenMs: number | undefined
   readonly raftTerm: bigint | undefined
@@ -102,6 +106,8 @@ export type ControllerEvent =
       readonly raftTerm: bigint
       readonly renewals: SeenRenewals | undefined
       readonly renewalsRevision: Revision
+      /** Default: none. */
+      readonly lost?: readonly LostLife[]
       readonly world: RegionWorld
     }
   /** A request to E failed, so silence measured before it proves nothing. */
@@ -123,6 +129,8 @@ export type ControllerEffect =
       readonly kind: 'expire-nodes'
       readonly lives: readonly { readonly nodeId: NodeId; readonly nodeEpoch: NodeEpoch }[]
       readonly renewalsRevision: Revision
+      /** They were not silent for W_N (R25). */
+      readonly isEarly: boolean
     }
   | { readonly kind: 'write-pages'; readonly txn: PageTxn }
   /** Delete the openings of ranges at G whose pages exist. Nothing waits for it. */
@@ -136,6 +144,7 @@ export function initialState(options: Pick<ControllerState, 'region' | 'timing'>
     ...options,
     nodeWaitMs: waitMsOf(UNRECORDED_LEASE_MS),
     watches: new NodeWatches(),
+    leaseUse: new LeaseUse(),
     provenMs: undefined,
     raftTerm: undefined,
     applied: new Map(),
@@ -224,12 +233,28 @@ function observed(
     slowStartEveryMs: timing.slowStartEveryMs,
     most: RegionLimits.nodesPerTxnMax,
   })
-  const state: ControllerState = { ...seen, brake, holds, leaderRequests }
-  if (silent.length > 0) {
+  // While `past` is set, leases of earlier controllers may run.
+  const early =
+    silent.length > 0 || seen.past !== undefined
+      ? []
+      : diesEarly({
+          lost: event.lost ?? [],
+          nodes,
+          silent: late.length,
+          fallen: brake.fallen.length,
+          isFree: (life) => seen.leaseUse.isFree(life, nowMs, nodeWaitMs),
+        })
+  const fallen = [...brake.fallen, ...early.map(({ zone }) => ({ atMs: nowMs, zone }))]
+  const state: ControllerState = { ...seen, brake: { ...brake, fallen }, holds, leaderRequests }
+  const dead = [...silent, ...early.map(({ nodeId }) => nodeId)]
+  if (dead.length > 0) {
     // The next round changes the pages. It needs the node epochs that this transaction writes.
-    const lives = silent.map((nodeId) => ({ nodeId, nodeEpoch: watches.get(nodeId)?.nodeEpoch ?? (0n as NodeEpoch) }))
-    watches.signal(silent, 'overdue')
-    return [state, [{ kind: 'expire-nodes', lives, renewalsRevision: event.renewalsRevision }]]
+    const lives = dead.map((nodeId) => ({ nodeId, nodeEpoch: watches.get(nodeId)?.nodeEpoch ?? (0n as NodeEpoch) }))
+    watches.signal(dead, 'overdue')
+    return [
+      state,
+      [{ kind: 'expire-nodes', lives, renewalsRevision: event.renewalsRevision, isEarly: early.length > 0 }],
+    ]
   }
   const vacant = [...leaderRequests].filter(([shard, { token }]) => isAt(tokens, shard, token))
   const plan = planPages({

@@ -34,6 +34,7 @@ import type { OwnedRanges } from '../owned-ranges.ts'
 import { PAGE_PURPOSES } from '../pages/page-world.ts'
 import type { RegionTiming } from '../region-timing.ts'
 import type { RegionView, Removal } from '../region-view.ts'
+import { NodeProbes } from '../node-leases/node-probes.ts'
 import { nodeReports } from '../node-leases/node-reports.ts'
 import type { NodeReport } from '../node-leases/node-reports.ts'
 import { RenewalBatcher } from '../node-leases/renewal-batcher.ts'
@@ -89,6 +90,7 @@ export class ControllerTerm implements AsyncDisposable {
   readonly moves: MoveDriver
   readonly balancer: Balancer
   readonly loads: LoadKeeper
+  readonly probes: NodeProbes
   readonly #journal: Journal
   readonly #agenda: Agenda
   readonly #ended: AbortSignal
@@ -142,6 +144,7 @@ export class ControllerTerm implements AsyncDisposable {
       handOver: (shard, to, why, signal) => this.commands.handOver(shard, to, signal, why),
       move: (order, signal) => this.moves.begin(order, signal),
     })
+    this.probes = new NodeProbes({ ...options, scope: this.#scope, onRefused: () => this.#ring() })
     this.#batcher = new RenewalBatcher({
       store,
       view,
@@ -150,7 +153,8 @@ export class ControllerTerm implements AsyncDisposable {
       nodeLeaseMs,
       clock,
       log,
-      onReport: ({ nodeId, nodeEpoch: life, appliedRevision }) => {
+      onReport: ({ nodeId, nodeEpoch: life, appliedRevision, forgoesLease = false }) => {
+        this.#state.leaseUse.renewed({ nodeId, nodeEpoch: life }, forgoesLease, clock.nowMs())
         this.#tell({ kind: 'reported', nodeId, nodeEpoch: life, revision: appliedRevision })
         // A hand-over may be waiting for this report.
         if (isSuspect(this.#state, nodeId)) this.#ring()
@@ -326,6 +330,7 @@ export class ControllerTerm implements AsyncDisposable {
       raftTerm,
       renewals: this.#batcher.counts.seen(renewals),
       renewalsRevision: stored?.modRevision ?? (0n as Revision),
+      lost: this.probes.lost,
       world: this.#world(),
     })
     // A plan is carried out for at least as long as it took to make. Otherwise frequent changes of G would leave time only to plan.
@@ -407,7 +412,9 @@ export class ControllerTerm implements AsyncDisposable {
       operations.push({ kind: 'put', key: nodeKey(nodeId), value: encodeNode(afterLife(stored.node)) })
     }
     const nodes = effect.lives.map(({ nodeId }) => nodeId)
-    const why = `no renewal for ${formatMs(this.#state.nodeWaitMs)}`
+    const why = effect.isEarly
+      ? 'its connection broke, and it refuses new ones'
+      : `no renewal for ${formatMs(this.#state.nodeWaitMs)}`
     let committed = false
     try {
       committed = operations.length > 0 && (await this.#writer.commit(guards, operations, signal, why))
@@ -415,7 +422,7 @@ export class ControllerTerm implements AsyncDisposable {
       if (!committed) this.#tell({ kind: 'spared', nodes })
     }
     if (!committed) return false
-    log.info({ nodes }, 'nodes declared dead')
+    log.info({ nodes, why }, 'nodes declared dead')
     for (const node of nodes) this.#journal.note({ nodes: [node] }, `node ${node} declared dead`, why)
     return true
   }

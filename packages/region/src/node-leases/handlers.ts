@@ -12,7 +12,6 @@ import {
   parseShardId,
   poolName,
   POOLS_VERSION,
-  revision,
   reportedRelease,
   zoneId,
 } from '@meridian/topology'
@@ -22,10 +21,13 @@ import type { RegionView } from '../region-view.ts'
 import type { PastKeys, Successor } from '../replica-move/successors.ts'
 import { fromWireSchemas, sameSchemas } from './held-schemas.ts'
 import type { NodeRegistry } from './node-registry.ts'
+import { fromWireRenewal } from './relay.ts'
+import type { Relay } from './relay.ts'
 
 export interface NodeParts {
   readonly registry: Pick<NodeRegistry, 'register' | 'endLife' | 'noteWrongVersion' | 'noteSchemas'>
-  readonly controller: Pick<RegionController, 'renew' | 'acting'>
+  readonly controller: Pick<RegionController, 'acting'>
+  readonly relay: Pick<Relay, 'renew'>
   readonly regionView: Pick<RegionView, 'nodes'>
   /** The cluster version: the newest format that may be written. */
   readonly clusterVersion: () => number
@@ -75,12 +77,8 @@ export function nodeHandlers(
     },
 
     renewNode: async (request, call) => {
-      const { controller, registry, regionView, clusterVersion } = parts()
-      const renewal = {
-        nodeId: nodeId(request.nodeId),
-        nodeEpoch: nodeEpoch(request.nodeEpoch),
-        appliedRevision: revision(request.appliedRevision),
-      }
+      const { relay, registry, regionView, clusterVersion } = parts()
+      const renewal = fromWireRenewal(request)
       const node = regionView.nodes.get(renewal.nodeId)?.node
       // The cluster version may have risen while the node registered: no commit can compare records of both tiers.
       if (node?.nodeEpoch === renewal.nodeEpoch) {
@@ -88,7 +86,7 @@ export function nodeHandlers(
         checkRelease({ version, format, oldestFormat: 0 }, clusterVersion())
       }
       const schemas = fromWireSchemas(request.schemas)
-      const answer = await controller.renew(renewal, call.signal)
+      const answer = await relay.renew(renewal, call.signal)
       if (!sameSchemas(node?.schemas, schemas))
         await registry.noteSchemas(renewal.nodeId, renewal.nodeEpoch, schemas, call.signal)
       const confirmation = request.ranges.length === 0 ? undefined : await confirmRanges(request, call)

@@ -28,6 +28,8 @@ export interface RenewalRequest {
   readonly nodeEpoch: NodeEpoch
   /** Revision of E up to which the node has acted on its assignments. */
   readonly appliedRevision: Revision
+  /** The node relies on the lease of this renewal for nothing (R25). */
+  readonly forgoesLease?: boolean
 }
 
 export interface RenewalAnswer {

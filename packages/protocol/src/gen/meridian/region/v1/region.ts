@@ -77,7 +77,14 @@ export interface RenewNodeRequest {
   appliedRevision: bigint;
   /** As for `ConfirmRanges`. So a node at rest makes one call instead of two. */
   ranges: RangeGeneration[];
-  schemas?: HeldSchemas | undefined;
+  schemas?:
+    | HeldSchemas
+    | undefined;
+  /**
+   * The node relies on the lease of this renewal for nothing: tokens alone keep its reads and writes correct, also while another
+   * node leads its shards. If it then refuses connections, its shards get new leaders without a wait.
+   */
+  forgoesLease?: boolean | undefined;
 }
 
 export interface RenewNodeResponse {
@@ -634,7 +641,7 @@ export const RegisterNodeResponse: MessageFns<RegisterNodeResponse> = {
 };
 
 function createBaseRenewNodeRequest(): RenewNodeRequest {
-  return { nodeId: "", nodeEpoch: 0n, appliedRevision: 0n, ranges: [], schemas: undefined };
+  return { nodeId: "", nodeEpoch: 0n, appliedRevision: 0n, ranges: [], schemas: undefined, forgoesLease: undefined };
 }
 
 export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
@@ -659,6 +666,9 @@ export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
     }
     if (message.schemas !== undefined) {
       HeldSchemas.encode(message.schemas, writer.uint32(42).fork()).join();
+    }
+    if (message.forgoesLease !== undefined) {
+      writer.uint32(48).bool(message.forgoesLease);
     }
     return writer;
   },
@@ -714,6 +724,14 @@ export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
             }
 
             message.schemas = HeldSchemas.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.forgoesLease = reader.bool();
             continue;
           }
         }
@@ -1922,7 +1940,7 @@ export const NodeServiceDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Answered only after the renewal is committed in the region's store. */
+    /** Answered only after the renewal is committed in the region's store. Any server takes it; an older one only if it is the controller. */
     renewNode: {
       name: "RenewNode",
       requestType: RenewNodeRequest as typeof RenewNodeRequest,

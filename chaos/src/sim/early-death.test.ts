@@ -1,0 +1,30 @@
+import { expect, it } from 'vitest'
+import { NS_PER_MS } from '@meridian/drill/checkers/run-facts'
+import { eventsOf } from '@meridian/drill/history/event'
+import { PROFILES } from './cluster/plan.ts'
+import type { FaultKind } from './faults/fault-step.ts'
+import { runSeed } from './run-seed.ts'
+
+const NODES = ['us-east-n1', 'eu-west-n2']
+const CALM = { regions: 2, serversPerRegion: 2, operatorPauseMs: 3_600_000, moratorium: false, pauseMs: 400 }
+
+/** How long after the fault each node was declared dead, ms. */
+async function declaredAfterMs(kind: FaultKind, leaseReads: readonly [number, number]): Promise<number[]> {
+  const faults = NODES.map((target) => ({ kind, target, atMs: 7000, forMs: 8000, amount: 1 }))
+  const profile = { ...PROFILES.small, ...CALM, leaseReads, shardsPerRange: 3, faultyMs: 15_000, healedMs: 2000 }
+  const run = await runSeed(1, profile, { faults })
+  expect([...run.failures, ...run.verdicts.filter(({ verdict }) => verdict === 'invalid')]).toEqual([])
+  return NODES.map((node) => {
+    const struck = eventsOf(run.history, 'fault.on').find(({ target }) => target === `node:${node}`)
+    const taken = eventsOf(run.history, 'take.commit').find(({ what }) => what === `node:${node}`)
+    return ((taken?.t ?? Infinity) - (struck?.t ?? 0)) / NS_PER_MS
+  })
+}
+
+it('a killed node without lease reads is declared dead at once', async () => {
+  expect(Math.max(...(await declaredAfterMs('kill', [0, 0])))).toBeLessThan(100)
+}, 300_000)
+
+it('a live node behind a firewall that rejects keeps its shards while it relies on its lease', async () => {
+  expect(Math.min(...(await declaredAfterMs('reject', [0, Infinity])))).toBeGreaterThan(3500)
+}, 300_000)
