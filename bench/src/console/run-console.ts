@@ -112,12 +112,12 @@ async function regionWith(
   const { nodes } = region
   const lead = async (shards: number): Promise<void> => {
     const isServed = (): boolean =>
-      nodes.every(({ isAssigned, leaseEndMs }) => isAssigned && leaseEndMs > performance.now()) &&
+      nodes.every(({ isAssigned, hasLease }) => isAssigned && hasLease) &&
       nodes.reduce((sum, { led }) => sum + led.size, 0) >= shards
     for (const endMs = performance.now() + WAIT_MS_MAX; !isServed(); await systemClock.sleep(50, signal))
       if (performance.now() > endMs) throw new MeridianError('UNAVAILABLE', 'the nodes did not get their shards')
   }
-  for (const node of nodes) void node.run()
+  for (const node of nodes) await node.start()
   await lead(0)
   await region.stopServer()
   const registered = nodes.map(({ id, epoch }) => ({ nodeId: nodeId(id), nodeEpoch: nodeEpoch(epoch) }))

@@ -1,5 +1,6 @@
 import { waitUntil } from '@meridian/drill/wait-until'
 import { SlotWriter } from '@meridian/drill/workload/slot-writer'
+import type { World } from '@meridian/lab'
 import { LoopScope, silentLogger } from '@meridian/loop'
 import { distributionOf } from '../distribution.ts'
 import type { Distribution } from '../distribution.ts'
@@ -103,7 +104,7 @@ export async function runFailover(
     if (most === undefined || node === undefined) throw new Error('assertion: nobody leads')
     const [, led] = most
     const struckMs = clock.nowMs()
-    const ended = by === 'SIGKILL' ? world.world.kill(node.processName) : world.world.restart(node.processName)
+    const ended = by === 'SIGKILL' ? world.world.kill(node.processName) : terminate(world.world, node.processName)
     await waitUntil(options, `new leaders for the shards of ${node.id}`, () =>
       led.every((shard) => ![node.id, ''].includes(leaderOf(shard))),
     )
@@ -114,7 +115,7 @@ export async function runFailover(
     if (by === 'SIGKILL') calmMs = movedMs + nodeWaitMs
     const [served, gaps] = [writer.servedSince(struckMs), writer.gapsMs(struckMs - BEFORE_MS, clock.nowMs())]
     await ended
-    if (by === 'SIGKILL') await world.world.restart(node.processName)
+    await world.world.restart(node.processName)
     await waitUntil(options, `${node.id} to be back`, async () => {
       const { nodes } = await client.control.status(undefined, { signal })
       return nodes.some(({ nodeId, status }) => nodeId === node.id && status === 'up')
@@ -161,6 +162,17 @@ export async function runFailover(
     unknown: writer.unknown,
   }
   return { lines, result }
+}
+
+/** Sends SIGTERM. The process stays away, as a killed one does: its start would take CPU time from the failover. */
+async function terminate(world: World, name: string): Promise<void> {
+  const pid = world.processes().find((each) => each.name === name)?.pid
+  if (pid === undefined) throw new Error(`assertion: ${name} does not run`)
+  const exited = Promise.withResolvers<void>()
+  const stopListening = world.onExit((exit) => exit.name === name && exited.resolve())
+  process.kill(pid, 'SIGTERM')
+  await exited.promise.finally(stopListening)
+  await world.kill(name)
 }
 
 export const round = (ms: number): number => Math.round(ms * 10) / 10

@@ -15,7 +15,6 @@ import type { Key, NodeRecord, Page, RangeDescriptor, RegionId, Shard } from '@m
 import { rangeSample } from '@meridian/topology/testing'
 
 export const ZONES = ['a', 'b', 'c']
-export const NODE_ADDRESS_END = '.simulated:7000'
 export const KEYSPACE = keyspaceName('orders')
 /** Shards in a row that have the same replicas. So a page names 24 nodes, as those do that the controller lays out. */
 const RUN = 64
@@ -33,7 +32,7 @@ export const nodeRecordsOf = (count: number, region: RegionId): NodeRecord[] =>
     nodeId: nodeId(`n${place}`),
     region,
     zone: zoneId(ZONES[place % ZONES.length] ?? ''),
-    address: `n${place}${NODE_ADDRESS_END}`,
+    address: `n${place}.simulated:7000`,
     capacity: 100,
     nodeEpoch: nodeEpoch(1),
     status: 'up',

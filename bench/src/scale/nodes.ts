@@ -1,25 +1,32 @@
-import { awaitedBy } from '@meridian/agent'
-import { NODE_LIMITS } from '@meridian/data-node'
-import { backoffMs, systemClock } from '@meridian/loop'
-import {
-  GetLoadResponse,
-  NodeServiceDefinition,
-  WatchAssignmentsRequest,
-  WatchAssignmentsResponse,
-} from '@meridian/protocol'
-import { decodeMessage, encodeMessage } from '@meridian/rpc'
-import type { MethodDefinition, RequestOf, ResponseOf } from '@meridian/rpc'
-import { isMeridianError, MeridianError, RELEASE } from '@meridian/topology'
-import { NODE_ADDRESS_END, ZONES } from './layout.ts'
-import { NOTHING } from './pipe.ts'
-import type { Pipe, PipeKind } from './pipe.ts'
+import { LagMeter, Membership, RegionApi, RolloutTarget } from '@meridian/agent'
+import type { Assignments, NodeIdentity } from '@meridian/agent'
+import { LeaseClock, RegionLeases } from '@meridian/agent/fence'
+import type { RangeGeneration } from '@meridian/agent/fence'
+import { LoopScope, silentLogger, systemClock } from '@meridian/loop'
+import type { TlsIdentity } from '@meridian/loop'
+import { GetPositionsResponse, ShardServiceDefinition } from '@meridian/protocol'
+import { ChannelPool, GrpcChannel, implement, refusedCall, serve } from '@meridian/rpc'
+import type { Channel, RpcServer } from '@meridian/rpc'
+import { generation, MeridianError, nodeEpoch, nodeId, rangeId, RELEASE, zoneId } from '@meridian/topology'
+import type { NodeEpoch } from '@meridian/topology'
+import { ZONES } from './layout.ts'
 
-const { renewEveryMs: RENEW_MS, regionCallMs: CALL_MS_MAX } = NODE_LIMITS
-const RETRY = { delayMsMin: NODE_LIMITS.retryDelayMsMin, delayMsMax: NODE_LIMITS.retryDelayMsMax }
+class CountedLease extends LeaseClock {
+  /** How often it had ended before the next renewal was answered. */
+  lapses = 0
 
-type Methods = (typeof NodeServiceDefinition)['methods']
+  override granted(sentMs: number, durationMs: number): void {
+    if (this.validUntil > -Infinity && !this.check(systemClock.nowMs())) this.lapses += 1
+    super.granted(sentMs, durationMs)
+  }
+}
 
-/** Makes the calls to its region that a data node makes, as often. It has no data and no replicas to talk to. */
+const noData = (): Promise<never> => Promise.reject(new MeridianError('SHARD_UNKNOWN', 'this node has no data'))
+
+/**
+ * A data node without data and replicas. All that concerns its region is real: its `Membership`, its orders of rollouts, its
+ * listener, its certificate and its connections.
+ */
 export class SimulatedNode {
   readonly id: string
   readonly zone: string
@@ -30,139 +37,132 @@ export class SimulatedNode {
   isAssigned = false
   /** Whether the region has declared it dead while it was alive. */
   isExpired = false
-  epoch = 0n
-  leaseEndMs = 0
-  /** How often its lease had ended before the next renewal was answered. */
-  lapses = 0
-  readonly #pipe: (kind: PipeKind) => Pipe
+  /** Where it sent its last renewal. */
+  server = ''
+  readonly #servers: readonly string[]
+  readonly #tls: TlsIdentity | undefined
+  readonly #lease = new CountedLease()
+  readonly #loops = new LoopScope(silentLogger)
+  readonly #pool = new ChannelPool({ transport: { connect: (address) => this.#connect(address) } })
+  #identity: NodeIdentity = { nodeEpoch: nodeEpoch(0), attempt: '' }
+  #listener: RpcServer | undefined
   #stream = new AbortController()
-  #ranges: { rangeId: number; generation: bigint; remainingMs: number }[] = []
-  /** When a renewal last brought a confirmation of its ranges. */
-  #confirmedMs = -Infinity
-  #applied = 0n
-  #awaited: bigint | undefined
-  #digest = 0n
+  #pairs: RangeGeneration[] = []
 
-  constructor(place: number, pipe: (kind: PipeKind) => Pipe) {
-    this.id = `n${place}`
+  constructor(id: string, place: number, servers: readonly string[], tls: TlsIdentity | undefined) {
+    this.id = id
     this.zone = ZONES[place % ZONES.length] ?? ''
-    this.#pipe = pipe
+    this.#servers = servers
+    this.#tls = tls
   }
 
-  /** Resolves after `die`. */
-  async run(): Promise<void> {
-    const { id: nodeId, zone } = this
-    const own = { nodeId, zone, address: nodeId + NODE_ADDRESS_END, capacity: 100, labels: [], attempt: 'first' }
-    await this.#persistently(async () => {
-      this.epoch = (
-        await this.#call('registerNode', { ...own, ...RELEASE, previousEpoch: 0n, isOwnAttempt: true })
-      ).nodeEpoch
+  get epoch(): NodeEpoch {
+    return this.#identity.nodeEpoch
+  }
+
+  get hasLease(): boolean {
+    return this.#lease.check(systemClock.nowMs())
+  }
+
+  get lapses(): number {
+    return this.#lease.lapses
+  }
+
+  /** Resolves once it listens. It goes on until `die`. */
+  async start(): Promise<void> {
+    const service = implement(ShardServiceDefinition, {
+      getPositions: () => Promise.resolve(GetPositionsResponse.decode(new Uint8Array())),
+      getLoad: () => Promise.resolve(this.#load()),
+      getBarriers: noData,
+      listQuarantine: noData,
+      dropQuarantine: noData,
     })
-    const confirm = async (): Promise<void> => {
-      if (this.#ranges.length > 0 && performance.now() - this.#confirmedMs > NODE_LIMITS.confirmReserveMs)
-        await this.#call('confirmRanges', { nodeId, ranges: this.#ranges })
-    }
-    await Promise.all([
-      this.#repeat(() => this.#follow(), RETRY.delayMsMin),
-      this.#repeat(() => this.#renew(), RENEW_MS),
-      this.#repeat(confirm, RENEW_MS),
-    ])
+    const listening = { listen: '127.0.0.1:0', services: [service], log: silentLogger, tls: this.#tls, drainMs: 0 }
+    this.#listener = await serve(listening)
+    const common = { clock: systemClock, log: silentLogger, random: Math.random }
+    const membership = new Membership({
+      ...common,
+      nodeId: nodeId(this.id),
+      zone: zoneId(this.zone),
+      labels: {},
+      address: this.#listener.address,
+      capacity: 100,
+      release: RELEASE,
+      api: () => new RegionApi(this.#pool, this.#servers),
+      newAttempt: () => `after-${this.epoch}`,
+      // All nodes share one event loop, so its delay says nothing about one of them.
+      lag: new LagMeter(systemClock, Infinity),
+      identity: () => this.#identity,
+      storeIdentity: (identity) => Promise.resolve(void (this.#identity = identity)),
+      probe: () => Promise.resolve(),
+      nodeLease: this.#lease,
+      leasesOnDemand: true,
+      regionLeases: new RegionLeases(),
+      guard: { jumps: 0, cleared: () => true },
+      ledPairs: () => this.#pairs,
+      onLife: () => {},
+      onLifeLost: () => void (this.isExpired ||= this.isAlive),
+      onAssignments: (message) => this.#apply(message),
+    })
+    const as = { nodeId: nodeId(this.id) }
+    const target = new RolloutTarget({ ...common, as, kinds: {}, pool: this.#pool, servers: this.#servers })
+    this.#loops.start('membership', (signal) => membership.run(signal))
+    this.#loops.start('rollouts', (signal) => target.run(signal))
   }
 
+  /** Breaks its stream of assignments. */
   reconnect(): void {
     this.isAssigned = false
     this.#stream.abort()
   }
 
-  die(): void {
+  /** As a process that is killed: it tells nobody. */
+  async die(): Promise<void> {
     this.isAlive = false
-    this.#stream.abort()
+    await this.#listener?.[Symbol.asyncDispose]()
+    await this.#loops[Symbol.asyncDispose]()
+    await this.#pool[Symbol.asyncDispose]()
   }
 
-  /** Its answer to the server: each shard has one read and one write a second. It has no log positions. */
-  answer(method: string): Uint8Array {
-    if (!this.isAlive) throw new MeridianError('UNAVAILABLE', 'the node is dead')
-    if (method !== 'GetLoad') return NOTHING
-    const count = Math.round(performance.now() / 1000)
-    const shards = Array.from(this.led.keys(), (shardId) => ({
-      shardId,
-      reads: count,
-      writes: { here: count },
-      bytes: 100 * count,
-    }))
-    return GetLoadResponse.encode({ shards, cpuMs: 0, syncMs: 1 }).finish()
-  }
-
-  async #renew(): Promise<void> {
-    const sentMs = performance.now()
-    const request = { nodeId: this.id, nodeEpoch: this.epoch, appliedRevision: this.#applied, ranges: this.#ranges }
-    try {
-      const { leaseMs, confirmation } = await this.#call('renewNode', request)
-      if (confirmation !== undefined) this.#confirmedMs = performance.now()
-      if (this.leaseEndMs > 0 && this.leaseEndMs < performance.now()) this.lapses += 1
-      this.leaseEndMs = sentMs + leaseMs
-    } catch (error) {
-      const awaited = awaitedBy(error)?.revision
-      if (awaited === undefined) throw error
-      if (awaited <= this.#applied) return this.#renew()
-      this.#awaited = awaited
+  #connect(address: string): Channel {
+    const channel = new GrpcChannel(address, { tls: this.#tls })
+    return {
+      address,
+      unary: (service, method, request, options) => {
+        if (method.name === 'RenewNode') this.server = address
+        return this.isAlive ? channel.unary(service, method, request, options) : refusedCall(systemClock)
+      },
+      stream: (service, method, request, { signal }) => {
+        if (method.name !== 'WatchAssignments') return channel.stream(service, method, request, { signal })
+        this.isAssigned = false
+        this.#stream = new AbortController()
+        return channel.stream(service, method, request, { signal: AbortSignal.any([signal, this.#stream.signal]) })
+      },
+      [Symbol.asyncDispose]: () => channel[Symbol.asyncDispose](),
     }
   }
 
-  #follow(): Promise<void> {
-    this.isAssigned = false
-    this.#stream = new AbortController()
-    const request = WatchAssignmentsRequest.encode({ nodeId: this.id, digest: this.#digest }).finish()
-    return this.#pipe('streams').call(
-      'watchAssignments',
-      request,
-      (bytes) => this.#apply(WatchAssignmentsResponse.decode(bytes)),
-      this.#stream.signal,
-    )
+  /** Each shard has one read and one write a second. */
+  #load() {
+    const count = Math.round(performance.now() / 1000)
+    const load = { reads: count, writes: { here: count }, bytes: 100 * count }
+    return { shards: Array.from(this.led.keys(), (shardId) => ({ shardId, ...load })), cpuMs: 0, syncMs: 1 }
   }
 
-  #apply({ complete, shards, removed, revision, digest }: WatchAssignmentsResponse): void {
+  #apply({ complete, shards, removed }: Assignments): boolean {
     if (complete) this.led.clear()
-    const before = this.led.size
-    for (const id of removed) this.led.delete(id)
-    for (const { shardId, rangeId, leader } of shards) {
-      if (leader === this.id) this.led.set(shardId, rangeId)
-      else this.led.delete(shardId)
+    let gaveUp = false
+    for (const id of removed) gaveUp = this.led.delete(id) || gaveUp
+    for (const { shardId, rangeId: range, leader } of shards) {
+      if (leader === this.id) this.led.set(shardId, range)
+      else gaveUp = this.led.delete(shardId) || gaveUp
     }
     if (shards.length > 0)
-      this.#ranges = Array.from(new Set(this.led.values()), (rangeId) => ({ rangeId, generation: 1n, remainingMs: 0 }))
-    if (revision === 0n) return
-    this.#applied = revision
-    this.#digest = digest
+      this.#pairs = Array.from(new Set(this.led.values()), (id) => ({
+        rangeId: rangeId(id),
+        generation: generation(1),
+      }))
     this.isAssigned = true
-    const isAwaited = revision >= (this.#awaited ?? Infinity)
-    if (isAwaited) this.#awaited = undefined
-    // A hand-over waits for this report.
-    if (isAwaited || this.led.size < before) this.#renew().catch(() => {})
-  }
-
-  async #repeat(work: () => Promise<unknown>, pauseMs: number): Promise<void> {
-    while (this.isAlive) {
-      await this.#persistently(work)
-      await systemClock.sleep(pauseMs * (0.8 + 0.4 * Math.random()))
-    }
-  }
-
-  async #persistently(work: () => Promise<unknown>): Promise<void> {
-    for (let failures = 0; this.isAlive; failures += 1) {
-      try {
-        return void (await work())
-      } catch (error) {
-        if (!isMeridianError(error)) throw error
-        this.isExpired ||= error.code === 'NODE_EPOCH_STALE'
-        await systemClock.sleep(backoffMs(RETRY, failures, Math.random))
-      }
-    }
-  }
-
-  async #call<K extends keyof Methods>(name: K, request: RequestOf<Methods[K]>): Promise<ResponseOf<Methods[K]>> {
-    const { requestType, responseType }: MethodDefinition = NodeServiceDefinition.methods[name]
-    const answer = await this.#pipe('calls').unary(name, encodeMessage(requestType, request, undefined), CALL_MS_MAX)
-    return decodeMessage(responseType, answer, undefined)
+    return gaveUp
   }
 }

@@ -1,14 +1,18 @@
 import { once } from 'node:events'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
-import { silentLogger, systemClock } from '@meridian/loop'
+import { silentLogger, systemClock, TlsIdentity } from '@meridian/loop'
 import { openEtcdStore } from '@meridian/store/etcd'
 import { distributionOf } from '../distribution.ts'
+import type { LargeRegion } from './region.ts'
 
 const EVERY_MS = 10
 
 /** The result of `work`, and the p99 of small commits in this etcd meanwhile, ms. A thread of its own sends them. */
-export async function commitP99During<T>(endpoints: readonly string[], work: () => Promise<T>): Promise<[T, number]> {
-  await using worker = new Worker(new URL(import.meta.url), { workerData: endpoints })
+export async function commitP99During<T>(
+  { regionalEndpoints: endpoints, tls }: Pick<LargeRegion, 'regionalEndpoints' | 'tls'>,
+  work: () => Promise<T>,
+): Promise<[T, number]> {
+  await using worker = new Worker(new URL(import.meta.url), { workerData: { endpoints, folder: tls?.folder } })
   await once(worker, 'message')
   const result = await work()
   worker.postMessage('stop', [])
@@ -17,7 +21,9 @@ export async function commitP99During<T>(endpoints: readonly string[], work: () 
 }
 
 if (!isMainThread && parentPort !== null) {
-  const store = await openEtcdStore({ endpoints: workerData as string[], clock: systemClock, log: silentLogger })
+  const { endpoints, folder } = workerData as { endpoints: string[]; folder: string | undefined }
+  const tls = folder === undefined ? undefined : await TlsIdentity.open(folder, silentLogger)
+  const store = await openEtcdStore({ endpoints, tls, clock: systemClock, log: silentLogger })
   const commit = async (): Promise<number> => {
     const sentMs = performance.now()
     await store.txn({ guards: [], operations: [{ kind: 'put', key: '/bench/probe', value: Buffer.of(1) }] })

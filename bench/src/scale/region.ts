@@ -1,8 +1,8 @@
-import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
-import { createServer } from 'node:net'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { regionBinaries, REGIONS } from '@meridian/cli'
 import { MeridianClient } from '@meridian/client'
@@ -13,14 +13,17 @@ import {
   loadRegionFolder,
   loadTopology,
   logFolder,
+  nodeName,
   privateFolder,
   regionProcesses,
   render,
   Supervisor,
+  tlsFolder,
   writeRendered,
 } from '@meridian/deploy'
 import { openNatsBus } from '@meridian/feed/nats'
-import { silentLogger, systemClock } from '@meridian/loop'
+import { certificatesIn, worldCertificates } from '@meridian/lab'
+import { silentLogger, systemClock, TlsIdentity } from '@meridian/loop'
 import { MapServiceDefinition } from '@meridian/protocol'
 import { clientOf, openChannel } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
@@ -30,7 +33,6 @@ import {
   encodePage,
   encodeRange,
   isMeridianError,
-  MeridianError,
   NEXT_RANGE_ID_KEY,
   nodeKey,
   pageKey,
@@ -39,13 +41,11 @@ import {
 } from '@meridian/topology'
 import type { NodeRecord, Page } from '@meridian/topology'
 import { MAIN } from '@meridian/server'
-import { NODE_ADDRESS_END, rangeOf } from './layout.ts'
+import { rangeOf } from './layout.ts'
 import { SimulatedNode } from './nodes.ts'
-import { NOTHING, Pipe } from './pipe.ts'
-import type { PipeKind } from './pipe.ts'
-import type { ServerFigures } from './server.ts'
+import type { ServerFigures } from './server-figures.ts'
 
-const SERVER = fileURLToPath(new URL('./server.ts', import.meta.url))
+const FIGURES = fileURLToPath(new URL('./server-figures.ts', import.meta.url))
 const REGION = 'us-east'
 /** So the server plans the repair of dead nodes within a run. No move ends, because the nodes have no data. */
 const REPLACE_AFTER_MS = 20_000
@@ -54,57 +54,61 @@ const PUTS_AT_ONCE = 100
 const PAGES_PER_TXN = 16
 const TXNS_AT_ONCE = 8
 const READY_MS_MAX = 60_000
+/** The certificates of the nodes do not change during a run. */
+const NEVER_MS = 2 ** 30
 
 export type LargeRegion = Awaited<ReturnType<typeof startLargeRegion>>
 
-/** Starts a world of one region in plain text: etcd of both tiers, NATS, one server. Its nodes do not run yet. `open` stops it all. */
-export async function startLargeRegion(
-  size: { readonly nodes: number; readonly basePort: number },
-  open: AsyncDisposableStack,
-  signal: AbortSignal,
-) {
+export interface LargeRegionShape {
+  readonly nodes: number
+  readonly basePort: number
+  /** Default: 1. */
+  readonly servers?: number
+  /** Default: plain text. */
+  readonly hasTls?: boolean
+}
+
+/** Starts a world of one region: etcd of both tiers, NATS, servers. Its nodes do not run yet. `open` stops it all. */
+export async function startLargeRegion(shape: LargeRegionShape, open: AsyncDisposableStack, signal: AbortSignal) {
   const dataDir = open.adopt(await mkdtemp(join(tmpdir(), 'meridian-scale-')), (made) => rm(made, { recursive: true }))
-  const folder = await renderRegion(dataDir, size.basePort)
+  const { folder, tls } = await renderRegion(dataDir, shape)
+  open.use(tls)
   await checkPorts(folderPortUses(folder))
   const [place] = folder.data?.config.servers ?? []
   if (folder.data?.nats === undefined || place === undefined) throw new Error('assertion: a region without a server')
-  const { config, configPath, nats } = folder.data
+  const { config, nats } = folder.data
+  const [ids, addresses] = [
+    config.servers.map(({ id }): string => id),
+    config.servers.map(({ advertise }) => advertise),
+  ]
 
-  /** Each process of the server opens two: for calls, then for streams. */
-  const pipes: Pipe[] = []
-  const pipe = (kind: PipeKind): Pipe => {
-    const newest = pipes.findLast((_, at) => at % 2 === (kind === 'calls' ? 0 : 1))
-    if (newest === undefined) throw new MeridianError('UNAVAILABLE', 'the server has not started yet')
-    return newest
+  const nodes: SimulatedNode[] = []
+  for (let at = 0; at < shape.nodes; at += 1) {
+    const id = nodeName(config.region, at + 1)
+    const own = config.tls && (await TlsIdentity.open(tlsFolder(config.tls, id), silentLogger, NEVER_MS))
+    nodes.push(new SimulatedNode(id, at, addresses, open.use(own || undefined)))
   }
-  const nodes = Array.from({ length: size.nodes }, (_, at) => new SimulatedNode(at, pipe))
-  const byAddress = new Map(nodes.map((node) => [node.id + NODE_ADDRESS_END, node]))
-  const socket = join(dataDir, 'nodes.socket')
-  const listener = open.use(
-    createServer((connection) => {
-      const opened = new Pipe(connection, (name, _, send) => {
-        const [method = '', address = ''] = name.split(' ')
-        return Promise.resolve(send(byAddress.get(address)?.answer(method) ?? NOTHING))
-      })
-      pipes.push(opened)
-    }),
-  )
-  await once(listener.listen(socket), 'listening')
 
   await privateFolder(logFolder(dataDir))
   const specs = regionProcesses({ folder, dataDir, binaries: regionBinaries(MAIN) })
     .filter(({ name }) => !config.nodes.some(({ id }) => id === name))
-    .map((spec) =>
-      spec.name === place.id ? { ...spec, args: [SERVER, configPath, join(dataDir, place.id), socket] } : spec,
-    )
+    .map((spec) => (ids.includes(spec.name) ? { ...spec, args: ['--import', FIGURES, ...spec.args] } : spec))
   const supervisor = open.use(new Supervisor())
   await supervisor.start(specs, signal)
-  open.defer(() => nodes.forEach((node) => node.die()))
+  open.defer(async () => void (await Promise.all(nodes.map((node) => node.die()))))
   const storeOf = async (tier: 'global' | 'regional') =>
-    open.use(await openEtcdStore({ endpoints: config[tier].endpoints, clock: systemClock, log: silentLogger }))
+    open.use(await openEtcdStore({ endpoints: config[tier].endpoints, clock: systemClock, log: silentLogger, tls }))
   const [global, regional] = [await storeOf('global'), await storeOf('regional')]
-  const openBus = () => openNatsBus({ servers: config.nats.servers, name: 'bench', log: silentLogger })
+  // It connects now. Later, the nodes may keep this thread too busy for a handshake in time.
+  await global.get(NEXT_RANGE_ID_KEY, { signal })
+  const openBus = () => openNatsBus({ servers: config.nats.servers, name: 'bench', log: silentLogger, tls })
   const bus = open.use(await openBus())
+  /** Undefined while that server is stopped. */
+  const figuresOf = (id: string): Promise<ServerFigures | undefined> =>
+    json(connect(join(dataDir, `${id}.socket`))).then(
+      (told) => told as ServerFigures,
+      () => undefined,
+    )
   const putAll = (store: Store, records: readonly (readonly [key: string, value: Uint8Array])[]) =>
     store.txn({ guards: [], operations: records.map(([key, value]) => ({ kind: 'put', key, value })) }, signal)
   const put = (store: Store, key: string, value: Uint8Array) => putAll(store, [[key, value]])
@@ -113,19 +117,32 @@ export async function startLargeRegion(
     id: config.region,
     address: place.advertise,
     metrics: place.metrics,
+    servers: ids,
+    tls,
     nodes,
     regional,
     regionalEndpoints: config.regional.endpoints,
     bus,
     openBus,
     client: (options: Partial<ClientOptions> = {}) =>
-      new MeridianClient({ servers: [place.advertise], bus, ...options }),
-    figures: async () => JSON.parse(String(await pipe('calls').unary('figures', NOTHING))) as ServerFigures,
-    stopServer: () => supervisor.stop(place.id),
-    startServer: () => supervisor.restart(place.id, signal),
+      new MeridianClient({ servers: addresses, bus, dialling: { tls }, ...options }),
+    /** Each figure is the highest of all servers that run. */
+    figures: async (): Promise<ServerFigures> => {
+      const all = await Promise.all(ids.map(figuresOf))
+      const most = (name: keyof ServerFigures): number => Math.max(...all.map((each) => each?.[name] ?? 0))
+      return {
+        cpuMs: most('cpuMs'),
+        loopP999Ms: most('loopP999Ms'),
+        loopMaxMs: most('loopMaxMs'),
+        memoryBytes: most('memoryBytes'),
+      }
+    },
+    /** These take the ids of servers. Default: all. */
+    stopServer: (some = ids) => Promise.all(some.map((id) => supervisor.stop(id))),
+    startServer: (some = ids) => Promise.all(some.map((id) => supervisor.restart(id, signal))),
     /** Resolves once the server answers. Its port opens earlier. */
-    ready: async (): Promise<void> => {
-      await using channel = openChannel(place.advertise)
+    ready: async (server: string = place.id): Promise<void> => {
+      await using channel = openChannel(addresses[ids.indexOf(server)] ?? '', tls)
       const lookUp = () =>
         clientOf(MapServiceDefinition, channel).getSnapshot(
           { stream: regionStream(config.region), readsZstd: true },
@@ -140,7 +157,7 @@ export async function startLargeRegion(
       }
     },
     restartNats: () => supervisor.restart(nats.name, signal),
-    /** Writes ranges, pages and nodes straight to the stores, while the server is stopped. */
+    /** Writes ranges, pages and nodes straight to the stores, while the servers are stopped. */
     fill: async (pages: Iterable<Page>, records: readonly NodeRecord[] = []): Promise<void> => {
       for (let at = 0; at < records.length; at += PUTS_AT_ONCE)
         await Promise.all(
@@ -171,10 +188,20 @@ export async function startLargeRegion(
   }
 }
 
-async function renderRegion(dataDir: string, basePort: number) {
-  const topology = await loadTopology(join(REGIONS, 'topology.yaml'))
-  const regions = topology.regions.filter(({ id }) => id === REGION)
-  const timing = { ...topology.timing, replaceAfterMs: REPLACE_AFTER_MS }
-  await writeRendered(join(dataDir, 'regions'), render({ ...topology, timing, basePort, tls: undefined, regions }))
-  return loadRegionFolder(join(dataDir, 'regions', REGION))
+async function renderRegion(dataDir: string, { nodes, basePort, servers = 1, hasTls = false }: LargeRegionShape) {
+  const source = await loadTopology(join(REGIONS, 'topology.yaml'))
+  const certs = join(dataDir, 'certs')
+  const topology = {
+    ...source,
+    timing: { ...source.timing, replaceAfterMs: REPLACE_AFTER_MS },
+    basePort,
+    tls: hasTls ? certificatesIn(certs) : undefined,
+    regions: source.regions.filter(({ id }) => id === REGION).map((region) => ({ ...region, servers })),
+  }
+  await writeRendered(join(dataDir, 'regions'), render(topology))
+  const withNodes = { ...topology, regions: topology.regions.map((region) => ({ ...region, nodes })) }
+  return {
+    folder: await loadRegionFolder(join(dataDir, 'regions', REGION)),
+    tls: await worldCertificates(certs, withNodes),
+  }
 }

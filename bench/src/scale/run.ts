@@ -17,6 +17,9 @@ import { startLargeRegion } from './region.ts'
 import type { LargeRegion } from './region.ts'
 import { Traffic } from './traffic.ts'
 
+const SERVERS = 3
+/** The nodes count as spread if no server has a larger share. */
+const SHARE_MAX = 0.37
 const STEP_MS_MAX = 180_000
 /** About as long as a storm. */
 const FLOOR_MS = 2000
@@ -41,7 +44,7 @@ export async function benchScale(
   const basePort = wholeNumber('--base-port', given.basePort, BASE_PORT_MIN, BASE_PORT_MAX)
   await makeFolder(out)
   await using open = new AsyncDisposableStack()
-  const region = await startLargeRegion({ nodes, basePort }, open, signal)
+  const region = await startLargeRegion({ nodes, basePort, servers: SERVERS, hasTls: true }, open, signal)
   const [lines, goals]: [ScaleLine[], SpeedLine[]] = [[], []]
   for await (const line of steps(region, shards, calmMs, signal)) {
     if (line.bench === 'speed') goals.push(line)
@@ -62,7 +65,7 @@ async function* steps(
   calmMs: number,
   signal: AbortSignal,
 ): AsyncGenerator<ScaleLine | SpeedLine> {
-  const { nodes } = region
+  const { nodes, servers } = region
   await using open = new AsyncDisposableStack()
   let traffic: Traffic | undefined
   let controller: string | undefined
@@ -74,9 +77,7 @@ async function* steps(
   const sum = (of: (node: SimulatedNode) => number): number => nodes.reduce((total, node) => total + of(node), 0)
   const served = () =>
     until('shards and a lease on every node', () =>
-      nodes.every(
-        (node) => !node.isAlive || node.isExpired || (node.isAssigned && node.leaseEndMs > performance.now()),
-      ),
+      nodes.every((node) => !node.isAlive || node.isExpired || (node.isAssigned && node.hasLease)),
     )
 
   async function step(name: string, work: () => Promise<unknown>): Promise<ScaleLine> {
@@ -103,16 +104,27 @@ async function* steps(
       lostElection: before !== undefined && before !== controller,
     }
   }
-  const calm = () => step('calm', () => systemClock.sleep(calmMs, signal))
-  const restart = async (): Promise<void> => {
-    await region.stopServer()
+  const calm = (name = 'calm') => step(name, () => systemClock.sleep(calmMs, signal))
+  const stop = async (ids: string[]): Promise<void> => {
+    await region.stopServer(ids)
     controller = undefined
-    await region.startServer()
+  }
+  const start = async (ids: string[]): Promise<void> => {
+    await region.startServer(ids)
+    for (const id of ids) await region.ready(id)
     await served()
   }
+  const spread = () =>
+    step('nodes go back to their servers', () =>
+      until('the nodes to be spread', () => {
+        const counts = Array.from(Map.groupBy(nodes, ({ server }) => server).values(), ({ length }) => length)
+        // Few nodes are spread less evenly.
+        return Math.max(...counts) <= SHARE_MAX * nodes.length + Math.sqrt(nodes.length)
+      }),
+    )
   /** Resolves once other nodes lead all that these have led. */
   const kill = async (dead: readonly SimulatedNode[]): Promise<void> => {
-    for (const node of dead) node.die()
+    await Promise.all(dead.map((node) => node.die()))
     for (const node of dead) {
       const first = nodes.indexOf(node) - ZONES.indexOf(node.zone)
       const others = nodes.slice(first, first + ZONES.length).filter(({ isAlive }) => isAlive)
@@ -120,24 +132,40 @@ async function* steps(
     }
   }
 
-  for (const node of nodes) void node.run()
-  yield await step('all nodes register at once', served)
-  await region.stopServer()
+  for (const id of servers) await region.ready(id)
+  yield await step('all nodes register at once', async () => {
+    for (const node of nodes) await node.start()
+    await served()
+  })
+  await stop(servers)
   await region.fill(
     pagesOf(
       shards,
       nodes.map(({ id, epoch }) => ({ nodeId: nodeId(id), nodeEpoch: nodeEpoch(epoch) })),
     ),
   )
-  yield await step('all nodes fetch all their shards', restart)
-  yield await calm()
+  yield await step('all nodes fetch all their shards', () => start(servers))
+  yield await spread()
+  const together = await calm()
+  yield together
+  const [, ...others] = servers
+  yield await step('two servers stop', async () => {
+    for (const id of others) await stop([id])
+    await served()
+  })
+  const alone = await calm('one server, calm')
+  yield alone
+  const busiest = `CPU of the busiest of ${SERVERS} servers, calm`
+  yield speedLine(busiest, 'cores', together.cores, { within: 0.5 }, ['one server alone', alone.cores])
+  await start(others)
+  yield await spread()
   yield await step('a router starts', () => (traffic = open.use(new Traffic(region))).start(shards, signal))
   yield await calm()
   const zone = nodes.filter((node) => node.zone === ZONES[0])
   yield await step('a node dies', () => kill(zone.slice(0, 1)))
   const half = nodes.slice(nodes.length / 2)
-  const [, floorMs] = await commitP99During(region.regionalEndpoints, () => systemClock.sleep(FLOOR_MS, signal))
-  const [storm, stormMs] = await commitP99During(region.regionalEndpoints, async () => {
+  const [, floorMs] = await commitP99During(region, () => systemClock.sleep(FLOOR_MS, signal))
+  const [storm, stormMs] = await commitP99During(region, async () => {
     // The start of the probe is not a part of the step.
     await region.figures()
     return step('half of the nodes reconnect', () => {
@@ -147,7 +175,11 @@ async function* steps(
   })
   yield storm
   yield await step('NATS restarts, then calm', () => region.restartNats().then(() => systemClock.sleep(calmMs, signal)))
-  yield await step('the server restarts', restart)
+  const rolling = await step('rolling restart', async () => {
+    for (const id of servers) await stop([id]).then(() => start([id]))
+  })
+  yield rolling
+  yield speedLine('leases that ended in a rolling restart', 'leases', rolling.lapses, { most: 0 })
   const afterRestart = await calm()
   yield afterRestart
   yield speedLine('delay of the event loop after a restart, p99.9', 'ms', afterRestart.loopP999Ms, { most: 20 })
@@ -174,12 +206,12 @@ async function* steps(
   })
 
   const expired = sum(({ isExpired }) => Number(isExpired))
-  for (const node of nodes) node.die()
+  await Promise.all(nodes.map((node) => node.die()))
   await region.stopServer()
   // The plain design: each node has a key, and its heartbeat is a put.
   const heartbeat = ({ id }: SimulatedNode) =>
     region.regional.txn({ guards: [], operations: [{ kind: 'put', key: `/bench/nodes/${id}`, value: Buffer.of(1) }] })
-  const [, putsMs] = await commitP99During(region.regionalEndpoints, () => Promise.allSettled(half.map(heartbeat)))
+  const [, putsMs] = await commitP99During(region, () => Promise.allSettled(half.map(heartbeat)))
   const what = `other commits while ${half.length.toLocaleString('en')} nodes reconnect, p99`
   yield speedLine(what, 'ms', stormMs, { better: 25 }, ['heartbeat as a put', putsMs])
   yield speedLine(what, 'ms', stormMs, { most: 8 }, ['floor, without the storm', floorMs])

@@ -1,6 +1,8 @@
+import { once } from 'node:events'
+import { get } from 'node:https'
 import { setImmediate as turn } from 'node:timers/promises'
 import type { MeridianClient } from '@meridian/client'
-import { fetchAnyPort, silentLogger, systemClock } from '@meridian/loop'
+import { silentLogger, systemClock } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
 import { isMeridianError, keyOfText, keyspaceName, operationId } from '@meridian/topology'
 import { KEYSPACE, startOf } from './layout.ts'
@@ -83,7 +85,9 @@ export class Traffic implements AsyncDisposable {
 
   /** Nobody answers while the server restarts. */
   async #probe(path: string): Promise<void> {
-    await fetchAnyPort(`http://${this.#region.metrics}/${path}`).catch(() => {})
+    const { metrics, tls } = this.#region
+    const asked = get(`https://${metrics}/${path}`, { ...tls?.pems }, (answer) => answer.on('error', () => {}).resume())
+    await once(asked, 'close').catch(() => {})
   }
 
   #keep(work: Promise<unknown>): void {

@@ -10,6 +10,8 @@ export const MEMBERSHIP_LIMITS = {
   confirmReserveMs: 3_500,
   /** If a leader needs a pair without a lease, it asks again after this time. */
   confirmRetryMs: 250,
+  /** Mean pause between the attempts of a node to go back to its home server. */
+  homeEveryMs: 30_000,
   regionCallMs: 1_500,
   /** How long a node that stops tries to tell its region. */
   endLifeMs: 3_000,

@@ -36,6 +36,7 @@ import { MEMBERSHIP_LIMITS } from './membership-limits.ts'
 import { ReadLease } from './read-lease.ts'
 import { awaitedBy } from './region-api.ts'
 import type { RegionApi } from './region-api.ts'
+import { ServerChoice } from './server-choice.ts'
 
 export interface MembershipOptions {
   readonly nodeId: NodeId
@@ -169,10 +170,12 @@ export class Membership {
       const life = new LoopScope(log, failed)
       const stop = (): void => over.resolve()
       signal.addEventListener('abort', stop, { once: true })
+      const servers = new ServerChoice({ ...this.#options, api: () => this.#api() })
       try {
-        life.start('renew', (inner) => this.#renew(epoch, inner, () => over.resolve()))
+        life.start('renew', (inner) => this.#renew(servers.renewals, epoch, inner, () => over.resolve()))
         life.start('confirm', (inner) => this.#confirm(inner))
-        life.start('watch', (inner) => this.#watch(inner))
+        life.start('watch', (inner) => this.#watch(servers, inner))
+        life.start('home', (inner) => servers.returnHome(inner))
         await over.promise
       } finally {
         signal.removeEventListener('abort', stop)
@@ -194,7 +197,7 @@ export class Membership {
     const { regionCallMs: timeoutMs, endLifeMs } = MEMBERSHIP_LIMITS
     try {
       await withTimeLimit(clock, endLifeMs, (signal) =>
-        this.#options.api().ask((client) => client.endNodeLife(request, { timeoutMs, signal })),
+        this.#api().ask((client) => client.endNodeLife(request, { timeoutMs, signal })),
       )
     } catch (error) {
       log.warn({ err: error }, 'the region was not told that this node stops: it will wait for the end of its lease')
@@ -204,7 +207,7 @@ export class Membership {
   /** Returns a new epoch, stored on disk. */
   async #register(signal: AbortSignal): Promise<NodeEpoch> {
     const { nodeId, zone, address, clientAddress, member, capacity, release, log, clock } = this.#options
-    const api = this.#options.api()
+    const api = this.#api()
     let identity = this.#options.identity()
     const isOwnAttempt = identity.attempt === ''
     if (isOwnAttempt) {
@@ -263,9 +266,8 @@ export class Membership {
     }
   }
 
-  async #renew(epoch: NodeEpoch, signal: AbortSignal, stale: () => void): Promise<void> {
+  async #renew(api: RegionApi, epoch: NodeEpoch, signal: AbortSignal, stale: () => void): Promise<void> {
     const { nodeId, clock, log, lag, probe, nodeLease, leasesOnDemand = false, random, guard } = this.#options
-    const api = this.#options.api()
     // At least every second renewal must run to its end, however often shards are lost.
     let mayCut = true
     const pause = (leaseMs: number): Promise<void> => {
@@ -345,7 +347,7 @@ export class Membership {
   async #confirm(signal: AbortSignal): Promise<void> {
     const { nodeId, clock, log, regionLeases, ledPairs, guard } = this.#options
     const { confirmEveryMs, confirmRetryMs, confirmReserveMs, regionCallMs: timeoutMs } = MEMBERSHIP_LIMITS
-    const api = this.#options.api()
+    const api = this.#api()
     for (let failures = 0; ;) {
       const { atMs, server } = this.#confirmedWithRenewal
       const ends = ledPairs().map((pair) => regionLeases.validUntil(pair) - confirmReserveMs)
@@ -412,19 +414,21 @@ export class Membership {
     return items.length === 0 ? {} : { schemas: { items } }
   }
 
-  async #watch(signal: AbortSignal): Promise<void> {
+  async #watch(servers: ServerChoice, signal: AbortSignal): Promise<void> {
     const { nodeId, log } = this.#options
-    const api = this.#options.api()
     for (let failures = 0; ;) {
+      const server = servers.streamAddress
       try {
-        await this.#follow(api.client.watchAssignments({ nodeId, digest: this.#digest }, { signal }), signal, () => {
-          failures = 0
+        await servers.watch(signal, async (client, cut, heard) => {
+          await this.#follow(client.watchAssignments({ nodeId, digest: this.#digest }, { signal: cut }), signal, () => {
+            failures = 0
+            heard()
+          })
+          throw new MeridianError('UNAVAILABLE', 'the stream of assignments ended')
         })
-        throw new MeridianError('UNAVAILABLE', 'the stream of assignments ended')
       } catch (error) {
         signal.throwIfAborted()
-        log.warn({ err: error, server: api.address }, 'assignments interrupted')
-        api.next()
+        log.warn({ err: error, server }, 'assignments interrupted')
         await this.#backOff(failures++, signal)
       }
     }
@@ -465,6 +469,10 @@ export class Membership {
       pending = undefined
       heard()
     }
+  }
+
+  #api(): RegionApi {
+    return this.#options.api().spreadFor(this.#options.nodeId)
   }
 
   #backOff(failures: number, signal: AbortSignal): Promise<void> {

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import { NodeServiceDefinition } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool, ClientOf } from '@meridian/rpc'
@@ -7,8 +8,7 @@ export type NodeServiceClient = ClientOf<typeof NodeServiceDefinition>
 
 /**
  * The region's servers, for one loop of the node. It stays with one server while that server answers. If the server is
- * down or is not responsible, it tries the next. Each loop has its own object: renewals need the controller, and any
- * server answers the other calls.
+ * down or is not responsible, it tries the next. Each loop has its own object, because some calls need the controller.
  */
 export class RegionApi {
   readonly #pool: ChannelPool
@@ -19,6 +19,16 @@ export class RegionApi {
     if (addresses.length === 0) throw new Error('a node needs the address of a region server')
     this.#pool = pool
     this.#addresses = addresses
+  }
+
+  /** A new object that asks in the order of `serversFor`. */
+  spreadFor(node: string): RegionApi {
+    return new RegionApi(this.#pool, serversFor(node, this.#addresses))
+  }
+
+  /** The server that is asked first. */
+  get home(): string {
+    return this.#addresses[0] ?? ''
   }
 
   get address(): string {
@@ -56,6 +66,12 @@ export class RegionApi {
       }
     }
   }
+}
+
+/** The order in which a node prefers its servers. Each server is first for an equal share of the nodes, also if one is left out. */
+export function serversFor(node: string, servers: readonly string[]): string[] {
+  const rank = (server: string): string => hash('sha256', `${node} ${server}`)
+  return servers.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1))
 }
 
 /**

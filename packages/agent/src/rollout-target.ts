@@ -6,6 +6,7 @@ import { clientOf } from '@meridian/rpc'
 import type { ChannelPool } from '@meridian/rpc'
 import { getOrInsert, isMeridianError, MeridianError, Versions } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
+import { serversFor } from './region-api.ts'
 import { SubjectWorker } from './subject-worker.ts'
 import type { SubjectHandler } from './subject-worker.ts'
 
@@ -37,6 +38,8 @@ export class RolloutTarget {
   readonly #unsent = new Set<string>()
   readonly #sending: InterruptibleSleep
   readonly #names: { readonly nodeId: string; readonly application: string }
+  /** A node asks its home server first, to which it is connected anyway. */
+  readonly #servers: readonly string[]
   #server: string
   #session = ''
 
@@ -44,7 +47,8 @@ export class RolloutTarget {
     const { as, pool, servers, clock } = options
     this.#options = options
     this.#sending = new InterruptibleSleep(clock)
-    this.#server = servers[0] ?? ''
+    this.#servers = 'nodeId' in as ? serversFor(as.nodeId, servers) : servers
+    this.#server = this.#servers[0] ?? ''
     this.#names = 'nodeId' in as ? { ...as, application: '' } : { nodeId: '', application: as.application }
     this.versions = new Versions((request, signal) =>
       clientOf(TextServiceDefinition, pool.channel(this.#server)).getTexts(request, { timeoutMs: CALL_MS, signal }),
@@ -62,7 +66,8 @@ export class RolloutTarget {
    * @throws MeridianError INVALID_ARGUMENT or FORBIDDEN if the servers refuse an application
    */
   async run(signal: AbortSignal): Promise<void> {
-    const { servers, clock, log, random } = this.#options
+    const { clock, log, random } = this.#options
+    const servers = this.#servers
     const { application } = this.#names
     try {
       for (let failures = 0; !signal.aborted; failures += 1) {
@@ -72,9 +77,12 @@ export class RolloutTarget {
           if (signal.aborted) break
           const isRefusal = isMeridianError(error, 'INVALID_ARGUMENT') || isMeridianError(error, 'FORBIDDEN')
           if (application !== '' && isRefusal) throw error
-          const named = isMeridianError(error, 'NOT_CONTROLLER') ? error.details['controller'] : undefined
+          const { controller: named, spreadMs } = isMeridianError(error, 'NOT_CONTROLLER') ? error.details : {}
           log[failures === 2 * servers.length + 2 ? 'warn' : 'debug']({ err: error }, 'no orders of rollouts')
           this.#server = named ?? servers[failures % servers.length] ?? ''
+          // The handshakes of thousands of nodes would keep a new controller from their renewals.
+          if (application === '' && Number(spreadMs) > 0)
+            await clock.sleep(Number(spreadMs) * random(), signal).catch(() => {})
           if (named !== undefined && failures === 0) continue
           // A new controller waits only a short time for applications.
           const isEager = failures < 30 || application !== ''

@@ -86,8 +86,8 @@ export function regionProcesses(options: RegionProcessesOptions): ProcessSpec[] 
         stage: `${region} ${kind}s`,
         stageEnough,
         ready: () => portOpen(place.listen),
-        // A proxy itself waits that long for transactions.
-        stopTimeoutMs: (kind === 'postgres proxy' ? 2 : 1) * DRAIN_TIMEOUT_MS,
+        // A proxy itself waits that long for transactions, and a server twice as long for thousands of nodes to leave.
+        stopTimeoutMs: (kind === 'server' ? 3 : kind === 'postgres proxy' ? 2 : 1) * DRAIN_TIMEOUT_MS,
         finalExits: [CONFIG_ERROR_EXIT],
       })
     }

@@ -85,7 +85,7 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
   const ports = { ...given.ports, transport: gated(transport, gate, clock) }
   const options = { ...given, ports }
   const clocks = await openClocks(ports, place.id, config.timing.maxClockOffsetMs, log)
-  // Disposed in reverse order: the elections, so that others lead at once, the API, the loops, then what they use.
+  // Disposed in reverse order: the elections, so that others lead at once, the nodes, the API, the loops, then what they use.
   await using started = new AsyncDisposableStack()
   started.use(gate)
   // Streams of assignments never end by themselves, so the server ends them when it stops.
@@ -132,6 +132,7 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
     api = started.use(await ports.openApi(apiSources(server.gate, pool, present)))
   }
   started.defer(() => closing.abort(new MeridianError('UNAVAILABLE', 'the server is shutting down')))
+  if (serversOfRegion(config).length > 1) started.defer(() => parts?.dismissNodes())
   const elections = started.use(new LoopScope(log, options.onFailure))
   server.setServing(false)
   log.info({ address: server.address }, 'listening')

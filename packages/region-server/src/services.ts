@@ -55,6 +55,7 @@ import type { RestartParts } from './jobs/restart-handlers.ts'
 import { ledgerHandlers } from './ledger/handlers.ts'
 import type { LedgerParts } from './ledger/handlers.ts'
 import { mapHandlers } from './map/handlers.ts'
+import type { NodeParts } from './nodes/node-parts.ts'
 import { parameterHandlers } from './parameters/handlers.ts'
 import type { MapParts } from './map/handlers.ts'
 import { explainWithPause } from './paused-takeovers.ts'
@@ -99,6 +100,7 @@ export type ServerParts = GlobalParts &
   LedgerParts &
   MapParts &
   MergeParts &
+  NodeParts &
   ProbeParts &
   ReportParts &
   RestartParts &

@@ -224,7 +224,12 @@ export class RigNode {
   }
 
   async renew(servers: readonly RigServer[], signal: AbortSignal): Promise<void> {
-    const request = { nodeId: this.id, nodeEpoch: this.epoch, appliedRevision: this.applied, forgoesLease: this.forgoesLease }
+    const request = {
+      nodeId: this.id,
+      nodeEpoch: this.epoch,
+      appliedRevision: this.applied,
+      forgoesLease: this.forgoesLease,
+    }
     const sentMs = this.#clock.nowMs()
     for (const server of servers.filter(({ controller }) => controller.isController)) {
       try {

@@ -70,7 +70,10 @@ class Grants {
   }
 
   /** The latest possible end of the lease of a check, on the node's clock; undefined: there was no lease. */
-  until({ node, nodeEpoch, pinc, lease, range, token, t }: Check, kind: 'node' | 'relied' = 'node'): number | undefined {
+  until(
+    { node, nodeEpoch, pinc, lease, range, token, t }: Check,
+    kind: 'node' | 'relied' = 'node',
+  ): number | undefined {
     const gen = parseToken(token).generation
     const name = lease === 'node' ? `${kind} ${node} ${nodeEpoch}` : `region ${node} ${pinc} ${range} ${gen}`
     const earlier = (this.#grants.get(name) ?? []).filter((grant) => grant.t <= t)

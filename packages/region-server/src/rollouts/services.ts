@@ -9,6 +9,7 @@ import { implement } from '@meridian/rpc'
 import type { Call, Service } from '@meridian/rpc'
 import { cutText, identityText, isDigest, MeridianError, nodeId, subjectParts, TEXT_LIMITS } from '@meridian/topology'
 import { badField } from '../request-fields.ts'
+import { spreadMsFor } from '../nodes/handshake-pace.ts'
 import { rolloutHandlers } from './handlers.ts'
 import type { RolloutParts } from './start-rollout.ts'
 import { APPLICATION } from './target-board.ts'
@@ -64,10 +65,15 @@ export function rolloutServices(parts: () => RolloutParts): Service[] {
   ]
 }
 
-function boardOf({ rollouts: { board }, controller: { controllerAddress: controller } }: RolloutParts): TargetBoard {
+function boardOf({
+  rollouts: { board },
+  controller: { controllerAddress: controller },
+  regionView,
+}: RolloutParts): TargetBoard {
   if (board !== undefined) return board
+  const spreadMs = spreadMsFor(regionView.nodes.size)
   throw new MeridianError('NOT_CONTROLLER', 'This server is not the controller of the region.', {
-    details: controller === undefined ? {} : { controller },
+    details: { ...(controller !== undefined && { controller }), ...(spreadMs > 0 && { spreadMs: String(spreadMs) }) },
   })
 }
 

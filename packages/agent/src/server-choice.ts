@@ -1,0 +1,77 @@
+import { InterruptibleSleep } from '@meridian/loop'
+import type { Clock } from '@meridian/loop'
+import type { NodeId } from '@meridian/topology'
+import { MEMBERSHIP_LIMITS } from './membership-limits.ts'
+import type { NodeServiceClient, RegionApi } from './region-api.ts'
+
+export interface ServerChoiceOptions {
+  readonly nodeId: NodeId
+  readonly api: () => RegionApi
+  readonly clock: Clock
+  readonly random: () => number
+}
+
+/**
+ * Which server one life of a node talks to. That is its home server if possible, so the nodes of a region are spread evenly. The
+ * stream of assignments moves first, and the renewals follow when it works. So no renewal waits for a handshake.
+ */
+export class ServerChoice {
+  readonly renewals: RegionApi
+  readonly #stream: RegionApi
+  readonly #options: ServerChoiceOptions
+  readonly #watching: InterruptibleSleep
+
+  constructor(options: ServerChoiceOptions) {
+    this.#options = options
+    this.renewals = options.api()
+    this.#stream = options.api()
+    this.#watching = new InterruptibleSleep(options.clock)
+  }
+
+  get streamAddress(): string {
+    return this.#stream.address
+  }
+
+  /**
+   * Runs one stream, and chooses the server for the next one. Resolves if the stream was ended to go home.
+   *
+   * @param follow calls `heard` after each message, and throws when the stream ends
+   */
+  async watch(
+    signal: AbortSignal,
+    follow: (client: NodeServiceClient, cut: AbortSignal, heard: () => void) => Promise<never>,
+  ): Promise<void> {
+    const stream = this.#stream
+    let isHeard = false
+    const heard = (): void => {
+      if (!isHeard) this.renewals.use(stream.address)
+      isHeard = true
+    }
+    try {
+      await this.#watching.during(signal, (cut) => follow(stream.client, cut, heard))
+      stream.use(stream.home)
+    } catch (error) {
+      // With `next` alone, a rolling restart would drive all nodes to one server.
+      if (isHeard && stream.address !== stream.home) stream.use(stream.home)
+      else stream.next()
+      throw error
+    }
+  }
+
+  /** Goes back to the home server some time after it answers again. */
+  async returnHome(signal: AbortSignal): Promise<void> {
+    const { nodeId, api, clock, random } = this.#options
+    const { homeEveryMs, regionCallMs: timeoutMs } = MEMBERSHIP_LIMITS
+    const { home, client, servers } = api()
+    if (servers === 1) return
+    for (;;) {
+      await clock.sleep(homeEveryMs * (0.5 + random()), signal)
+      if (this.#stream.address === home && this.renewals.address === home) continue
+      const answer = await client.confirmRanges({ nodeId, ranges: [] }, { timeoutMs, signal }).catch(() => undefined)
+      // A server without the region lease would confirm no range.
+      if (answer === undefined || answer.remainingMs === 0) continue
+      if (this.#stream.address === home) this.renewals.use(home)
+      else this.#watching.interrupt()
+    }
+  }
+}
