@@ -72,6 +72,8 @@ export interface ControllerTermOptions {
 }
 
 const STORE_RETRY = { delayMsMin: 50, delayMsMax: 1000 }
+/** Of `storeGapMsMax`: the longest pause between rounds at rest. The remainder is for the read. */
+const RESTING_SHARE = 0.75
 /** Time limit for an answer of G. The request is repeated later. */
 const GLOBAL_MS_MAX = 10_000
 
@@ -289,7 +291,11 @@ export class ControllerTerm implements AsyncDisposable {
   /** Time until the next round if nothing changes: short enough to notice at once that a node was silent for W_N. */
   #nextLookInMs(): number {
     const { clock, timing } = this.#options
-    return Math.ceil(this.#state.watches.overdueInMs(clock.nowMs(), this.#state.nodeWaitMs, timing.probeEveryMs))
+    const [{ watches, nodeWaitMs }, nowMs] = [this.#state, clock.nowMs()]
+    // At rest, the commits of renewals start enough rounds.
+    const isAtRest = this.#agenda.isEmpty && watches.overdue(nowMs, nodeWaitMs / 2).length === 0
+    const mostMs = isAtRest ? Math.max(timing.probeEveryMs, RESTING_SHARE * timing.storeGapMsMax) : timing.probeEveryMs
+    return Math.ceil(watches.overdueInMs(nowMs, nodeWaitMs, mostMs))
   }
 
   /** Sleeps for `ms`. Unless `deaf`, it also ends when something changes. */

@@ -27,6 +27,10 @@ export class Agenda {
     this.note(undefined)
   }
 
+  get isEmpty(): boolean {
+    return this.#open.size === 0
+  }
+
   /** G or another region changed these ranges. Undefined: any of them. */
   note(ids: Iterable<RangeId> | undefined): void {
     const { view, ranges } = this.#sources
