@@ -8,6 +8,7 @@ import type { ScaleOptions } from '../scale/run.ts'
 import type { RegionBenchOptions } from '../scale/run-region.ts'
 import type { OutageBenchOptions } from './outage.ts'
 import { addConsoleBench } from './console.ts'
+import { addCoordinationBench } from './coordination.ts'
 import { addPostgresBench } from './postgres.ts'
 
 export function addBenchCommands(program: Command): void {
@@ -20,6 +21,7 @@ export function addBenchCommands(program: Command): void {
     )
   worldArguments(latencyTax)
     .option('--samples <n>', 'samples per run and cell (default 100, with --quick 30)')
+    .option('--repeats <n>', 'most measurements of rejected cells (default: one for each cell)')
     .option('--rate <n>', 'commits per second, all kinds together', '20')
     .addHelpText('after', '\nExample:\n  meridian bench latency-tax --topology aws-3 --quick')
     .action(async (_: unknown, command: Command) => {
@@ -118,6 +120,7 @@ export function addBenchCommands(program: Command): void {
       .option('--samples <n>', 'calls of each kind for each schema (default 3000)'),
     async (options, signal) => (await import('./outage.ts')).benchDefinitions(options, signal),
   )
+  addCoordinationBench(bench)
   addConsoleBench(bench)
   addPostgresBench(bench)
   bench

@@ -149,7 +149,13 @@ export const ROWS: readonly Row[] = [
     mutants: ['stamps-not-merged', 'deaf-to-stores', 'deaf-to-feed', 'deaf-to-messages', 'ceiling-forgotten'],
     elsewhere: [clocks('no-merge'), clocks('no-ceiling'), clocks('no-bound')],
   },
-  { mistake: 'stamp not compared with /stamp', caughtBy: ['I31'], mutants: ['stamp-not-compared'] },
+  {
+    mistake: 'stamp not compared with /stamp',
+    caughtBy: ['I31'],
+    mutants: ['stamp-not-compared', 'overtaken-stamp-written'],
+    elsewhere: [model('stamp-cut', 'LOWERED')],
+  },
+  { mistake: 'a range id is given twice', caughtBy: ['I2'], mutants: ['id-block-not-recorded'] },
   {
     mistake: 'thaw before abort; thaw by timer; blind commit; copy early',
     caughtBy: ['I32', 'I33'],
