@@ -10,6 +10,7 @@ import type { OutageBenchOptions } from './outage.ts'
 import { addConsoleBench } from './console.ts'
 import { addCoordinationBench } from './coordination.ts'
 import { addPostgresBench } from './postgres.ts'
+import { addWaitBenches } from './waits.ts'
 
 export function addBenchCommands(program: Command): void {
   const bench = program.command('bench').summary('Run benchmarks and write their results.')
@@ -123,6 +124,7 @@ export function addBenchCommands(program: Command): void {
   addCoordinationBench(bench)
   addConsoleBench(bench)
   addPostgresBench(bench)
+  addWaitBenches(bench, inWorld)
   bench
     .command('scale')
     .summary('Run a region of a million shards through faults.')
@@ -162,8 +164,8 @@ export function addBenchCommands(program: Command): void {
   inWorld(
     bench
       .command('idle')
-      .summary('Measure the CPU time of a cluster that nobody uses.')
-      .option('--seconds <n>', 'length of the measurement (default 30)'),
+      .summary('Measure the CPU time and writes of a cluster that nobody uses.')
+      .option('--seconds <n>', 'length of each of the two measurements (default 30)'),
     async (options, signal) => (await import('./outage.ts')).benchIdle(options, signal),
   )
   bench

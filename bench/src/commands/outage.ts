@@ -177,7 +177,7 @@ export async function benchIdle(options: OutageBenchOptions, signal: AbortSignal
   return publishSpeed(options, 'idle', resultsText({}, await runIdle({ ...(await common(options, signal)), idleMs })))
 }
 
-async function publishSpeed({ json, out }: OutageBenchOptions, name: string, text: string): Promise<number> {
+export async function publishSpeed({ json, out }: OutageBenchOptions, name: string, text: string): Promise<number> {
   await writeResults(out ?? RESULTS_DIR, new Map([[`${name}.jsonl`, text]]))
   process.stdout.write(json === true ? text : `${speedFigures(name, text)}\n`)
   return 0

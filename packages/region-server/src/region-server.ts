@@ -124,6 +124,8 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
       authorize: withLimits(
         authorizeBy(() => present().globalView.access),
         () => clock.nowMs(),
+        undefined,
+        config.callsPerSecond,
       ),
     }),
   )

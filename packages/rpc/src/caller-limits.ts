@@ -9,7 +9,7 @@ interface Rate {
   readonly perS: number
 }
 
-/** For each person or application. Calls of processes come before all of these: see `PROCESS_LIMITS`. */
+/** For each person or application, unless `CallRates` say otherwise. Calls of processes come before all of these: see `PROCESS_LIMITS`. */
 export const LIMITS = {
   'calls for a failover': { burst: 1000, perS: 100 },
   changes: { burst: 500, perS: 50 },
@@ -17,7 +17,7 @@ export const LIMITS = {
   /** A router reports once a second, and a thousand of them may have one certificate. */
   'calls about the map': { burst: 10_000, perS: 2000 },
   /** Many keys fit into one call. */
-  'calls to a router': { burst: 25_000, perS: 5000 },
+  'calls to a router': { burst: 100_000, perS: 20_000 },
   /** Two thirds of what one core of a data node can do. Many keys fit into one call. */
   'reads and writes of data': { burst: 10_000, perS: 2000 },
 } as const satisfies Record<string, Rate>
@@ -26,27 +26,43 @@ type Kind = keyof typeof LIMITS
 
 /** For the changes and reads of state of all callers together. */
 export const SHARED_LIMIT: Rate = { burst: 4000, perS: 500 }
-/** How many calls of the shared limit each kind leaves to more urgent ones. The other kinds do not count there. */
-const RESERVED: Partial<Record<Kind, number>> = { changes: 0, 'reads of state': SHARED_LIMIT.burst / 2 }
+/** The part of the shared burst that each kind leaves to more urgent ones. The other kinds do not count there. */
+const RESERVED: Partial<Record<Kind, number>> = { changes: 0, 'reads of state': 1 / 2 }
+
+/** The name of each kind in settings. */
+const SETTINGS = {
+  'calls for a failover': 'failover',
+  changes: 'changes',
+  'reads of state': 'reads',
+  'calls about the map': 'map',
+  'calls to a router': 'router',
+  'reads and writes of data': 'data',
+} as const satisfies Record<Kind, string>
+
+/** Calls per second instead of the defaults; `total` is the shared limit. A burst lasts as many seconds as by default. */
+export type CallRates = { readonly [Name in (typeof SETTINGS)[Kind] | 'total']?: number | undefined }
+
+const scaled = (rate: Rate, perS = rate.perS): Rate => ({ burst: (rate.burst * perS) / rate.perS, perS })
 
 /**
  * Refuses calls of somebody who makes too many. If all together make too many, it refuses reads first, then changes.
  *
  * @param only the kind of all calls. Default: it follows from the permission.
  */
-export function withLimits(authorize: Authorize, nowMs: () => number, only?: Kind): Authorize {
+export function withLimits(authorize: Authorize, nowMs: () => number, only?: Kind, rates: CallRates = {}): Authorize {
   const filled = tokenBuckets(nowMs)
+  const total = scaled(SHARED_LIMIT, rates.total)
   return async (client, permission, metadata) => {
     const caller = await authorize(client, permission, metadata)
     if (typeof caller === 'string') return caller
     const [kind, who] = [only ?? kindOf(permission), identityText(caller)]
-    const own = filled(`${kind} ${who}`, LIMITS[kind])
-    if (own.left < 1)
-      throw new MeridianError('OVERLOADED', `${who} makes more than ${LIMITS[kind].perS} ${kind} per second`)
+    const rate = scaled(LIMITS[kind], rates[SETTINGS[kind]])
+    const own = filled(`${kind} ${who}`, rate)
+    if (own.left < 1) throw new MeridianError('OVERLOADED', `${who} makes more than ${rate.perS} ${kind} per second`)
     const reserved = RESERVED[kind]
     if (reserved !== undefined) {
-      const shared = filled('all', SHARED_LIMIT)
-      if (shared.left < reserved + 1)
+      const shared = filled('all', total)
+      if (shared.left < reserved * total.burst + 1)
         throw new MeridianError('OVERLOADED', `this process gets too many calls, and refuses ${kind}: try again later`)
       shared.left -= 1
     }
