@@ -21,7 +21,8 @@ export const StoreLimits = {
  */
 export function checkTxn(txn: Txn): void {
   const parts = [txn.guards.length, txn.operations.length, txn.onRefusalRead?.length ?? 0]
-  const most = Math.max(...parts)
+  // For etcd, a rising put is a transaction inside this one, whose part counts too.
+  const most = Math.max(...parts) + Number(txn.operations.some((each) => each.kind === 'put' && each.rising))
   if (most > StoreLimits.txnOperationsMax) {
     throw new MeridianError(
       'REQUEST_TOO_LARGE',

@@ -50,6 +50,13 @@ test('the cuts of two tiers have all events up to the same stamp, and no others'
   expect(own.stamp).toEqual(cut.stamp)
 })
 
+test('a cut of the global tier that another cut overtakes gets a stamp of its own', async () => {
+  const { store, hlc } = await tier('near', 1100)
+  const near = await cutStore(store, hlc, undefined, signal)
+  const far = await cutStore(store, (await tier('far', 1000)).hlc, undefined, signal)
+  expect([near.stamp.origin, far.stamp.origin]).toEqual(['near', 'far'])
+})
+
 test('after a cut, no commit gets a stamp at or below it', async () => {
   const regional = await tier('e', 900)
   const stamp = { wallMs: 1000, counter: 3, origin: 'g' }

@@ -12,8 +12,8 @@ export interface StampCut {
 }
 
 /**
- * Finds the point of `stamp` in the history of a tier. Before that, it commits a later stamp. So no commit at or below
- * `stamp` can follow, and cuts of several tiers at one stamp belong together (I39).
+ * Finds the point of `stamp` in the history of a tier. Before that, it commits a later stamp. So no commit below
+ * `stamp` can follow, what later commits cause is above it, and cuts of several tiers at one stamp belong together (I39).
  *
  * @param stamp undefined: the stamp of this commit itself
  * @throws MeridianError CLOCK_OFFSET if `stamp` is too far ahead of this clock; UNAVAILABLE if the store began after it, or
@@ -32,11 +32,12 @@ export async function cutStore(
       'The stamp of the cut is too far ahead of the clock of this server. Set the wrong clock right, and try again.',
     )
   }
-  const { revision: closed } = await new StampedWriter(store, hlc).commit(
-    { guards: [], operations: [] },
-    undefined,
-    signal,
-  )
+  // The cut of the global tier gives the stamp, and those of the regions take it.
+  const writer = new StampedWriter(store, hlc, stamp === undefined ? 'global' : 'regional')
+  const close = () => writer.commit({ guards: [], operations: [] }, undefined, signal)
+  const first = await close()
+  // The stamp names the backup, and the commit that overtook this one may be the cut of another backup.
+  const { revision: closed } = first.committed && first.kept !== undefined ? await close() : first
   const at = async (revision: Revision) => {
     const { records } = await store.list(STAMP_KEY, { revision, signal })
     const [last] = records

@@ -57,7 +57,14 @@ export type Guard =
   | { readonly kind: 'value-equals'; readonly key: string; readonly value: Uint8Array }
 
 export type Operation =
-  | { readonly kind: 'put'; readonly key: string; readonly value: Uint8Array; readonly lease?: LeaseId }
+  | {
+      readonly kind: 'put'
+      readonly key: string
+      readonly value: Uint8Array
+      readonly lease?: LeaseId
+      /** If the stored value is greater, byte by byte, it is written again instead. For one put of a transaction. */
+      readonly rising?: true
+    }
   | { readonly kind: 'delete'; readonly key: string }
 
 export interface Txn {
@@ -72,7 +79,8 @@ export interface Txn {
 }
 
 export type TxnOutcome =
-  | { readonly committed: true; readonly revision: Revision }
+  /** `kept` is the stored value, if it was greater than that of a `rising` put. */
+  | { readonly committed: true; readonly revision: Revision; readonly kept?: Uint8Array }
   /** A guard failed and nothing was changed. `records` has the existing keys of `onRefusalRead`. */
   | { readonly committed: false; readonly revision: Revision; readonly records: readonly StoreRecord[] }
 

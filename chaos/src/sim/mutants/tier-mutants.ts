@@ -7,6 +7,7 @@ import {
   encodeRange,
   epoch,
   generation,
+  NEXT_RANGE_ID_KEY,
   NODE_PREFIX,
   PAGE_PREFIX,
   RANGE_PREFIX,
@@ -19,7 +20,7 @@ import { NEXT_RELEASE, withoutExtensions, withoutLaterField } from '../cluster/n
 import { upgrades } from '../faults/schedule.ts'
 import { again, nodesOf, pairsOf, serversOf } from './fault-plans.ts'
 import type { Mutant } from './mutant.ts'
-import { puts, withoutGuards, withValues } from './txn-bends.ts'
+import { puts, withoutGuards, withPlainPuts, withValues } from './txn-bends.ts'
 
 const ELECTION_PREFIX = '/elect/'
 const OPERATION_PREFIX = '/op/'
@@ -196,7 +197,34 @@ export const TIER_MUTANTS: readonly Mutant[] = [
     killedBy: ['stamp-order'],
     seeds: 10,
     profile: { operatorPauseMs: 250 },
-    bends: () => ({ txn: (_, __, txn) => withoutGuards(txn, ({ key }) => key === STAMP_KEY) }),
+    bends: () => ({ txn: (_, __, txn) => withPlainPuts(withoutGuards(txn, ({ key }) => key === STAMP_KEY)) }),
+  },
+  {
+    name: 'overtaken-stamp-written',
+    breaks: 'a commit of G that was overtaken writes its own stamp over the greater one',
+    killedBy: ['stamp-order'],
+    seeds: 10,
+    profile: { operatorPauseMs: 250 },
+    bends: () => ({ txn: (_, __, txn) => withPlainPuts(txn) }),
+    faults: () => [],
+  },
+  {
+    name: 'id-block-not-recorded',
+    breaks: 'a server takes a block of range ids, and /next-range-id does not show it',
+    killedBy: ['generations'],
+    seeds: 10,
+    profile: { operatorPauseMs: 100 },
+    bends: () => ({
+      txn: (_, __, txn) =>
+        withValues(txn, NEXT_RANGE_ID_KEY, (___, value) => {
+          const ids = txn.operations.flatMap((each) =>
+            each.kind === 'put' && each.key.startsWith(RANGE_PREFIX) ? [decodeRange(each.value).rangeId] : [],
+          )
+          const after = Math.max(...ids) + 1
+          return ids.length > 1 && Number(String(value)) > after ? Buffer.from(String(after)) : value
+        }),
+    }),
+    faults: () => [],
   },
   {
     name: 'acknowledged-and-not-committed',

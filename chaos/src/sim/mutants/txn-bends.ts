@@ -20,6 +20,14 @@ export function withValues(txn: Txn, prefix: string, change: (key: string, value
   return { ...txn, operations }
 }
 
+/** The same transaction, whose puts write their values whatever is stored. */
+export function withPlainPuts(txn: Txn): Txn {
+  const operations = txn.operations.map((each) =>
+    each.kind === 'put' && each.rising ? { kind: each.kind, key: each.key, value: each.value } : each,
+  )
+  return { ...txn, operations }
+}
+
 /** The record of renewals, or of a region lease, changed so that no lease is longer than this. */
 export function withLease(record: StoreRecord, leaseMs: number): StoreRecord {
   const fields = JSON.parse(Buffer.from(record.value).toString()) as object

@@ -112,7 +112,7 @@ export class SimStore implements Store {
     }
     const outcome = bends.outcome?.(life, etcd, txn) ?? (await this.#write(apply, signal))
     tap?.answered(life, etcd.name, txn, outcome, sentLocalMs)
-    if (outcome.committed) life.heard.hear(stampOf(txn))
+    if (outcome.committed) life.heard.hear(outcome.kept ? Buffer.from(outcome.kept).toString() : stampOf(txn))
     return outcome
   }
 

@@ -9,7 +9,7 @@ import { byRevision, commitsAreWhole, placeOf } from './witnessed.ts'
 
 /**
  * Safety I2: the generation of a key never falls from one revision of G to the next. It rises whenever the owner or the
- * bounds of the key's range change.
+ * bounds of the key's range change. An id of a range is never given to a range with another start (T6).
  *
  * The bounds that ever existed divide the keys into cells. All keys of a cell have the same history, so it is enough to
  * follow the lowest key of each cell.
@@ -23,9 +23,16 @@ export function checkKeyGenerations(history: readonly HistoryEvent[]): Verdict {
       keyspaces.set(keyspace, new Cells(commits.filter((each) => each.keyspace === keyspace)))
   }
   let rises = 0
+  const places = new Map<string, string>()
   for (const revision of byRevision(commits)) {
     for (const commit of revision.events) {
       if (commit.status === 'gone') continue
+      const [id, place] = [`${commit.inc} ${commit.range}`, `"${commit.start}" of ${commit.keyspace}`]
+      if ((places.get(id) ?? place) !== place)
+        findings.violation(
+          `range ${commit.range} at ${placeOf(revision)} starts at ${place}, but before at ${places.get(id)}`,
+        )
+      places.set(id, place)
       const { complaint, rose } = keyspaces.get(commit.keyspace)?.cover(commit) ?? {}
       if (rose === true) rises += 1
       if (complaint !== undefined)

@@ -104,7 +104,7 @@ export const STORE_CHECKERS: readonly Checker[] = [
   {
     invariant: 'I31',
     name: 'stamp-order',
-    says: 'stamps rise with revisions in each tier',
+    says: 'stamps follow revisions in each tier',
     needs: [['g.commit', 'e.commit']],
     check: checkStampOrder,
   },

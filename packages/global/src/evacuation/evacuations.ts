@@ -55,7 +55,7 @@ export class Evacuations {
 
   constructor(options: EvacuationsOptions) {
     this.#options = options
-    this.#writer = new StampedWriter(options.store, options.hlc)
+    this.#writer = new StampedWriter(options.store, options.hlc, 'global')
   }
 
   /**

@@ -38,7 +38,7 @@ export class Jobs {
 
   constructor(options: JobsOptions) {
     this.#options = options
-    this.#writer = new StampedWriter(options.store, options.hlc)
+    this.#writer = new StampedWriter(options.store, options.hlc, 'global')
   }
 
   /**

@@ -39,7 +39,7 @@ export class RegionRemoval {
 
   constructor(options: RegionRemovalOptions) {
     this.#options = options
-    this.#writer = new StampedWriter(options.store, options.hlc)
+    this.#writer = new StampedWriter(options.store, options.hlc, 'global')
   }
 
   /** What is left to do, in order. @throws MeridianError of `planRemoval` */

@@ -1,8 +1,8 @@
-import { compareTimestamps } from '@meridian/hlc'
+import { compareTimestamps, formatTimestamp } from '@meridian/hlc'
 import { systemClock } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { MemoryCluster } from '@meridian/store/memory'
-import { EMPTY_KEY, keyOfText, MeridianError } from '@meridian/topology'
+import { EMPTY_KEY, keyOfText, MeridianError, STAMP_KEY } from '@meridian/topology'
 import type { Revision } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import type { Company } from './ownership-service.ts'
@@ -174,13 +174,42 @@ describe('OwnershipService', () => {
     const ranges = a.view.ranges.list(CITIES)
     expect(ranges.map((range) => range.start)).toEqual([EMPTY_KEY, ...letters.map(keyOfText)])
     expect(a.view.ranges.violation()).toBeUndefined()
-    const byRevision = ranges.toSorted((x, y) => Number(modRevision(a, x.start) - modRevision(a, y.start)))
-    for (const [i, range] of byRevision.entries()) {
-      const before = byRevision[i - 1]
-      if (before === undefined || modRevision(a, before.start) === modRevision(a, range.start)) continue
-      expect(compareTimestamps(before.stamp, range.stamp)).toBeLessThan(0)
+    const stampAt = async (revision: bigint) => {
+      const { records } = await a.store.list(STAMP_KEY, { revision: revision as Revision })
+      return String(Buffer.from(records[0]?.value ?? []))
     }
+    const stamps = await Promise.all(
+      Array.from({ length: letters.length }, (_, back) => stampAt(a.view.revision - BigInt(back))),
+    )
+    expect(stamps).toEqual(stamps.toSorted().toReversed())
+    for (const { start, stamp } of ranges)
+      expect(formatTimestamp(stamp) <= (await stampAt(modRevision(a, start)))).toBe(true)
   })
+
+  it.each(['arrives', 'is lost'])(
+    'commits a change that is overtaken on each trip, if the answer %s',
+    async (answer) => {
+      const cluster = new MemoryCluster()
+      await using near = await openGlobalServer(cluster, 'near')
+      await near.service.mutate(nextOperation(), create, near.signal)
+      await near.service.mutate(nextOperation(), split('M'), near.signal)
+      await using far = await openGlobalServer(cluster, 'far')
+      const policy = (start: string) =>
+        ({ kind: 'set-policy', keyspace: CITIES, start: keyOfText(start), failover: 'manual', budgetMs: 9000 }) as const
+      const txn = far.store.txn.bind(far.store)
+      let trips = 0
+      far.store.txn = async (...call) => {
+        trips += 1
+        near.wall.advance(10)
+        await near.service.mutate(nextOperation(), policy(''), near.signal)
+        if (answer === 'is lost') far.store.faults.next('unknown-after')
+        return txn(...call)
+      }
+      await far.service.mutate(nextOperation(), policy('M'), far.signal)
+      expect(trips).toBe(1)
+      expect(compareTimestamps(far.hlc.now(), near.hlc.last)).toBeGreaterThan(0)
+    },
+  )
 
   it('refuses a change when the stored stamp is ahead of its clock by more than the maximum offset', async () => {
     const cluster = new MemoryCluster()

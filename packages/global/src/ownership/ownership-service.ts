@@ -1,7 +1,7 @@
 import type { HybridClock, Timestamp } from '@meridian/hlc'
 import { backoffMs, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
-import { StampedWriter, stampedTxn } from '@meridian/store'
+import { StampedWriter } from '@meridian/store'
 import type { Guard, Operation, Store, StoreRecord, TxnOutcome } from '@meridian/store'
 import {
   decideOwnership,
@@ -12,10 +12,8 @@ import {
   isDeletedBy,
   isMeridianError,
   MeridianError,
-  NEXT_RANGE_ID_KEY,
   openingKey,
   operationKey,
-  rangeId,
   rangeKey,
   schemaSubject,
   STAMP_KEY,
@@ -34,6 +32,8 @@ import { budgetHoldKey, encodeBudgetHold } from '../region-lease/budget-hold.ts'
 import type { GlobalView } from '../global-view.ts'
 import { unmetered } from './operation-meter.ts'
 import type { OperationMeter } from './operation-meter.ts'
+import { RangeIds } from './range-ids.ts'
+import type { IdClaim } from './range-ids.ts'
 import { resentTxn } from './resent-txn.ts'
 import type { LeaderChanges } from './resent-txn.ts'
 import { heirsOf, schemaRefusal, unfinishedObstacle } from './schema-guard.ts'
@@ -116,16 +116,17 @@ export interface OwnershipOptions {
 
 /**
  * Ownership of ranges, decided in the global tier. Any server of any region may decide, because each mutation is one
- * guarded transaction. The guards: every range descriptor that was read is unchanged, the keyspace was not deleted since, the operation id is new, and the
- * stamp is above the last one. So the order of stamps is the order of revisions.
+ * guarded transaction. The guards: every range descriptor that was read is unchanged, the keyspace was not deleted since, and the operation id is new.
+ * So changes of different ranges do not refuse each other: see `RangeIds` for new ids, and `StampedWriter` for the stamp.
  *
  * The decision uses this server's mirror of G, which costs no round trip. If the mirror was behind, a guard refuses,
  * and the mutation is decided again on the newer state. So a mutation costs one WAN commit, and one more for each other
- * change that interferes.
+ * change of its ranges that comes first.
  */
 export class OwnershipService {
   readonly #options: OwnershipOptions
   readonly #writer: StampedWriter
+  readonly #ids: RangeIds
   /**
    * Revision that the view must hold before the next mutation. So own earlier writes do not cause a refused attempt.
    */
@@ -133,7 +134,8 @@ export class OwnershipService {
 
   constructor(options: OwnershipOptions) {
     this.#options = options
-    this.#writer = new StampedWriter(options.store, options.hlc)
+    this.#writer = new StampedWriter(options.store, options.hlc, 'global')
+    this.#ids = new RangeIds(options.view)
   }
 
   /**
@@ -175,23 +177,18 @@ export class OwnershipService {
   ): Promise<OwnershipOutcome> {
     const { view, clock, random, heirObjection } = this.#options
     const fingerprint = fingerprintOf(command)
+    this.#ids.expect(command)
     await this.#applied(this.#appliedNeeded, signal)
     let caughtUp = false
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const stamp = this.#writer.stamp()
-      const nextRangeIdRecord = view.record(NEXT_RANGE_ID_KEY)
-      if (nextRangeIdRecord === undefined)
-        throw new MeridianError('UNAVAILABLE', 'the global tier is not bootstrapped yet')
       const tombstone = deletedKey(command.keyspace)
       const deleted = view.deleted.get(command.keyspace)
       if (deleted === undefined && view.record(tombstone) !== undefined)
         throw new MeridianError('VERSION_MISMATCH', `${tombstone} cannot be read: see meridian status`)
-      const decided = decideOwnership(view.ranges, command, {
-        operation,
-        stamp,
-        deleted,
-        nextRangeId: rangeId(Number(Buffer.from(nextRangeIdRecord.value).toString())),
-      })
+      const { decided, claim } = this.#ids.decide(command, (nextRangeId) =>
+        decideOwnership(view.ranges, command, { operation, stamp, deleted, nextRangeId }),
+      )
       const heirs = decided.ok ? heirsOf(command, decided) : []
       const unfinished = command.kind === 'begin-transfer' && unfinishedObstacle(view.subjects, command.keyspace)
       const behind = unfinished
@@ -214,9 +211,9 @@ export class OwnershipService {
         fingerprint,
         stamp,
         decision,
-        [...this.#guards(operation, decision, nextRangeIdRecord), asApplied(view, tombstone), ...schema],
+        [...this.#guards(operation, decision), asApplied(view, tombstone), ...schema],
         company,
-        nextRangeIdRecord,
+        claim,
         unanswered,
         signal,
       )
@@ -271,7 +268,7 @@ export class OwnershipService {
     decision: OwnershipChange,
     own: readonly Guard[],
     company: Company,
-    nextRangeIdRecord: StoreRecord,
+    claim: IdClaim | undefined,
     unanswered: Unanswered,
     signal: AbortSignal,
   ): Promise<
@@ -280,15 +277,16 @@ export class OwnershipService {
     | { readonly kind: 'unanswered'; readonly error: MeridianError }
   > {
     const { store, log, leaderChanges = unseen } = this.#options
-    const guards = [...own, ...company.guards]
+    const guards = [...own, ...company.guards, ...(claim ? [claim.guard] : [])]
     const operations = [
-      ...this.#operations(operation, fingerprint, stamp, decision, nextRangeIdRecord),
+      ...this.#operations(operation, fingerprint, stamp, decision),
+      ...(claim ? [claim.put] : []),
       ...company.operations(decision),
     ]
     const read = new Set([operationKey(operation), ...company.guards.map(({ key }) => key)])
     let outcome: TxnOutcome
     try {
-      const txn = stampedTxn({ guards, operations, onRefusalRead: [...read] }, stamp)
+      const txn = this.#writer.stamped({ guards, operations, onRefusalRead: [...read] }, stamp)
       const answered = await resentTxn(store, txn, leaderChanges, signal)
       if (answered.unanswered > 0) unanswered.left(operation)
       outcome = answered.outcome
@@ -306,42 +304,30 @@ export class OwnershipService {
       return { kind: 'unanswered', error }
     }
     this.#appliedNeeded = outcome.revision > this.#appliedNeeded ? outcome.revision : this.#appliedNeeded
-    if (outcome.committed) return { kind: 'done', outcome: { ranges: decision.puts, revision: outcome.revision } }
-    for (const record of outcome.records) {
-      if (record.key === STAMP_KEY) this.#writer.observe(record)
-      else if (record.key === operationKey(operation)) {
-        return { kind: 'done', outcome: repeated(record, operation, fingerprint) }
-      }
+    this.#writer.learn(outcome)
+    if (outcome.committed) {
+      claim?.committed()
+      return { kind: 'done', outcome: { ranges: decision.puts, revision: outcome.revision } }
     }
+    const before = outcome.records.find(({ key }) => key === operationKey(operation))
+    if (before !== undefined) return { kind: 'done', outcome: repeated(before, operation, fingerprint) }
     const failed = company.guards.find((guard) => !holds(guard, outcome.records))
     if (failed !== undefined) throw company.refusal(failed.key)
+    claim?.refused()
     return { kind: 'again', revision: outcome.revision }
   }
 
-  #guards(operation: OperationId, decision: OwnershipChange, nextRangeIdRecord: StoreRecord): Guard[] {
+  #guards(operation: OperationId, decision: OwnershipChange): Guard[] {
     const { view } = this.#options
     const touched = decision.touched.map((range) => asApplied(view, rangeKey(range.keyspace, range.start)))
     const created = decision.puts
       .map((range) => rangeKey(range.keyspace, range.start))
       .filter((key) => view.record(key) === undefined)
       .map((key): Guard => ({ kind: 'create-revision', key, equals: NONE }))
-    return [
-      { kind: 'create-revision', key: operationKey(operation), equals: NONE },
-      ...(givesIds(decision, nextRangeIdRecord)
-        ? [{ kind: 'mod-revision', key: NEXT_RANGE_ID_KEY, equals: nextRangeIdRecord.modRevision } as const]
-        : []),
-      ...touched,
-      ...created,
-    ]
+    return [{ kind: 'create-revision', key: operationKey(operation), equals: NONE }, ...touched, ...created]
   }
 
-  #operations(
-    operation: OperationId,
-    fingerprint: string,
-    stamp: Timestamp,
-    decision: OwnershipChange,
-    nextRangeIdRecord: StoreRecord,
-  ): Operation[] {
+  #operations(operation: OperationId, fingerprint: string, stamp: Timestamp, decision: OwnershipChange): Operation[] {
     const put = (key: string, value: Uint8Array | string): Operation => ({
       kind: 'put',
       key,
@@ -356,7 +342,6 @@ export class OwnershipService {
     return [
       ...lowered,
       put(operationKey(operation), encodeOperation({ fingerprint, wallMs: stamp.wallMs, ranges: decision.puts })),
-      ...(givesIds(decision, nextRangeIdRecord) ? [put(NEXT_RANGE_ID_KEY, String(decision.nextRangeId))] : []),
       ...decision.removes.map((range): Operation => ({ kind: 'delete', key: rangeKey(range.keyspace, range.start) })),
       ...decision.puts.map((range) => put(rangeKey(range.keyspace, range.start), encodeRange(range))),
       ...[...(decision.openings ?? [])].map(([id, bounds]) => put(openingKey(id), encodeOpening(bounds))),
@@ -372,7 +357,11 @@ export class OwnershipService {
     for (let attempt = 0; attempt < READ_BACK_ATTEMPTS_MAX; attempt += 1) {
       try {
         const record = await store.get(operationKey(operation), { consistency: 'linearizable', signal })
-        return record === undefined ? undefined : repeated(record, operation, fingerprint)
+        if (record === undefined) return undefined
+        // The commit may have taken a greater stamp than it was sent with.
+        const last = await store.get(STAMP_KEY, { consistency: 'linearizable', signal })
+        if (last !== undefined) this.#writer.observe(last)
+        return repeated(record, operation, fingerprint)
       } catch (error) {
         if (!isMeridianError(error, 'UNAVAILABLE')) throw error
         await clock.sleep(backoffMs(BACKOFF, attempt, random), signal)
@@ -414,11 +403,6 @@ class Unanswered {
   verdict(error: unknown): unknown {
     return isMeridianError(error, 'OPERATION_REUSED') ? error : (this.#unknown ?? error)
   }
-}
-
-/** Whether the change creates range ids. Only such changes compare the next id, so others do not conflict on it. */
-function givesIds(decision: OwnershipChange, nextRangeIdRecord: StoreRecord): boolean {
-  return Buffer.from(nextRangeIdRecord.value).toString() !== String(decision.nextRangeId)
 }
 
 function holds(guard: RevisionGuard, records: readonly StoreRecord[]): boolean {

@@ -1,5 +1,5 @@
 import type { HybridClock } from '@meridian/hlc'
-import { StampedWriter, stampedTxn, TXN_OPERATIONS_MAX } from '@meridian/store'
+import { StampedWriter, TXN_OPERATIONS_MAX } from '@meridian/store'
 import type { Guard, Operation, Store, StoreRecord, Txn } from '@meridian/store'
 import {
   allowedRegions,
@@ -74,7 +74,7 @@ export async function beginRestore(
   wallMs: number,
   signal: AbortSignal,
 ): Promise<void> {
-  const writer = new StampedWriter(store, hlc)
+  const writer = new StampedWriter(store, hlc, 'global')
   let begun = await store.get(RESTORE_KEY, { signal })
   if (begun === undefined || decodeIncarnation(begun.value) !== next) {
     const held = await store.get(INCARNATION_KEY, { signal })
@@ -165,7 +165,7 @@ export async function restoreRanges(
     if (known !== undefined && decodeRegionStore(known.value).state === 'beginning')
       throw new MeridianError('UNAVAILABLE', `${owner} has not begun its new store yet.`)
   }
-  const writer = new StampedWriter(store, hlc)
+  const writer = new StampedWriter(store, hlc, 'global')
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     const stamp = writer.stamp()
     const operations = ranges.flatMap(({ range, shardBounds }) => [
@@ -173,11 +173,11 @@ export async function restoreRanges(
       ...(rangeIsOpen({ ...range, stamp }) ? [put(openingKey(range.rangeId), encodeOpening(shardBounds))] : []),
     ])
     const txn = { guards: [isRestoring(of)], operations, onRefusalRead: [RESTORE_KEY] }
-    const outcome = await store.txn(stampedTxn(txn, stamp), signal)
+    const outcome = await store.txn(writer.stamped(txn, stamp), signal)
+    writer.learn(outcome)
     if (outcome.committed) return
     const restoring = outcome.records.find(({ key }) => key === RESTORE_KEY)
     if (restoring === undefined || decodeIncarnation(restoring.value) !== of) throw ended(of)
-    for (const record of outcome.records) if (record !== restoring) writer.observe(record)
   }
   throw new MeridianError('UNAVAILABLE', `Other writers committed a higher stamp first, ${ATTEMPTS_MAX} times.`)
 }

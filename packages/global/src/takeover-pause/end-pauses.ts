@@ -28,7 +28,7 @@ export interface PauseEnding {
  */
 export async function endPauses(options: PauseEnding, leadership: Leadership, signal: AbortSignal): Promise<void> {
   const { store, view, hlc, clock, wallMs, log } = options
-  const writer = new StampedWriter(store, hlc)
+  const writer = new StampedWriter(store, hlc, 'global')
   const sleep = new InterruptibleSleep(clock)
   const stored = (): Revision | undefined => view.record(PAUSE_KEY)?.modRevision
   let watched = { revision: stored(), sinceMs: clock.nowMs() }

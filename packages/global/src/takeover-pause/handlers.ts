@@ -62,7 +62,7 @@ export function pauseHandlers(parts: () => PauseParts): HandlersOf<typeof Takeov
       if (!request.validateOnly) {
         const txn = guarded(view, { kind: 'put', key: PAUSE_KEY, value: pauseCodec.encode(pause) })
         // With a stamp, so that a server with a wrong clock sets no end.
-        await applied(view, await new StampedWriter(globalStore, hlc).commit(txn, undefined, signal), signal)
+        await applied(view, await new StampedWriter(globalStore, hlc, 'global').commit(txn, undefined, signal), signal)
       }
       return { pause: toWirePause(pause, wallMs()), replaced }
     },

@@ -59,7 +59,7 @@ export class RegionVerbs {
 
   constructor(options: RegionVerbsOptions) {
     this.#options = options
-    this.#writer = new StampedWriter(options.store, options.hlc)
+    this.#writer = new StampedWriter(options.store, options.hlc, 'global')
   }
 
   /**

@@ -19,7 +19,11 @@ export async function commitTxn(context: CallContext, txn: Txn, signal?: AbortSi
   )
   const revision = revisionOf(response.header.revision)
   context.newest.told(revision)
-  if (response.succeeded) return { committed: true, revision }
+  if (response.succeeded) {
+    const rising = response.responses.find(({ response_txn }) => response_txn?.succeeded)
+    const kept = rising?.response_txn.responses[0]?.response_put.prev_kv.value
+    return { committed: true, revision, ...(kept && { kept }) }
+  }
   const records = response.responses.flatMap(({ response_range }) => response_range.kvs.map(recordOf))
   return { committed: false, revision, records }
 }
@@ -43,7 +47,17 @@ function requestOf(operation: Operation): IRequestOp {
   switch (operation.kind) {
     case 'put': {
       const { lease } = operation
-      return { request_put: { key, value: bufferOf(operation.value), ...(lease === undefined ? {} : { lease }) } }
+      const value = bufferOf(operation.value)
+      const leased = lease === undefined ? {} : { lease }
+      const put = { request_put: { key, value, ...leased } }
+      if (!operation.rising) return put
+      return {
+        request_txn: {
+          compare: [{ key, target: 'Value', result: 'Greater', value }],
+          success: [{ request_put: { key, ignore_value: true, prev_kv: true, ...leased } }],
+          failure: [put],
+        },
+      }
     }
     case 'delete':
       return { request_delete_range: { key } }

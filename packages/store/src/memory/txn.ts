@@ -14,16 +14,19 @@ export function applyTxn(history: History, leases: Leases, txn: Txn): TxnOutcome
       throw new MeridianError('INVALID_ARGUMENT', `The lease of ${operation.key} has ended; nothing was written.`)
     }
   }
+  const rising = txn.operations.filter((each) => each.kind === 'put').find((put) => put.rising)
+  const stored = rising && history.at(rising.key)?.value
+  const kept = rising && stored && Buffer.compare(stored, rising.value) > 0 ? stored : undefined
   const revision = history.commit(
     txn.operations.map((operation) => ({
       key: operation.key,
-      value: operation.kind === 'put' ? operation.value : undefined,
+      value: operation.kind === 'put' ? (operation === rising && kept) || operation.value : undefined,
     })),
   )
   for (const operation of txn.operations) {
     leases.attach(operation.key, operation.kind === 'put' ? operation.lease : undefined)
   }
-  return { committed: true, revision }
+  return { committed: true, revision, ...(kept && { kept }) }
 }
 
 function holds(history: History, guard: Guard): boolean {

@@ -55,6 +55,22 @@ export function txnSuite(context: SuiteContext): void {
       expect(outcomes).toEqual([absent, present])
     })
 
+    it('a rising put keeps a greater value, writes it again, and says so', async () => {
+      const { store } = context.main()
+      const prefix = context.prefix()
+      const [key, beside] = [`${prefix}a`, `${prefix}b`]
+      const seen = []
+      for (const value of ['m', 'l', 'm', 'n']) {
+        const rising = { kind: 'put', key, value: bytes(value), rising: true } as const
+        const outcome = await store.txn({ guards: [], operations: [put(beside, value), rising] })
+        const { records } = await store.list(prefix)
+        expect(records.map(({ modRevision }) => modRevision)).toEqual([outcome.revision, outcome.revision])
+        const values = [...records.map((record) => record.value), (outcome.committed && outcome.kept) || bytes('-')]
+        seen.push(Buffer.concat(values).toString())
+      }
+      expect(seen).toEqual(['mm-', 'mlm', 'mm-', 'nn-'])
+    })
+
     it('applies all operations at one revision, or none', async () => {
       const { store } = context.main()
       const prefix = context.prefix()

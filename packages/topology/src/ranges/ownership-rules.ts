@@ -35,7 +35,7 @@ export interface OnRanges extends OnKeyspace {
 export interface OwnershipContext {
   readonly operation: OperationId
   readonly stamp: Timestamp
-  /** The lowest range id that was never used. */
+  /** The first of the unused ids that new ranges get, one after the other. */
   readonly nextRangeId: RangeId
   /** The tombstone of the keyspace, if its name was ever deleted. The transaction must check that it is unchanged. */
   readonly deleted?: DeletedKeyspace | undefined

@@ -160,7 +160,7 @@ export function nodeEpochFloor(of: Incarnation): bigint {
 
 /**
  * The ranges that a backup brings into this incarnation of G have ids and generations above the returned value. So they are above
- * all that earlier incarnations have given out: none of them makes a million.
+ * all that earlier incarnations have given out: none of them takes a million.
  */
 export function restoreFloor(of: Incarnation): bigint {
   return of << 20n

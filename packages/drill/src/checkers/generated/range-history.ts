@@ -26,6 +26,7 @@ class RangeGenerator {
 
   constructor() {
     for (const tier of ['g', ...REGIONS]) this.#witness(tier, 'began')
+    this.#revision('g')
     this.#commit([{ range: 1, start: '', end: '', owner: 'eu', gen: '1', status: 'active' }])
     this.#lead(1)
   }
