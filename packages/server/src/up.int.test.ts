@@ -256,20 +256,25 @@ describe('meridian up', () => {
 
   it('shows the latency tax as text, as JSON and as metrics for Prometheus', async () => {
     expect((await meridian(data, 'keyspace', 'create', 'far', '--owner', 'us-east')).code).toBe(0)
-    expect((await meridian(data, 'range', 'split', 'far', 'c')).code).toBe(0)
-    const { rows } = JSON.parse((await meridian(data, 'tax', '--json')).out)
+    let rows: { operation: string; clientRegion: string; count: number; ratioP50: number | null }[] = []
+    let splits = 0
+    // Just after a move of the global leader, an operation has no floor.
+    await waitFor(
+      'a split with a floor',
+      async () => {
+        expect((await meridian(data, 'range', 'split', 'far', `c${(splits += 1)}`)).code).toBe(0)
+        rows = JSON.parse((await meridian(data, 'tax', '--json')).out).rows
+        return rows.some((row) => row.operation === 'split' && row.clientRegion === 'us-east' && row.ratioP50 !== null)
+      },
+      { timeoutMs: 30_000, diagnose: () => JSON.stringify(rows) },
+    )
     // One row for each place of the global leader, which may have moved meanwhile.
-    const created = rows.filter((row: { operation: string }) => row.operation === 'create-keyspace')
-    expect(created.reduce((sum: number, { count }: { count: number }) => sum + count, 0)).toBe(2)
+    const created = rows.filter((row) => row.operation === 'create-keyspace')
+    expect(created.reduce((sum, { count }) => sum + count, 0)).toBe(2)
     expect(rows).toContainEqual(
       expect.objectContaining({ operation: 'page', tier: 'regional', floorReason: expect.any(String) }),
     )
-    const split = rows.find(
-      ({ operation, floorMs }: { operation: string; floorMs: number | null }) =>
-        operation === 'split' && floorMs !== null,
-    )
-    expect(split).toMatchObject({ clientRegion: 'us-east', floorMs: expect.any(Number), ratioP50: expect.any(Number) })
-    expect(split.ratioP50).toBeGreaterThan(0.95)
+    expect(rows.filter(({ ratioP50 }) => ratioP50 !== null && ratioP50 < 1)).toEqual([])
     const { text: metrics } = await secureGet(`https://127.0.0.1:${BASE_PORT + 28}/metrics`, certificate)
     expect(metrics).toMatch(
       /meridian_control_operation_seconds_count\{.*operation="split",tier="global",client_region="us-east"/,

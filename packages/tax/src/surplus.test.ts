@@ -30,4 +30,10 @@ describe('the time of commits above their floors', () => {
     }
     expect(surplus.ms).toBe(1)
   })
+
+  it('is never negative', () => {
+    const surplus = new Surplus()
+    surplus.told('a', [{ count: 1, p50Ms: 70, floorMs: 90 }])
+    expect(surplus.ms).toBe(0)
+  })
 })

@@ -21,7 +21,8 @@ export class Surplus {
   /** Replaces the earlier report of the source, because its counts start with the process. */
   told(source: string, samples: readonly SurplusSample[]): void {
     const commits = samples.reduce((sum, { count }) => sum + count, 0)
-    const sumMs = samples.reduce((sum, { count, p50Ms, floorMs }) => sum + count * (p50Ms - floorMs), 0)
+    // Servers of older releases may report a floor above the median.
+    const sumMs = samples.reduce((sum, { count, p50Ms, floorMs }) => sum + count * Math.max(0, p50Ms - floorMs), 0)
     if (commits === 0) this.#sources.delete(source)
     else if (this.#sources.has(source) || this.#sources.size < SURPLUS_SOURCES_MAX) {
       this.#sources.set(source, { commits, sumMs })

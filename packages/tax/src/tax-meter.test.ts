@@ -1,3 +1,4 @@
+import fc from 'fast-check'
 import { expect, test } from 'vitest'
 
 import { TaxMeter } from './tax-meter.ts'
@@ -35,6 +36,29 @@ test('each operation is compared with its own floor', () => {
   const [row] = meter.rows()
   expect(row?.ratioP50).toBeCloseTo(1.5, 1)
   expect(row?.floorMs).toBeCloseTo(233.3, 1)
+})
+
+test('an operation that is a little faster than the probes is at its floor', () => {
+  const meter = new TaxMeter()
+  meter.record({ ...assign, floorMs: 74, actualMs: 73 })
+  expect(meter.rows()[0]?.ratioP50).toBe(1)
+})
+
+test('an operation that is much faster than its floor has none', () => {
+  const meter = new TaxMeter()
+  meter.record({ ...assign, floorMs: 22, actualMs: 2 })
+  expect(meter.rows()[0]).toMatchObject({ count: 1, floorMs: undefined, ratioP50: undefined })
+})
+
+test('no ratio is below 1, and no floor is above the median', () => {
+  const ms = fc.double({ min: 0.01, max: 1000, noNaN: true })
+  fc.assert(
+    fc.property(fc.array(fc.record({ floorMs: fc.option(ms, { nil: undefined }), actualMs: ms })), (times) => {
+      const meter = new TaxMeter()
+      for (const each of times) meter.record({ ...assign, ...each })
+      return meter.rows().every(({ ratioP50 = 1, floorMs = 0, p50Ms }) => ratioP50 >= 1 && floorMs <= p50Ms)
+    }),
+  )
 })
 
 test('without a floor there is a cost but no tax', () => {

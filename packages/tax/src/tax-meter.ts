@@ -19,7 +19,7 @@ export interface TaxRecord {
 /** Control operations of one kind since the meter was created. */
 export interface TaxRow extends Omit<TaxRecord, 'actualMs'> {
   readonly count: number
-  /** Mean of the known floors. */
+  /** Mean of the known floors, and at most the median time. */
   readonly floorMs: number | undefined
   /** The text of the newest operation. */
   readonly floorReason: string
@@ -39,6 +39,19 @@ interface Cell {
   floorReason: string
 }
 
+/** By this share an operation may be faster than the probes, because round trips vary. */
+const JITTER_SHARE = 0.05
+
+/**
+ * A floor comes from probes. An operation that was a little faster is at its floor. If it was much faster, the probes were slow or
+ * the leader has moved, and the floor is not known. So no ratio is below 1.
+ */
+export function withoutRefutedFloor(record: TaxRecord): TaxRecord {
+  if (record.floorMs === undefined || record.floorMs <= record.actualMs) return record
+  if (record.actualMs >= (1 - JITTER_SHARE) * record.floorMs) return { ...record, floorMs: record.actualMs }
+  return { ...record, floorMs: undefined, floorReason: 'not known: an operation was faster than the last probes' }
+}
+
 /** Compares the time of control operations with their floors. Percentiles are within 1 %, the maximum is exact. */
 export class TaxMeter {
   readonly #keysMax: number
@@ -56,7 +69,8 @@ export class TaxMeter {
   }
 
   /** Records one successful operation. Do not record failed ones: their time has other causes. */
-  record({ operation, tier, clientRegion, leaderRegion, floorMs, floorReason, actualMs }: TaxRecord): void {
+  record(record: TaxRecord): void {
+    const { operation, tier, clientRegion, leaderRegion, floorMs, floorReason, actualMs } = withoutRefutedFloor(record)
     const key = [tier, operation, leaderRegion, clientRegion].join(' ')
     let cell = this.#cells.get(key)
     if (cell === undefined) {
@@ -83,7 +97,7 @@ export class TaxMeter {
       .map(([, { kind, actual, ratio, floorsMs, floors, floorReason }]) => ({
         ...kind,
         count: actual.count,
-        floorMs: floors === 0 ? undefined : floorsMs / floors,
+        floorMs: floors === 0 ? undefined : Math.min(floorsMs / floors, actual.quantile(0.5)),
         floorReason,
         p50Ms: actual.quantile(0.5),
         p99Ms: actual.quantile(0.99),

@@ -3,7 +3,7 @@ import { StampedWriter } from '@meridian/store'
 import type { HybridClock } from '@meridian/hlc'
 import type { Clock } from '@meridian/loop'
 import type { Leadership, Store, Txn, TxnOutcome } from '@meridian/store'
-import { quorumRttMs, TaxMeter } from '@meridian/tax'
+import { quorumRttMs, TaxMeter, withoutRefutedFloor } from '@meridian/tax'
 import type { RttMatrix, TaxRecord } from '@meridian/tax'
 import { NODE_PREFIX, PAGE_PREFIX } from '@meridian/topology'
 import { floorText } from './floor-text.ts'
@@ -22,14 +22,14 @@ export class ControlMeter {
   readonly #region: string
   readonly #matrix: RttMatrix
   readonly #voters: VoterPlaces
-  readonly #regionalFloor: Pick<RegionalFloor, 'commits'>
+  readonly #regionalFloor: Pick<RegionalFloor, 'commits' | 'committed'>
   readonly #metrics: Pick<OperationMetrics, 'operation'>
 
   constructor(
     region: string,
     matrix: RttMatrix,
     voters: VoterPlaces,
-    regionalFloor: Pick<RegionalFloor, 'commits'>,
+    regionalFloor: Pick<RegionalFloor, 'commits' | 'committed'>,
     metrics: Pick<OperationMetrics, 'operation'>,
   ) {
     this.#region = region
@@ -53,12 +53,13 @@ export class ControlMeter {
   /** For operations at E, which is in one region. */
   readonly regional: OperationMeter = (operation, actualMs) => {
     const floor = this.#regionalFloor.commits(operation === HAND_OVER ? HAND_OVER_COMMITS : 1)
+    if (operation !== HAND_OVER) this.#regionalFloor.committed(actualMs)
     this.#record(operation, 'regional', this.#region, floor, actualMs)
   }
 
   #record(operation: string, tier: TaxRecord['tier'], leaderRegion: string, floor: Floor, actualMs: number): void {
     const { floorMs, reason: floorReason } = floor
-    const record: TaxRecord = {
+    const record = withoutRefutedFloor({
       operation,
       tier,
       clientRegion: this.#region,
@@ -66,7 +67,7 @@ export class ControlMeter {
       floorMs,
       floorReason,
       actualMs,
-    }
+    })
     this.tax.record(record)
     this.#metrics.operation(record)
   }

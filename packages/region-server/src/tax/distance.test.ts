@@ -187,7 +187,9 @@ describe('ControlMeter', () => {
     const voters = new VoterPlaces(store, systemClock, silentLogger)
     const matrix = new RttMatrix({ nowMs: () => 0 })
     const told: TaxRecord[] = []
+    const commitsMs: number[] = []
     const regionalFloor = {
+      committed: (tookMs: number) => commitsMs.push(tookMs),
       commits: (count: number) => ({ floorMs: 0.8 * count, reason: `${count} of 0.8 ms` }),
     }
     const meter = new ControlMeter('eu-west', matrix, voters, regionalFloor, {
@@ -210,9 +212,11 @@ describe('ControlMeter', () => {
     meter.global('assign', 147)
     meter.regional('page', 2)
     meter.regional(HAND_OVER, 8)
+    meter.global('split', 100)
+    expect(commitsMs).toEqual([2])
     stop.abort()
     await ended
-    const [unknown, known, handOver, page] = meter.tax.rows()
+    const [unknown, known, , handOver, page] = meter.tax.rows()
     expect(unknown).toMatchObject({
       leaderRegion: '',
       count: 1,
@@ -230,6 +234,7 @@ describe('ControlMeter', () => {
       ['assign', 140],
       ['page', 0.8],
       ['hand-over', 1.6],
+      ['split', undefined],
     ])
   })
 })

@@ -52,6 +52,13 @@ it('the floor of a commit is the fastest confirmed read plus the fastest fsync o
   })
 })
 
+it('after a slow first fsync, the floor is the fastest commit', async () => {
+  const { floor, seconds } = await measured([1], [22])
+  await seconds(1)
+  for (const tookMs of [3, 2, 30]) floor.committed(tookMs)
+  expect(floor.commits(1)).toEqual({ floorMs: 2, reason: 'fastest commit 2.00 ms' })
+})
+
 it('the floor is unknown while the tier has not answered', async () => {
   const { floor, seconds } = await measured([undefined], [0.5])
   for (let second = 0; second < 10; second += 1) await seconds(1)

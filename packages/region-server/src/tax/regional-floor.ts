@@ -30,12 +30,14 @@ export interface Floor {
  * - The way to the leader, and from there to a majority and back. A linearizable read takes the same way.
  * - One fsync. It is measured on this server's disk, which stands for the disks of the tier's members.
  *
- * Both are measured every two seconds, and the smallest value of the last minute counts.
+ * Both are measured every two seconds, and the smallest value of the last minute counts. A whole commit that was
+ * faster than their sum counts instead: the probes were slow, or the members have faster disks.
  */
 export class RegionalFloor {
   readonly #options: RegionalFloorOptions
   readonly #confirms = new RecentMinimum()
   readonly #fsyncs = new RecentMinimum()
+  readonly #commits = new RecentMinimum()
   #answeredMs: number
 
   constructor(options: RegionalFloorOptions) {
@@ -51,6 +53,11 @@ export class RegionalFloor {
     return this.#options.clock.nowMs() - this.#answeredMs
   }
 
+  /** Takes note of the time of one commit, ms. */
+  committed(tookMs: number): void {
+    this.#commits.record(this.#options.clock.nowMs(), tookMs)
+  }
+
   /** The floor of `count` commits, one after the other. */
   commits(count: number): Floor {
     const nowMs = this.#options.clock.nowMs()
@@ -58,9 +65,13 @@ export class RegionalFloor {
     if (confirmMs === undefined || fsyncMs === undefined) {
       return { floorMs: undefined, reason: 'the tier and the disk have not been measured yet' }
     }
-    const one = `confirmed read ${floorText(confirmMs)} + fsync ${floorText(fsyncMs)}`
+    const commitMs = this.#commits.least(nowMs) ?? Infinity
+    const one =
+      commitMs < confirmMs + fsyncMs
+        ? `fastest commit ${floorText(commitMs)}`
+        : `confirmed read ${floorText(confirmMs)} + fsync ${floorText(fsyncMs)}`
     return {
-      floorMs: count * (confirmMs + fsyncMs),
+      floorMs: count * Math.min(commitMs, confirmMs + fsyncMs),
       reason: count === 1 ? one : `${count} commits of: ${one}`,
     }
   }
