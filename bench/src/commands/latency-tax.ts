@@ -15,6 +15,7 @@ import type { WorldBenchOptions } from './world-options.ts'
 
 export interface LatencyTaxOptions extends WorldBenchOptions {
   readonly samples?: string
+  readonly repeats?: string
 }
 
 const SAMPLES = { full: 100, quick: 30, max: 10_000 }
@@ -35,6 +36,7 @@ export async function benchLatencyTax(options: LatencyTaxOptions, signal: AbortS
       matrix,
       places,
       samples,
+      ...(options.repeats !== undefined && { repeatsMax: wholeNumber('--repeats', options.repeats, 0, 100) }),
       openClient: (region, regions) => new RegionClient(region, regions),
       openHost: () => new Supervisor(),
     }),

@@ -4,6 +4,7 @@ import type { WorldRegion } from '@meridian/lab'
 import { ChannelPool } from '@meridian/rpc'
 import { EMPTY_KEY, keyOfText, keyspaceName, operationId, regionId } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
+import type { ChangingClient } from '../coordination/contention.ts'
 import type { OwnershipClient } from '../latency-tax/ownership-client.ts'
 import type { ExplainedLeader, ShiftClient } from '../leader-shift/shift-client.ts'
 
@@ -14,12 +15,13 @@ const SPLIT_MAX = 32
 const startOf = (index: number): Key => (index === 0 ? EMPTY_KEY : keyOfText(`r${String(index).padStart(3, '0')}`))
 
 /** The API of one region, as a client there uses it. */
-export class RegionClient implements OwnershipClient, ShiftClient {
+export class RegionClient implements OwnershipClient, ShiftClient, ChangingClient {
   static #turn = 0
   readonly #pool: ChannelPool
   readonly #control: Control
   readonly #regions: readonly string[]
   readonly #run = randomBytes(4).toString('hex')
+  readonly #assigned = new Map<number, number>()
   #operations = 0
 
   constructor(region: WorldRegion, regions: readonly WorldRegion[]) {
@@ -53,6 +55,20 @@ export class RegionClient implements OwnershipClient, ShiftClient {
     if (owner === undefined) throw new Error('assertion: a cluster without regions')
     const assignment = { start: startOf(turn % RANGES), owner: regionId(owner), standbys: [] }
     await this.#control.assign(this.#operation(), KEYSPACE, [assignment], [], { signal })
+  }
+
+  async reassign(lane: number, signal: AbortSignal): Promise<void> {
+    const turn = 1 + (this.#assigned.get(lane) ?? 0)
+    this.#assigned.set(lane, turn)
+    const owner = regionId(this.#regions[turn % this.#regions.length] ?? '')
+    await this.#control.assign(this.#operation(), KEYSPACE, [{ start: startOf(lane), owner, standbys: [] }], [], {
+      signal,
+    })
+  }
+
+  async split(lane: number, signal: AbortSignal): Promise<void> {
+    const at = keyOfText(`${startOf(lane)}/${String(this.#operations).padStart(9, '0')}`)
+    await this.#control.split(this.#operation(), KEYSPACE, [at], [], { signal })
   }
 
   async pinLeader(region: string, signal: AbortSignal): Promise<void> {

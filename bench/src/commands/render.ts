@@ -3,6 +3,7 @@ import { join, relative } from 'node:path'
 import { HOME } from '@meridian/cli'
 import { MeridianError } from '@meridian/topology'
 import { withBlocks } from '../documents/marked-blocks.ts'
+import { operationFigures } from '../documents/operation-figures.ts'
 import { outageFigures } from '../documents/outage-figures.ts'
 import { resultsBlock } from '../documents/results-blocks.ts'
 import { scaleFigures } from '../documents/scale-figures.ts'
@@ -36,8 +37,9 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
     withBlocks(await readFile(PAGE, 'utf8'), (name) => {
       if (name === 'repair' || name === 'split') return upkeepFigures(name, texts)
       if (name === 'scale') return scaleFigures(texts.get(name))
+      if (name === 'operations') return operationFigures(texts.get(name))
       if (name === 'outages') return outageFigures(texts)
-      if (['api', 'definitions', 'map', 'region', 'idle', 'console', 'postgres'].includes(name))
+      if (['api', 'contention', 'definitions', 'map', 'region', 'idle', 'console', 'postgres'].includes(name))
         return speedFigures(name, texts.get(name))
       if (name === 'postgres-schema') return speedFigures('postgres --only schema', texts.get(name))
       return resultsBlock(name, texts.get(name))

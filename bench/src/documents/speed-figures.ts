@@ -10,15 +10,19 @@ export function speedFigures(name: string, jsonl: string | undefined): string {
   return `${runText(run)}\n\n${speedTable(lines)}`
 }
 
-export const speedTable = (lines: readonly SpeedLine[]): string =>
-  markdownTable(
-    4,
-    ['what', 'Meridian', 'in the same run', 'goal', 'ratio'],
+/** A guard has no goals, and so no column for them. */
+export function speedTable(lines: readonly SpeedLine[]): string {
+  const hasGoals = lines.some(({ goal }) => goal !== undefined)
+  const ifGoals = (cell: string): string[] => (hasGoals ? [cell] : [])
+  return markdownTable(
+    hasGoals ? 4 : 3,
+    ['what', 'Meridian', 'in the same run', ...ifGoals('goal'), 'ratio'],
     lines.map(({ what, unit, ours, peer, theirs, goal }) => [
       what,
       `${figure(ours)} ${unit}`,
       theirs === undefined ? '' : `${peer}: ${figure(theirs)} ${unit}`,
-      goal === undefined ? 'none' : `${goal.text}: ${verdictOf(goal.met)}`,
+      ...ifGoals(goal === undefined ? 'none' : `${goal.text}: ${verdictOf(goal.met)}`),
       theirs === undefined || ours <= 0 ? '' : (theirs / ours).toFixed(theirs < ours ? 2 : 1),
     ]),
   )
+}

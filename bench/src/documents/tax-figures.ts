@@ -78,7 +78,7 @@ function sharesInWords(lines: readonly CellLine[]): string {
     `Medians over the cells: above the floor are ${ms(emulation, 2)} ms of emulation, ${ms(etcd, 2)} ms of etcd and ` +
     `${ms(ours, 2)} ms of Meridian. An API call that needs no other server takes ${ms(call, 2)} ms. One transaction in ` +
     `the etcd of a region takes ${ms(regionalMs, 2)} ms${floor}; the same transaction in one etcd over all regions ` +
-    `${ms(flat)} ms. A planned change of a shard's leader needs two of them, and a wait in between.`
+    `${ms(flat)} ms. These are bare transactions, not operations of Meridian.`
   )
 }
 

@@ -58,13 +58,18 @@ describe('the lines of a cell', () => {
   })
 
   it('compare a regional commit with a confirmed read and an fsync', () => {
-    const readMs = names.indexOf(REGIONAL_READ) + 1
-    const regional = cellLines(measured, OPERATION_RUNS).find(({ operation }) => operation === 'regional-leader-change')
-    expect(regional).toMatchObject({
-      floorMs: readMs + 0.25,
-      floorReason: `confirmed read ${readMs} ms + fsync 0.25 ms`,
-      taxRatio: Math.round((1e4 * (names.indexOf('regional change') + 1)) / (readMs + 0.25)) / 1e4,
+    const regional = (changeMs: number) => {
+      const own = new Map(measured.samples)
+        .set(REGIONAL_READ, samplesOf([1]))
+        .set('regional change', samplesOf([changeMs]))
+      return cellLines({ ...measured, samples: own }, OPERATION_RUNS).at(-1)
+    }
+    expect(regional(2.5)).toMatchObject({
+      floorMs: 1.25,
+      floorReason: 'confirmed read 1 ms + fsync 0.25 ms',
+      taxRatio: 2,
     })
+    expect(regional(1.2)).toMatchObject({ floorMs: null, taxRatio: null })
     const samples = new Map(measured.samples).set(REGIONAL_READ, samplesOf([]))
     const unknown = cellLines({ ...measured, samples }, OPERATION_RUNS).at(-1)
     expect(unknown).toMatchObject({ floorMs: null, taxRatio: null })

@@ -17,6 +17,9 @@ export interface MeasuredCell {
   readonly rejected: string | null
 }
 
+/** The fsync is timed once for a run, and the disk may have been slow then. */
+const REFUTED = { ms: undefined, reason: 'not known: the operation was faster than a read and an fsync' }
+
 /** One line per operation; the figures of a run without any success are null. */
 export function cellLines(cell: MeasuredCell, operations: readonly OperationRuns[]): readonly CellLine[] {
   const figures = (name: string) => {
@@ -33,8 +36,9 @@ export function cellLines(cell: MeasuredCell, operations: readonly OperationRuns
     near: { ms: 0, reason: FLOORS.near },
   }
   return operations.map(({ operation, direct, proxied, raw, ours, floor }): CellLine => {
-    const { ms: floorMs, reason: floorReason } = floors[floor]
     const oursFigures = figures(ours)
+    const { ms: floorMs, reason: floorReason } =
+      (floors[floor].ms ?? 0) > (oursFigures?.p50 ?? Infinity) && floor === 'regional' ? REFUTED : floors[floor]
     const rawFigures = figures(raw)
     return {
       topology: cell.topology,

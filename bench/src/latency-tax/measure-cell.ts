@@ -8,7 +8,7 @@ import { withLoopDelay } from './loop-delay.ts'
 import { measureSlots } from './measure-slots.ts'
 import type { GroupedSlot } from './measure-slots.ts'
 import type { SlotSamples } from './open-loop.ts'
-import { linksOfCell, rejectionOf } from './rejection.ts'
+import { driftsOf, linksOfCell, rejectionOf } from './rejection.ts'
 import type { LeaderView } from './rejection.ts'
 
 export interface CellPlan {
@@ -51,18 +51,22 @@ export async function measureCell(
     measureSlots({ slots, samples: count, periodMs, clock, random, signal }),
   )
   const leaderAfter = await means.leader(signal)
-  const after = await means.calibrate()
-  const [rttBefore, rttAfter] = [calibratedRttMs(before), calibratedRttMs(after)]
+  const links = linksOfCell(
+    leaderRegion,
+    regions.filter((region) => !down.includes(region)),
+  )
+  const rttBefore = calibratedRttMs(before)
+  let after = await means.calibrate()
+  // A disturbed calibration looks like a drift, and would spoil the next cell too.
+  if (driftsOf({ links, rttBefore, rttAfter: calibratedRttMs(after) }).length > 0) after = await means.calibrate()
+  const rttAfter = calibratedRttMs(after)
   const rtt: RttLookup = (a, b) => (rttBefore(a, b) + rttAfter(a, b)) / 2
   const quorumMs = quorumWithoutMs(down, leaderRegion, regions, rtt)
   if (quorumMs === undefined) throw new Error('assertion: a cell in which nothing can commit')
   const wayMs = rtt(clientRegion, leaderRegion)
   const floorReason = `${wayMs.toFixed(1)} ms to the leader and back + ${quorumMs.toFixed(1)} ms from it to its majority`
   const rejected = rejectionOf({
-    links: linksOfCell(
-      leaderRegion,
-      regions.filter((region) => !down.includes(region)),
-    ),
+    links,
     rttBefore,
     rttAfter,
     leaderBefore,

@@ -1,6 +1,6 @@
 import type { RttLookup } from '@meridian/tax'
 
-/** Allowed change of a link between two calibrations, in ms and as a share. Beyond the larger one the cell is rejected. */
+/** Allowed change of a link between two calibrations, in ms and as a share. Beyond either the cell is rejected. */
 export const CALIBRATION_MOVE_MS_MAX = 0.5
 export const CALIBRATION_MOVE_SHARE_MAX = 0.01
 /** Maximum delay of the driver's event loop at p99, ms. */
@@ -25,16 +25,19 @@ export interface CellCircumstances {
   readonly failures: readonly { readonly name: string; readonly count: number; readonly first: string }[]
 }
 
-/** All reasons why a cell must not be used, or null. */
-export function rejectionOf(cell: CellCircumstances): string | null {
-  const reasons: string[] = []
-  for (const [a, b] of cell.links) {
+/** Describes each link that changed by more than is allowed. */
+export function driftsOf(cell: Pick<CellCircumstances, 'links' | 'rttBefore' | 'rttAfter'>): string[] {
+  return cell.links.flatMap(([a, b]) => {
     const [beforeMs, afterMs] = [cell.rttBefore(a, b), cell.rttAfter(a, b)]
     const movedMs = Math.abs(afterMs - beforeMs)
-    if (movedMs > CALIBRATION_MOVE_MS_MAX || movedMs > CALIBRATION_MOVE_SHARE_MAX * beforeMs) {
-      reasons.push(`the calibration of ${a} - ${b} changed from ${beforeMs.toFixed(2)} to ${afterMs.toFixed(2)} ms`)
-    }
-  }
+    if (movedMs <= CALIBRATION_MOVE_MS_MAX && movedMs <= CALIBRATION_MOVE_SHARE_MAX * beforeMs) return []
+    return [`the calibration of ${a} - ${b} changed from ${beforeMs.toFixed(2)} to ${afterMs.toFixed(2)} ms`]
+  })
+}
+
+/** All reasons why a cell must not be used, or null. */
+export function rejectionOf(cell: CellCircumstances): string | null {
+  const reasons = driftsOf(cell)
   const { leaderBefore: before, leaderAfter: after } = cell
   if (before.region !== after.region || before.term !== after.term) {
     reasons.push(`the leader changed: ${before.region} in term ${before.term}, ${after.region} in term ${after.term}`)

@@ -2,7 +2,7 @@ import { loadavg } from 'node:os'
 import { join } from 'node:path'
 import { calibratedRttMs, startLab } from '@meridian/lab'
 import { WanMatrix } from '@meridian/deploy'
-import type { Calibration, World } from '@meridian/lab'
+import type { World } from '@meridian/lab'
 import { floorWithout } from '@meridian/tax'
 import type { RttLookup } from '@meridian/tax'
 import { MeridianError } from '@meridian/topology'
@@ -13,8 +13,8 @@ import { ETCD_MEMBERS, openBenchWorld } from './bench-world.ts'
 import type { BenchWorldOptions } from './bench-world.ts'
 import { meanCalibration, newestCalibration } from './calibrations.ts'
 import { cellLines } from './cell-lines.ts'
+import { CellSeries } from './cell-series.ts'
 import { machineFacts } from './machine-facts.ts'
-import { measureCell } from './measure-cell.ts'
 import type { CellMeans } from './measure-cell.ts'
 import { measureSlots, readSamples } from './measure-slots.ts'
 import { ONE_DOWN_RUNS, OPERATION_RUNS } from './operations.ts'
@@ -26,6 +26,8 @@ import { raftTimers } from './world-files.ts'
 export interface LatencyTaxRunOptions extends BenchWorldOptions {
   /** Samples of every run of every cell. */
   readonly samples: number
+  /** Most measurements of rejected cells. Default: as many as there are cells. */
+  readonly repeatsMax?: number
   readonly openClient: OpenOwnershipClient
   readonly openHost: () => ProcessHost
 }
@@ -37,8 +39,6 @@ export interface LatencyTaxRun {
 
 /** Warm-up operations of every kind in every region, so that code is compiled and heaps have grown. */
 const WARM_UP_SAMPLES = 50
-/** A rejected cell is measured once more, but only this many in total: on a busy machine repeating does not help. */
-const REPEATS_SHARE_MAX = 1 / 2
 
 /**
  * Compares control operations with the floor, for every region of the global leader and every client region. Also measures
@@ -95,28 +95,20 @@ export async function runLatencyTax(options: LatencyTaxRunOptions): Promise<Late
   await Promise.all(ids.map((id) => measureSlots({ ...means, slots: rig.slotsIn(id), samples: WARM_UP_SAMPLES })))
 
   const lines: CellLine[] = []
-  const calibrations: Calibration[] = [await means.calibrate()]
-  let repeats = 0
+  const { repeatsMax = ids.length ** 2 } = options
+  const moveLeader = (region: string) => rig.moveLeaders(region, signal)
+  const series = new CellSeries({ means, repeatsMax, moveLeader, progress }, await means.calibrate())
+  const { calibrations } = series
   for (const leaderRegion of ids) {
     await rig.moveLeaders(leaderRegion, signal)
     for (const clientRegion of ids) {
       const plan = { topology, regions: ids, leaderRegion, clientRegion, down: [], slots: rig.slotsIn(clientRegion) }
-      let { cell, after } = await measureCell(plan, means, newestCalibration(calibrations))
-      calibrations.push(after)
-      if (cell.rejected !== null && repeats < REPEATS_SHARE_MAX * ids.length ** 2) {
-        repeats += 1
-        progress(`leader ${leaderRegion}, client ${clientRegion}: measured again, because ${cell.rejected}`)
-        // The leader may have moved; it must be where the cell says.
-        await rig.moveLeaders(leaderRegion, signal)
-        ;({ cell, after } = await measureCell(plan, means, newestCalibration(calibrations)))
-        calibrations.push(after)
-      }
-      const own = cellLines(cell, OPERATION_RUNS)
+      const own = cellLines(await series.measure(plan), OPERATION_RUNS)
       lines.push(...own)
       progress(cellLine(own[0]))
     }
   }
-  const oneDown = await measureOneDown({ options, world, rig, means, calibrations })
+  const oneDown = await measureOneDown({ options, world, rig, series })
   lines.push(...oneDown.lines)
 
   const run: RunHeader = {
@@ -137,7 +129,7 @@ export async function runLatencyTax(options: LatencyTaxRunOptions): Promise<Late
       matrix: matrix.name,
       etcdMembers: ETCD_MEMBERS,
       ...raftTimers(matrix),
-      cellsMeasuredAgain: repeats,
+      cellsMeasuredAgain: series.repeats,
       oneDown: oneDown.down,
       // Load of the minute before: other work on the machine affects every figure.
       loadAverage: Math.round(100 * loadAverage) / 100,
@@ -153,8 +145,7 @@ interface OneDownContext {
   readonly options: LatencyTaxRunOptions
   readonly world: World
   readonly rig: BenchRig
-  readonly means: CellMeans
-  readonly calibrations: Calibration[]
+  readonly series: CellSeries
 }
 
 /**
@@ -164,11 +155,11 @@ interface OneDownContext {
 async function measureOneDown(
   context: OneDownContext,
 ): Promise<{ readonly lines: readonly CellLine[]; readonly down: string | null }> {
-  const { options, world, rig, means, calibrations } = context
+  const { options, world, rig, series } = context
   const { matrix, signal, progress, topology } = options
   const ids = matrix.regionIds
   if (ids.length < 3) return { lines: [], down: null }
-  const { leader, nearest } = nearestVoters(ids, calibratedRttMs(newestCalibration(calibrations)))
+  const { leader, nearest } = nearestVoters(ids, calibratedRttMs(newestCalibration(series.calibrations)))
   const voter = world.regions.find(({ id }) => id === nearest)?.globalEtcd?.processName
   if (voter === undefined) throw new Error(`assertion: no voter in ${nearest}`)
   await rig.moveLeaders(leader, signal)
@@ -178,9 +169,7 @@ async function measureOneDown(
     const names = ['put direct', 'put proxied', 'put raw', 'assign']
     const plan = { topology, regions: ids, leaderRegion: leader, clientRegion: leader, down: [nearest] }
     const slots = rig.slotsIn(leader, names)
-    const { cell, after } = await measureCell({ ...plan, slots }, means, newestCalibration(calibrations))
-    calibrations.push(after)
-    const lines = cellLines(cell, [ONE_DOWN_RUNS])
+    const lines = cellLines(await series.measure({ ...plan, slots }), [ONE_DOWN_RUNS])
     progress(`without ${nearest}: ${cellLine(lines[0])}`)
     return { lines, down: nearest }
   } finally {

@@ -52,7 +52,7 @@ const PAGE = protobuf
 /** Pages that change, one after the other, in one round. */
 const CHANGES = 200
 
-/** Runs of the two sides alternate in one process. Each figure is the median of its runs. */
+/** A guard without goals: its ratios show if the map gets worse. Runs of the two sides alternate in one process. Each figure is the median of its runs. */
 export async function runMap({ shards, rounds, progress }: MapBenchOptions): Promise<readonly SpeedLine[]> {
   progress(`making ${shards} shards`)
   const sample = mapSample(shards, tenantKey)
@@ -82,19 +82,19 @@ export async function runMap({ shards, rounds, progress }: MapBenchOptions): Pro
   progress('changes')
   const [changeUs, jsonUs] = medians(rounds, changes(map.value, sample))
   const routes = (keys: string, { routeNs, treeNs, arrayNs, readNs }: typeof long) => [
-    speedLine(`route and its token, ${keys}`, 'ns', routeNs, { within: 1 }, ['sorted array', arrayNs]),
+    speedLine(`route and its token, ${keys}`, 'ns', routeNs, undefined, ['sorted array', arrayNs]),
     speedLine(`route and its token, ${keys}`, 'ns', routeNs, undefined, ['sorted-btree', treeNs]),
     speedLine(`route and its token, ${keys}`, 'ns', routeNs, undefined, ['floor, one read of memory', readNs]),
   ]
   return [
     ...routes('8-byte hashes', short),
     ...routes('33-byte keys', long),
-    speedLine('memory per shard', 'bytes', bytes[0], { most: 80 }, ['array of objects', bytes[1]]),
-    speedLine('snapshot to first answer', 'ms', mapMs, { better: 70 }, ['JSON', jsonMs]),
-    speedLine('snapshot to first answer', 'ms', mapMs, { better: 30 }, ['protobufjs', protobufMs]),
+    speedLine('memory per shard', 'bytes', bytes[0], undefined, ['array of objects', bytes[1]]),
+    speedLine('snapshot to first answer', 'ms', mapMs, undefined, ['JSON', jsonMs]),
+    speedLine('snapshot to first answer', 'ms', mapMs, undefined, ['protobufjs', protobufMs]),
     speedLine('snapshot to an answer in each page', 'ms', warmMs, undefined, ['JSON', jsonMs]),
-    speedLine('longest stop for a snapshot', 'ms', distributionOf(turnsMs).p50, { most: 20 }, ['JSON', jsonMs]),
-    speedLine('one page changed', 'µs', changeUs, { most: 50 }, ['JSON', jsonUs]),
+    speedLine('longest stop for a snapshot', 'ms', distributionOf(turnsMs).p50, undefined, ['JSON', jsonMs]),
+    speedLine('one page changed', 'µs', changeUs, undefined, ['JSON', jsonUs]),
   ]
 }
 

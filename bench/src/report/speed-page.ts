@@ -10,6 +10,7 @@ const SECTIONS = [
   ['map', "The router's map"],
   ['region', 'One region server'],
   ['scale', 'Ten thousand nodes, with faults'],
+  ['contention', 'Global changes at the same time'],
   ['transfer', 'A planned transfer'],
   ['idle', 'Doing nothing'],
 ] as const
@@ -28,11 +29,13 @@ export function renderSpeedPage(results: ReadonlyMap<string, string>): string {
     const text = results.get(name)
     return text === undefined ? [] : [{ name, title, text, ...linesOf<SpeedLine>(text, 'speed') }]
   })
-  const tally = (lines: readonly SpeedLine[]): string =>
-    `${lines.filter(({ goal }) => goal?.met).length} of ${lines.filter(({ goal }) => goal).length}`
+  const tally = (lines: readonly SpeedLine[]): string => {
+    const goals = lines.flatMap(({ goal }) => goal ?? [])
+    return goals.length === 0 ? 'guard' : `${goals.filter(({ met }) => met).length} of ${goals.length} goals`
+  }
   return markup`<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width,initial-scale=1"><meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'"><title>Meridian at a million shards</title><style>${trusted(PAGE_STYLE)}.pair>figure{width:${WIDTH}px}.pair .goals{margin:0;font-size:14px}.pair .goals li{padding:3px 0;grid-template-columns:6em 1fr}</style></head>
-<body><main><header><p class="over">Meridian · speed</p><h1>A million shards: ${tally(sections.flatMap(({ lines }) => lines))} goals are met</h1><p class="finding">Shorter bars are better. Meridian is orange. The blue bars are plain solutions, measured in the same run. Dashed lines are goals. Compare ratios: times depend on the machine.</p></header>
+<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width,initial-scale=1"><meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'"><title>The speed of Meridian</title><style>${trusted(PAGE_STYLE)}.pair>figure{width:${WIDTH}px}.pair .goals{margin:0;font-size:14px}.pair .goals li{padding:3px 0;grid-template-columns:6em 1fr}</style></head>
+<body><main><header><p class="over">Meridian · speed</p><h1>Meridian beside plain solutions</h1><p class="finding">Shorter bars are better. Meridian is orange. The blue bars are plain solutions, measured in the same run. Dashed lines are goals. A guard has none: it shows if a figure gets worse. Compare ratios: times depend on the machine.</p></header>
 <div class="tiles">${sections.map(({ title, lines }) => markup`<div class="tile"><b>${tally(lines)}</b><span>${title}</span></div>`)}</div>
 ${sections.map(
   ({ name, title, text, run, lines }) =>

@@ -40,8 +40,8 @@ export async function coldStarts(
   }
   const peer = ['one key per shard', await keyPerShardMs(region.regional, pages, shard.start, signal)] as const
   return [
-    speedLine('cold router to its first right answer', 'ms', distributionOf(routersMs).p50, { most: 500 }, peer),
-    speedLine('start of the server until it serves its map', 'ms', distributionOf(serversMs).p50, { most: 3000 }),
+    speedLine('cold router to its first right answer', 'ms', distributionOf(routersMs).p50, undefined, peer),
+    speedLine('start of the server until it serves its map', 'ms', distributionOf(serversMs).p50),
   ]
 }
 

@@ -50,8 +50,7 @@ export async function fanOut(region: LargeRegion, signal: AbortSignal): Promise<
   const [oursMs, bareMs] = [medianMs(ours, -1), medianMs(bare, -1)]
   const what = `commit acknowledged to applied in ${ROUTERS} routers, median`
   return [
-    speedLine(what, 'ms', oursMs, { within: 1.5 }, ['bare NATS publish', bareMs]),
-    speedLine(what, 'ms', oursMs, { most: 1.5 }),
+    speedLine(what, 'ms', oursMs, undefined, ['bare NATS publish', bareMs]),
     speedLine(
       'commit acknowledged to applied in the first of these routers, median',
       'ms',

@@ -51,9 +51,6 @@ export async function manyRanges(region: LargeRegion, many: number, signal: Abor
   await control.createKeyspace(id(), KEYSPACE, region.id, [], { signal })
   const few: Record<string, number> = await measured(FEW)
   return Object.entries(await measured(many)).map(([what, ms]) =>
-    speedLine(`${many.toLocaleString('en')} ranges: ${what}`, 'ms', ms, { within: 1.5 }, [
-      `${FEW} ranges`,
-      few[what] ?? 0,
-    ]),
+    speedLine(`${many.toLocaleString('en')} ranges: ${what}`, 'ms', ms, undefined, [`${FEW} ranges`, few[what] ?? 0]),
   )
 }

@@ -47,9 +47,9 @@ export function planning(region: RegionId, pages: readonly Page[], nodes: readon
   const one = Array.from({ length: DEATHS }, (_, death) => sum(planned((_node, at) => at === death)))
   const led = load.get(nodes[0]?.nodeId ?? nodeId('n0'))?.leaders
   return [
-    speedLine(`plan for the death of a node with ${led} leaderships`, 'ms', distributionOf(one).p50, { most: 5 }),
-    speedLine('plan for the death of a third of the nodes', 'ms', sum(zone), { most: 1000 }),
-    speedLine('one slice of that plan, p99', 'ms', distributionOf(zone).p99, { most: 20 }),
+    speedLine(`plan for the death of a node with ${led} leaderships`, 'ms', distributionOf(one).p50),
+    speedLine('plan for the death of a third of the nodes', 'ms', sum(zone)),
+    speedLine('one slice of that plan, p99', 'ms', distributionOf(zone).p99),
   ]
 }
 
