@@ -39,6 +39,7 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
       if (name === 'scale') return scaleFigures(texts.get(name))
       if (name === 'operations') return operationFigures(texts.get(name))
       if (name === 'outages') return outageFigures(texts)
+      if (name === 'start' || name === 'router') return speedFigures(name, texts.get(name))
       if (['api', 'contention', 'definitions', 'map', 'region', 'idle', 'console', 'postgres'].includes(name))
         return speedFigures(name, texts.get(name))
       if (name === 'postgres-schema') return speedFigures('postgres --only schema', texts.get(name))
