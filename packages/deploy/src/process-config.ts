@@ -1,6 +1,8 @@
 import { REGION_SERVERS_MAX } from '@meridian/topology'
 import type { NodeId, NodeLabels, PoolName, RegionId, ZoneId } from '@meridian/topology'
 import { z } from 'zod'
+import { callRatesField } from './call-rates.ts'
+import type { CallRates } from './call-rates.ts'
 import {
   byteSizeField,
   copyBudgetField,
@@ -59,6 +61,7 @@ export interface ProcessConfig {
   readonly agents?: readonly AgentPlace[] | undefined
   readonly proxies?: readonly ProxyPlace[] | undefined
   readonly timing: Timing
+  readonly callsPerSecond?: CallRates | undefined
   /** Whether regions may go on writing without G when all regions promise not to take over any range. */
   readonly moratorium: boolean
   /** Equal in all regions. */
@@ -145,6 +148,7 @@ const local = z.strictObject({
   regional: z.strictObject({ endpoints: z.array(etcdEndpointField) }),
   nats: z.strictObject({ servers: z.array(natsEndpointField) }),
   tls: tlsFolderField.optional(),
+  callsPerSecond: callRatesField.optional(),
   hosts: z.record(z.string(), listenField),
   servers: z.array(z.strictObject(place)),
   nodes: z.array(

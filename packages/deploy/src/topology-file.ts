@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path'
 import { readFileUpTo } from '@meridian/loop'
 import { DISPLAY_NAME_CHARS_MAX, MeridianError, NODE_CAPACITY_MAX } from '@meridian/topology'
 import { z } from 'zod'
+import { callRatesField } from './call-rates.ts'
 import { configText } from './config-text.ts'
 import {
   byteSizeField,
@@ -127,6 +128,7 @@ export const topologySchema = z
     etcd: z.strictObject({ global: globalTier.optional(), regional: regionalTier.optional() }).optional(),
     nats: natsField.optional(),
     timing: timingField.optional(),
+    callsPerSecond: callRatesField.optional(),
     moratorium: z.boolean().default(false),
     leader: leaderField.optional(),
     tls: tlsField.optional(),
@@ -159,6 +161,7 @@ export const topologySchema = z
       etcd: { global: etcd?.global ?? globalTier.parse({}), regional: etcd?.regional ?? regionalTier.parse({}) },
       nats: nats ?? natsField.parse({}),
       timing,
+      ...(given.callsPerSecond && { callsPerSecond: given.callsPerSecond }),
       moratorium,
       leader: leader ?? DEFAULT_LEADER_SETTINGS,
       tls,

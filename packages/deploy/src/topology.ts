@@ -1,4 +1,5 @@
 import type { NodeLabels, PoolName, RegionId, ZoneId } from '@meridian/topology'
+import type { CallRates } from './call-rates.ts'
 import type { CopyBudget } from './config-fields.ts'
 import type { LeaderSettings } from './leader-settings.ts'
 import type { Timing } from './timing.ts'
@@ -104,6 +105,7 @@ export interface Topology {
   readonly etcd: { readonly global: EtcdTier; readonly regional: EtcdTier }
   readonly nats: NatsTuning
   readonly timing: Timing
+  readonly callsPerSecond?: CallRates | undefined
   /** Whether regions may go on writing without G when all regions promise not to take over any range. */
   readonly moratorium: boolean
   readonly leader: LeaderSettings

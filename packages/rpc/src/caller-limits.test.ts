@@ -3,12 +3,15 @@ import type { Permission } from '@meridian/protocol'
 import type { Identity } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { LIMITS, PROCESS_LIMITS, processLimits, SHARED_LIMIT, withLimits } from './caller-limits.ts'
+import type { CallRates } from './caller-limits.ts'
 
-function limited() {
+function limited(rates: CallRates = {}) {
   let nowMs = 0
   const authorize = withLimits(
     (caller) => caller,
     () => nowMs,
+    undefined,
+    rates,
   )
   const call = async (name: string, permission: Permission): Promise<boolean> => {
     const caller: Identity = { world: 'w', region: 'us', role: 'client', name }
@@ -65,4 +68,18 @@ it('a process that calls too often waits; its renewals and 10,000 other nodes do
   for (let i = 0; i < 10_000; i += 1) call(`n${i}`, 'RegisterNode')
   nowMs += 1000
   call('thief', 'RegisterNode')
+})
+
+it.each([
+  ['failover', 'region:failover', 10],
+  ['changes', 'range:change', 10],
+  ['reads', 'status:read', 10],
+  ['map', 'map:read', 5],
+  ['data', 'data:read', 5],
+  ['total', 'range:change', 8],
+] as const)('the setting %s changes the rate of %s, with a burst of %d s', async (name, permission, burstS) => {
+  const { served, pass } = limited({ [name]: 3 })
+  expect(await served(100, 'ann', permission)).toBe(3 * burstS)
+  pass(1000)
+  expect(await served(100, 'ann', permission)).toBe(3)
 })

@@ -50,7 +50,9 @@ export async function startDataNode(options: DataNodeOptions): Promise<AsyncDisp
     dial: { hosts: config.hosts, tls },
     protoDir: PROTO_DIR,
     services,
-    ...(access === undefined ? {} : { authorize: withLimits(access.authorize, () => systemClock.nowMs()) }),
+    ...(access === undefined
+      ? {}
+      : { authorize: withLimits(access.authorize, () => systemClock.nowMs(), undefined, config.callsPerSecond) }),
     ...(config.timing.deleteAfterMs === undefined ? {} : { deleteAfterMs: config.timing.deleteAfterMs }),
     bounds: boundsUnder(config.timing.regionLeaseMs),
     crash,

@@ -40,7 +40,9 @@ export async function startPostgresAgent(start: ProcessStart<AgentPlace>): Promi
     dial,
     protoDir: PROTO_DIR,
     services,
-    ...(access && { authorize: withLimits(access.authorize, () => systemClock.nowMs()) }),
+    ...(access && {
+      authorize: withLimits(access.authorize, () => systemClock.nowMs(), undefined, config.callsPerSecond),
+    }),
     crash,
     onBroken: (error) => onFailure('agent', error),
   })

@@ -77,6 +77,8 @@ export interface RouterProcessOptions {
   readonly id: string
   /** Where the last map is kept; undefined: nowhere. */
   readonly mapFile?: string | undefined
+  /** The limit for each caller with a certificate; undefined: the default. */
+  readonly callsPerSecond?: number | undefined
   readonly log: Logger
 }
 
@@ -134,7 +136,9 @@ export async function startRouterProcess(options: RouterProcessOptions): Promise
     return { isReady, notes: [...notes, ...sideDuties.notes()] }
   }
   const lookups = new Lookups(router, systemClock, (outcome) => counter.inc({ outcome }))
-  const authorize = roles && withLimits(roles.authorize, () => systemClock.nowMs(), 'calls to a router')
+  const authorize =
+    roles &&
+    withLimits(roles.authorize, () => systemClock.nowMs(), 'calls to a router', { router: options.callsPerSecond })
   const ending = new AbortController()
   const api = new RouteApi({
     router,

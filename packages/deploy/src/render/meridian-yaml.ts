@@ -73,6 +73,7 @@ function localPart(topology: Topology, region: TopologyRegion, machine: Machine)
     regional: { endpoints: memberUrls(topology, region, machine) },
     nats: { servers: natsUrls(topology, region, machine) },
     ...(topology.tls === undefined ? {} : { tls: topology.tls }),
+    ...(topology.callsPerSecond && { callsPerSecond: topology.callsPerSecond }),
     hosts: isIP(address) === 0 ? { [address]: hostFor(machine, machine) } : {},
     servers: serverPlaces(topology, region, machine),
     nodes: machine.nodeZones.map((zone, i) => ({

@@ -1,7 +1,8 @@
 import { hostname } from 'node:os'
 import nodeTls from 'node:tls'
 import type { Command } from 'commander'
-import { contextOf, findPlaces, withExamples } from '@meridian/cli'
+import { contextOf, findPlaces, wholeNumber, withExamples } from '@meridian/cli'
+import { aborted } from '@meridian/loop'
 import { isAddress, MeridianError } from '@meridian/topology'
 
 interface Given {
@@ -11,6 +12,7 @@ interface Given {
   readonly insecure?: boolean
   readonly id?: string
   readonly mapFile?: string
+  readonly callsPerSecond?: string
   readonly logLevel: string
 }
 
@@ -32,6 +34,7 @@ export function addRouterCommand(program: Command): void {
     .option('--insecure', 'answer in plain text, also in a cluster with TLS')
     .option('--id <id>', 'its name in status and metrics; default: router-HOSTNAME-PORT')
     .option('--map-file <file>', 'keep the last map there, and answer from it until the present one has arrived')
+    .option('--calls-per-second <n>', 'limit for each caller with a certificate, 1 to 1000000; default: 20000')
     .option('--log-level <level>', 'debug, info, warn or error', 'info')
     .action(async (_: unknown, self: Command) => {
       const given = self.opts<Given>()
@@ -39,10 +42,11 @@ export function addRouterCommand(program: Command): void {
       for (const [option, address] of Object.entries({ listen, grpc: grpc ?? listen }))
         if (!isAddress(address))
           throw new MeridianError('INVALID_ARGUMENT', `--${option} ${JSON.stringify(address)} is not HOST:PORT`)
+      const rate = given.callsPerSecond
+      const callsPerSecond = rate === undefined ? rate : wholeNumber('--calls-per-second', rate, 1, 1_000_000)
       const { options, signal } = contextOf(self)
       const [place] = await findPlaces(options)
       const { splitHostPort } = await import('@meridian/deploy')
-      const { aborted } = await import('@meridian/loop')
       const { logLevel, openLog } = await import('../log.ts')
       const { startRouterProcess } = await import('../router-process.ts')
       const { host, port } = splitHostPort(listen)
@@ -51,7 +55,17 @@ export function addRouterCommand(program: Command): void {
       const { name: ownName = host, insecure = false, mapFile } = given
       // For all connections of this process. grpc-js has no setting for it.
       nodeTls.DEFAULT_MIN_VERSION = 'TLSv1.3'
-      const running = await startRouterProcess({ place, listen, grpc, ownName, insecure, id, mapFile, log })
+      const running = await startRouterProcess({
+        place,
+        listen,
+        grpc,
+        ownName,
+        insecure,
+        id,
+        mapFile,
+        callsPerSecond,
+        log,
+      })
       await aborted(signal)
       log.info({}, 'draining')
       await running[Symbol.asyncDispose]()
