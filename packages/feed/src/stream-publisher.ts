@@ -16,6 +16,8 @@ export interface StreamPublisherOptions {
   readonly clock: Clock
   /** Returns a new HLC stamp as sortable text. */
   readonly stamp: () => string
+  /** Awaited before each later beacon, so that its stamp need not block for the disk. Must not reject. */
+  readonly prepareStamp?: () => Promise<void>
   /** Name of the sender, for people. */
   readonly publisher: string
   readonly log: Logger
@@ -129,10 +131,11 @@ export class StreamPublisher implements AsyncDisposable {
   }
 
   async #beacons(signal: AbortSignal): Promise<void> {
-    const { clock, beaconEveryMs = 1_000 } = this.#options
+    const { clock, beaconEveryMs = 1_000, prepareStamp } = this.#options
     while (!signal.aborted) {
       this.#beacon()
       await clock.sleep(beaconEveryMs, signal)
+      await prepareStamp?.()
     }
   }
 

@@ -1,5 +1,6 @@
+import { setImmediate } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import { keepCeiling } from './ceiling-keeper.ts'
+import { CEILING_KEPT_MS, keepCeiling } from './ceiling-keeper.ts'
 import { CEILING_AHEAD_MS, CEILING_WINDOW_MS } from './ceiling.ts'
 import { ClockBehindError, MalformedTimestampError } from './errors.ts'
 import { HybridClock } from './hybrid-clock.ts'
@@ -295,6 +296,27 @@ describe('ceiling', () => {
     await expect(kept).rejects.toThrow('enough')
     expect(failures).toEqual([new Error('once')])
     expect(disk).toMatchObject({ saveCount: 0, savedMs: 2000 + CEILING_AHEAD_MS })
+  })
+
+  test('the keeper rests after a while, until a stamp has to wait for the disk', async () => {
+    const ceiling = memoryCeiling()
+    const { clock, physical } = clockAt(1000, { ceiling })
+    const stop = new AbortController()
+    const sleep = (ms: number): Promise<void> => Promise.resolve(physical.advance(ms))
+    const kept = keepCeiling(
+      { hlc: clock, clock: { nowMs: () => physical.nowMs(), sleep }, onFailure: () => {} },
+      stop.signal,
+    )
+    await setImmediate()
+    expect(physical.nowMs()).toBe(1000 + CEILING_KEPT_MS)
+    physical.advance(1000)
+    clock.now()
+    await setImmediate()
+    expect(physical.nowMs()).toBe(2000 + 2 * CEILING_KEPT_MS)
+    clock.now()
+    expect(ceiling.saveCount).toBe(1)
+    stop.abort(new Error('enough'))
+    await expect(kept).rejects.toThrow('enough')
   })
 
   test('under a lead of a peer it stays within the maximum offset, so a quick restart is not refused', async () => {

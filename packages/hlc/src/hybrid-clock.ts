@@ -83,6 +83,7 @@ export class HybridClock {
   #aheadCounter = 0
   /** Invariant: no issued stamp has a wall part above this, and the value is stored (Infinity without a store). */
   #ceilingMs: number
+  #waitForDisk: PromiseWithResolvers<void> | undefined
   /** False for a clock that only passes stamps on. */
   #hasIssued = false
   /** Set while a raise in the background runs. */
@@ -293,6 +294,11 @@ export class HybridClock {
     await this.#raising
   }
 
+  /** Resolves when a stamp next has to raise the ceiling itself. */
+  nextWaitForDisk(): Promise<void> {
+    return (this.#waitForDisk ??= Promise.withResolvers()).promise
+  }
+
   async #raiseAhead(store: CeilingStore): Promise<void> {
     const physicalMs = this.#physicalMs()
     // Check after the clock was read, as in `#issue`.
@@ -369,6 +375,8 @@ export class HybridClock {
    */
   #raiseCeiling(wallMs: number, physicalMs: number): void {
     const ceilingMs = Math.min(wallMs + CEILING_WINDOW_MS, physicalMs + this.#maxOffsetMs, WALL_MS_MAX)
+    this.#waitForDisk?.resolve()
+    this.#waitForDisk = undefined
     this.#store?.save(ceilingMs)
     this.#ceilingMs = ceilingMs
   }

@@ -73,6 +73,8 @@ export async function openFeed(
           clock,
           log: log.child({ component: 'publisher' }),
           stamp: () => formatTimestamp(stampOrLast(hlc)),
+          // After a failure, the stamp itself tries again.
+          prepareStamp: () => hlc.raiseCeiling().catch(() => {}),
           publisher: place.advertise,
         },
         signal,
