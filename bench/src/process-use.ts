@@ -29,3 +29,11 @@ export async function familyCpuMs(pid: number | undefined): Promise<number> {
 
 export const residentBytes = async (pid: number | undefined): Promise<number> =>
   1024 * Number(/^VmRSS:\s*(\d+)/m.exec(await read(pid, 'status'))?.[1])
+
+/** CPU time of the children of a process that have ended, and of theirs. */
+export const endedChildrenCpuMs = async (pid: number): Promise<number> =>
+  (await timesMs(pid, 4)) - (await timesMs(pid, 2))
+
+/** What a process has made the kernel write to disks: whole pages, without the journal of the file system. */
+export const writtenBytes = async (pid: number | undefined): Promise<number> =>
+  Number(/^write_bytes: (\d+)/m.exec(await read(pid, 'io'))?.[1])

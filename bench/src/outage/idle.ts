@@ -1,4 +1,5 @@
-import { cpuMs } from '../process-use.ts'
+import type { WorldProcess } from '@meridian/lab'
+import { cpuMs, writtenBytes } from '../process-use.ts'
 import { speedLine } from '../speed-line.ts'
 import type { SpeedLine } from '../speed-line.ts'
 import { OutageWorld } from './outage-world.ts'
@@ -6,27 +7,56 @@ import type { OutageOptions } from './outage-world.ts'
 
 /** The servers still compile their code in this time, ms. */
 const WARM_UP_MS = 30_000
-const PERCENT = '% of a core'
+/** The leases of killed servers end in this time, ms. */
+const SETTLE_MS = 8000
+const DAY_MS = 86_400_000
+const KINDS = { server: /-s\d+$/, node: /-n\d+$/, etcd: /\/etcd-/, all: /./ }
+const MEASURES = [
+  { what: 'CPU', unit: '% of a core', read: cpuMs, scale: 100 },
+  { what: 'written', unit: 'GB a day', read: writtenBytes, scale: DAY_MS / 1e9 },
+]
 
-/** Measures the CPU time of a world that nobody uses. The processes that emulate the distance do not count. */
-export async function runIdle(options: OutageOptions & { readonly idleMs: number }): Promise<SpeedLine[]> {
+type IdleOptions = OutageOptions & { readonly idleMs: number }
+
+/**
+ * Measures the CPU time and the writes of a world that nobody uses. The processes that emulate the distance do not count.
+ * The floor is the same etcd members after all their clients were killed.
+ */
+export async function runIdle(options: IdleOptions): Promise<SpeedLine[]> {
   const { clock, signal, idleMs, progress } = options
-  await using world = await OutageWorld.open(options)
-  const processes = world.world.processes()
-  progress(`doing nothing for ${(WARM_UP_MS + idleMs) / 1000} s`)
+  await using opened = await OutageWorld.open(options)
+  const { world } = opened
+  const processes = world.processes()
+  const of = (kind: RegExp) => processes.filter(({ name }) => kind.test(name))
+  progress(`doing nothing for ${(WARM_UP_MS + SETTLE_MS + 2 * idleMs) / 1000} s`)
   await clock.sleep(WARM_UP_MS, signal)
-  const usedMs = () => Promise.all(processes.map(({ pid }) => cpuMs(pid)))
-  const before = await usedMs()
-  await clock.sleep(idleMs, signal)
-  const shares = (await usedMs()).map((ms, at) => (100 * (ms - (before[at] ?? 0))) / idleMs)
-  const of = (name: RegExp): number[] => shares.filter((_, at) => name.test(processes[at]?.name ?? ''))
-  const [servers, nodes, etcd, nats] = [of(/-s\d+$/), of(/-n\d+$/), of(/\/etcd-/), of(/\/nats/)]
-  return [
-    speedLine('one region server', PERCENT, sum(servers) / servers.length, { most: 1 }),
-    speedLine('one data node', PERCENT, sum(nodes) / nodes.length),
-    speedLine(`${etcd.length} members of etcd`, PERCENT, sum(etcd)),
-    speedLine('three regions: servers, etcd and NATS', PERCENT, sum([...servers, ...etcd, ...nats]), { most: 6 }),
-  ]
+  const ours = await use(processes, options)
+  await Promise.all([...of(KINDS.node), ...of(KINDS.server)].map(({ name }) => world.kill(name)))
+  await clock.sleep(SETTLE_MS, signal)
+  const floors = await use(of(KINDS.etcd), options)
+  return MEASURES.flatMap(({ what, unit }, at) => {
+    const total = (kind: RegExp, used = ours): number => sum(of(kind).map(({ name }) => used.get(name)?.[at] ?? 0))
+    const floor = ['etcd without clients', total(KINDS.etcd, floors)] as const
+    return [
+      speedLine(`${what}: one region server`, unit, total(KINDS.server) / of(KINDS.server).length),
+      speedLine(`${what}: one data node`, unit, total(KINDS.node) / of(KINDS.node).length),
+      speedLine(`${what}: ${of(KINDS.etcd).length} members of etcd`, unit, total(KINDS.etcd), undefined, floor),
+      speedLine(`${what}: all ${processes.length} processes`, unit, total(KINDS.all), undefined, floor),
+    ]
+  })
+}
+
+/** By the name of the process: one figure for each of `MEASURES`. */
+async function use(processes: readonly WorldProcess[], { clock, idleMs, signal }: IdleOptions) {
+  const used = processes.map(async ({ name, pid }) => {
+    const before = await Promise.all(MEASURES.map(({ read }) => read(pid)))
+    await clock.sleep(idleMs, signal)
+    const figures = MEASURES.map(
+      async ({ read, scale }, at) => (scale * ((await read(pid)) - (before[at] ?? 0))) / idleMs,
+    )
+    return [name, await Promise.all(figures)] as const
+  })
+  return new Map(await Promise.all(used))
 }
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
