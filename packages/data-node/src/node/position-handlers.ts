@@ -61,6 +61,8 @@ export function positionHandlers({ hosts, withheld, isUnchecked, storage }: Posi
         const items = [...hosts().values(), ...withheld()].flatMap(holdingsOf)
         return { positions: [], withheld: [], holdings: { items } }
       }
+      // A transfer asks for its shards by name, from before the freeze on.
+      if (request.shardIds.length > 0) for (const host of asked(request.shardIds)) host.prepareToLead()
       if (request.awaited !== undefined) await reached(request.awaited)
       const reported = (host: ShardHost): ShardPosition => ({
         ...positionOf(host),

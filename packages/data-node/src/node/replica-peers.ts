@@ -33,6 +33,11 @@ export class ReplicaPeers {
     this.#self = self
   }
 
+  /** Begins to open the connection to a replica. */
+  prepare(address: string): void {
+    if (address !== '') this.#pool.channel(address).prepare?.(ReplicaServiceDefinition)
+  }
+
   /** @throws MeridianError if there is no usable answer; the request may then have taken effect or not */
   async ask(address: string, shard: ShardId, request: ReplicaRequest): Promise<ReplicaResponse> {
     // A record may contain a node whose own record has not arrived yet.

@@ -3,6 +3,7 @@ import type { ReplicaAddress, ShardRecord, ShardRole, ShardView, ToldLeaders } f
 import type { Clock, Logger } from '@meridian/loop'
 import {
   compareTokens,
+  designatedLeader,
   epoch,
   formatToken,
   MeridianError,
@@ -47,7 +48,7 @@ export interface ShardHostOptions {
   readonly shardId: ShardId
   readonly self: NodeId
   readonly storage: NodeStorage
-  readonly peers: Pick<ReplicaPeers, 'ask' | 'confirmedIndex'>
+  readonly peers: Pick<ReplicaPeers, 'ask' | 'confirmedIndex'> & Partial<Pick<ReplicaPeers, 'prepare'>>
   readonly clock: Clock
   readonly log: Logger
   readonly bounds: ReplicaBounds | undefined
@@ -186,6 +187,15 @@ export class ShardHost {
    */
   barrier(operation: OperationId): LogPosition | undefined {
     return this.#role() === 'serving' ? barrierOf(this.#state, operation) : undefined
+  }
+
+  /** The designated leader of a standby shard connects to the other replicas, so that its first seal waits for no handshake. */
+  prepareToLead(): void {
+    if (this.#newest?.role !== 'standby') return
+    const { self, peers } = this.#options
+    const { replicas } = this.#newest
+    if (designatedLeader({ shardId: this.shardId, replicas: replicas.map((each) => each.nodeId) }) !== self) return
+    for (const replica of replicas) if (replica.nodeId !== self) peers.prepare?.(replica.address)
   }
 
   /** True if the log has exactly this entry, or had it before it was trimmed. */
