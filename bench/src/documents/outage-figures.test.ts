@@ -15,6 +15,7 @@ it('the figures compare each measurement with its goal, and name the command for
     gapMs: distribution,
     quietGapMs: { ...distribution, p50: 99 },
     floorMs: 105.8,
+    ratio: 1.2,
     failed: 1,
     unknown: 0,
   }

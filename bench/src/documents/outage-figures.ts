@@ -58,11 +58,11 @@ function rowOf(result: OutageResult): [what: string, measured: string, goal: str
       ]
     }
     case 'transfer-summary': {
-      const { transfers, writesPerS, shards, gapMs, quietGapMs, floorMs, failed, unknown } = result
+      const { transfers, writesPerS, shards, gapMs, quietGapMs, floorMs, ratio, failed, unknown } = result
       return [
         `planned transfer of a range with ${shards} shards, ${transfers} times, under ${writesPerS} writes/s: longest time without an acknowledged write, per shard`,
-        `p50 ${seconds(gapMs.p50)}, p99 ${seconds(gapMs.p99)} (without a transfer p50 ${seconds(quietGapMs.p50)}; floor, one global commit and the transport of the last entries, ${seconds(floorMs)}); ${asked(failed, unknown)}`,
-        `p99 <= 2.0 s: ${verdictOf(gapMs.p99 <= 2000)}; none failed: ${verdictOf(failed === 0)}`,
+        `p50 ${seconds(gapMs.p50)}, p99 ${seconds(gapMs.p99)} (without a transfer p50 ${seconds(quietGapMs.p50)}; floor, two round trips and one global commit, ${seconds(floorMs)}); ${asked(failed, unknown)}`,
+        `p50 of each direction <= floor, quiet gap and 50 ms: ${ratio.toFixed(2)}, ${verdictOf(ratio <= 1)}; p99 <= 2.0 s: ${verdictOf(gapMs.p99 <= 2000)}; none failed: ${verdictOf(failed === 0)}`,
       ]
     }
     case 'region-loss': {

@@ -39,7 +39,7 @@ function splitLines(result: SplitResult): string[] {
 function repairLines(result: RepairResult): string[] {
   const { replicas, megabytes, copyMs, linkMs } = result.repair
   return [
-    `${replicas} replicas with ${megabytes} MB replaced in ${formatMs(copyMs)}; the link needs ${formatMs(linkMs)}`,
+    `${replicas} replicas with ${megabytes} MB replaced in ${formatMs(copyMs)}, without writes in ${formatMs(result.withoutWrites.copyMs)}; the link needs ${formatMs(linkMs)}`,
     `writes of other shards meanwhile: ${times(result.duringMs)}; before: ${times(result.calmMs)}`,
     ...repairGoals(result),
   ]

@@ -35,99 +35,109 @@ export interface TransferResult {
   readonly gapMs: Distribution
   /** The longest gap of each shard in the same time without a transfer, for comparison. */
   readonly quietGapMs: Distribution
-  /**
-   * The least possible time: the transport of the last entries, and one commit of the global tier from the target. It is that of the
-   * slower direction.
-   */
+  /** Two round trips between the regions, and one commit at the global leader. */
   readonly floorMs: number
+  /** The median gap, divided by the sum of the floor, the quiet gap and 50 ms. It is that of the slower direction. */
+  readonly ratio: number
   readonly failed: number
   readonly unknown: number
 }
 
 const SHARDS = 8
 const TRANSFER_MS_MAX = 120_000
-const POLL_MS = 20
-const QUIET_MS = 5000
-const AFTER_WRITES = 200
+const POLL_MS = 100
+const WARM_UP_MS = 1000
+const QUIET_MS = 2000
+/** For disks and calls inside the regions. */
+const LOCAL_MS = 50
 
-/** Measures how long each shard of a range acknowledges no writes while the range moves back and forth under load. */
+/**
+ * Measures how long each shard of a range acknowledges no writes while the range moves back and forth under load. It moves between
+ * the region of the global leader and the one furthest from it. The writer is at the source, where the pause is longest.
+ */
 export async function runTransfer(
   options: TransferOptions,
 ): Promise<{ readonly lines: readonly (TransferLine | SpeedLine)[]; readonly result: TransferResult }> {
-  const { transfers, writesPerS, clock, signal, progress } = options
+  const { transfers, writesPerS, signal, progress } = options
   await using world = await OutageWorld.open(options)
-  const [home, next] = world.world.regions
-  if (home === undefined || next === undefined) throw new Error('assertion: a cluster of one region')
-  await world.createRanges(home.id, next.id, 1, SHARDS)
-  const client = world.client(home.id)
-  await client.control.preferLeader(regionId(home.id), { signal })
-  await world.ledFrom(home.id)
   const voters = world.world.regions.map(({ id }) => id)
   const rtt = (a: string, b: string): number => (a === b ? 0 : world.world.matrix.rttMs(a, b))
-  const floorMs = (target: string): number => rtt(home.id, next.id) / 2 + commitFloorMs(target, home.id, voters, rtt)
-  const routedTo = (region: string) =>
-    Array.from({ length: SHARDS }, (_, shard) => client.router.route(KEYSPACE, keyIn(0, shard, 'route'))).every(
-      (found) => found.ok && found.route.region === region,
-    )
-  await waitUntil(options, 'every shard to have a leader', () => routedTo(home.id))
-  await using writer = new SlotWriter({
-    keyspace: KEYSPACE,
-    client,
-    slots: SHARDS,
-    keyOf: (shard, number) => keyIn(0, shard, String(number)),
-    writesPerS,
-    clock,
-    signal,
-  })
-  writer.start()
-  const quietFromMs = clock.nowMs()
-  await waitUntil(options, 'a quiet time', () => clock.nowMs() - quietFromMs > QUIET_MS)
-  const quiet = writer.gapsMs(quietFromMs, clock.nowMs())
-  const lines: TransferLine[] = []
-  const [gaps, aboveFloor]: [number[], number[]] = [[], []]
+  const [home] = voters
+  const far = home && voters.toSorted((a, b) => rtt(home, a) - rtt(home, b)).at(-1)
+  if (home === undefined || far === undefined) throw new Error('assertion: a cluster without regions')
+  await world.createRanges(home, far, 1, SHARDS)
+  await world.client(home).control.preferLeader(regionId(home), { signal })
+  await world.ledFrom(home)
+  const floorMs = 2 * rtt(home, far) + commitFloorMs(home, home, voters, rtt)
+  const runs: (Awaited<ReturnType<typeof measure>> & { readonly line: TransferLine })[] = []
   for (let transfer = 1; transfer <= transfers; transfer += 1) {
-    const [source, target] = transfer % 2 === 1 ? [home.id, next.id] : [next.id, home.id]
-    const begunMs = clock.nowMs()
-    const id = world.operation('transfer')
-    const { operations } = world.client(target)
-    const order = { keyspace: KEYSPACE, key: rangeStart(0), target: regionId(target), reason: 'bench' }
-    await operations.transfer(id, order, { signal })
-    for (;;) {
-      const { ended, phase, note } = await operations.get(id, { signal })
-      if (ended && phase !== 'done') throw new MeridianError('TRANSFER_ENDED', `transfer ${transfer} ${phase}: ${note}`)
-      if (ended) break
-      if (clock.nowMs() - begunMs > TRANSFER_MS_MAX)
-        throw new MeridianError('UNAVAILABLE', `transfer ${transfer} is still at ${phase}: ${note}`)
-      await clock.sleep(POLL_MS, signal)
-    }
-    const tookMs = clock.nowMs() - begunMs
-    const enough = writer.acks.length + AFTER_WRITES
-    await waitUntil(options, 'writes after the transfer', () => writer.acks.length >= enough && routedTo(target))
-    const perShard = writer.gapsMs(begunMs, clock.nowMs())
-    gaps.push(...perShard)
-    aboveFloor.push(...perShard.map((ms) => ms - floorMs(target)))
-    const gapMs = rounded(distributionOf(perShard))
-    lines.push({ bench: 'transfer', transfer, source, target, gapMs, tookMs: round(tookMs) })
+    const [source, target] = transfer % 2 === 1 ? [home, far] : [far, home]
+    const run = await measure(options, world, source, target)
+    const [gapMs, tookMs] = [rounded(distributionOf(run.gaps)), round(run.tookMs)]
+    runs.push({ ...run, line: { bench: 'transfer', transfer, source, target, gapMs, tookMs } })
     progress(
-      `transfer ${transfer} of ${transfers}: ${source} to ${target}, longest gap ${gapMs.max} ms, took ${round(tookMs)} ms`,
+      `transfer ${transfer} of ${transfers}: ${source} to ${target}, longest gap ${gapMs.max} ms, took ${tookMs} ms`,
     )
   }
-  await writer.stop()
+  const quietGapMs = rounded(distributionOf(runs.flatMap(({ quiet }) => quiet)))
+  const aimMs = floorMs + quietGapMs.p50 + LOCAL_MS
+  const medianOf = (some: typeof runs): number => distributionOf(some.flatMap(({ gaps }) => gaps)).p50
+  const ways = Map.groupBy(runs, ({ line }) => (line.source === home ? 'away from' : 'towards'))
   const result: TransferResult = {
     bench: 'transfer-summary',
     transfers,
     writesPerS,
     shards: SHARDS,
-    gapMs: rounded(distributionOf(gaps)),
-    quietGapMs: rounded(distributionOf(quiet)),
-    floorMs: round(floorMs(next.id)),
-    failed: writer.failed,
-    unknown: writer.unknown,
+    gapMs: rounded(distributionOf(runs.flatMap(({ gaps }) => gaps))),
+    quietGapMs,
+    floorMs: round(floorMs),
+    ratio: Number((Math.max(...ways.values().map(medianOf)) / aimMs).toFixed(2)),
+    failed: runs.reduce((sum, { failed }) => sum + failed, 0),
+    unknown: runs.reduce((sum, { unknown }) => sum + unknown, 0),
   }
+  const aim = [`floor, quiet gap and ${LOCAL_MS} ms`, aimMs] as const
   const goals = [
-    speedLine('gap of writes above the floor, p99', 'ms', distributionOf(aboveFloor).p99, { most: 200 }),
-    speedLine('gap of writes, median', 'ms', result.gapMs.p50, undefined, ['floor', result.floorMs]),
-    speedLine('writes that were refused or not answered', 'writes', writer.failed + writer.unknown, { most: 0 }),
+    ...ways
+      .entries()
+      .map(([way, some]) =>
+        speedLine(`gap ${way} the global leader, median`, 'ms', medianOf(some), { within: 1 }, aim),
+      ),
+    speedLine('gap of the first transfer, median', 'ms', medianOf(runs.slice(0, 1)), undefined, aim),
+    speedLine('writes that were refused or not answered', 'writes', result.failed + result.unknown, { most: 0 }),
   ]
-  return { lines: [...lines, ...goals], result }
+  return { lines: [...runs.map(({ line }) => line), ...goals], result }
+}
+
+/** One transfer. `gaps` and `quiet` have the longest gap of each shard, ms. */
+async function measure(options: TransferOptions, world: OutageWorld, source: string, target: string) {
+  const { writesPerS, clock, signal } = options
+  const client = world.client(source)
+  const routedTo = (region: string) =>
+    Array.from({ length: SHARDS }, (_, shard) => client.router.route(KEYSPACE, keyIn(0, shard, 'route'))).every(
+      (found) => found.ok && found.route.region === region,
+    )
+  await waitUntil(options, 'every shard to have a leader', () => routedTo(source))
+  const keyOf = (shard: number, number: number) => keyIn(0, shard, String(number))
+  await using writer = new SlotWriter({ keyspace: KEYSPACE, client, slots: SHARDS, keyOf, writesPerS, clock, signal })
+  writer.start()
+  await clock.sleep(WARM_UP_MS + QUIET_MS, signal)
+  const begunMs = clock.nowMs()
+  const id = world.operation('transfer')
+  const order = { keyspace: KEYSPACE, key: rangeStart(0), target: regionId(target), reason: 'bench' }
+  await client.operations.transfer(id, order, { signal })
+  for (; ; await clock.sleep(POLL_MS, signal)) {
+    const { ended, phase, note } = await client.operations.get(id, { signal })
+    if (ended && phase !== 'done') throw new MeridianError('TRANSFER_ENDED', `transfer ${id} ${phase}: ${note}`)
+    if (ended) break
+    if (clock.nowMs() - begunMs > TRANSFER_MS_MAX)
+      throw new MeridianError('UNAVAILABLE', `transfer ${id} is still at ${phase}: ${note}`)
+  }
+  const endedMs = clock.nowMs()
+  await waitUntil(options, 'writes after the transfer', () =>
+    writer.servedSince(endedMs).every((ms) => ms !== undefined),
+  )
+  await writer.stop()
+  const { failed, unknown } = writer
+  const [quiet, gaps] = [writer.gapsMs(begunMs - QUIET_MS, begunMs), writer.gapsMs(begunMs, clock.nowMs())]
+  return { quiet, gaps, tookMs: endedMs - begunMs, failed, unknown }
 }

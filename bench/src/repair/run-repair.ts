@@ -11,7 +11,7 @@ import { round, rounded } from '../outage/failover.ts'
 import { KEYSPACE, keyIn, OutageWorld } from '../outage/outage-world.ts'
 import type { OutageOptions } from '../outage/outage-world.ts'
 import { loopbackSpeed } from './link-speed.ts'
-import type { BalanceFigures, RepairResult } from './repair-goals.ts'
+import type { BalanceFigures, RepairFigures, RepairResult } from './repair-goals.ts'
 
 export interface RepairOptions extends OutageOptions {
   /** Rounded up, so that all ranges have the same number. At most 2,000: a region remembers 1,024 moves. */
@@ -30,13 +30,30 @@ const SHARDS_PER_RANGE_MAX = 100
 const VALUE_BYTES_MAX = 50_000
 const VALUES_PER_WRITE = 10
 const LOADERS = 4
-const WARM_UP_MS = 10_000
-const CALM_MS = 60_000
+const WARM_UP_MS = 5000
+const CALM_MS = 15_000
 const WAIT_MS_MAX = 3_600_000
 
-/** Measures the repair after the loss of a node, and the balancing after one is added. */
+/** Measures the repair after the loss of a node, first without writes and then with them. Then the balancing after one is added. */
 export async function runRepair(options: RepairOptions): Promise<RepairResult> {
   const linkMBps = Math.round(await loopbackSpeed(options.clock))
+  const idle = await inNewCluster(options, (run, lost) => run.lose(lost, linkMBps))
+  options.progress(`repaired without writes in ${idle.repair.copyMs} ms`)
+  return inNewCluster(options, async (run, lost, added) => {
+    const loss = await run.loseUnderWrites(lost, linkMBps)
+    options.progress(
+      `repaired in ${loss.repair.copyMs} ms; median write ${loss.duringMs.p50} ms, before ${loss.calmMs.p50} ms`,
+    )
+    const size = { shards: run.slots.length, megabytes: options.megabytes }
+    const result = { bench: 'repair' as const, ...size, linkMBps, withoutWrites: idle.repair, ...loss }
+    return options.balance ? { ...result, balance: await run.add(added) } : result
+  })
+}
+
+async function inNewCluster<T>(
+  options: RepairOptions,
+  measure: (run: RepairRun, lost: WorldNode, added: WorldNode) => Promise<T>,
+): Promise<T> {
   const copyBudget = options.copyBudget === undefined ? {} : { perNode: `${options.copyBudget}MiB` }
   const regions = [{ nodes: NODES, zones: ['one'], copyBudget }, { nodes: 1 }, { nodes: 1 }]
   await using world = await OutageWorld.open(options, { replaceAfter: '5s', balanceAfter: 'never' }, regions)
@@ -45,10 +62,7 @@ export async function runRepair(options: RepairOptions): Promise<RepairResult> {
   if (home === undefined || lost === undefined || added === undefined) throw new Error('assertion: no nodes')
   const run = new RepairRun(options, world, regionId(home.id))
   await run.fill(added)
-  const loss = await run.lose(lost, linkMBps)
-  options.progress(`repaired; median write ${loss.duringMs.p50} ms, before ${loss.calmMs.p50} ms`)
-  const result = { bench: 'repair' as const, shards: run.slots.length, megabytes: options.megabytes, linkMBps, ...loss }
-  return options.balance ? { ...result, balance: await run.add(added) } : result
+  return await measure(run, lost, added)
 }
 
 class RepairRun {
@@ -101,13 +115,35 @@ class RepairRun {
     await Promise.all(Array.from({ length: LOADERS }, load))
   }
 
-  async lose(
+  /** Kills the node, and waits until its replicas are replaced. */
+  async lose(node: WorldNode, linkMBps: number) {
+    const { clock } = this.#options
+    const isHit = ({ replicas }: Shard): boolean => replicas.includes(nodeId(node.id))
+    const replicas = this.#shards().filter(isHit).length
+    const killedMs = clock.nowMs()
+    await this.#world.world.kill(node.processName)
+    await this.#until('the first copy', () => this.#shards().some(({ change }) => change !== undefined))
+    const beganMs = clock.nowMs()
+    await this.#until('the repair', () => this.#shards().every((shard) => !isHit(shard) && shard.change === undefined))
+    const endedMs = clock.nowMs()
+    const megabytes = (this.#options.megabytes * replicas) / this.slots.length
+    const repair: RepairFigures = {
+      replicas,
+      megabytes: round(megabytes),
+      fromKillMs: round(endedMs - killedMs),
+      copyMs: round(endedMs - beganMs),
+      linkMs: round((1000 * megabytes) / linkMBps),
+      moves: await this.#moves('leave.'),
+    }
+    return { repair, killedMs, beganMs, endedMs }
+  }
+
+  async loseUnderWrites(
     node: WorldNode,
     linkMBps: number,
   ): Promise<Pick<RepairResult, 'repair' | 'calmMs' | 'duringMs' | 'unanswered'>> {
     const { clock, signal, writesPerS } = this.#options
-    const isHit = ({ replicas }: Shard): boolean => replicas.includes(nodeId(node.id))
-    const others = this.#shards().flatMap((shard, slot) => (isHit(shard) ? [] : [slot]))
+    const others = this.#shards().flatMap(({ replicas }, slot) => (replicas.includes(nodeId(node.id)) ? [] : [slot]))
     const keyOf = (at: number, number: number): Key => this.#key(others[at] ?? 0, String(number))
     await using writer = new SlotWriter({
       keyspace: KEYSPACE,
@@ -120,12 +156,7 @@ class RepairRun {
     })
     writer.start()
     await clock.sleep(WARM_UP_MS + CALM_MS, signal)
-    const killedMs = clock.nowMs()
-    await this.#world.world.kill(node.processName)
-    await this.#until('the first copy', () => this.#shards().some(({ change }) => change !== undefined))
-    const beganMs = clock.nowMs()
-    await this.#until('the repair', () => this.#shards().every((shard) => !isHit(shard) && shard.change === undefined))
-    const endedMs = clock.nowMs()
+    const { repair, killedMs, beganMs, endedMs } = await this.lose(node, linkMBps)
     await writer.stop()
     // From sending: the writer's own tick is longer than a write, and would hide a difference.
     const latency = (fromMs: number, toMs: number) =>
@@ -134,17 +165,8 @@ class RepairRun {
           writer.acks.flatMap(({ sentMs, endMs }) => (sentMs >= fromMs && sentMs < toMs ? [endMs - sentMs] : [])),
         ),
       )
-    const replicas = this.slots.length - others.length
-    const megabytes = (this.#options.megabytes * replicas) / this.slots.length
     return {
-      repair: {
-        replicas,
-        megabytes: round(megabytes),
-        fromKillMs: round(endedMs - killedMs),
-        copyMs: round(endedMs - beganMs),
-        linkMs: round((1000 * megabytes) / linkMBps),
-        moves: await this.#moves('leave.'),
-      },
+      repair,
       calmMs: latency(killedMs - CALM_MS, killedMs),
       duringMs: latency(beganMs, endedMs),
       unanswered: writer.failed + writer.unknown + writer.unsent,
