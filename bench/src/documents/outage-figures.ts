@@ -16,7 +16,7 @@ interface OutageRun {
 /** Names of the results files of outages in display order, with the command that writes each. */
 const FILES: readonly (readonly [file: string, command: string])[] = [
   ['failover-6000', 'failover'],
-  ['failover-1000', 'failover --node-lease 1000'],
+  ['failover-6000-lease-reads', 'failover --lease-reads'],
   ['transfer', 'transfer'],
   ['region-loss-4000', 'region-loss'],
   ['region-loss-4000-leader', 'region-loss --with-leader'],
@@ -48,13 +48,14 @@ export function outageFigures(texts: ReadonlyMap<string, string>): string {
 function rowOf(result: OutageResult): [what: string, measured: string, goal: string] {
   switch (result.bench) {
     case 'failover-summary': {
-      const { kills, nodeLeaseMs, nodeWaitMs, perShardMs, lastShardMs, failed, unknown } = result
-      const short = nodeLeaseMs < 6000
-      const goalMs = short ? 2500 : nodeWaitMs + 1000
+      const { kills, nodeLeaseMs, nodeWaitMs, leaseReads, stopGapMs, killGapMs, ratio, failed, unknown } = result
+      const goalMs = nodeWaitMs + 1000
       return [
-        `SIGKILL of the node with most leaders, ${kills} times, node lease ${seconds(nodeLeaseMs)}: time until the first write of each of its shards`,
-        `p50 ${seconds(perShardMs.p50)}, p99 ${seconds(perShardMs.p99)}; last shard p50 ${seconds(lastShardMs.p50)}, max ${seconds(lastShardMs.max)}; ${asked(failed, unknown)}`,
-        `p99 <= ${seconds(goalMs)}${short ? '' : ' (the failover wait and 1 s)'}: ${verdictOf(perShardMs.p99 <= goalMs)}`,
+        `SIGKILL and SIGTERM of the node with most leaders, ${kills} times each${leaseReads ? `, under lease reads with a node lease of ${seconds(nodeLeaseMs)}` : ''}: longest time without an acknowledged write, per shard`,
+        `SIGKILL p50 ${seconds(killGapMs.p50)}, p99 ${seconds(killGapMs.p99)}; SIGTERM p50 ${seconds(stopGapMs.p50)}, p99 ${seconds(stopGapMs.p99)}; ${asked(failed, unknown)}`,
+        leaseReads
+          ? `p99 <= ${seconds(goalMs)} (the failover wait and 1 s): ${verdictOf(killGapMs.p99 <= goalMs)}`
+          : `p50 <= 2 times that of SIGTERM: ${ratio.toFixed(1)}, ${verdictOf(ratio <= 2)}`,
       ]
     }
     case 'transfer-summary': {
