@@ -8,10 +8,12 @@ export interface ScaleLine {
   readonly bench: 'scale'
   readonly step: string
   readonly tookMs: number
-  /** Of the region server: CPU, delay of its event loop, resident memory. */
+  /** The highest of all region servers: CPU, delay of its event loop, resident memory. */
   readonly cores: number
   readonly loopP999Ms: number
   readonly loopMaxMs: number
+  /** The longest delay in the process of the nodes. If it comes near a lease, the machine is too small for so many. */
+  readonly nodesLoopMaxMs?: number
   readonly memoryBytes: number
   /** Of changes in the global tier that concern no node. Undefined: there were none. */
   readonly commitP99Ms: number | undefined
@@ -49,7 +51,7 @@ export function scaleFigures(jsonl: string | undefined): string {
       ]),
     ),
     `Live nodes declared dead: ${most(({ expired }) => expired)}. Lost elections: ${lines.filter(({ lostElection }) => lostElection).length}. ` +
-      `Memory of the server: at most ${most(({ memoryBytes }) => memoryBytes / 1e6)} MB.`,
+      `Memory of a server: at most ${most(({ memoryBytes }) => memoryBytes / 1e6)} MB.`,
     speedTable(linesOf<SpeedLine>(jsonl, 'speed').lines),
   ].join('\n\n')
 }

@@ -1,3 +1,4 @@
+import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { wholeNumber } from '@meridian/cli'
 import { BASE_PORT_MAX, BASE_PORT_MIN, makeFolder } from '@meridian/deploy'
 import { systemClock } from '@meridian/loop'
@@ -49,7 +50,11 @@ export async function benchScale(
   for await (const line of steps(region, shards, calmMs, signal)) {
     if (line.bench === 'speed') goals.push(line)
     else {
-      process.stderr.write(`${line.step}: ${(line.tookMs / 1000).toFixed(1)} s\n`)
+      const { step, tookMs, cores, lapses, nodesLoopMaxMs = 0 } = line
+      process.stderr.write(
+        `${step}: ${(tookMs / 1000).toFixed(1)} s, ${cores.toFixed(2)} cores, ${lapses} ended leases; ` +
+          `the nodes stood still for up to ${nodesLoopMaxMs.toFixed(0)} ms\n`,
+      )
       lines.push(line)
     }
   }
@@ -69,6 +74,9 @@ async function* steps(
   await using open = new AsyncDisposableStack()
   let traffic: Traffic | undefined
   let controller: string | undefined
+  const ownDelay = monitorEventLoopDelay()
+  ownDelay.enable()
+  open.defer(() => void ownDelay.disable())
   const until = async (what: string, condition: () => boolean): Promise<void> => {
     for (const endMs = performance.now() + STEP_MS_MAX; !condition(); await systemClock.sleep(50, signal))
       if (performance.now() > endMs)
@@ -82,6 +90,7 @@ async function* steps(
 
   async function step(name: string, work: () => Promise<unknown>): Promise<ScaleLine> {
     const [beganMs, lapsed] = [performance.now(), sum(({ lapses }) => lapses)]
+    ownDelay.reset()
     await work()
     const tookMs = performance.now() - beganMs
     const { commitsMs = [], failed = 0, resyncs = 0 } = traffic?.take() ?? {}
@@ -95,6 +104,7 @@ async function* steps(
       tookMs,
       cores: cpuMs / tookMs,
       ...server,
+      nodesLoopMaxMs: ownDelay.max / 1e6,
       commitP99Ms: commitsMs.length === 0 ? undefined : distributionOf(commitsMs).p99,
       failed,
       resyncs,
@@ -115,13 +125,11 @@ async function* steps(
     await served()
   }
   const spread = () =>
-    step('nodes go back to their servers', () =>
-      until('the nodes to be spread', () => {
-        const counts = Array.from(Map.groupBy(nodes, ({ server }) => server).values(), ({ length }) => length)
-        // Few nodes are spread less evenly.
-        return Math.max(...counts) <= SHARE_MAX * nodes.length + Math.sqrt(nodes.length)
-      }),
-    )
+    until('the nodes to be spread', () => {
+      const counts = Array.from(Map.groupBy(nodes, ({ server }) => server).values(), ({ length }) => length)
+      // Few nodes are spread less evenly.
+      return Math.max(...counts) <= SHARE_MAX * nodes.length + Math.sqrt(nodes.length)
+    })
   /** Resolves once other nodes lead all that these have led. */
   const kill = async (dead: readonly SimulatedNode[]): Promise<void> => {
     await Promise.all(dead.map((node) => node.die()))
@@ -144,21 +152,14 @@ async function* steps(
       nodes.map(({ id, epoch }) => ({ nodeId: nodeId(id), nodeEpoch: nodeEpoch(epoch) })),
     ),
   )
-  yield await step('all nodes fetch all their shards', () => start(servers))
-  yield await spread()
-  const together = await calm()
-  yield together
-  const [, ...others] = servers
-  yield await step('two servers stop', async () => {
-    for (const id of others) await stop([id])
-    await served()
-  })
+  yield await step('all nodes fetch all their shards from one server', () => start(servers.slice(0, 1)))
   const alone = await calm('one server, calm')
   yield alone
+  yield await step('two servers start, and the nodes spread', () => start(servers.slice(1)).then(spread))
+  const together = await calm()
+  yield together
   const busiest = `CPU of the busiest of ${SERVERS} servers, calm`
   yield speedLine(busiest, 'cores', together.cores, { within: 0.5 }, ['one server alone', alone.cores])
-  await start(others)
-  yield await spread()
   yield await step('a router starts', () => (traffic = open.use(new Traffic(region))).start(shards, signal))
   yield await calm()
   const zone = nodes.filter((node) => node.zone === ZONES[0])
