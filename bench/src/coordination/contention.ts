@@ -26,6 +26,8 @@ export interface ContentionOptions extends BenchWorldOptions {
 type Change = (lane: number, signal: AbortSignal) => Promise<void>
 
 const CLIENTS = 16
+/** The clients share one certificate. With the default limit for a caller, the run would measure that limit. */
+const CALLS_PER_SECOND = { changes: 1000, total: 2000 }
 /** Assigns and splits take turns, so that the growing map and the machine affect both. */
 const TURNS = 3
 
@@ -33,7 +35,7 @@ const TURNS = 3
 export async function runContention(options: ContentionOptions): Promise<readonly SpeedLine[]> {
   const { matrix, lengthMs, ratePerS, clock, random, signal, progress } = options
   await using open = new AsyncDisposableStack()
-  const { world } = await openBenchWorld(options, open)
+  const { world } = await openBenchWorld({ ...options, callsPerSecond: CALLS_PER_SECOND }, open)
   const [home, ...others] = world.regions
   const [distant] = others.toSorted((a, b) => matrix.rttMs(home?.id ?? '', b.id) - matrix.rttMs(home?.id ?? '', a.id))
   if (home === undefined || distant?.globalEtcd === undefined) throw new Error('assertion: a cluster of one region')

@@ -17,10 +17,12 @@ export interface OperationLine {
 }
 
 const RTT_MS = 200
+/** A table of round trips has no zeros. Links round this one to no delay. */
+const NEAR_RTT_MS = 0.1
 
 /** Runs the same operations at two distances. What an operation gains is the round trips that it waits for. */
 export async function runOperations(options: OperationsOptions): Promise<readonly (OperationLine | CpuShareLine)[]> {
-  const near = await inWorld(options, 0, (world) => timeOperations(world, options))
+  const near = await inWorld(options, NEAR_RTT_MS, (world) => timeOperations(world, options))
   return inWorld(options, RTT_MS, async (world) => {
     const far = await timeOperations(world, options)
     const lines = [...far].map(([operation, farMs]): OperationLine => {
@@ -40,9 +42,9 @@ async function inWorld<T>(options: OperationsOptions, rttMs: number, measure: (w
   const matrix = { name: 'even', regions: ids.map((id) => ({ id, displayName: id })), rttMs: Object.fromEntries(rows) }
   const folder = join(options.dataDir, 'even')
   const topologyFile = join(folder, 'topology.yaml')
-  await mkdir(folder, { recursive: true })
-  await writeFile(join(folder, 'even.yaml'), stringify(matrix))
-  await writeFile(topologyFile, stringify({ ...topology, wan: 'even.yaml' }))
+  await mkdir(join(folder, 'wan'), { recursive: true })
+  await writeFile(join(folder, 'wan/even.yaml'), stringify(matrix))
+  await writeFile(topologyFile, stringify({ ...topology, wan: 'wan/even.yaml' }))
   await using world = await OutageWorld.open({ ...options, topologyFile })
   return await measure(world)
 }

@@ -20,6 +20,8 @@ export interface BenchWorldOptions {
   readonly places: readonly RegionPlace[]
   /** Commits per second, sent whether or not earlier ones have been answered. */
   readonly ratePerS: number
+  /** Rate limits that differ from the defaults. */
+  readonly callsPerSecond?: Readonly<Record<string, number>>
   /** Samples per ordered pair of each calibration. */
   readonly calibrationSamples: number
   readonly basePort: number
@@ -55,7 +57,7 @@ export async function openBenchWorld(
   const scratch = await mkdtemp(join(options.dataDir, 'scratch-'))
   open.defer(() => rm(scratch, { recursive: true, force: true }))
   const world = await startWorld({
-    ...(await writeWorldFiles(scratch, matrix, leader)),
+    ...(await writeWorldFiles(scratch, matrix, leader, options.callsPerSecond)),
     regions: matrix.regionIds.length,
     etcdMembers: ETCD_MEMBERS,
     basePort,

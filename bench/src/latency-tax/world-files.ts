@@ -25,11 +25,13 @@ export function raftTimers(matrix: WanMatrix): RaftTimers {
  * the round trips of their own regions.
  *
  * @param leader settings for the place of the leader that differ from the defaults
+ * @param callsPerSecond rate limits that differ from the defaults
  */
 export async function writeWorldFiles(
   folder: string,
   matrix: WanMatrix,
   leader: Readonly<Record<string, unknown>> = {},
+  callsPerSecond?: Readonly<Record<string, number>>,
 ): Promise<{ readonly topologyFile: string }> {
   const { heartbeatMs, electionMs } = raftTimers(matrix)
   const ids = matrix.regionIds
@@ -52,6 +54,7 @@ export async function writeWorldFiles(
       name: 'bench',
       wan: 'wan/bench.yaml',
       leader,
+      callsPerSecond,
       etcd: { global: { heartbeat: `${heartbeatMs}ms`, election: `${electionMs}ms` } },
       regions: matrix.regions.map(({ id, displayName, latitude, longitude }) => ({
         id,
