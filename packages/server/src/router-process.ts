@@ -149,7 +149,7 @@ export async function startRouterProcess(options: RouterProcessOptions): Promise
     admit: tls && authorize && mapReaders(tls, authorize),
   })
   const monitoring = monitoringApp({ readiness, metrics: () => metrics.text() }, ownName)
-  const server = serverFor(tls, CONNECTIONS_MAX, listenerOf(api.app, monitoring))
+  const server = serverFor(tls, CONNECTIONS_MAX, api.before(listenerOf(api.app, monitoring)))
   if (grpc !== undefined) {
     const services = [routeService(router.map, lookups)]
     started.use(

@@ -79,7 +79,7 @@ class World implements AsyncDisposable {
       ownName: 'localhost',
       signal: this.ending.signal,
     })
-    this.#server.on('request', listenerOf(this.api.app))
+    this.#server.on('request', this.api.before(listenerOf(this.api.app)))
   }
 
   /** The second shard gets this epoch; the first has no leader. */

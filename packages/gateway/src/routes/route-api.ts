@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import type { IncomingMessage } from 'node:http'
+import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import type { Context, Hono } from 'hono'
 import { LinkedAbort } from '@meridian/loop'
@@ -43,6 +43,9 @@ const STATUS: Partial<Record<ErrorCode, number>> = {
   UNAVAILABLE: 503,
 }
 
+/** A look-up of one key without a query. */
+const PLAIN_LOOKUP = /^\/v1\/route\/[^/?]+\/[^?]*$/
+
 const PATHS =
   'there are GET /v1/route/KEYSPACE/KEY, POST /v1/routes and GET /v1/changes, and /healthz, /readyz and /metrics'
 
@@ -70,28 +73,46 @@ export class RouteApi {
     this.#options = options
     this.app = newApp()
       .use('/v1/*', async (c, next) => {
-        const refusal = pageRefusal(c.env.incoming.headers, options.ownName)
-        if (refusal !== undefined) return respond(c, 403, errorDocument(new MeridianError('INVALID_ARGUMENT', refusal)))
-        await options.admit?.(c.env.incoming)
+        if (!(await this.#admits(c.env.incoming, c.env.outgoing))) return RESPONSE_ALREADY_SENT
         // Hono would answer HEAD like GET, also with a stream that never ends.
         return c.req.method === 'HEAD' ? noRoute(c) : next()
       })
-      .get('/v1/route/:keyspace/:key{.*}', (c) => this.#lookup(c))
+      .get('/v1/route/:keyspace/:key{.*}', (c) => this.#lookup(c.req.path, c.req.query(), c.env.outgoing))
       .post('/v1/routes', (c) => this.#batch(c))
       .get('/v1/changes', (c) => this.#changes(c))
       .all('/v1/*', noRoute)
-      .onError((error, c) => {
-        const known = isMeridianError(error) ? error : new MeridianError('INTERNAL', messageOf(error))
-        return respond(c, STATUS[known.code] ?? 500, errorDocument(known))
-      })
+      .onError((error, c) => respondError(c.env.outgoing, error))
   }
 
-  async #lookup(c: Context<NodeEnv>): Promise<Response> {
+  /** Answers the most frequent request as `app` would, but without the time that Hono takes. Passes all others on. */
+  before(others: RequestListener): RequestListener {
+    return (incoming, outgoing) => {
+      const { method, url = '' } = incoming
+      if (method !== 'GET' || !PLAIN_LOOKUP.test(url)) return others(incoming, outgoing)
+      this.#admits(incoming, outgoing)
+        .then((isAdmitted) => (isAdmitted ? this.#lookup(url, {}, outgoing) : undefined))
+        .catch((error: unknown) => (outgoing.headersSent ? outgoing.destroy() : respondError(outgoing, error)))
+    }
+  }
+
+  /** False: it has answered with a refusal. @throws as `admit` */
+  async #admits(incoming: IncomingMessage, outgoing: ServerResponse): Promise<boolean> {
+    const refusal = pageRefusal(incoming.headers, this.#options.ownName)
+    if (refusal === undefined) await this.#options.admit?.(incoming)
+    else respond(outgoing, 403, errorDocument(new MeridianError('INVALID_ARGUMENT', refusal)))
+    return refusal === undefined
+  }
+
+  async #lookup(
+    path: string,
+    query: Readonly<Record<string, string | undefined>>,
+    outgoing: ServerResponse,
+  ): Promise<Response> {
     const { router, lookups, signal } = this.#options
     // Not the variables of Hono: it passes a wrong escape on.
-    const [name = '', ...text] = c.req.path.split('/').slice(3).map(decoded)
+    const [name = '', ...text] = path.split('/').slice(3).map(decoded)
     const keyspace = keyspaceName(name)
-    const { keys = null, after, wait } = c.req.query()
+    const { keys = null, after, wait } = query
     const form = keyForm(keys)
     const key = askedKey(router.map, form, keyspace, text.join('/'))
     const waitMs = (): number => (wait === undefined ? WAIT_MS_DEFAULT : durationMs(wait))
@@ -100,7 +121,7 @@ export class RouteApi {
         ? lookups.route(keyspace, key)
         : await lookups.newerRoute(keyspace, key, parseToken(after), waitMs(), signal)
     const document = this.#document(form, keyspace, key, result)
-    return respond(c, 'error' in document ? (STATUS[document.error.code] ?? 500) : 200, document)
+    return respond(outgoing, 'error' in document ? (STATUS[document.error.code] ?? 500) : 200, document)
   }
 
   async #batch(c: Context<NodeEnv>): Promise<Response> {
@@ -110,7 +131,7 @@ export class RouteApi {
       const key = askedKey(this.#options.router.map, form, keyspace, text)
       return this.#document(form, keyspace, key, this.#options.lookups.route(keyspace, key))
     })
-    return respond(c, 200, { routes })
+    return respond(c.env.outgoing, 200, { routes })
   }
 
   #document(form: KeyForm, keyspace: KeyspaceName, key: Key, result: RouteResult) {
@@ -160,10 +181,22 @@ export class RouteApi {
 }
 
 /** Past the `Response` of Hono, which takes longer than a look-up. */
-function respond({ env: { outgoing } }: Context<NodeEnv>, status: number, document: object): Response {
-  outgoing.writeHead(status, { 'content-type': 'application/json', 'cache-control': 'no-store' })
-  outgoing.end(`${jsonText(document, 'line')}\n`)
+function respond(outgoing: ServerResponse, status: number, document: object): Response {
+  const body = `${jsonText(document, 'line')}\n`
+  // Without the length, Node sends the body in chunks, which takes several writes.
+  const length = Buffer.byteLength(body)
+  outgoing.writeHead(status, {
+    'content-type': 'application/json',
+    'cache-control': 'no-store',
+    'content-length': length,
+  })
+  outgoing.end(body)
   return RESPONSE_ALREADY_SENT
+}
+
+function respondError(outgoing: ServerResponse, error: unknown): Response {
+  const known = isMeridianError(error) ? error : new MeridianError('INTERNAL', messageOf(error))
+  return respond(outgoing, STATUS[known.code] ?? 500, errorDocument(known))
 }
 
 function noRoute({ req }: Context<NodeEnv>): never {
