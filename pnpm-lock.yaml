@@ -258,9 +258,6 @@ importers:
       '@meridian/client':
         specifier: workspace:*
         version: link:../packages/client
-      '@meridian/data-node':
-        specifier: workspace:*
-        version: link:../packages/data-node
       '@meridian/deploy':
         specifier: workspace:*
         version: link:../packages/deploy
@@ -285,9 +282,6 @@ importers:
       '@meridian/region':
         specifier: workspace:*
         version: link:../packages/region
-      '@meridian/region-server':
-        specifier: workspace:*
-        version: link:../packages/region-server
       '@meridian/router':
         specifier: workspace:*
         version: link:../packages/router
