@@ -9,7 +9,7 @@ import type { ClientObserver } from './client-event.ts'
 import { Deadline } from './deadline.ts'
 import { noRoute } from './no-route.ts'
 import type { Reroutes } from './reroutes.ts'
-import { retryPauseMs, worthRetrying } from './retry.ts'
+import { answerablePauseMs, retryPauseMs, worthRetrying } from './retry.ts'
 import { checkSchemaVersion } from './shard-calls.ts'
 import type { Attempt, ShardCalls } from './shard-calls.ts'
 
@@ -178,6 +178,8 @@ export class Reader {
   ): Promise<{ route: Route; value: T }> {
     let last: { code: ErrorCode; message: string } = { code: 'NO_ROUTE', message: 'not sent' }
     let vain = 0
+    /** Of the slowest refusal. */
+    let answerMs: number | undefined
     while (!deadline.passed) {
       const result = this.#router.route(keyspace, key, new PackedRoute())
       const replicas = isStale(how) ? this.#nearest(keyspace, key) : []
@@ -186,9 +188,13 @@ export class Reader {
         if (last.code === 'KEYSPACE_UNKNOWN' || last.code === 'RANGE_NOT_ACTIVE') break
       }
       for (const route of replicas.length > 0 ? replicas : result.ok ? [result.route] : []) {
+        const leftMs = deadline.remainingMs
         const answer = await send(route)
         if (answer.ok) return { route, value: answer.value }
-        last = answer
+        const isAnswered = answer.code !== 'OUTCOME_UNKNOWN'
+        if (isAnswered) answerMs = Math.max(answerMs ?? 0, leftMs - deadline.remainingMs)
+        // An attempt that had no time for an answer says less than the refusal before it.
+        if (isAnswered || answerMs === undefined || answerablePauseMs(0, leftMs, answerMs) !== undefined) last = answer
         if (!worthRetrying(answer.code)) throw new MeridianError(last.code, last.message)
         if (deadline.passed) break
       }
