@@ -29,11 +29,8 @@ export function describeRegion(server: ViewParts, name: string): DescribeRegionR
       zonesOf(server, region),
     ),
     ageMs: mapAgeMs(server, region),
-    loss: loss.get(
-      clock,
-      [globalView.ranges, views.voters.leader, ...health],
-      driftMsOf(globalView.ranges.size),
-      () => lossOf(server, region),
+    loss: loss.get(clock, [globalView.ranges, views.voters.leader, ...health], driftMsOf(globalView.ranges.size), () =>
+      lossOf(server, region),
     ),
   }
 }
