@@ -27,6 +27,8 @@ export type OperationName = keyof typeof OPERATIONS
 const VACANT = keyspaceName('vacant')
 /** A pause may begin after the call has returned, ms. */
 const AFTERMATH_MS = 500
+/** Between two kills, ms. Two of three nodes that fail within one wait for a lease may be a partition, so the second is waited for. */
+const KILLS_APART_MS = 7000
 
 /** Writes to both halves of the one shard of `timeOperations`. */
 export function halvesWriter(world: OutageWorld, { writesPerS, clock, signal }: OperationsOptions): SlotWriter {
@@ -116,6 +118,7 @@ export async function timeOperations(
     )
   }
   for (let round = 0; round < rounds; round += 1) {
+    if (round > 0) await clock.sleep(KILLS_APART_MS, signal)
     const { leader } = route()
     let restart = (): Promise<unknown> => Promise.resolve()
     await pause('failover', async () => {
