@@ -6,7 +6,8 @@ import type { FaultKind } from './faults/fault-step.ts'
 import { runSeed } from './run-seed.ts'
 
 const NODES = ['us-east-n1', 'eu-west-n2']
-const CALM = { regions: 2, serversPerRegion: 2, operatorPauseMs: 3_600_000, moratorium: false, pauseMs: 400 }
+/** The short pause gives each node lease reads before the fault. */
+const CALM = { regions: 2, serversPerRegion: 2, operatorPauseMs: 3_600_000, moratorium: false, pauseMs: 120 }
 
 /** How long after the fault each node was declared dead, ms. */
 async function declaredAfterMs(kind: FaultKind, leaseReads: readonly [number, number]): Promise<number[]> {

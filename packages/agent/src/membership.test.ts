@@ -111,6 +111,13 @@ function world(leasesOnDemand = false) {
   }
 }
 
+test('slow answers do not delay the next renewal', async () => {
+  const { pass } = world()
+  await pass(1000)
+  // Each pause is 2,320 ms here, and each answer takes 400 ms of it.
+  expect(await pass(23_200)).toMatchObject({ renewals: 10 })
+})
+
 test('a node at rest only renews, unless its server is too old to confirm with a renewal', async () => {
   const { region, pass } = world()
   await pass(1000)

@@ -270,9 +270,10 @@ export class Membership {
     const { nodeId, clock, log, lag, probe, nodeLease, leasesOnDemand = false, random, guard } = this.#options
     // At least every second renewal must run to its end, however often shards are lost.
     let mayCut = true
-    const pause = (leaseMs: number): Promise<void> => {
+    // The lease counts from the request. So does the pause, or a slow answer would leave less time for retries.
+    const pause = (leaseMs: number, spentMs = 0): Promise<void> => {
       const everyMs = Math.min(MEMBERSHIP_LIMITS.renewEveryMs, leaseMs / MEMBERSHIP_LIMITS.renewalsPerLease)
-      return this.#renewalSleep.wait(everyMs * (0.8 + 0.4 * random()), signal)
+      return this.#renewalSleep.wait(everyMs * (0.8 + 0.4 * random()) - Math.min(spentMs, everyMs / 2), signal)
     }
     for (let failures = 0; ;) {
       const begunMs = clock.nowMs()
@@ -322,7 +323,7 @@ export class Membership {
         }
         guard.cleared(answered.jumps)
         failures = 0
-        await pause(answered.leaseMs)
+        await pause(answered.leaseMs, clock.nowMs() - answered.sentMs)
       } catch (error) {
         signal.throwIfAborted()
         if (isMeridianError(error, 'NODE_EPOCH_STALE') || isMeridianError(error, 'NODE_UNKNOWN')) {
