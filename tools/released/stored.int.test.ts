@@ -17,6 +17,7 @@ import { BASE_PORT, SAMPLE } from './sample-data.ts'
 import type { Run } from './sample-data.ts'
 import { readSnapshot, STORED } from './snapshots.ts'
 
+const NEWEST = 4
 const SLOW = { timeout: 400_000 }
 
 /** Starts the stored cluster with this source, and with the topology file of the release that wrote it. */
@@ -63,14 +64,16 @@ it.each([1, 2])(
   },
 )
 
-it('a cluster and a backup of format 3 open whole, and every released JSON field and route exists', SLOW, async () => {
-  await using cluster = await openStored(3)
+it.each([3, NEWEST])('a cluster and a backup of format %i open whole', SLOW, async (format) => {
+  await using cluster = await openStored(format)
   const { run, folder, data } = cluster
   await expectSample(run)
   expect(await run('audit', 'verify')).toMatchObject({ findings: [] })
 
-  const present = [...(await routeFields(THIS_SOURCE.home, data)), ...(await commandFields(run, folder))]
-  expect(missingFields(readSnapshot('fields'), present)).toEqual([])
+  if (format === NEWEST) {
+    const present = [...(await routeFields(THIS_SOURCE.home, data)), ...(await commandFields(run, folder))]
+    expect(missingFields(readSnapshot('fields'), present), 'released JSON fields and routes').toEqual([])
+  }
 
   await run('put', 'shop/later', 'not in the backup')
   const [backup = ''] = readdirSync(join(folder, 'backup'))
