@@ -7,6 +7,7 @@ import type { ClientBase, Client, QueryResultRow } from 'pg'
 import { formatAddress } from './address.ts'
 import type { DatabaseAddress } from './address.ts'
 import { quoteText } from './quoting.ts'
+import { SESSION_SETTINGS, startupOptions } from './session-settings.ts'
 
 /** One connection. Functions that take one may run transactions on it: do not share it between concurrent calls. */
 export type Database = ClientBase
@@ -20,22 +21,13 @@ export interface ConnectOptions {
   readonly statementTimeoutMs?: number
   /** A connection for the commands of the replication protocol. */
   readonly replication?: boolean
-  /** Sets nothing but the search path, so the session shows what the server gives to others. */
+  /** Sets nothing but the role and the search path, so the session shows what the server gives to others. */
   readonly plain?: boolean
 }
 
 const CONNECT_TIMEOUT_MS = 10_000
 const ANSWER_GRACE_MS = 2_000
 const KEEPALIVE_MS = 5_000
-/** Whatever the role or the database sets for applications, our statements mean the same. */
-const SESSION = [
-  'search_path=pg_catalog',
-  'default_transaction_isolation=read\\ committed',
-  'lock_timeout=0',
-  'row_security=off',
-  'jit=off',
-  'idle_session_timeout=0',
-]
 
 /**
  * Connects to the address. Of several hosts it takes the first that is a primary. Names must have their schema: the
@@ -45,6 +37,10 @@ const SESSION = [
  */
 export async function connect(address: DatabaseAddress, options: ConnectOptions = {}): Promise<Client> {
   const password = await passwordOf(address)
+  const { role, search_path } = SESSION_SETTINGS
+  const settings = options.plain
+    ? { role, search_path }
+    : { ...SESSION_SETTINGS, statement_timeout: String(options.statementTimeoutMs ?? 0) }
   const failures: unknown[] = []
   for (const { host, port } of address.hosts) {
     const client = new pg.Client({
@@ -58,19 +54,20 @@ export async function connect(address: DatabaseAddress, options: ConnectOptions 
       connectionTimeoutMillis: options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS,
       keepAlive: true,
       keepAliveInitialDelayMillis: KEEPALIVE_MS,
-      options: (options.plain
-        ? SESSION.slice(0, 1)
-        : [...SESSION, `statement_timeout=${options.statementTimeoutMs ?? 0}`]
-      )
-        .map((each) => `-c ${each}`)
-        .join(' '),
+      options: startupOptions(settings),
       ...(options.statementTimeoutMs ? { query_timeout: options.statementTimeoutMs + ANSWER_GRACE_MS } : {}),
       ...(options.replication ? { replication: 'database' } : {}),
     })
     // Without a listener, a server that goes away ends the process. The next query reports it.
     client.on('error', () => {})
+    let major = 0
+    client.connection.on('parameterStatus', (status: { parameterName: string; parameterValue: string }) => {
+      if (status.parameterName === 'server_version') major = Number.parseInt(status.parameterValue)
+    })
     try {
       await client.connect()
+      // An older server refuses a login that names this setting.
+      if (major >= 17 && !options.plain) await client.query('set transaction_timeout = 0')
       if (address.hosts.length === 1 || !(await value<boolean>(client, 'select pg_is_in_recovery()'))) return client
       failures.push(new Error(`${host}:${port} is a standby`))
     } catch (error) {
