@@ -19,6 +19,7 @@ const NO_WORLDS = [
 ]
 /** They would take the suite beyond half an hour. Those with hosts need root. */
 const LONG = [
+  `${FOLDERS}/**/*.long.int.test.ts`,
   'packages/server/src/rollout-backup.test.ts',
   'packages/server/src/postgres/{schema-command,schema-faults}.int.test.ts',
   'chaos/src/sim/mutants/hunt-*.test.ts',
