@@ -80,6 +80,8 @@ export interface MembershipOptions {
   readonly onLife: (epoch: NodeEpoch) => void
   /** The epoch is no longer valid: stop leading all shards. */
   readonly onLifeLost: () => void
+  /** The region refuses the stored epoch, and has last given out this one. If this throws, `run` ends. */
+  readonly onOldDisk?: (last: NodeEpoch) => Promise<void>
   /**
    * Applies one message of assignments completely before it returns. Returns true if the node led a shard before and no
    * longer does. A node whose fence takes time to close returns a promise: the region hears of the message after it.
@@ -257,6 +259,8 @@ export class Membership {
             { err: error, nodeEpoch: identity.nodeEpoch },
             'node refused: its disk is an old copy or a clone, or it belongs to another node id',
           )
+          const last = error.details['last']
+          if (last !== undefined) await this.#options.onOldDisk?.(nodeEpoch(BigInt(last)))
           await clock.sleep(MEMBERSHIP_LIMITS.registerRefusedDelayMs, signal)
         } else {
           log.warn({ err: error }, 'node not registered yet; trying again')
