@@ -5744,6 +5744,8 @@ export interface components {
             behindMs?: number;
             /** @description Why the replica makes no progress, and what a person can do about it. At most 500 characters are shown. */
             obstacle?: string;
+            /** @description Only with `compare_for`. "due": the transfer waits. "running": it waits without a time limit. "different": it is aborted, and `obstacle` says why. "passed", or absent from a node that does not compare: it goes on. */
+            comparison?: string;
             /**
              * Format: uint64
              * @description While `installing`: how much has arrived. A copy whose count rises gets more time.
@@ -8383,6 +8385,8 @@ export interface operations {
                 holdings?: boolean;
                 /** @description The answer comes after this time at the latest, ms. */
                 "awaited.waitMs"?: number;
+                /** @description A transfer that is about to freeze. A standby may compare its data with the owner's first: see `ShardPosition.comparison`. */
+                compareFor?: string;
             };
             header: {
                 /** @description The node with this id answers. */

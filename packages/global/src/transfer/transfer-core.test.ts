@@ -136,6 +136,7 @@ describe('a target that copies', () => {
     }
     return last
   }
+  const comparing = (comparison: string) => [1, 2, 3].map((n) => [n * installMsMax, { comparison }] as const)
   const copying = (...bytes: bigint[]) =>
     bytes.map((copiedBytes, place) => [10_000 + place * 0.6 * installMsMax, { installing: true, copiedBytes }] as const)
 
@@ -149,6 +150,9 @@ describe('a target that copies', () => {
       'freeze',
       'at most 1.0 s',
     ],
+    ['does not while it compares, however long', comparing('running'), 'note', 'to compare its data'],
+    ['is given up when it never begins to compare', comparing('due'), 'abort', 'no progress'],
+    ['is refused when its data differs', [[1, { comparison: 'different', obstacle: 'row 7' }]], 'abort', 'row 7'],
     ['does not when it is far behind in time', [[10_000, { behindMs: 4000 }]], 'note', '4.0 s at worst'],
     [
       'does not while it names an obstacle',

@@ -2,6 +2,7 @@ import type { NodeId, ShardId } from '@meridian/topology'
 import type { AbortCause, TransferEntry, TransferPhase } from '../journal/journal.ts'
 import { find, isBehind, isFrozenStage } from './transfer-findings.ts'
 import type { Finding, TransferSignal } from './transfer-findings.ts'
+import { counts } from './transfer-lag.ts'
 import { TRANSFER_TIMING } from './transfer-state.ts'
 import type {
   Barrier,
@@ -88,7 +89,9 @@ export function step(state: TransferState, event: TransferEvent): readonly [Tran
       for (const { shardId, copiedBytes = 0n } of event.positions)
         if (copiedBytes > (copied.get(`${event.node} ${shardId}`) ?? 0n))
           copied.set(`${event.node} ${shardId}`, copiedBytes)
-      return [{ ...state, copied, positions: new Map(state.positions).set(event.node, told) }, []]
+      const isComparing =
+        state.isComparing === true || event.positions.some((each) => each.comparison === 'running' && counts(each))
+      return [{ ...state, copied, isComparing, positions: new Map(state.positions).set(event.node, told) }, []]
     }
     case 'barriers': {
       const barriers = new Map(state.barriers)
@@ -118,6 +121,7 @@ function observed(
   }
   const copiedBytes = state.copied.values().reduce((sum, bytes) => sum + bytes, 0n)
   if (copiedBytes > state.copiedBytes) state = { ...state, copiedBytes, progressMs: nowMs }
+  if (state.isComparing === true) state = { ...state, isComparing: false, progressMs: nowMs }
   if (state.busy) return [state, []]
   if (isFrozenStage(state.phase)) state = { ...state, frozenMs: state.frozenMs ?? nowMs }
   for (;;) {
@@ -202,6 +206,7 @@ function lateness(state: TransferState, finding: Finding, facts: TransferFacts, 
   if (facts.objection !== undefined && phase !== 'commit') {
     return { cause: 'refused', note: `${facts.entry.target} ${facts.objection}` }
   }
+  if (finding.refusal !== undefined) return { cause: 'refused', note: finding.refusal }
   const patienceMs = finding.installing ? timing.installMsMax : timing.stallMsMax
   if (nowMs - state.progressMs >= patienceMs) return late(`no progress for ${patienceMs} ms: it waited ${note}`)
   if (state.frozenMs !== undefined && nowMs - state.frozenMs >= timing.frozenMsMax) {

@@ -39,12 +39,16 @@ export interface TransferPorts {
     shards: readonly ShardId[],
     signal: AbortSignal,
   ): Promise<readonly Barrier[]>
-  /** @param awaited the node may wait a while until its logs have reached these */
+  /**
+   * @param awaited the node may wait a while until its logs have reached these
+   * @param compareFor a standby may compare its data with the owner's, once for this transfer
+   */
   askPositions(
     node: NodePlace,
     shards: readonly ShardId[],
     signal: AbortSignal,
     awaited?: readonly Barrier[],
+    compareFor?: OperationId,
   ): Promise<readonly Position[]>
 }
 
@@ -275,7 +279,8 @@ class Transfer {
         const { node, shards } = effect
         if (effect.kind === 'ask-positions') {
           const awaited = shards.flatMap((shard) => this.#state.barriers.get(shard) ?? [])
-          const ask = (late: AbortSignal) => ports.askPositions(node, shards, late, awaited)
+          const compareFor = this.#state.phase === 'follow' ? this.#operation : undefined
+          const ask = (late: AbortSignal) => ports.askPositions(node, shards, late, awaited, compareFor)
           const positions = await withTimeLimit(clock, ASK_MS_MAX, ask, signal)
           this.#tell({ kind: 'positions', node: node.nodeId, asked: shards, positions })
         } else {

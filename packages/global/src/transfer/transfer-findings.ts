@@ -44,6 +44,8 @@ export interface Finding {
   readonly asks: readonly TransferEffect[]
   /** A replica of the target is being filled, which the score does not show. */
   readonly installing: boolean
+  /** Why waiting is of no use. */
+  readonly refusal?: string
 }
 
 export const isFrozenStage = (phase: TransferPhase): boolean =>
@@ -142,13 +144,20 @@ function following(
   const far = all - lags.filter((lag) => lag.isClose).length
   const worst = lags.reduce((one, other) => (other.steps > one.steps ? other : one), lags[0] ?? NO_LAG)
   const score = known * 1_000_000_000 - far * 1_000_000 - Math.min(999_999, worst.steps)
+  const told = positionsOf(state, target.shards)
+  const different = told.filter(({ comparison }) => comparison === 'different')
+  if (different.length > 0) {
+    const refusal = `${entry.target} has other data than ${entry.source}${obstacleText(different)}`
+    return waits(refusal, { refusal })
+  }
   if (far > 0 || all !== source.shards.length) {
-    const told = positionsOf(state, target.shards)
     const lacks = known < all ? '' : `, ${worst.text} at worst`
     const note = `for ${entry.target} to copy: ${far} of ${all} shards are far behind${lacks}${copyText(told)}`
     const installing = told.some((position) => position.installing)
     return waits(note + obstacleText([...told, ...positionsOf(state, source.shards)]), { asks, score, installing })
   }
+  if (told.some(({ comparison = 'passed' }) => comparison !== 'passed'))
+    return waits(`for ${entry.target} to compare its data with ${entry.source}`, { asks, score })
   return waits(`${entry.target} lacks at most ${worst.limit} of any shard`, { signal: 'close' })
 }
 

@@ -65,11 +65,12 @@ export interface Position {
   readonly commitIndex: bigint
   /** The state of the replica is being replaced, so its log position does not count. */
   readonly installing: boolean
-  /** The next four as in `ShardPosition` of the protocol. */
+  /** The next five as in `ShardPosition` of the protocol. */
   readonly behindMs?: number | undefined
   readonly copiedBytes?: bigint | undefined
   readonly totalBytes?: bigint | undefined
   readonly obstacle?: string | undefined
+  readonly comparison?: string | undefined
 }
 
 /** The end of a frozen leader's log. Everything up to it is decided. */
@@ -105,6 +106,8 @@ export interface TransferState {
   readonly copied: ReadonlyMap<`${NodeId} ${ShardId}`, bigint>
   /** The sum of `copied` at `progressMs`. */
   readonly copiedBytes: bigint
+  /** Since the last look, a sound replica has said that it still compares. That takes as long as its data needs. */
+  readonly isComparing?: boolean
   readonly barriers: ReadonlyMap<ShardId, Barrier>
   /** By node and shard, as last reported. */
   readonly positions: ReadonlyMap<NodeId, ReadonlyMap<ShardId, Position>>

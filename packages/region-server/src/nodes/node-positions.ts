@@ -7,7 +7,7 @@ import type { PositionSurveyOptions, RegionView, ReplicaPositions, ShardPosition
 import { shardClient } from '@meridian/rpc'
 import type { ChannelPool } from '@meridian/rpc'
 import { parseShardId, ZERO_TOKEN } from '@meridian/topology'
-import type { Page, Shard, ShardId } from '@meridian/topology'
+import type { OperationId, Page, Shard, ShardId } from '@meridian/topology'
 
 /** Time limit for one answer, ms. The caller may have a shorter one. */
 const ASKED_MS_MAX = 5000
@@ -25,11 +25,12 @@ export async function askLogPositions(
   shards: readonly ShardId[],
   signal: AbortSignal,
   awaited: readonly Barrier[] = [],
+  compareFor?: OperationId,
 ): Promise<readonly WirePosition[]> {
   const client = shardClient(pool.channel(address))
   const ends = awaited.map(({ shardId, index, token }) => ({ shardId, index, token: toWireToken(token) }))
   const request = { shardIds: [...shards], awaited: ends.length === 0 ? undefined : { ends, waitMs: HELD_MS } }
-  return (await client.getPositions(request, { timeoutMs: ASKED_MS_MAX, signal })).positions
+  return (await client.getPositions({ ...request, compareFor }, { timeoutMs: ASKED_MS_MAX, signal })).positions
 }
 
 /** Whether the leader of a shard here reports that it serves. @throws MeridianError if it does not answer */

@@ -48,9 +48,9 @@ export function transferPorts({ region, regionView, router, others, pool }: Tran
         index,
       }))
     },
-    askPositions: async ({ address }, shards, signal, awaited) => {
+    askPositions: async ({ address }, shards, signal, awaited, compareFor) => {
       if (address === '') return []
-      const positions = await askLogPositions(pool, address, shards, signal, awaited)
+      const positions = await askLogPositions(pool, address, shards, signal, awaited, compareFor)
       return positions.map(({ shardId, lastIndex, lastToken, commitIndex, installing, ...told }) => ({
         shardId: parseShardId(shardId),
         lastIndex,
@@ -60,6 +60,7 @@ export function transferPorts({ region, regionView, router, others, pool }: Tran
         behindMs: told.behindMs,
         copiedBytes: told.copiedBytes,
         totalBytes: told.totalBytes,
+        comparison: told.comparison,
         obstacle: told.obstacle ? shownText(told.obstacle) : undefined,
       }))
     },

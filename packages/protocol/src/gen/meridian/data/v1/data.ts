@@ -349,7 +349,11 @@ export interface GetPositionsRequest {
     | boolean
     | undefined;
   /** The node should hold its answer back until its logs have reached these positions. It may answer sooner. */
-  awaited?: AwaitedPositions | undefined;
+  awaited?:
+    | AwaitedPositions
+    | undefined;
+  /** A transfer that is about to freeze. A standby may compare its data with the owner's first: see `ShardPosition.comparison`. */
+  compareFor?: string | undefined;
 }
 
 export interface AwaitedPositions {
@@ -412,6 +416,13 @@ export interface ShardPosition {
     | undefined;
   /** Why the replica makes no progress, and what a person can do about it. At most 500 characters are shown. */
   obstacle?:
+    | string
+    | undefined;
+  /**
+   * Only with `compare_for`. "due": the transfer waits. "running": it waits without a time limit. "different": it is
+   * aborted, and `obstacle` says why. "passed", or absent from a node that does not compare: it goes on.
+   */
+  comparison?:
     | string
     | undefined;
   /** While `installing`: how much has arrived. A copy whose count rises gets more time. */
@@ -3528,7 +3539,7 @@ export const LogEnd: MessageFns<LogEnd> = {
 };
 
 function createBaseGetPositionsRequest(): GetPositionsRequest {
-  return { shardIds: [], holdings: undefined, awaited: undefined };
+  return { shardIds: [], holdings: undefined, awaited: undefined, compareFor: undefined };
 }
 
 export const GetPositionsRequest: MessageFns<GetPositionsRequest> = {
@@ -3541,6 +3552,9 @@ export const GetPositionsRequest: MessageFns<GetPositionsRequest> = {
     }
     if (message.awaited !== undefined) {
       AwaitedPositions.encode(message.awaited, writer.uint32(26).fork()).join();
+    }
+    if (message.compareFor !== undefined) {
+      writer.uint32(322).string(message.compareFor);
     }
     return writer;
   },
@@ -3580,6 +3594,14 @@ export const GetPositionsRequest: MessageFns<GetPositionsRequest> = {
             }
 
             message.awaited = AwaitedPositions.decode(reader, reader.uint32());
+            continue;
+          }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.compareFor = reader.string();
             continue;
           }
         }
@@ -3859,6 +3881,7 @@ function createBaseShardPosition(): ShardPosition {
     losses: undefined,
     behindMs: undefined,
     obstacle: undefined,
+    comparison: undefined,
     copiedBytes: undefined,
     totalBytes: undefined,
     synchronous: undefined,
@@ -3911,6 +3934,9 @@ export const ShardPosition: MessageFns<ShardPosition> = {
     }
     if (message.obstacle !== undefined) {
       writer.uint32(82).string(message.obstacle);
+    }
+    if (message.comparison !== undefined) {
+      writer.uint32(322).string(message.comparison);
     }
     if (message.copiedBytes !== undefined) {
       if (BigInt.asUintN(64, message.copiedBytes) !== message.copiedBytes) {
@@ -4037,6 +4063,14 @@ export const ShardPosition: MessageFns<ShardPosition> = {
             }
 
             message.obstacle = reader.string();
+            continue;
+          }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.comparison = reader.string();
             continue;
           }
           case 11: {
