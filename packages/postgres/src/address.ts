@@ -1,21 +1,27 @@
 import { MeridianError } from '@meridian/topology'
 
 const SSL_MODES = ['disable', 'require', 'verify-ca', 'verify-full'] as const
-const FILES = ['password_file', 'sslrootcert', 'sslcert', 'sslkey']
+const TLS = ['sslmode', 'sslrootcert', 'sslcert', 'sslkey']
+const PARAMETERS = ['password_file', ...TLS, ...TLS.map((name) => `stream_${name}`)]
 const URL_CHARS_MAX = 4_096
 const DEFAULT_PORT = 5432
 
-/** Where a database is. It holds no secret, so it may be logged. */
-export interface DatabaseAddress {
-  /** The members of one PostgreSQL cluster. A host that begins with `/` is the folder of a Unix socket. */
-  readonly hosts: readonly { readonly host: string; readonly port: number }[]
-  readonly user: string
-  readonly database: string
-  /** As in libpq. */
+/** As in libpq. */
+interface Tls {
   readonly sslmode: (typeof SSL_MODES)[number]
   readonly sslrootcert?: string | undefined
   readonly sslcert?: string | undefined
   readonly sslkey?: string | undefined
+}
+
+/** Where a database is. It holds no secret, so it may be logged. */
+export interface DatabaseAddress extends Tls {
+  /** The members of one PostgreSQL cluster. A host that begins with `/` is the folder of a Unix socket. */
+  readonly hosts: readonly { readonly host: string; readonly port: number }[]
+  readonly user: string
+  readonly database: string
+  /** For the servers that subscribe to it, if they have other files than the agents. */
+  readonly stream?: Tls
   /** A file that holds only the password. */
   readonly passwordFile?: string | undefined
 }
@@ -39,23 +45,27 @@ export function parseAddress(url: string): DatabaseAddress {
   const parameters = new Map(
     (query ? query.split('&') : []).map((pair) => {
       const [name = '', ...rest] = pair.split('=')
-      if (name !== 'sslmode' && !FILES.includes(name))
-        refuse(`has an unknown parameter. Known are sslmode, ${FILES.join(', ')}`)
+      if (!PARAMETERS.includes(name)) refuse(`has an unknown parameter. Known are ${PARAMETERS.join(', ')}`)
       return [name, decoded(rest.join('='))]
     }),
   )
   const hosts = hostList.split(',').map(hostOf)
   const isLocal = hosts.every(({ host }) => /^(localhost$|127(\.\d+){3}$|::1$|\/)/.test(host))
   const asked = parameters.get('sslmode') ?? (isLocal ? 'disable' : 'verify-full')
+  const tls = (prefix: string): Tls => ({
+    sslmode:
+      SSL_MODES.find((mode) => mode === (parameters.get(`${prefix}sslmode`) ?? asked)) ??
+      refuse(`needs one of these as ${prefix}sslmode: ${SSL_MODES.join(', ')}`),
+    sslrootcert: parameters.get(`${prefix}sslrootcert`),
+    sslcert: parameters.get(`${prefix}sslcert`),
+    sslkey: parameters.get(`${prefix}sslkey`),
+  })
   return {
     hosts,
     user: decoded(user),
     database: decoded(database),
-    sslmode:
-      SSL_MODES.find((mode) => mode === asked) ?? refuse(`needs one of these as sslmode: ${SSL_MODES.join(', ')}`),
-    sslrootcert: parameters.get('sslrootcert'),
-    sslcert: parameters.get('sslcert'),
-    sslkey: parameters.get('sslkey'),
+    ...tls(''),
+    ...(TLS.some((name) => parameters.has(`stream_${name}`)) && { stream: tls('stream_') }),
     passwordFile: parameters.get('password_file'),
   }
 }

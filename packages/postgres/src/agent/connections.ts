@@ -19,8 +19,9 @@ export async function connectUntil(
   signal.throwIfAborted()
   signal.addEventListener('abort', cut, { once: true })
   client.once('end', () => signal.removeEventListener('abort', cut))
-  // The planner overrates queries of the catalog, and would compile them each time.
-  await client.query('set jit = off; set synchronous_commit = local')
+  // A login cannot name the second one: some services allow it only as a statement.
+  await client.query(`set synchronous_commit = local; do $$ begin
+    if current_setting('session_replication_role') = 'replica' then set session_replication_role = origin; end if; end $$`)
   return client
 }
 

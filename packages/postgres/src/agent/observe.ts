@@ -46,7 +46,8 @@ select json_build_object(
   'failoverSlots', coalesce(current_setting('synchronized_standby_slots', true), '') <> '',
   'synchronousNames', current_setting('synchronous_standby_names'),
   'maySynchronize', has_parameter_privilege('synchronous_standby_names', 'alter system')
-                    and has_function_privilege('pg_reload_conf()', 'execute'),
+                    and has_function_privilege('pg_reload_conf()', 'execute')
+                    and current_setting('allow_alter_system', true) is distinct from 'off',
   'copies', (select coalesce(json_agg(document order by start_key), '[]') from meridian.copy),
   'terms', (select coalesce(json_agg(document), '[]') from meridian.term),
   'marks', ${all('select term, epoch, n, wall_ms as "wallMs", barrier, ended, tables, columns, synchronous, timeline, level, freezes, frozen_at as "frozenAt" from meridian.mark')},

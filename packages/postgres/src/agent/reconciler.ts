@@ -1,6 +1,6 @@
 import { InterruptibleSleep, LinkedAbort } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
-import { formatKeyRange, MeridianError, messageOf } from '@meridian/topology'
+import { formatKeyRange, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import type { KeyRange, NodeId } from '@meridian/topology'
 import type { DatabaseAddress } from '../address.ts'
 import { connectUntil } from './connections.ts'
@@ -12,11 +12,14 @@ import { Schedule } from './schedule.ts'
 import type { DatabaseState } from './state.ts'
 import type { StepContext } from './steps/context.ts'
 import { runStep } from './steps/run-step.ts'
+import { StreamUpkeep } from './stream-upkeep.ts'
 
 const AT_REST_MS = 500
 /** For so long after a change, the databases are read more often, ms. */
 const HURRY_MS = 3_000
 const HURRIED_MS = 50
+/** For so long after the server has refused the synchronous mode, the agent does without, ms. */
+const REFUSAL_KEPT_MS = 60_000
 /** Steps that run all the time. */
 const ROUTINE: ReadonlySet<Step['kind']> = new Set(['advance-spare', 'tidy', 'unfollow', 'release'])
 
@@ -45,6 +48,8 @@ export class Reconciler {
   readonly #options: ReconcilerOptions
   readonly #schedule: Schedule
   readonly #sleep: InterruptibleSleep
+  readonly #upkeep: StreamUpkeep
+  #refusedMs = -Infinity
   #waits: readonly Wait[] = []
   #isUnsettled = false
   #changedMs = -Infinity
@@ -54,6 +59,7 @@ export class Reconciler {
     this.#options = options
     this.#schedule = new Schedule(options.random)
     this.#sleep = new InterruptibleSleep(clock)
+    this.#upkeep = new StreamUpkeep(options)
     const isAwaited = (): boolean => this.#isHurried
     const onRead = (): void => (this.#isUnsettled ? this.wake() : undefined)
     this.peers = new Map(
@@ -63,7 +69,7 @@ export class Reconciler {
 
   get obstacles(): Obstacle[] {
     const waits = this.#waits.flatMap(({ on, obstacle }) => (obstacle === undefined ? [] : [{ on, obstacle }]))
-    return [...this.#schedule.failures, ...waits]
+    return [...this.#schedule.failures, ...this.#upkeep.obstacles, ...waits]
   }
 
   get #isHurried(): boolean {
@@ -80,8 +86,9 @@ export class Reconciler {
     for (const peer of this.peers.values()) peer.forget()
   }
 
-  factsOf(local: DatabaseState, duties: readonly Duty[]): Facts {
-    const { self, synchronousStandby, limits } = this.#options
+  factsOf(observed: DatabaseState, duties: readonly Duty[]): Facts {
+    const { self, synchronousStandby, limits, clock } = this.#options
+    const local = clock.nowMs() - this.#refusedMs < REFUSAL_KEPT_MS ? { ...observed, maySynchronize: false } : observed
     const peers = new Map([...this.peers].map(([node, { state }]) => [node, state]))
     return { self, duties, local, peers, synchronousStandby, limits }
   }
@@ -89,6 +96,7 @@ export class Reconciler {
   /** @throws what the reading of the own database throws */
   async run(signal: AbortSignal): Promise<void> {
     const { observe, duties: dutiesNow, clock } = this.#options
+    await this.#upkeep.start(signal)
     for (;;) {
       const busy = this.#schedule.running
       const local = await observe()
@@ -151,6 +159,7 @@ export class Reconciler {
       log[level]({ ...fields, tookMs: Math.round(clock.nowMs() - begunMs) }, 'step done')
     } catch (error) {
       failure = messageOf(error)
+      if (step.kind === 'synchronize' && isMeridianError(error, 'FORBIDDEN')) this.#refusedMs = clock.nowMs()
       // Only the message: the details of a database's error may hold the application's rows.
       if (!ended.aborted) log.warn({ ...fields, reason: failure }, 'step failed')
     }

@@ -3,12 +3,13 @@ import type { Database } from '../connection.ts'
 import { quoteName } from '../quoting.ts'
 import { dropSlot } from './steps/slots.ts'
 import { dropSubscription, stopSubscription } from './steps/subscriptions.ts'
+import { unpinStreamSettings } from './stream-settings.ts'
 
 const STREAM = '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$'
 
 /**
- * Drops what the agent has made outside the schema `meridian`: subscriptions, slots and publications. Stop the agent
- * first. Slots in other databases stay until their agents drop them.
+ * Drops what the agent has made outside the schema `meridian`: subscriptions, slots, publications and settings.
+ * Stop the agent first. Slots in other databases stay until their agents drop them.
  */
 export async function removeStreams(db: Database): Promise<void> {
   const names = async (sql: string): Promise<string[]> =>
@@ -32,4 +33,5 @@ export async function removeStreams(db: Database): Promise<void> {
     `select pubname as name from pg_publication where pubname ~ '^meridian_([0-9a-f]{12}|all)$'`,
   ))
     await db.query(`drop publication ${quoteName(name)}`)
+  await unpinStreamSettings(db)
 }

@@ -8,6 +8,10 @@ export interface Right {
 }
 
 const ORIGIN_PROGRESS = 'pg_catalog.pg_replication_origin_progress(text, boolean)'
+export const MAY_READ_ORIGIN = {
+  progress: `has_function_privilege('${ORIGIN_PROGRESS}', 'execute')`,
+  status: `has_function_privilege('pg_show_replication_origin_status()', 'execute')`,
+}
 
 /** What the agent's role needs besides the rights of the tables' owner. */
 export function agentRights(major: number, role: string, database: string): Right[] {
@@ -34,7 +38,7 @@ export function agentRights(major: number, role: string, database: string): Righ
       grant: `grant set on parameter session_replication_role to ${name}`,
     },
     {
-      held: `has_function_privilege('${ORIGIN_PROGRESS}', 'execute')`,
+      held: Object.values(MAY_READ_ORIGIN).join(' or '),
       grant: `grant execute on function ${ORIGIN_PROGRESS} to ${name}`,
     },
   ]

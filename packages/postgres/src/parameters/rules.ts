@@ -70,6 +70,5 @@ export function warningsOf(definition: Definition, text: string): string[] {
   return [
     context === 'postmaster' && !isSame && 'takes effect at the next restart of PostgreSQL, so no wave tests it',
     STANDBY_NEEDS.includes(name) && Number(number) > Number(setting) && 'raise it on physical standbys first',
-    name === 'statement_timeout' && number !== 0 && "also limits a standby's first copy of each table",
   ].filter((warning) => warning !== false)
 }

@@ -458,7 +458,7 @@ describe('the synchronous mode', () => {
       'opens only when commits wait',
       {},
       awaited({ synchronousNames: '', open: null }),
-      [{ kind: 'wait' }, later, { names: NAMES }],
+      [{ kind: 'wait' }, { ...later, progress: 0 }, { names: NAMES }],
     ],
     ['gives a standby up that confirms nothing', {}, awaited(), [later]],
     ['never without the lease', { leased: false }, awaited({ slots: [] }), []],

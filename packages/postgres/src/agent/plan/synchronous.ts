@@ -17,7 +17,11 @@ export const canSynchronize = ({ maySynchronize, synchronousNames, terms }: Data
  */
 export function planSynchronous(facts: Facts): Step[] {
   const { local, synchronousStandby: standby } = facts
-  if (!canSynchronize(local)) return []
+  if (!canSynchronize(local)) {
+    return ledTerms(local)
+      .filter(({ id, synchronous }) => synchronous && !local.synchronousNames.includes(id))
+      .map((term) => ({ kind: 'set-synchronous', on: `term ${term.id}`, term, synchronous: false }))
+  }
   const steps: Step[] = []
   const streams: string[] = []
   for (const term of ledTerms(local)) {
@@ -41,7 +45,9 @@ function planChange(facts: Facts, duty: Duty, term: Term, stream: string): Step[
     // Without the lease, the standby may be the owner by now. Then a commit that waits must never be acknowledged.
     if (!duty.leased) return []
     const isGone = slot === undefined && local.nowMs - term.beganMs > limits.synchronousWaitMs
-    return [isGone ? set : { ...set, afterMs: limits.synchronousWaitMs, progress: slot?.confirmed ?? 0 }]
+    // The shard stays closed until the setting names its stream, so that wait has a limit too.
+    const progress = local.synchronousNames.includes(stream) ? (slot?.confirmed ?? 0) : 0
+    return [isGone ? set : { ...set, afterMs: limits.synchronousWaitMs, progress }]
   }
   const theirs = standby && peerState(facts, standby)
   const applied = theirs && markOf(theirs, term.id)?.n

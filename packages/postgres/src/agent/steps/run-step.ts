@@ -1,5 +1,5 @@
 import { closeShard } from '../../fence/fence.ts'
-import { quoteName, quoteText } from '../../quoting.ts'
+import { quoteName } from '../../quoting.ts'
 import { listLost } from '../lost/list-lost.ts'
 import type { Action } from '../plan/step.ts'
 import { changeTerm, durably, storeCopy } from './context.ts'
@@ -19,6 +19,7 @@ import {
   start,
   unfollow,
 } from './streams.ts'
+import { synchronize } from './synchronize.ts'
 import { begin, freeze, open, retire } from './terms.ts'
 
 export async function runStep(context: StepContext, step: Action): Promise<unknown> {
@@ -81,11 +82,6 @@ export async function runStep(context: StepContext, step: Action): Promise<unkno
     case 'set-synchronous':
       return durably(db, () => changeTerm(db, step.term.id, { synchronous: step.synchronous }))
     case 'synchronize':
-      await db.query(
-        step.names === ''
-          ? 'alter system reset synchronous_standby_names'
-          : `alter system set synchronous_standby_names = ${quoteText(step.names)}`,
-      )
-      return db.query('select pg_reload_conf()')
+      return synchronize(db, step.names)
   }
 }

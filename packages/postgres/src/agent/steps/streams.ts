@@ -8,12 +8,13 @@ import { stillHas } from '../plan/owner.ts'
 import type { Action } from '../plan/step.ts'
 import { hasStream, isDoubted, keysOf, positionOf, subscriptionOf } from '../state.ts'
 import type { Copy, Position, StreamCopy } from '../state.ts'
+import { pinStreamSettings } from '../stream-settings.ts'
 import { durably, storeCopy } from './context.ts'
 import type { StepContext } from './context.ts'
 import { publish } from './publications.ts'
 import { purge, tableWithRows } from './purge.ts'
 import { createSlot, createSlotAt, dropSlot } from './slots.ts'
-import { dropSubscription, reconnect, stopSubscription, subscribe } from './subscriptions.ts'
+import { dropSubscription, originProgressSql, reconnect, stopSubscription, subscribe } from './subscriptions.ts'
 import type { Source } from './subscriptions.ts'
 
 const sourceOf = ({ addressOf, local }: StepContext, node: NodeId): Source => ({
@@ -44,6 +45,7 @@ export async function follow(
   const stream = streamName(term.id, tagOf(self))
   if (copies) await purge(db, term)
   const owner = await context.connectTo(term.node)
+  if (copies) for (const end of [db, owner]) await pinStreamSettings(end)
   if (copies) await createSlot(owner, stream)
   else await createSlotAt(owner, stream, term.lsn)
   const { node, id, generation, base, lsn, history, shard } = term
@@ -72,6 +74,7 @@ export async function fetchRows(context: StepContext, action: Extract<Action, { 
   const stream = streamName(newId(), tagOf(self))
   await purge(db, duty)
   const source = await context.connectTo(peer)
+  for (const end of [db, source]) await pinStreamSettings(end)
   await publish(source, publicationName(duty), duty)
   await createSlot(source, stream)
   const { position, history } = from
@@ -117,7 +120,9 @@ export async function start(context: StepContext, copy: StreamCopy): Promise<voi
 }
 
 /** Copies the tables that were added. Until they are there, the copy is not complete. */
-export async function refresh({ db, local }: StepContext, copy: StreamCopy): Promise<void> {
+export async function refresh(context: StepContext, copy: StreamCopy): Promise<void> {
+  const { db, local } = context
+  await reconnect(db, copy.stream, sourceOf(context, copy.source))
   const copying = { ...copy, state: 'copying', freezes: local.schema.freezes } as const
   await durably(db, () => storeCopy(db, copy, copying))
   await db.query(`alter subscription ${quoteName(copy.stream)} refresh publication`)
@@ -135,7 +140,7 @@ export async function seal({ db }: StepContext, copy: StreamCopy): Promise<void>
         ? undefined
         : await value<string>(
             db,
-            `select greatest(pg_replication_origin_progress('pg_' || $1::oid, true), max(srsublsn)) - '0/0'
+            `select greatest(${await originProgressSql(db, '$1::oid')}, max(srsublsn)) - '0/0'
              from pg_subscription_rel where srsubid = $1::oid`,
             [oid],
           )

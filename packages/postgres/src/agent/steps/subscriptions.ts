@@ -2,7 +2,10 @@ import { MeridianError, messageOf } from '@meridian/topology'
 import type { DatabaseAddress } from '../../address.ts'
 import { passwordOf, value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
+import { MAY_READ_ORIGIN } from '../../install/agent-role.ts'
 import { quoteName, quoteText } from '../../quoting.ts'
+import { startupOptions } from '../../session-settings.ts'
+import { STREAM_SETTINGS } from '../stream-settings.ts'
 import type { StepContext } from './context.ts'
 
 /** PostgreSQL ignores `connect_timeout` in a subscription. This ends a connection whose packets are dropped, ms. */
@@ -13,7 +16,8 @@ const OWN =
 
 /** The connection string of libpq. Its files are read by the server of the standby. */
 export function conninfoOf(address: DatabaseAddress, password: string | undefined, major: number): string {
-  const { hosts, user, database, sslmode, sslcert, sslkey } = address
+  const { hosts, user, database } = address
+  const { sslmode, sslrootcert, sslcert, sslkey } = address.stream ?? address
   const fields = {
     host: hosts.map(({ host }) => host).join(','),
     port: hosts.map(({ port }) => port).join(','),
@@ -21,9 +25,10 @@ export function conninfoOf(address: DatabaseAddress, password: string | undefine
     password,
     dbname: database,
     sslmode,
-    sslrootcert: address.sslrootcert ?? (sslmode === 'verify-full' && major >= 16 ? 'system' : undefined),
+    sslrootcert: sslrootcert ?? (sslmode === 'verify-full' && major >= 16 ? 'system' : undefined),
     sslcert,
     sslkey,
+    options: startupOptions(STREAM_SETTINGS),
     target_session_attrs: 'primary',
     keepalives_idle: '5',
     keepalives_interval: '1',
@@ -90,6 +95,13 @@ export async function subscribe(
 
 export const reconnect = (db: Database, name: string, source: Source): Promise<void> =>
   withConninfo(db, source, (conninfo) => `alter subscription ${quoteName(name)} connection ${conninfo}`)
+
+/** An expression for the position up to which a subscription has applied. Services grant the one function or the other. */
+export async function originProgressSql(db: Database, oid: string): Promise<string> {
+  return (await value(db, `select ${MAY_READ_ORIGIN.progress}`))
+    ? `pg_replication_origin_progress('pg_' || ${oid}, true)`
+    : `(select nullif(remote_lsn, '0/0') from pg_show_replication_origin_status() where external_id = 'pg_' || ${oid})`
+}
 
 /** When it returns, the subscription applies nothing any more. @returns its oid; undefined if there is none. */
 export async function stopSubscription(db: Database, name: string): Promise<number | undefined> {
