@@ -3,9 +3,10 @@ import { quoteName, quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import type { ShardedTable } from '../tables-file.ts'
 
-/** First keys of our advisory locks. The second key is the number of a gate, or a layout. */
+/** First keys of our advisory locks. The second key is the number of a gate, a layout, or an opening. */
 export const GATE_LOCKS = 1_296_388_676
 export const LAYOUT_LOCKS = GATE_LOCKS + 1
+export const READ_LOCKS = GATE_LOCKS - 1
 
 /** No region owns such a tenant, so its writer must not try again. */
 const NEGATIVE = `

@@ -9,13 +9,15 @@ import {
   rangesOverlap,
   token as tokenOf,
   tokensEqual,
+  waitMsOf,
 } from '@meridian/topology'
 import type { KeyRange, ShardId, Token } from '@meridian/topology'
 import { isLockTimeout, rows, transaction, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { tenantsIn } from '../keys.ts'
 import type { KeyType } from '../keys.ts'
-import { GATE_LOCKS, LAYOUT_LOCKS } from './fence-sql.ts'
+import { GATE_LOCKS, LAYOUT_LOCKS, READ_LOCKS } from './fence-sql.ts'
+import { READ_LEASE } from './read-lease.ts'
 
 /** A shard that this database has opened. */
 export interface FencedShard {
@@ -34,6 +36,8 @@ export type LeaseLeft = () => number
 export interface DrainOptions {
   /** How long running transactions may go on before their sessions are ended. Default 2 s. */
   readonly graceMs?: number
+  /** Proxies keep their read leases. Only for a freeze after which no other database may open the shard. */
+  readonly keepsReaders?: boolean
 }
 
 interface Gate extends FencedShard {
@@ -42,7 +46,9 @@ interface Gate extends FencedShard {
 }
 
 const GRACE_MS = 2_000
-/** After the grace: how long ended sessions get to let go of the lock, and how often. */
+/** After the grace: how long a proxy gets to roll a transaction back. */
+const ABORT_MS = 1_000
+/** After that: how long ended sessions get to let go of the lock, and how often. */
 const ENDING_MS = 500
 const ENDINGS_MAX = 20
 
@@ -120,18 +126,20 @@ export async function endLeases(db: Database, options: DrainOptions = {}): Promi
   const ended = await transaction(db, async () => {
     // A shard that is being opened has read its lease already.
     await db.query('lock table meridian.shard in exclusive mode')
-    return rows<{ gate: number }>(
+    return rows<Pick<Gate, 'gate' | 'opening'>>(
       db,
-      `select gate, setval('meridian.until_' || gate, 0) from meridian.shard where id is not null`,
+      `select gate, opening, setval('meridian.until_' || gate, 0) from meridian.shard where id is not null`,
     )
   })
   for (const { gate } of ended) await drain(db, GATE_LOCKS, gate, options)
+  await endReadLeases(db, ended)
   await retireLayouts(db, options)
 }
 
 /**
  * Refuses new transactions, and waits for those that run. When it returns, no row of the shard commits until the next
- * {@link openShard}: the barrier may be written. Renew the lease on another connection meanwhile.
+ * {@link openShard}: the barrier may be written, and no proxy sends a statement.
+ * Renew the lease on another connection meanwhile.
  *
  * @returns how many sessions it had to end.
  * @throws MeridianError RANGE_BUSY if a transaction cannot be ended, such as a prepared one. The shard stays frozen.
@@ -256,7 +264,46 @@ async function freeze(db: Database, { gate, opening }: Gate, options: DrainOptio
     `select setval('meridian.open_${gate}', -$1::bigint) where meridian.gauge('meridian.open_', ${gate}) = $1`,
     [opening],
   )
-  return drain(db, GATE_LOCKS, gate, options)
+  const ended = await drain(db, GATE_LOCKS, gate, options)
+  if (options.keepsReaders !== true) await endReadLeases(db, [{ opening }])
+  return ended
+}
+
+/** See {@link READ_LEASE}. The shards must admit no new ones. */
+async function endReadLeases(db: Database, shards: readonly Pick<Gate, 'opening'>[]): Promise<void> {
+  const held = await rows<{ opening: number }>(
+    db,
+    `select opening, pg_notify($2, 'release ' || opening) from unnest($1::integer[]) as opening
+     where not pg_try_advisory_xact_lock(${READ_LOCKS}, opening)`,
+    [shards.map(({ opening }) => opening), READ_LEASE.channel],
+  )
+  for (const { opening } of held) {
+    // After one whole wait, all have run out.
+    if (!(await isReleased(db, READ_LOCKS, opening, waitMsOf(READ_LEASE.ms)))) return
+  }
+}
+
+/** Asks the proxies to roll back the transactions that have the lock: their clients then get 40001. False if there is no proxy. */
+async function askToAbort(db: Database, kind: number, key: number): Promise<boolean> {
+  const asked = await rows(
+    db,
+    `select pg_notify($3, 'abort ' || pid) from pg_locks held where ${OUR_LOCKS} and objid = $2 and pid is not null
+       and exists (select from pg_locks where locktype = 'advisory' and classid = ${READ_LOCKS} and database = held.database)`,
+    [kind, key, READ_LEASE.channel],
+  )
+  return asked.length > 0
+}
+
+/** Waits for the present holders of the lock. */
+async function isReleased(db: Database, kind: number, key: number, waitMs: number): Promise<boolean> {
+  try {
+    // Two statements in one message are one transaction.
+    await db.query(`set local lock_timeout = ${waitMs}; select pg_advisory_xact_lock(${kind}, ${key})`)
+    return true
+  } catch (error) {
+    if (isLockTimeout(error)) return false
+    throw error
+  }
 }
 
 /** Ends the time of transactions that still see claimed keys as unclaimed. They hold no gate. */
@@ -284,13 +331,8 @@ async function drain(db: Database, kind: number, key: number, { graceMs = GRACE_
   const ended = new Set<number>()
   for (let round = 0; ; round++) {
     const waitMs = round === 0 ? Math.max(1, Math.ceil(graceMs)) : ENDING_MS
-    try {
-      // Two statements in one message are one transaction.
-      await db.query(`set local lock_timeout = ${waitMs}; select pg_advisory_xact_lock(${kind}, ${key})`)
-      return ended.size
-    } catch (error) {
-      if (!isLockTimeout(error)) throw error
-    }
+    if (await isReleased(db, kind, key, waitMs)) return ended.size
+    if (round === 0 && (await askToAbort(db, kind, key)) && (await isReleased(db, kind, key, ABORT_MS))) return 0
     // Only a superuser may end the session of a superuser.
     const holders = await rows<{ pid: number | null; ended: boolean | null }>(
       db,

@@ -67,10 +67,10 @@ export async function open({ db, leaseLeft }: StepContext, duty: Duty, term: Ter
 
 export async function freeze(context: StepContext, duty: Duty, term: Term): Promise<void> {
   const { db, local } = context
-  await drain(context, duty)
+  const isPause = duty.freeze === undefined
+  await drain(context, duty, isPause)
   // A transfer takes no barrier of a pause for its own.
   const stored = await value<string>(db, 'select barrier from meridian.mark where term = $1', [term.id])
-  const isPause = duty.freeze === undefined
   const kept = isPause || !isPauseBarrier(stored) ? stored : undefined
   await durably(db, () =>
     db.query(
@@ -98,8 +98,12 @@ export async function retire(context: StepContext, copy: StillCopy): Promise<voi
   })
 }
 
-async function drain({ db, local, clock, log, signal }: StepContext, { shard }: Pick<Duty, 'shard'>): Promise<void> {
+async function drain(
+  { db, local, clock, log, signal }: StepContext,
+  { shard }: Pick<Duty, 'shard'>,
+  keepsReaders = false,
+): Promise<void> {
   if (local.open?.[shard] !== undefined) await clock.sleep(NOTICE_MS, signal)
-  const sessions = await freezeShard(db, shard)
+  const sessions = await freezeShard(db, shard, { keepsReaders })
   if (sessions > 0) log.warn({ shard, sessions }, 'sessions ended: their transactions held up a freeze')
 }
