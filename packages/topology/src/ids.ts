@@ -35,6 +35,18 @@ export const zoneId = (text: string): ZoneId => name('zone id', text) as ZoneId
 export const nodeId = (text: string): NodeId => name('node id', text) as NodeId
 export const poolName = (text: string): PoolName => name('pool name', text) as PoolName
 
+/** It is a part of a URI, the name of a folder that is not hidden, and an X.509 common name. */
+export const isClientName = (text: string): boolean => /^(?!\.)[\w.@+-]{1,64}$/.test(text)
+
+/** The name in the certificate of a person or an application. */
+export function clientName(text: string): string {
+  if (isClientName(text)) return text
+  throw new MeridianError(
+    'INVALID_ARGUMENT',
+    `${quoted(text)} cannot be the name of a client certificate: use at most 64 ASCII letters, digits and "_.@+-", and no "." first`,
+  )
+}
+
 const OPERATION = /^[A-Za-z0-9._:-]{1,64}$/
 
 export function operationId(text: string): OperationId {

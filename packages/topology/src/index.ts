@@ -83,6 +83,8 @@ export {
 export { asIntegerKey, isShortNumber } from './keys/integer-key.ts'
 export type { Key, KeyRange } from './keys/key.ts'
 export {
+  clientName,
+  isClientName,
   keyspaceName,
   nodeId,
   operationId,

@@ -1,7 +1,9 @@
+import { X509Certificate } from 'node:crypto'
 import { EventEmitter } from 'node:events'
-import { writeFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { tempDir } from '@meridian/testkit'
+import { identityIn } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { createProgram } from '../program.ts'
 import { runProgram } from '../run-program.ts'
@@ -21,6 +23,7 @@ it.each([
   ['issue us-east --feed', 'need --client'],
   ['issue --client a --address db.example.org:443', 'without a port'],
   ['issue --client a --address a,b', 'without a port'],
+  ['issue --client ../a', 'cannot be the name of a client certificate'],
   ['issue --life 5ms', 'at least 1s'],
   ['rotate', 'root.crt'],
   ['root switch', 'certs root add'],
@@ -46,4 +49,15 @@ it('the names that `issue` accepts survive a renewal, and `status` shows them be
       expect.objectContaining({ file: 'issued/clients/ca/tls.crt', validity: 'valid' }),
     ]),
   })
+})
+
+it('each kind of name that can get a role is issued and renewed', async () => {
+  await using dir = await tempDir()
+  const names = ['Alice', 'bob+ops@example.com', '7_up', 'a.crt', 'tls.key', '-x', 'a'.repeat(64)]
+  for (const line of ['init', ...names.map((name) => `issue --client=${name}`), 'rotate --all', 'status'])
+    expect(await certs(dir.path, line), line).toMatchObject({ exit: 0 })
+  for (const name of names) {
+    const { subjectAltName } = new X509Certificate(await readFile(join(dir.path, 'issued/clients', name, 'tls.crt')))
+    expect(identityIn(subjectAltName)).toMatchObject({ role: 'client', name })
+  }
 })

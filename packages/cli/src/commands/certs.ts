@@ -1,7 +1,7 @@
 import { isIPv6 } from 'node:net'
 import { join } from 'node:path'
 import type { Issued } from '@meridian/deploy/certs'
-import { counted, MeridianError, nodeId } from '@meridian/topology'
+import { counted, clientName, MeridianError } from '@meridian/topology'
 import type { Command } from 'commander'
 import { withExamples } from '../command-help.ts'
 import { CERTS, REGIONS } from '../paths.ts'
@@ -119,7 +119,12 @@ function addIssue(certs: Command): void {
         const { id, witness } = regionOf(topology, region ?? topology.regions.find((each) => !each.witness)?.id ?? '')
         if (witness)
           throw new MeridianError('INVALID_ARGUMENT', `${id} is a witness and has no clients: name another region`)
-        const subject = { region: id, name: nodeId(options.client), hosts: options.address ?? [], feed: options.feed }
+        const subject = {
+          region: id,
+          name: clientName(options.client),
+          hosts: options.address ?? [],
+          feed: options.feed,
+        }
         await show(context, [await issueClient(options.dir, topology, subject, life)])
         return
       }

@@ -1,6 +1,6 @@
 import { globSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { readPems, TLS_FILES } from '@meridian/loop'
 import {
   certificatesIn,
@@ -111,9 +111,13 @@ export async function spreadRoots(dir: string): Promise<readonly Issued[]> {
   })
 }
 
+/** Relative to `dir`. The folder of a client may have a name like a file, and is left out. */
+export const filesLike = (dir: string, ...patterns: string[]): string[] =>
+  globSync(patterns, { cwd: dir }).filter((file) => !join(dir, file).endsWith(join(ISSUED, 'clients', basename(file))))
+
 /** The path of `tls.crt` in each folder that was issued, also where that file is lost. */
 export function issuedFiles(dir: string): readonly string[] {
-  const files = globSync(`${ISSUED}/**/{${TLS_FILES.cert},${TLS_FILES.key}}`, { cwd: dir })
+  const files = filesLike(dir, `${ISSUED}/**/{${TLS_FILES.cert},${TLS_FILES.key}}`)
   return [...new Set(files.map((file) => join(dir, dirname(file), TLS_FILES.cert)))].toSorted()
 }
 

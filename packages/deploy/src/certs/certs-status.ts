@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto'
-import { constants, globSync } from 'node:fs'
+import { constants } from 'node:fs'
 import { access } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { readFileUpTo, TLS_FILES } from '@meridian/loop'
@@ -9,6 +9,7 @@ import { readFacts } from './certificate-facts.ts'
 import type { CertificateFacts } from './certificate-facts.ts'
 import { chainState, inspectFolder, inspectPems, unusable } from './certificate-state.ts'
 import type { CertificateState, Needs } from './certificate-state.ts'
+import { filesLike } from './certs-folder.ts'
 
 /** Of a file that cannot be read, the identity is empty and the times are 0. */
 export interface CertificateStatus extends CertificateFacts, CertificateState {
@@ -18,7 +19,7 @@ export interface CertificateStatus extends CertificateFacts, CertificateState {
 /** Every certificate below a folder, whoever issued it; the one that ends first comes first. */
 export async function certsStatus(dir: string, nowMs: number): Promise<readonly CertificateStatus[]> {
   // A folder that has lost its tls.crt counts too.
-  const named = globSync(['**/*.crt', `**/${TLS_FILES.key}`], { cwd: dir })
+  const named = filesLike(dir, '**/*.crt', `**/${TLS_FILES.key}`)
   const files = new Set(
     named
       .filter((file) => basename(file) !== TLS_FILES.ca)

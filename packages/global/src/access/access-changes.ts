@@ -1,5 +1,5 @@
 import { isRegional, PERMISSIONS } from '@meridian/protocol'
-import { invalidField, MeridianError } from '@meridian/topology'
+import { clientName, invalidField, isClientName, MeridianError } from '@meridian/topology'
 import { GRANTS_MAX, ROLES_MAX, PERMISSIONS_MAX } from './access-record.ts'
 import type { AccessRecord, Grant, Issuer, Pattern, Subject } from './access-record.ts'
 import { BUILT_IN_ROLES, covers, isOpen, rolesIn, splitRole } from './roles.ts'
@@ -7,8 +7,11 @@ import { BUILT_IN_ROLES, covers, isOpen, rolesIn, splitRole } from './roles.ts'
 /** The record of a world in which nobody has a role yet. */
 export const NO_ACCESS: AccessRecord = { grants: [], roles: [], secondPerson: true }
 
-/** @throws MeridianError INVALID_ARGUMENT when a role does not exist */
+/** @throws MeridianError INVALID_ARGUMENT when a role does not exist, or no certificate can be issued for a new client */
 export function grantRoles(record: AccessRecord, subject: Subject, roles: readonly string[]): AccessRecord {
+  const client = clientOf(subject)
+  // Earlier releases took any name, and another CA may have issued it.
+  if (client !== undefined && grantOf(record, subject).roles.length === 0) clientName(client)
   const known = rolesIn(record)
   for (const { name, region } of roles.map(splitRole)) {
     const role = known.find((each) => each.name === name)
@@ -76,8 +79,16 @@ function withRoles(record: AccessRecord, subject: Subject, roles: readonly strin
   return checked(record, { ...record, grants: grants.toSorted((a, b) => (a.subject < b.subject ? -1 : 1)) })
 }
 
+const clientOf = (subject: Subject): string | undefined => /^client:(.*)/.exec(subject)?.[1]
+
+/** Whether roles can be given with a certificate of `meridian certs issue`. */
+const hasIssuableOfficer = (record: AccessRecord): boolean =>
+  isOpen(record) ||
+  !isOpen({ ...record, grants: record.grants.filter(({ subject }) => isClientName(clientOf(subject) ?? '')) })
+
 function checked(before: AccessRecord, after: AccessRecord): AccessRecord {
-  if (isOpen(before) || !isOpen(after)) return after
+  const locksOut = hasIssuableOfficer(before) && !hasIssuableOfficer(after)
+  if (!locksOut && (isOpen(before) || !isOpen(after))) return after
   throw new MeridianError(
     'INVALID_ARGUMENT',
     'then no client certificate could give roles: make another one security-officer first',

@@ -100,3 +100,16 @@ it('fields of a newer version survive a change', () => {
     later: true,
   })
 })
+
+it.each(['a/b', '..', '.alice', 'a,b', '"a"', 'a%41', '*', 'a'.repeat(65)])(
+  'client:%s cannot be issued, so it gets no first role and is never the only officer',
+  (name) => {
+    const subject: Subject = `client:${name}`
+    expect(() => grantRoles(NO_ACCESS, subject, [OFFICER])).toThrow('cannot be the name of a client certificate')
+    const stored = decodeAccess(encodeAccess({ ...NO_ACCESS, grants: [{ subject, roles: ['viewer'] }] }))
+    expect(() => grantRoles(stored, subject, [OFFICER])).toThrow('no client certificate could give roles')
+    const both = grantRoles(grantRoles(stored, ALICE, [OFFICER]), subject, [OFFICER])
+    expect(() => revokeRoles(both, ALICE, [])).toThrow('no client certificate could give roles')
+    expect(revokeRoles(both, subject, []).grants).toEqual(begun.grants)
+  },
+)

@@ -1,5 +1,5 @@
 import { invalidField, MeridianError, messageOf } from '../errors.ts'
-import { regionId } from '../ids.ts'
+import { isClientName, regionId } from '../ids.ts'
 import { quoted } from '../text/text.ts'
 
 /** Every value is the text that was written. Its reader gives it a type. */
@@ -72,7 +72,7 @@ function clientsProblem({ audience, clients }: ParameterSet): string | undefined
   if (audience === 'pool') return 'only the set of an application has clients'
   if (clients.length === 0 || clients.length > PARAMETER_LIMITS.clients)
     return `name 1 to ${PARAMETER_LIMITS.clients} clients, or leave the key out`
-  const wrong = clients.find((name) => !/^[\w.@-]{1,64}$/.test(name))
+  const wrong = clients.find((name) => !isClientName(name))
   return wrong === undefined ? undefined : `${quoted(wrong)} is no name of a client certificate, such as checkout`
 }
 
