@@ -1,5 +1,5 @@
 import { mkdtemp, rm } from 'node:fs/promises'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { startWorld } from '@meridian/lab'
 import type { WanMatrix } from '@meridian/deploy'
 import type { World, WorldBinaries, WorldProgress, WorldRegion } from '@meridian/lab'
@@ -54,7 +54,7 @@ export async function openBenchWorld(
   leader?: Readonly<Record<string, unknown>>,
 ): Promise<{ readonly world: World; readonly scratch: string }> {
   const { matrix, basePort, insecure, binaries, lacking, calibrationSamples, signal, onWorld } = options
-  const scratch = await mkdtemp(join(options.dataDir, 'scratch-'))
+  const scratch = await mkdtemp(resolve(options.dataDir, 'scratch-'))
   open.defer(() => rm(scratch, { recursive: true, force: true }))
   const world = await startWorld({
     ...(await writeWorldFiles(scratch, matrix, leader, options.callsPerSecond)),

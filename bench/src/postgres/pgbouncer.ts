@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { delimiter, join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { TlsPems } from '@meridian/loop'
 import { serverAccount, serverFile, serverFolder } from '@meridian/postgres'
@@ -59,7 +59,7 @@ export async function startPgBouncer(
     ...(pems && { 'tls.crt': String(pems.cert), 'tls.key': String(pems.key) }),
   }
   for (const [name, text] of Object.entries(files)) await serverFile(join(folder, name), text)
-  const child = spawn(findPgBouncer(), ['pgbouncer.ini'], { ...serverAccount(), cwd: folder })
+  const child = spawn(resolve(findPgBouncer()), ['pgbouncer.ini'], { ...serverAccount(), cwd: folder })
   await once(child, 'spawn')
   const closed = once(child, 'close')
   started.defer(async () => {

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { regionBinaries, REGIONS } from '@meridian/cli'
@@ -70,7 +70,9 @@ export interface LargeRegionShape {
 
 /** Starts a world of one region: etcd of both tiers, NATS, servers. Its nodes do not run yet. `open` stops it all. */
 export async function startLargeRegion(shape: LargeRegionShape, open: AsyncDisposableStack, signal: AbortSignal) {
-  const dataDir = open.adopt(await mkdtemp(join(tmpdir(), 'meridian-scale-')), (made) => rm(made, { recursive: true }))
+  const dataDir = open.adopt(await mkdtemp(resolve(tmpdir(), 'meridian-scale-')), (made) =>
+    rm(made, { recursive: true }),
+  )
   const { folder, tls } = await renderRegion(dataDir, shape)
   open.use(tls)
   await checkPorts(folderPortUses(folder))

@@ -1,4 +1,4 @@
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { dialHost, splitHostPort } from './host.ts'
 import { etcdHealthy, tcpOpen } from './probes.ts'
 import { CONFIG_ERROR_EXIT } from './process-spec.ts'
@@ -136,6 +136,19 @@ const regionIdOf = ({ data, globalVoter, path }: RegionFolder): string => {
   return id
 }
 
+/** Each names a file or folder, perhaps relative to this process. The processes run in another folder. */
+const PATH_VARIABLES = new Set([
+  'MERIDIAN_BACKUP_SECRETS',
+  'MERIDIAN_HOME',
+  'NODE_COMPILE_CACHE',
+  'NODE_EXTRA_CA_CERTS',
+  'OTEL_EXPORTER_OTLP_CERTIFICATE',
+  'OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE',
+  'OTEL_EXPORTER_OTLP_CLIENT_KEY',
+  'SSL_CERT_FILE',
+  'TMPDIR',
+])
+
 /**
  * The environment of this process without variables that would change the configuration or the network path of a
  * server.
@@ -144,7 +157,7 @@ function inherited(env: NodeJS.ProcessEnv): Record<string, string> {
   const kept = Object.entries(env).flatMap(([name, value]) =>
     value === undefined || /^(ETCD|ETCDCTL)_/.test(name) || /^(HTTP|HTTPS|ALL|NO|GRPC|NO_GRPC)_PROXY$/i.test(name)
       ? []
-      : [[name, value] as const],
+      : [[name, value !== '' && PATH_VARIABLES.has(name) ? resolve(value) : value] as const],
   )
   return Object.fromEntries(kept)
 }

@@ -1,10 +1,10 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import type { IncomingMessage } from 'node:http'
-import { join } from 'node:path'
+import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { findBinary, freeBasePort, tempDir, waitFor } from '@meridian/testkit'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { logTail } from './log-file.ts'
 import { etcdHealthy } from './probes.ts'
 import { identityOf, isAlive } from './process-identity.ts'
@@ -32,7 +32,7 @@ const text = readFileSync(option('config'), 'utf8')
 const [, host, port] = new RegExp('id: ' + option('id') + '\\\\n(?: +zone: .*\\\\n)? +listen: (.*):([0-9]+)').exec(text)
 process.on('SIGTERM', () => process.exit(0))
 require('node:net').createServer(() => {}).listen(Number(port), host)
-console.log(command, option('id'), process.env.EXTRA)
+console.log(command, option('id'), process.env.EXTRA, process.env.MERIDIAN_BACKUP_SECRETS)
 `
 
 let folder: Awaited<ReturnType<typeof tempDir>>
@@ -90,6 +90,23 @@ async function rendered(name: string, world: Topology): Promise<string> {
 }
 
 describe('a region', () => {
+  it('starts with relative paths, although its processes run in the data folder', async () => {
+    vi.stubEnv('MERIDIAN_BACKUP_SECRETS', 'secrets')
+    onTestFinished(() => void vi.unstubAllEnvs())
+    // Deeper than the working folder, so that no relative path happens to fit both.
+    const dataDir = relative('.', join(folder.path, 'relative-data', process.cwd()))
+    await using _ = await regionUp({
+      regionsDir: relative('.', await rendered('relative', topology)),
+      region: 'eu-west',
+      dataDir,
+      binaries: { ...binaries, node: relative('.', binaries.node) },
+    })
+    await waitFor('the log of the server', () =>
+      readFileSync(join(logFolder(dataDir), 'eu-west-s1.log'), 'utf8').includes(resolve('secrets')),
+    )
+    for (const name of ['eu-west-s1', 'eu-west-etcd-1']) expect(existsSync(join(dataDir, name)), name).toBe(true)
+  })
+
   it('starts from its folder alone, in order, and leaves no process behind when it stops', async () => {
     const regionsDir = await rendered('alone', {
       ...topology,

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { isLoopback, isMeridianError, MeridianError } from '@meridian/topology'
 import { inspectFolder, isUsable, stateText } from './certs/certificate-state.ts'
 import { watchDisk } from './disk-watch.ts'
@@ -51,7 +51,9 @@ export interface RunningRegion extends AsyncDisposable {
  * did not become ready; with the last lines of its log) or INTERRUPTED; nothing is left running.
  */
 export async function regionUp(options: RegionUpOptions): Promise<RunningRegion> {
-  const { regionsDir, dataDir, onProgress = () => {} } = options
+  const { onProgress = () => {} } = options
+  // The processes run in the data folder.
+  const [regionsDir, dataDir] = [resolve(options.regionsDir), resolve(options.dataDir)]
   const note = (text: string) => onProgress({ kind: 'note', text })
   const name = regionFolderName(options.region, options.host)
   const folder = await loadRegionFolder(join(regionsDir, name))

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { closeSync } from 'node:fs'
+import { resolve as resolvePath } from 'node:path'
 import { backoffMs } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { MeridianError, messageOf } from '@meridian/topology'
@@ -159,11 +160,13 @@ export class SupervisedProcess {
 
   #spawn(): void {
     const { spec } = this
+    // `spawn` would look for a relative path in `cwd`.
+    const command = spec.command.includes('/') ? resolvePath(spec.command) : spec.command
     const log = this.#openLog()
     let child: ChildProcess
     try {
       // In its own process group, so that Ctrl-C reaches only the supervisor, which stops the children in order.
-      child = spawn(spec.command, [...spec.args], {
+      child = spawn(command, [...spec.args], {
         cwd: spec.cwd,
         env: spec.env,
         ...spec.account,
