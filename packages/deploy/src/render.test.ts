@@ -97,7 +97,13 @@ describe('a rendered configuration', () => {
   })
 
   it.each([30_000, Infinity])('can be read by the loader of the processes; balanced after %d ms', (balanceAfterMs) => {
-    const timing = { ...committed.timing, replaceAfterMs: 90_000, deleteAfterMs: 60_000, balanceAfterMs }
+    const timing = {
+      ...committed.timing,
+      failoverAfterMs: balanceAfterMs,
+      replaceAfterMs: 90_000,
+      deleteAfterMs: 60_000,
+      balanceAfterMs,
+    }
     const config = configOf(render({ ...committed, timing }), 'eu-west')
     expect(config).toMatchObject({ region: 'eu-west', timing, hosts: {} })
     expect(config.global.endpoints).toEqual(

@@ -14,6 +14,8 @@ export interface Timing {
   readonly electionTtlMs: number
   /** A peer's clock may be ahead by at most this much. */
   readonly maxClockOffsetMs: number
+  /** How long a region that can write to none of its shards keeps its ranges. Default: a minute. `Infinity`: for ever. */
+  readonly failoverAfterMs?: number
   /** See `RegionTiming.replaceAfterMs`, which has the default. */
   readonly replaceAfterMs?: number
   /** See `DataNodeConfig.deleteAfterMs`. */
@@ -40,6 +42,7 @@ const timingFields = z.strictObject({
   nodeLease: durationField.default(6000),
   electionTtl: durationField.default(5000),
   maxClockOffset: durationField.default(500),
+  failoverAfter: durationOrNever.optional(),
   replaceAfter: durationField.optional(),
   deleteAfter: durationField.optional(),
   balanceAfter: durationOrNever.optional(),
@@ -54,6 +57,7 @@ export const timingField = timingFields.transform((texts, context): Timing => {
     nodeLeaseMs: texts.nodeLease,
     electionTtlMs: texts.electionTtl,
     maxClockOffsetMs: texts.maxClockOffset,
+    ...(texts.failoverAfter === undefined ? {} : { failoverAfterMs: texts.failoverAfter }),
     ...(texts.replaceAfter === undefined ? {} : { replaceAfterMs: texts.replaceAfter }),
     ...(texts.deleteAfter === undefined ? {} : { deleteAfterMs: texts.deleteAfter }),
     ...(texts.balanceAfter === undefined ? {} : { balanceAfterMs: texts.balanceAfter }),

@@ -45,8 +45,8 @@ export interface RegionServerPorts {
   openStore(tier: 'global' | 'regional'): Promise<Store>
   /** The users of G. Absent in a world without TLS. The server closes them. */
   readonly openUsers?: (() => StoreUsers) | undefined
-  /** The server closes it. */
-  openBus(): Promise<FeedBus>
+  /** The server closes it. @param isCut whether a drill makes the server drop all messages unread */
+  openBus(isCut?: () => boolean): Promise<FeedBus>
   /** For snapshots. Absent in a world without TLS. */
   readonly signatures?: FeedSignatures | undefined
   /** Ends the process as SIGKILL does, for a drill. Absent: the server refuses that fault. */

@@ -63,3 +63,13 @@ test('keeps its ranges after a start, however long its nodes were down before', 
   expect(hasStopped({ ...region, startedWallMs: NOW_MS - STOPPED_MS_MAX + 1 })).toBe(false)
   expect(hasStopped({ ...region, startedWallMs: NOW_MS - STOPPED_MS_MAX })).toBe(true)
 })
+
+test.each([
+  [5000, 4999, false],
+  [5000, 5000, true],
+  [Infinity, NOW_MS, false],
+])('with a wait of %d ms, a database that is down for %d ms is given up: %s', (failoverAfterMs, downMs, expected) => {
+  const down = nodes('a-').map((node) => ({ ...node, downSinceMs: NOW_MS - downMs }))
+  const region = { region: US, ranges: [followed], pages: pages({ 1: 'a' }), nodes: down, wallMs: NOW_MS }
+  expect(hasStopped({ ...region, failoverAfterMs })).toBe(expected)
+})

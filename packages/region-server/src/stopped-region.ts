@@ -3,7 +3,7 @@ import type { RegionView } from '@meridian/region'
 import { nodesOutOfService, rangeIsOpen } from '@meridian/topology'
 import type { NodeRecord, RangeDescriptor, RegionId } from '@meridian/topology'
 
-/** How long a region that cannot write keeps its lease, ms. Nodes that restart need less. */
+/** The default of `timing.failoverAfter`, ms. Nodes that restart need less. */
 export const STOPPED_MS_MAX = 60_000
 
 export interface RegionSources {
@@ -15,21 +15,24 @@ export interface RegionSources {
   readonly wallMs: number
   /** When this server started, wall clock, ms. Before that, nodes may have had nobody to return to. Default: 0. */
   readonly startedWallMs?: number
+  /** How long a region that cannot write keeps its lease. */
+  readonly failoverAfterMs?: number | undefined
 }
 
 /**
- * Whether the region should let others take over its ranges: for a minute it could write to none of them, and some of
+ * Whether the region should let others take over its ranges: for `failoverAfterMs` it could write to none of them, and some of
  * them may be taken over. A node whose disk is full renews no lease, so it counts as down. While a single shard can be
  * written, the region keeps its lease: a takeover would stop that shard too.
  */
-export function hasStopped({ region, ranges, pages, nodes, wallMs, startedWallMs = 0 }: RegionSources): boolean {
+export function hasStopped(sources: RegionSources): boolean {
+  const { region, ranges, pages, nodes, wallMs, startedWallMs = 0, failoverAfterMs = STOPPED_MS_MAX } = sources
   // The controller adds the time a moment after it has noted that a node is down.
   const down = new Map(
     nodesOutOfService(nodes).flatMap(({ nodeId, status, downSinceMs = wallMs }) =>
       status === 'down' ? [[nodeId, downSinceMs] as const] : [],
     ),
   )
-  if (down.size === 0 || wallMs - Math.max(startedWallMs, ...down.values()) < STOPPED_MS_MAX) return false
+  if (down.size === 0 || wallMs - Math.max(startedWallMs, ...down.values()) < failoverAfterMs) return false
   const owned = ranges.filter((range) => range.owner === region && rangeIsOpen(range))
   return (
     owned.some(({ failover, standbys }) => failover === 'auto' && standbys.length > 0) &&

@@ -33,6 +33,7 @@ function sharedPart(topology: Topology): object {
       nodeLease: formatDuration(timing.nodeLeaseMs),
       electionTtl: formatDuration(timing.electionTtlMs),
       maxClockOffset: formatDuration(timing.maxClockOffsetMs),
+      ...(timing.failoverAfterMs === undefined ? {} : { failoverAfter: durationOrNever(timing.failoverAfterMs) }),
       ...(timing.replaceAfterMs === undefined ? {} : { replaceAfter: formatDuration(timing.replaceAfterMs) }),
       ...(timing.deleteAfterMs === undefined ? {} : { deleteAfter: formatDuration(timing.deleteAfterMs) }),
       ...(timing.balanceAfterMs === undefined ? {} : { balanceAfter: durationOrNever(timing.balanceAfterMs) }),
