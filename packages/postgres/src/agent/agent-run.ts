@@ -14,12 +14,14 @@ import { Duties, pairOf } from './duties.ts'
 import { passLeasesOn, stopWrites, WatchedLeases, writeMarks } from './heartbeat.ts'
 import { countLost } from './lost/quarantine.ts'
 import { newId } from './names.ts'
+import { watchPartitions } from './new-partitions.ts'
 import { AGENT_LIMITS } from './plan/step.ts'
 import type { Duty } from './plan/step.ts'
 import type { Reported } from './positions.ts'
 import { Reconciler } from './reconciler.ts'
 import { SchemaTarget } from './schema/schema-target.ts'
 import type { Session } from './session.ts'
+import { Stalls } from './stall/stalls.ts'
 import { overlapping } from './state.ts'
 import type { Copy, DatabaseState, Term } from './state.ts'
 
@@ -51,6 +53,7 @@ export class AgentRun {
   readonly #parts: RunParts
   readonly #membership: Membership
   readonly #parameters: ParameterHandler
+  readonly #stalls: Stalls
   readonly #target: RolloutTarget
   readonly #leases: WatchedLeases
   readonly #leaseSleep: InterruptibleSleep
@@ -95,6 +98,7 @@ export class AgentRun {
       log,
       random: Math.random,
     })
+    this.#stalls = new Stalls({ connections: session.forSteps, peers: this.reconciler.peers, clock, log, signal })
     this.#membership = this.#join()
     this.schema = new SchemaTarget({ config, limits, session, changed: () => this.#schemaChanged() })
     const { pool, database } = config
@@ -125,7 +129,7 @@ export class AgentRun {
 
   /** Each runs until the signal aborts. If one throws, the session is over. */
   loops(): Record<string, (signal: AbortSignal) => Promise<void>> {
-    const { clock, synchronousStandby } = this.#parts.config
+    const { clock, log, synchronousStandby } = this.#parts.config
     return {
       database: (signal) => this.session.watch(clock, signal),
       membership: (signal) => this.#membership.run(signal),
@@ -139,6 +143,7 @@ export class AgentRun {
         }
       },
       marks: (signal) => writeMarks(this.session, synchronousStandby, clock, signal),
+      partitions: (signal) => watchPartitions(this.session, clock, log, signal),
       quarantine: async (signal) => {
         for (; ; await clock.sleep(COUNT_EVERY_MS, signal)) await this.#countLost()
       },
@@ -167,7 +172,7 @@ export class AgentRun {
     const sum = (bytes: Map<string, number>): number => bytes.values().reduce((a, b) => a + b, 0)
     return {
       ...this.reconciler.factsOf(local, this.duties ?? []),
-      obstacles: this.reconciler.obstacles,
+      obstacles: [...this.reconciler.obstacles, ...this.#stalls.obstacles],
       lost: this.#lost,
       copiedBytes: new Map([...this.#copied].map(([stream, bytes]) => [stream, sum(bytes)])),
     }
@@ -182,6 +187,7 @@ export class AgentRun {
 
   async #observe(): Promise<DatabaseState> {
     const state = await this.session.observe()
+    this.#stalls.look(state)
     const before = new Map(this.#copied)
     this.#copied.clear()
     for (const { name, copying, unready } of state.subscriptions) {

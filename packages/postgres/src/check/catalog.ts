@@ -15,6 +15,8 @@ export interface Column {
   readonly notNull: boolean
   /** Its expression, if it is a generated column. */
   readonly generated: string | null
+  /** `GENERATED ALWAYS AS IDENTITY`: no update may set it. */
+  readonly isFixed: boolean
   /** Its collation takes different bytes as equal. */
   readonly isInexact: boolean
   /** Of an enum, in their order. */
@@ -78,7 +80,7 @@ const columnsAt = (table: string, numbers: string): string =>
 const list = (query: string): string => `(select coalesce(json_agg(each), '[]') from (${query}) each)`
 
 const COLUMNS = `
-  select a.attname as name, format_type(a.atttypid, a.atttypmod) as type, a.attnotnull as "notNull",
+  select a.attname as name, format_type(a.atttypid, a.atttypmod) as type, a.attnotnull as "notNull", a.attidentity = 'a' as "isFixed",
          (select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = c.oid and adnum = a.attnum and a.attgenerated <> '') as generated,
          exists (select from pg_collation where oid = a.attcollation and not collisdeterministic) as "isInexact",
          array(select enumlabel from pg_enum where enumtypid = a.atttypid order by enumsortorder) as labels,
