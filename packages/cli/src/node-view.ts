@@ -1,5 +1,5 @@
 import type { MeridianClient } from '@meridian/client'
-import { comparePositions, factsOf, regionStream, START_POSITION } from '@meridian/topology'
+import { factsOf } from '@meridian/topology'
 import type { NodeId, NodeRecord, PoolName, RegionId } from '@meridian/topology'
 
 /** A data node, and the numbers of shards that it leads and holds. Standby copies count as held. */
@@ -17,12 +17,9 @@ export interface RegionNodes {
 
 /** Undefined if the map of the region has not arrived. */
 export function nodesIn(router: MeridianClient['router'], region: RegionId): RegionNodes | undefined {
-  const { map } = router
-  // A witness has no servers, so it has no map and no nodes.
-  if (map.global.regions.get(region)?.servers.length === 0) return { nodes: [], mostReplicas: new Map() }
-  const position = router.follower(regionStream(region))?.position ?? START_POSITION
-  if (comparePositions(position, START_POSITION) <= 0) return undefined
-  const { pages, nodes } = map.region(region)
+  const known = router.knownMap(region)
+  if (known === undefined) return undefined
+  const { pages, nodes } = known
   const [led, held] = [new Map<NodeId, number>(), new Map<NodeId, number>()]
   const mostReplicas = new Map<PoolName | undefined, number>()
   for (const { rangeId } of pages.values()) {

@@ -1,5 +1,5 @@
 import type { MeridianClient } from '@meridian/client'
-import { isMeridianError, regionStream } from '@meridian/topology'
+import { isMeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import type { PendingList, QuarantinedShard, SilentNode } from './print/quarantine.ts'
 import type { CommandContext } from './program.ts'
@@ -33,7 +33,7 @@ export async function quarantineIn(
   const shards: QuarantinedShard[] = []
   const silent: SilentNode[] = []
   const pending: PendingList[] = regions
-    .filter((region) => client.router.follower(regionStream(region))?.position === undefined)
+    .filter((region) => client.router.knownMap(region) === undefined)
     .map((region) => ({ region, node: null, shardId: null, why: 'has not told which nodes it has' }))
   await Promise.all(
     nodes.map(async ({ region, node, address, duty }) => {

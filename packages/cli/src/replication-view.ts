@@ -1,6 +1,7 @@
 import type { MeridianClient } from '@meridian/client'
 import { canGetReplicas, nodesIn, counted, domainOf, packedOf, rangeIsOpen, replicasOf } from '@meridian/topology'
-import type { KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
+import type { RangeDescriptor, RegionId } from '@meridian/topology'
+import type { ReplicaRow } from './sync-view.ts'
 
 /** The replicas of a range in one region. */
 export interface RegionReplicas {
@@ -10,6 +11,8 @@ export interface RegionReplicas {
   readonly shards: number
   /** Shards that have exactly as many replicas as wanted, all on nodes that are up. */
   readonly complete: number
+  /** `unknown`: the region is silent. In a named pool, also the state of a replica that is not in sync. Then none counts as complete. */
+  readonly state?: string
   /** Shards that get or lose a replica now. */
   readonly changing: number
   /** Shards whose leader is in the best zone that the range names and the region has. All, if it names none. */
@@ -27,16 +30,24 @@ export interface RangeReplicas {
   readonly regions: readonly RegionReplicas[]
 }
 
-/** The open ranges of one keyspace or of all, in key order. */
-export function replicationOf(map: MeridianClient['router']['map'], keyspace?: KeyspaceName): RangeReplicas[] {
-  return map.global.ranges
-    .list(keyspace)
-    .filter(rangeIsOpen)
-    .map((range) => {
-      const wanted = replicasOf(range)
-      const regions = [range.owner, ...range.standbys].map((region) => regionReplicas(map, range, region, wanted))
-      return { range, wanted, regions }
+/** Of those ranges that are open. @param rows what the nodes of named pools tell */
+export function replicationOf(
+  map: MeridianClient['router']['map'],
+  ranges: readonly RangeDescriptor[],
+  silent: readonly RegionId[],
+  rows: readonly ReplicaRow[],
+): RangeReplicas[] {
+  const behind = rows.filter(({ state }) => state !== 'in-sync')
+  return ranges.filter(rangeIsOpen).map((range) => {
+    const wanted = replicasOf(range)
+    const regions = [range.owner, ...range.standbys].map((region) => {
+      const state = silent.includes(region)
+        ? 'unknown'
+        : behind.find((row) => row.region === region && row.rangeId === range.rangeId)?.state
+      return { ...regionReplicas(map, range, region, wanted), ...(state !== undefined && { state, complete: 0 }) }
     })
+    return { range, wanted, regions }
+  })
 }
 
 function regionReplicas(

@@ -1,7 +1,7 @@
 import type { MeridianClient } from '@meridian/client'
 import type { ShardPosition } from '@meridian/protocol'
 import { isMeridianError, nodesOfShard } from '@meridian/topology'
-import type { NodeId, NodeLabels, NodeRecord, RangeDescriptor, RegionId, ShardId } from '@meridian/topology'
+import type { NodeId, NodeLabels, NodeRecord, RangeDescriptor, RangeId, RegionId, ShardId } from '@meridian/topology'
 import type { CommandContext } from './program.ts'
 import { nodeCall } from './quarantine-view.ts'
 
@@ -9,15 +9,20 @@ import { nodeCall } from './quarantine-view.ts'
 const ASKED_MAX = 32
 
 export interface SyncState {
-  /** `in-sync`, `catching-up`, `offline`, or `unknown` if no leader tells it. */
+  /** `in-sync`, `catching-up`, `stopped`, `offline`, or `unknown` if nobody tells it. */
   readonly state: string
   readonly lagEntries: number | null
   readonly percent: number | null
   readonly remainingMs: number | null
+  /** In a named pool, in place of entries. */
+  readonly lagMs?: number
+  /** Why it makes no progress, in the words of its node. */
+  readonly obstacle?: string
 }
 
 export interface ReplicaRow extends SyncState {
   readonly shardId: ShardId
+  readonly rangeId: RangeId
   readonly region: RegionId
   readonly node: NodeId
   readonly labels: NodeLabels
@@ -39,11 +44,28 @@ export function syncOf(node: NodeId, isUp: boolean, told: Told | undefined): Syn
   }
 }
 
+/**
+ * In a named pool each node is asked itself: only it knows why it stands still. Indexes there count no writes, so a copy
+ * that is behind has a lag in time, and no share.
+ *
+ * @param led what the leader tells of it
+ */
+export function pooledSyncOf(led: SyncState, own: ShardPosition | undefined): SyncState {
+  const blank = { lagEntries: null, percent: null, remainingMs: null }
+  if (own === undefined) return { ...blank, state: led.state === 'offline' ? 'offline' : 'unknown' }
+  const { obstacle, behindMs, installing, role } = own
+  const told = { ...(behindMs !== undefined && { lagMs: Math.ceil(behindMs) }), ...(obstacle && { obstacle }) }
+  if (obstacle && role !== 'serving') return { ...blank, ...told, state: 'stopped' }
+  if (installing) return { ...blank, state: 'catching-up' }
+  return { ...led, ...(led.state !== 'in-sync' && blank), ...told }
+}
+
 /** Every replica of these ranges, in their owner and standby regions, shard by shard. */
 export async function replicaRows(
   context: CommandContext,
   client: MeridianClient,
   ranges: readonly RangeDescriptor[],
+  silent: readonly RegionId[],
 ): Promise<ReplicaRow[]> {
   const replicas = ranges.flatMap((range) =>
     [range.owner, ...range.standbys].flatMap((region) => {
@@ -54,38 +76,53 @@ export async function replicaRows(
           const joins = shard.change?.kind === 'joining' && shard.change.node === node
           const role: ReplicaRow['role'] =
             region !== range.owner ? 'standby' : leads ? 'leader' : joins ? 'joining' : 'follower'
-          return { shardId: shard.shardId, region, node, role, record: nodes.get(node) }
+          return { shardId: shard.shardId, rangeId: range.rangeId, region, node, role, record: nodes.get(node) }
         }),
       )
     }),
   )
-  const leaders = new Map(
-    replicas.flatMap(({ node, role, record }) => (role === 'leader' && record ? [[node, record] as const] : [])),
+  const asked = new Map(
+    replicas.flatMap(({ node, role, record }) =>
+      record && (role === 'leader' || record.pool !== undefined) ? [[node, record] as const] : [],
+    ),
   )
-  const told = await askLeaders(context, client, [...leaders.values()])
-  return [...Map.groupBy(replicas, ({ shardId }) => shardId).values()].flat().map(({ record, ...replica }) => ({
-    ...replica,
-    labels: record === undefined ? {} : { zone: record.zone, ...record.labels },
-    ...syncOf(replica.node, record?.status === 'up', told.get(replica.shardId)),
-  }))
+  const heard = await askNodes(context, client, [...asked.values()])
+  return [...Map.groupBy(replicas, ({ shardId }) => shardId)].flatMap(([shardId, ofShard]) => {
+    const leader = ofShard.find(({ role }) => role === 'leader')?.node
+    const position = leader && heard.get(leader)?.get(shardId)
+    const told = leader && position?.role === 'serving' ? { leader, replicas: position.replicas } : undefined
+    return ofShard.map(({ record, ...replica }) => {
+      const { node, region } = replica
+      // A leader without writes does not notice that a standby is gone.
+      const isDoubted = silent.includes(region) && !heard.has(node) && !(told && replica.role !== 'standby')
+      const led = syncOf(node, record?.status === 'up', told)
+      const sync = isDoubted && led.state === 'in-sync' ? syncOf(node, true, undefined) : led
+      return {
+        ...replica,
+        labels: record === undefined ? {} : { zone: record.zone, ...record.labels },
+        ...(record?.pool === undefined ? sync : pooledSyncOf(sync, heard.get(node)?.get(shardId))),
+      }
+    })
+  })
 }
 
-async function askLeaders(
+/** Positions by node, then by shard. A node that gave no answer is missing. */
+async function askNodes(
   context: CommandContext,
   client: MeridianClient,
-  leaders: readonly NodeRecord[],
-): Promise<ReadonlyMap<string, Told>> {
-  const told = new Map<string, Told>()
-  const ask = async ({ nodeId: leader, address }: NodeRecord): Promise<void> => {
+  nodes: readonly NodeRecord[],
+): Promise<ReadonlyMap<NodeId, ReadonlyMap<string, ShardPosition>>> {
+  const told = new Map<NodeId, Map<string, ShardPosition>>()
+  const ask = async ({ nodeId, address }: NodeRecord): Promise<void> => {
     try {
-      for (const { shardId, role, replicas } of await client.nodes.positions(address, nodeCall(context)))
-        if (role === 'serving') told.set(shardId, { leader, replicas })
+      const positions = await client.nodes.positions(address, nodeCall(context))
+      told.set(nodeId, new Map(positions.map((position) => [position.shardId, position])))
     } catch (error) {
       context.signal.throwIfAborted()
       if (!isMeridianError(error)) throw error
-      context.terminal.note(`node ${leader} gave no answer (${error.code}): the state of its shards is unknown`)
+      context.terminal.note(`node ${nodeId} gave no answer (${error.code}): the state of its shards is unknown`)
     }
   }
-  for (let at = 0; at < leaders.length; at += ASKED_MAX) await Promise.all(leaders.slice(at, at + ASKED_MAX).map(ask))
+  for (let at = 0; at < nodes.length; at += ASKED_MAX) await Promise.all(nodes.slice(at, at + ASKED_MAX).map(ask))
   return told
 }

@@ -107,6 +107,7 @@ export function composeOperations(sources: OperationSources): Operations {
     regionalAgeMs: sources.regionalAgeMs,
     lagEntries: (range, standby) => loads.load(range)?.lagEntries.get(standby),
     isUnfinished: (...copy) => loads.isUnfinished(...copy),
+    troubleOf: (...copy) => loads.trouble(...copy),
     lagOf: standbyLags({
       globalView: view,
       nodesOf,
@@ -156,6 +157,7 @@ export function composeOperations(sources: OperationSources): Operations {
     ownerPage: (range) => ownerPage(range, sources),
     standbyFacts,
     load: (range) => loads.load(range),
+    refresh: (ranges, signal) => loads.refresh(ranges, signal),
     commitFloorMs: sources.commitFloorMs,
   }
   const transfers = new Transfers({ store, view, ownership, nodesOf, wallMs })

@@ -184,7 +184,7 @@ async function open(
 
   const nodesOf: ServerParts['nodesOf'] = (of) => {
     if (of === region) return regionView.nodeRecords()
-    return others.ageMs(of) === undefined ? undefined : router.map.region(of).nodes.values()
+    return router.knownMap(of)?.nodes.values()
   }
   const sightOf = regionSights({ region, regionView, router })
   const ownership = new OwnershipService({

@@ -14,6 +14,7 @@ import {
 import type { Key, KeyspaceName, Position, RegionId, StreamId } from '@meridian/topology'
 import { RouteMap } from './map.ts'
 import type { PackedRoute } from './packed-route.ts'
+import type { RegionMap } from './region-map.ts'
 import type { KeyspaceDoubt, Route, RouteResult } from './route.ts'
 
 export interface RouterOptions {
@@ -72,6 +73,13 @@ export class Router implements AsyncDisposable {
 
   get map(): RouteMap {
     return this.#map
+  }
+
+  /** Undefined until it has arrived. Reports use this, because `map.region` is empty then. A witness has nothing to wait for. */
+  knownMap(region: RegionId): RegionMap | undefined {
+    const position = this.#followers.get(regionStream(region))?.position ?? START_POSITION
+    const isWitness = this.#map.global.regions.get(region)?.servers.length === 0
+    return isWitness || comparePositions(position, START_POSITION) > 0 ? this.#map.region(region) : undefined
   }
 
   /** Resolves when the global stream and the streams of all its regions have been loaded. */

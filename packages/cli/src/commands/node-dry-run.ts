@@ -6,6 +6,7 @@ import { DRY_RUN_NOTE } from '../dry-run.ts'
 import { nodesIn } from '../node-view.ts'
 import type { NodeView, RegionNodes } from '../node-view.ts'
 import type { CommandContext } from '../program.ts'
+import { silentRegions, silentText } from '../silent-regions.ts'
 
 type Wanted = Exclude<NodeDuty, 'serving'>
 
@@ -17,6 +18,8 @@ type Wanted = Exclude<NodeDuty, 'serving'>
 export async function dryRunDuty(context: CommandContext, id: NodeId, wanted: Wanted): Promise<void> {
   await using connection = await connect(context, { need: 'map' })
   const { node, region } = find(context, connection.client, id)
+  if ((await silentRegions(context, connection.client)).includes(node.region))
+    throw new MeridianError('UNAVAILABLE', silentText(node.region))
   const { duty, shardsLed, shardsHeld } = node
   if (duty === 'decommissioned' && wanted === 'draining')
     throw new MeridianError('NODE_DECOMMISSIONED', `Node ${id} was decommissioned. This cannot be undone.`)

@@ -5,6 +5,7 @@ import { connect } from '../connection.ts'
 import { nodesIn } from '../node-view.ts'
 import { nodeJson, nodeLines } from '../print/nodes.ts'
 import { contextOf } from '../program.ts'
+import { silentRegions, silentText } from '../silent-regions.ts'
 
 export function addNodeList(group: Command): void {
   const command = group
@@ -21,13 +22,21 @@ export function addNodeList(group: Command): void {
       const { router } = connection.client
       const regions = options.region === undefined ? [...router.map.global.regions.keys()].toSorted() : [options.region]
       const found = regions.map((region) => nodesIn(router, region))
-      const nodes = found.flatMap((each) => each?.nodes ?? [])
-      const silent = regions.filter((_region, at) => found[at] === undefined)
+      const old = await silentRegions(context, connection.client)
+      const nodes = found
+        .flatMap((each) => each?.nodes ?? [])
+        .map((node) => (old.includes(node.region) ? { ...node, status: 'unknown' as const } : node))
+      const missing = regions.filter((_region, at) => found[at] === undefined)
+      const silent = regions.filter((region) => missing.includes(region) || old.includes(region))
       terminal.show(
         () => ({ nodes: nodes.map(nodeJson), silent }),
         () => [
           ...(nodes.length === 0 && silent.length > 0 ? [] : nodeLines(nodes, terminal.layout)),
-          ...silent.map((region) => `the nodes of ${region} are not known: its map has not arrived`),
+          ...silent.map((region) =>
+            missing.includes(region)
+              ? `the nodes of ${region} are not known: its map has not arrived`
+              : silentText(region),
+          ),
         ],
       )
       if (silent.length > 0) context.exitWith(EXIT_CODES.findings)

@@ -109,7 +109,7 @@ function addDrop(group: Command): void {
       const context = contextOf(self)
       await using connection = await connect(context, { need: 'map' })
       const { client } = connection
-      const { shards, silent } = await quarantineIn(context, client, regionsOf(context, client))
+      const { shards, silent, pending } = await quarantineIn(context, client, regionsOf(context, client))
       const keepers = shards.filter(({ shardId }) => shardId === shard)
       const kept = keepers.reduce((sum, { entries }) => sum + entries, 0n)
       if (keepers.length > 0) {
@@ -120,16 +120,20 @@ function addDrop(group: Command): void {
           shard,
         )
       }
+      const owed = pending.filter(({ shardId }) => shardId === null || shardId === shard)
       let dropped = 0n
       for (const { region, node } of keepers) {
         const address = addressOf(client, region, node)
         if (address !== undefined) dropped += await client.nodes.dropQuarantine(address, shard, nodeCall(context))
       }
       context.terminal.show(
-        () => ({ shardId: shard, dropped, nodes: keepers.map(({ node }) => node), silent }),
+        () => ({ shardId: shard, dropped, nodes: keepers.map(({ node }) => node), silent, pending: owed }),
         () => [`${counted(dropped, 'entry', 'entries')} on ${counted(keepers.length, 'node')} deleted`],
       )
-      if (silent.length > 0) context.exitWith(EXIT_CODES.findings)
+      if (silent.length + owed.length === 0) return
+      for (const line of owedLines(silent, owed)) context.terminal.note(line)
+      context.terminal.note('entries may be left there; start what is down, and list them again')
+      context.exitWith(EXIT_CODES.findings)
     })
   withExamples(command, 'meridian quarantine drop 12.0', 'meridian quarantine drop 12.0 --yes')
 }

@@ -3,7 +3,7 @@ import type { MeridianClient } from '@meridian/client'
 import { pollUntil } from '@meridian/loop'
 import type { FailOverRegionResponse, Operation } from '@meridian/protocol'
 import { EXIT_CODES } from '@meridian/protocol'
-import { counted, MeridianError, operationId, regionId } from '@meridian/topology'
+import { counted, formatMs, MeridianError, operationId, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { confirm } from '../confirm.ts'
@@ -104,6 +104,9 @@ async function failover(
     () => ({ operation: operationJson(seen) }),
     () => operationPage(seen, context.now().getTime(), terminal.layout),
   )
+  for (const { range, lagMs, target } of plan)
+    if (lagMs !== undefined) terminal.note(`range ${range.rangeId}: ${target} was ${formatMs(lagMs)} behind`)
+  terminal.note(`writes that the standbys lacked stay in ${region}. When it is back: meridian quarantine list`)
   terminal.note(`${region} may own no ranges, even when it comes back, until: meridian region return ${region}`)
   if (seen.phase !== 'done' || seen.left > 0) context.exitWith(EXIT_CODES.findings)
 }

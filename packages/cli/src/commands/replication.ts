@@ -33,9 +33,10 @@ import type { RouteMap } from '../map-view.ts'
 import { mutate } from '../mutation.ts'
 import { rangeJson, rangeLines } from '../print/ranges.ts'
 import { replicationJson, replicationLines } from '../print/replication.ts'
-import { syncLines } from '../print/sync.ts'
+import { obstacleLines, syncLines } from '../print/sync.ts'
 import { contextOf } from '../program.ts'
 import { nodeShortages, replicationOf } from '../replication-view.ts'
+import { silentRegions, silentText } from '../silent-regions.ts'
 import { regionList, standbysOption } from '../standby-options.ts'
 import { replicaRows } from '../sync-view.ts'
 import { showing, WATCH_HELP } from '../watching.ts'
@@ -81,14 +82,17 @@ function addShow(group: Command): void {
       const { map } = connection.client.router
       if (place !== undefined && map.global.ranges.list(place.keyspace).length === 0)
         throw missingKeyspace(connection.client.router, place.keyspace)
-      await showing(context, options.watch ?? false, () => {
-        const ranges = replicationOf(map, place?.keyspace).filter(
-          ({ range }) => place === undefined || isIn(place, range),
-        )
-        return Promise.resolve({
+      await showing(context, options.watch ?? false, async () => {
+        const { layout } = context.terminal
+        const all = map.global.ranges.list(place?.keyspace).filter((range) => place === undefined || isIn(place, range))
+        const silent = await silentRegions(context, connection.client)
+        const pooled = all.filter(({ pool }) => pool !== undefined)
+        const rows = await replicaRows(context, connection.client, pooled, silent)
+        const ranges = replicationOf(map, all, silent, rows)
+        return {
           json: { ranges: ranges.map(replicationJson) },
-          lines: replicationLines(ranges, context.terminal.layout),
-        })
+          lines: [...replicationLines(ranges, layout), ...obstacleLines(rows, layout)],
+        }
       })
     })
   withExamples(command, 'meridian replication show', 'meridian replication show cities/FR --watch')
@@ -97,10 +101,10 @@ function addShow(group: Command): void {
 function addList(group: Command): void {
   const command = group
     .command('list')
-    .summary('List every replica: in sync, catching up or offline.')
+    .summary('List every replica: in sync, catching up, stopped or offline.')
     .description(
       'Asks the leaders how far each replica of their shards is, also in standby regions. The lag is the number of committed ' +
-        'log entries that a replica lacks. The time left is an estimate from its speed so far.',
+        'log entries that a replica lacks, or a time for PostgreSQL. The time left is an estimate from its speed so far.',
     )
     .argument('[keyspace[/key]]', 'a keyspace, or the range of a key; default: all ranges', parsePlace)
     .option('--watch', WATCH_HELP)
@@ -112,13 +116,15 @@ function addList(group: Command): void {
         const all = client.router.map.global.ranges.list(place?.keyspace)
         if (place !== undefined && all.length === 0) throw missingKeyspace(client.router, place.keyspace)
         const ranges = all.filter((range) => place === undefined || isIn(place, range))
-        const replicas = await replicaRows(context, client, ranges)
+        const used = new Set(ranges.flatMap(({ owner, standbys }) => [owner, ...standbys]))
+        const silent = (await silentRegions(context, client)).filter((region) => used.has(region))
+        const replicas = await replicaRows(context, client, ranges, silent)
         const ids = new Set(ranges.map(({ rangeId }) => rangeId))
         const unseen = viewOf(client.router.map, place?.keyspace).unseen.filter((id) => ids.has(id))
         const lines = replicas.length === 0 && unseen.length > 0 ? [] : syncLines(replicas, context.terminal.layout)
         return {
-          json: { replicas, rangesUnknown: unseen },
-          lines: unseen.length === 0 ? lines : [...lines, unseenText(unseen)],
+          json: { replicas, rangesUnknown: unseen, silent },
+          lines: [...lines, ...(unseen.length === 0 ? [] : [unseenText(unseen)]), ...silent.map(silentText)],
         }
       })
     })

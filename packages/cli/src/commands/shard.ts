@@ -13,6 +13,7 @@ import { printable } from '../printable.ts'
 import { endJson } from '../print/ranges.ts'
 import { shardJson, shardLines } from '../print/shards.ts'
 import { contextOf } from '../program.ts'
+import { silentRegions, silentText } from '../silent-regions.ts'
 import { callOptions } from './range-results.ts'
 import { rowsShown } from '../print/table.ts'
 import { addShardMove, addShardMoves } from './shard-move.ts'
@@ -46,6 +47,8 @@ export function addShard(program: Command): void {
       else terminal.printAll(shardLines([...shards], terminal.layout))
       if (shown < total) terminal.note(`these are ${shown} of ${total} shards; use --json or a pipe to see all`)
       if (unseen.length > 0) terminal.note(unseenText(unseen))
+      for (const region of await silentRegions(context, connection.client))
+        if (pages.values().some((page) => page.region === region)) terminal.note(silentText(region))
     })
   withExamples(list, 'meridian shard list', 'meridian shard list cities --json')
 

@@ -41,6 +41,14 @@ async function status(context: CommandContext, watch: boolean): Promise<void> {
     world = { regions, operations, backups, halts }
     return { json: statusJson(world), lines: statusLines(world, context.now().getTime(), terminal.layout) }
   })
+  if (world.regions.some(({ answer }) => answer.ok)) {
+    const parts = {
+      'running operations': world.operations,
+      'overdue backups': world.backups,
+      'halted rollouts': world.halts,
+    }
+    for (const [what, told] of Object.entries(parts)) if (told === undefined) terminal.note(`${what} are not known`)
+  }
   conclude(context, world.regions)
 }
 

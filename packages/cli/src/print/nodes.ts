@@ -3,7 +3,9 @@ import { printable } from '../printable.ts'
 import { tableLines } from './table.ts'
 import type { Layout } from './table.ts'
 
-export function nodeJson(view: NodeView) {
+type ShownNode = Omit<NodeView, 'status'> & { readonly status: NodeView['status'] | 'unknown' }
+
+export function nodeJson(view: ShownNode) {
   const { nodeId: node, region, zone, labels = {}, address, capacity, status, duty, shardsLed, shardsHeld } = view
   const { pool, abilities, clientAddress } = view
   const version = view.version ?? null
@@ -24,7 +26,7 @@ export function nodeJson(view: NodeView) {
   }
 }
 
-export function nodeLines(nodes: readonly NodeView[], layout: Layout): string[] {
+export function nodeLines(nodes: readonly ShownNode[], layout: Layout): string[] {
   if (nodes.length === 0) return ['no nodes']
   const anyPool = nodes.some(({ pool }) => pool !== undefined)
   return tableLines(

@@ -77,8 +77,8 @@ export function operationPage(operation: Operation, wallMs: number, layout: Layo
   ]
 }
 
-function toneOf({ phase, ended }: Operation) {
-  if (phase === 'done') return 'good'
+function toneOf({ phase, ended, left }: Operation) {
+  if (phase === 'done') return left > 0 ? 'bad' : 'good'
   return ['aborted', 'aborting', 'braked', 'stopped', 'failed', 'halted'].includes(phase)
     ? 'bad'
     : ended

@@ -1,6 +1,6 @@
 import { fromWireRange } from '@meridian/protocol'
 import type { PlannedTransfer } from '@meridian/protocol'
-import { formatKey } from '@meridian/topology'
+import { formatKey, formatMs } from '@meridian/topology'
 import type { RangeDescriptor } from '@meridian/topology'
 import { printable } from '../printable.ts'
 import { millis } from './milliseconds.ts'
@@ -23,6 +23,8 @@ export interface Planned {
   readonly remarks: readonly string[]
   readonly shards: number
   readonly lagEntries: bigint
+  readonly lagMs?: number | undefined
+  readonly lagUnknown?: boolean | undefined
   readonly commitMs: number
   readonly writesPerS: number
 }
@@ -43,6 +45,11 @@ export const isFree = ({ target, obstacles }: Planned): boolean => target !== un
 
 export function plannedJson({ range, target, ...planned }: Planned) {
   return { range: rangeJson(range), target: target ?? null, ...planned }
+}
+
+function lagText({ lagEntries, lagMs, lagUnknown }: Planned): string {
+  if (lagMs !== undefined) return formatMs(lagMs)
+  return lagUnknown === true ? 'unknown' : String(lagEntries)
 }
 
 export function plannedLines(plan: readonly Planned[], layout: Layout): string[] {
@@ -69,9 +76,9 @@ export function plannedLines(plan: readonly Planned[], layout: Layout): string[]
       planned.target === undefined
         ? { text: 'nowhere', tone: 'bad' }
         : { text: printable(planned.target), tone: planned.obstacles.length === 0 ? 'good' : 'bad' },
-      String(planned.shards),
-      String(planned.lagEntries),
-      planned.writesPerS.toFixed(1),
+      planned.shards === 0 && planned.range.status !== 'vacant' ? '-' : String(planned.shards),
+      lagText(planned),
+      planned.range.pool === undefined ? planned.writesPerS.toFixed(1) : '-',
       planned.commitMs > 0 ? millis(planned.commitMs) : '-',
     ]),
     layout,

@@ -58,7 +58,7 @@ export function regionLossLines(region: RegionId, loss: PredictRegionLossRespons
         targetCell(each),
         each.unavailableMs === undefined ? 'not known' : `${formatMs(Number(each.unavailableMs))} or more`,
         lackText(each),
-        each.writesPerS.toFixed(1),
+        each.range?.pool === undefined ? each.writesPerS.toFixed(1) : '-',
         printable(each.why),
       ]),
       layout,
@@ -91,7 +91,7 @@ export function regionLossLines(region: RegionId, loss: PredictRegionLossRespons
 
 function lackText({ lagEntries, lagMs, synchronous }: RangeLoss): string {
   if (synchronous === true) return 'nothing'
-  return lagMs === undefined ? String(lagEntries ?? '-') : formatMs(lagMs)
+  return lagMs === undefined ? String(lagEntries ?? 'unknown') : formatMs(lagMs)
 }
 
 function targetCell({ target, byHand }: RangeLoss): Cell {
@@ -107,6 +107,10 @@ function summaryOf(
   const stays = ranges.length - inherited
   const lost = ranges.reduce((sum, { lagEntries = 0n }) => sum + lagEntries, 0n)
   const lags = ranges.flatMap(({ lagMs, synchronous }) => (synchronous === true ? [] : (lagMs ?? [])))
+  const unknown = ranges.filter(
+    ({ target, lagEntries, lagMs, range }) =>
+      target !== '' && range?.status !== 'vacant' && (lagEntries ?? lagMs) === undefined,
+  ).length
   const works = votersLeft >= votersNeeded
   const voters = `${counted(votersLeft, 'voter')} would work, it needs ${votersNeeded}`
   return [
@@ -115,12 +119,20 @@ function summaryOf(
       isBad: stays > 0,
     },
     ...(brake === '' ? [] : [{ text: `nothing would be taken over: ${brake}`, isBad: true }]),
+    ...ranges.flatMap(({ range, target, trouble }) =>
+      trouble === undefined
+        ? []
+        : { text: `range ${range?.rangeId}: the copy in ${target} is ${trouble.state}: ${trouble.why}`, isBad: true },
+    ),
     ...(brake === '' && inherited > 0
       ? [{ text: `the takeover begins in ${formatMs(Number(waitMs))}, when the lease has surely ended`, isBad: false }]
       : []),
     ...(ranges.length > 0 && ranges.every(({ range }) => range?.pool !== undefined)
       ? []
       : [{ text: `writes that the copies lack: ${lost}, as far as known`, isBad: lost > 0n }]),
+    ...(unknown === 0
+      ? []
+      : [{ text: `what the copies of ${counted(unknown, 'range')} lack is not known`, isBad: true }]),
     ...(lags.length === 0
       ? []
       : [

@@ -1,5 +1,6 @@
 import { counted, formatKey, spreadOf } from '@meridian/topology'
 import type { RangeDescriptor } from '@meridian/topology'
+import { printable } from '../printable.ts'
 import type { RangeReplicas, RegionReplicas } from '../replication-view.ts'
 import { endJson } from './ranges.ts'
 import { tableLines } from './table.ts'
@@ -40,7 +41,7 @@ export function replicationLines(ranges: readonly RangeReplicas[], layout: Layou
         replicas.region,
         replicas.role,
         String(wanted),
-        thereText(replicas.there),
+        replicas.state === 'unknown' || replicas.shards === 0 ? '-' : thereText(replicas.there),
         { text: stateText(replicas, range), tone: isComplete(replicas) ? 'good' : 'bad' },
       ]),
     ),
@@ -54,6 +55,7 @@ const thereText = ([least, most]: RegionReplicas['there']): string => (least ===
 
 function stateText(replicas: RegionReplicas, { leaderZones = [] }: RangeDescriptor): string {
   const { role, shards, complete, changing, wellLed } = replicas
+  if (replicas.state !== undefined) return printable(replicas.state.replace('-', ' '))
   if (shards === 0) return 'its shards are not known yet'
   const texts = [complete === shards ? 'complete' : `${complete} of ${shards} shards are complete`]
   if (changing > 0) texts.push(`${changing} ${changing === 1 ? 'is' : 'are'} changing`)

@@ -1,7 +1,7 @@
 import { formatMs } from '@meridian/topology'
 import { printable } from '../printable.ts'
 import type { ReplicaRow, SyncState } from '../sync-view.ts'
-import { rowsShown, tableLines } from './table.ts'
+import { rowsShown, tableLines, wrapText } from './table.ts'
 import type { Layout } from './table.ts'
 
 /** Maximum rows on a terminal; `--json` prints all. */
@@ -10,7 +10,7 @@ const ROWS_MAX = 100
 const words = (state: string): string => printable(state.replace('-', ' '))
 
 export function syncText({ state, percent, remainingMs }: SyncState): string {
-  if (state !== 'catching-up') return words(state)
+  if (state !== 'catching-up' || percent === null) return words(state)
   return `catching up: ${percent} %${remainingMs === null ? '' : `, about ${formatMs(remainingMs)} left`}`
 }
 
@@ -34,11 +34,22 @@ export function syncLines(rows: readonly ReplicaRow[], layout: Layout): string[]
       row.node,
       Object.values(row.labels).join(' '),
       row.role,
-      String(row.lagEntries ?? '-'),
+      row.lagMs === undefined ? String(row.lagEntries ?? '-') : formatMs(row.lagMs),
       { text: syncText(row), tone: row.state === 'in-sync' ? 'good' : 'bad' },
     ]),
     layout,
   )
   const counts = [...Map.groupBy(rows, ({ state }) => state)].map(([state, { length }]) => `${length} ${words(state)}`)
-  return [...table, counts.join(', ') + (shown.length < rows.length ? '; use --json to see all' : '')]
+  return [
+    ...table,
+    ...obstacleLines(shown, layout),
+    counts.join(', ') + (shown.length < rows.length ? '; use --json to see all' : ''),
+  ]
+}
+
+export function obstacleLines(rows: readonly ReplicaRow[], { width, paint }: Layout): string[] {
+  return rows
+    .flatMap(({ shardId, node, obstacle }) => (obstacle ? `shard ${shardId} on ${node}: ${printable(obstacle)}` : []))
+    .flatMap((text) => wrapText(text, width))
+    .map((line) => paint('bad', line))
 }

@@ -3359,6 +3359,12 @@ export interface components {
              */
             silentMs?: string;
         };
+        /** @description Why a region's copy of a range is not known to work. Only ranges of a named pool have it. */
+        CopyTrouble: {
+            /** @description "stopped": its node names an obstacle. "unknown": its node has not answered. */
+            state: string;
+            why: string;
+        };
         CreateKeyspaceRequest: {
             operation?: string;
             keyspace?: string;
@@ -3920,7 +3926,7 @@ export interface components {
              * @description Empty means unbounded.
              */
             end: string;
-            /** @description "replica": the node is given these keys. "leftover": it was. "log": the log of a neighbour has writes to them from before a split. "quarantine": writes that a takeover left behind. */
+            /** @description "replica": the node is given these keys. "leftover": it was. "log": the log of a neighbour has writes to them from before a split. "quarantine": writes that a takeover left behind. "stray": data that the node was never given. */
             kind: string;
         };
         /** @description All keys of which a node stores data, for whatever reason. */
@@ -4222,6 +4228,13 @@ export interface components {
              * @description Entries that would be lost. Absent: not known for one of them.
              */
             lagEntries?: string;
+            /**
+             * Format: double
+             * @description The same in time: the largest lag of their copies, ms. 0 if commits wait for them.
+             */
+            lagMs?: number;
+            /** @description Of the first of their copies that has one. */
+            trouble?: components["schemas"]["CopyTrouble"];
         };
         /** @description How far a node is with the list of the writes that takeovers left behind in one log. */
         LossReport: {
@@ -4620,7 +4633,7 @@ export interface components {
             shards: number;
             /**
              * Format: uint64
-             * @description Entries that the target still lacks, as far as known.
+             * @description Entries that the target still lacks. Means nothing with `lag_ms` or `lag_unknown`.
              */
             lagEntries: string;
             /**
@@ -4632,6 +4645,13 @@ export interface components {
             writesPerS: number;
             /** @description What makes it take longer without standing in its way. */
             remarks: string[];
+            /**
+             * Format: double
+             * @description How far the target is behind the owner, ms. Absent when its nodes do not tell it.
+             */
+            lagMs?: number;
+            /** @description The lag is known neither in entries nor in time. */
+            lagUnknown?: boolean;
         };
         /** @description How far a stream of the feed has been followed. */
         Position: {
@@ -4795,6 +4815,7 @@ export interface components {
              * @description Since the region's map was last known to be complete, ms. Absent: this server has never had it.
              */
             ageMs?: number;
+            trouble?: components["schemas"]["CopyTrouble"];
         };
         RangeDemand: {
             range?: components["schemas"]["Range"];
@@ -4864,6 +4885,8 @@ export interface components {
             lagMs?: number;
             /** @description The owner's commits wait for the target, so it has every acknowledged write. */
             synchronous?: boolean;
+            /** @description Of the target's copy. */
+            trouble?: components["schemas"]["CopyTrouble"];
         };
         RangeResidency: {
             range?: components["schemas"]["Range"];
@@ -4889,6 +4912,8 @@ export interface components {
             writesPerS?: number;
             /** @description Its shards were lost with the store of its owner. */
             lost: boolean;
+            /** @description Of the owner's copy, or else the worst of its standbys. */
+            trouble?: components["schemas"]["CopyTrouble"];
         };
         ReadAuditResponse: {
             /** @description The server that answers, such as us-east-s1. */

@@ -17,6 +17,7 @@ import type { RegionProbes } from './confirm-silence.ts'
 import { regionLoss } from './region-loss.ts'
 import type { FailOverPlan, RegionVerbs } from './region-verbs.ts'
 import { confirms } from './second-region.ts'
+import { shownLagMs, troubleText } from './takeover-plan.ts'
 
 export interface TakeoverParts extends JournalParts {
   readonly globalView: JournalParts['globalView'] & Pick<GlobalView, 'record'>
@@ -60,6 +61,7 @@ export function takeoverHandlers(
       await Promise.all([server.ownership.catchUp(call.signal), server.authority.catchUp(call.signal)])
       const refusal = evenAlive && !poweredOff ? '' : await refusalOf(server, region, call.signal)
       if (dryRun) {
+        await refreshCopiesOf(server, region, call.signal)
         const plan = await server.verbs.planFailOver(region, call.signal)
         return { operation: undefined, takes: takesOf(server, region, plan, poweredOff), refusal }
       }
@@ -85,6 +87,7 @@ export function takeoverHandlers(
         globalStore.members(call.signal),
         ownership.catchUp(call.signal),
         authority.catchUp(call.signal),
+        refreshCopiesOf(server, region, call.signal),
       ])
       const forecast = authority.forecast(region)
       if (forecast === undefined) throw new MeridianError('REGION_UNKNOWN', `region ${region} never had a lease`)
@@ -101,6 +104,15 @@ export function takeoverHandlers(
       })
     },
   }
+}
+
+async function refreshCopiesOf(
+  { copies, globalView }: TakeoverParts,
+  region: RegionId,
+  signal: AbortSignal,
+): Promise<void> {
+  const owned = globalView.ranges.list().filter(({ owner }) => owner === region)
+  await copies.refresh?.(owned, signal)
 }
 
 /** Why the region may not be treated as lost, and what to do. Empty if it may. */
@@ -125,17 +137,21 @@ function takesOf(server: TakeoverParts, region: RegionId, plan: FailOverPlan, po
       const target = targets.get(range.rangeId)
       const why = stranded.get(range.rangeId)
       const waits = poweredOff || range.budgetMs === 0 ? undefined : waitMsOf(range.budgetMs)
+      const copy = target && world.standbyFacts(range.rangeId, target)
       return toWirePlanned({
         range,
         target,
         obstacles: [
           ...(why === undefined ? [] : [{ text: why, blocks: true }]),
+          ...(copy?.unfinished === true ? [{ text: `${target} has not finished its copy of it`, blocks: false }] : []),
+          ...(target && copy?.trouble ? [{ text: troubleText(target, copy.trouble), blocks: false }] : []),
           ...(waits === undefined
             ? []
             : [{ text: `is taken after ${formatMs(waits)}, when the budget of its owner has ended`, blocks: false }]),
         ],
         shards: world.shards(range.rangeId),
         lagEntries: target === undefined ? undefined : world.lagEntries(range.rangeId, target),
+        lagMs: copy && shownLagMs(copy),
         commitMs: world.commitFloorMs,
         writesPerS: world.writesPerS(range.rangeId),
       })

@@ -6,6 +6,7 @@ import type { VotersLeft } from '../membership/member-steps.ts'
 import type { CopySights } from '../transfer/plan-request.ts'
 import { LANES } from './take-batches.ts'
 import type { LossForecast } from './takeover-core.ts'
+import { shownLagMs } from './takeover-plan.ts'
 import type { TakePlan, TakeVerdict } from './takeover-plan.ts'
 
 /** What a server knows that matters if a region is lost. */
@@ -48,6 +49,7 @@ export function regionLoss(region: RegionId, facts: LossFacts): PredictRegionLos
     const target = hand ?? targetOf(verdict)
     const seen = load(range.rangeId)
     const copy = target && facts.standbyFacts?.(range.rangeId, target)
+    const lagMs = copy && shownLagMs(copy)
     // One commit ends the authority of the region. Then so many batches are committed at the same time.
     const commits = 2 + Math.floor(taken / (LANES * OWNERSHIP_BATCH_MAX))
     if (verdict.kind === 'take') taken += 1
@@ -61,7 +63,8 @@ export function regionLoss(region: RegionId, facts: LossFacts): PredictRegionLos
       shards: shardsOf(range.rangeId),
       lagEntries: target === undefined ? undefined : seen?.lagEntries.get(target),
       writesPerS: seen?.writesPerS ?? 0,
-      ...(copy?.lagMs !== undefined && { lagMs: copy.lagMs }),
+      ...(lagMs !== undefined && { lagMs }),
+      ...(copy?.trouble && { trouble: copy.trouble }),
       ...(copy?.synchronous === true && { synchronous: true }),
     }
   })

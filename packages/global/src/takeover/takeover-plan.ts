@@ -10,6 +10,20 @@ import type {
 } from '@meridian/topology'
 import type { BudgetHold } from '../region-lease/budget-hold.ts'
 
+/** `stopped`: a node names an obstacle. `unknown`: a node has not answered. */
+interface CopyTrouble {
+  readonly state: 'stopped' | 'unknown'
+  readonly why: string
+}
+
+/** As a sentence about the copy of a region. */
+export const troubleText = (region: RegionId, { state, why }: CopyTrouble): string =>
+  `the copy in ${region} ${state === 'stopped' ? 'has stopped' : 'is not known to work'}: ${why}`
+
+/** The lag for a report. A takeover may count on what a silent node had, but its lag is not known any more. */
+export const shownLagMs = ({ lagMs, trouble }: StandbyFacts): number | undefined =>
+  trouble?.state === 'unknown' ? undefined : lagMs
+
 /** What this server knows of a standby region's copy of a range. */
 export interface StandbyFacts {
   /** It has a standby page under the range's generation. So nodes there were told to copy the range. */
@@ -28,6 +42,8 @@ export interface StandbyFacts {
   readonly stopped?: 'some' | 'all'
   /** Why the region should not have to do more. Undefined: there is no reason. */
   readonly strain?: string
+  /** In a named pool, also of the owner. A takeover ignores it: every stream of a lost owner has stopped. */
+  readonly trouble?: CopyTrouble
 }
 
 /** From which region ranges are taken, and what allows it. */

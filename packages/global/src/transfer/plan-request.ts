@@ -8,7 +8,7 @@ import { knownRegion } from '../request-checks.ts'
 import type { Authority, RegionSight } from '../takeover/authority.ts'
 import type { StandbyFacts } from '../takeover/takeover-plan.ts'
 import { unfinishedObstacle } from '../ownership/schema-guard.ts'
-import { planTransfer, returnTargetOf } from './transfer-plan.ts'
+import { planTransfer, prevents, returnTargetOf } from './transfer-plan.ts'
 import type { PlannedTransfer, PlanWorld } from './transfer-plan.ts'
 import { suspicionOf } from './transfer-requests.ts'
 
@@ -26,6 +26,8 @@ export interface CopySights {
   standbyFacts(range: RangeId, region: RegionId): StandbyFacts
   /** As the nodes last reported. Undefined: there is no recent report. */
   load(range: RangeId): RangeLoad | undefined
+  /** Asks the nodes of named pools now, so that a forecast does not rest on the last round. */
+  refresh?(ranges: readonly RangeDescriptor[], signal: AbortSignal): Promise<void>
   /** The least time that a commit at G takes from here now, ms. Undefined: not known yet. */
   commitFloorMs(): number | undefined
 }
@@ -51,9 +53,11 @@ export async function planned(
   const target = request.target === '' ? undefined : knownRegion(server, request.target)
   if (request.keyspace !== '') {
     const range = await server.ownership.lookup(keyspaceName(request.keyspace), keyOfBytes(request.key), signal)
+    await server.copies.refresh?.([range], signal)
     return [outlookOf(range, target, planWorldOf(server))]
   }
   await server.ownership.catchUp(signal)
+  await server.copies.refresh?.(server.globalView.ranges.list(), signal)
   const world = planWorldOf(server)
   if (request.evacuate !== '') {
     const region = knownRegion(server, request.evacuate)
@@ -128,15 +132,24 @@ function elsewhere({ owner }: RangeDescriptor, { illness }: PlanWorld): PlanWorl
   return (region) => (region === owner ? undefined : illness(region))
 }
 
-export function toWirePlanned({ range, target, obstacles, lagEntries, ...outlook }: PlannedTransfer): WirePlanned {
+export function toWirePlanned({
+  range,
+  target,
+  obstacles,
+  lagEntries,
+  lagMs,
+  ...outlook
+}: PlannedTransfer): WirePlanned {
   const texts = (blocks: boolean): string[] =>
-    obstacles.filter((obstacle) => obstacle.blocks === blocks).map(({ text }) => text)
+    obstacles.filter((obstacle) => prevents(obstacle) === blocks).map(({ text }) => text)
   return {
     range: toWireRange(range),
     target: target ?? '',
     obstacles: texts(true),
     remarks: texts(false),
     lagEntries: lagEntries ?? 0n,
+    ...(lagMs !== undefined && { lagMs }),
+    ...((lagMs ?? lagEntries) === undefined && range.status !== 'vacant' && { lagUnknown: true }),
     ...outlook,
   }
 }

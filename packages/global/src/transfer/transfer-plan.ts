@@ -1,5 +1,6 @@
 import { regionId, residencyObjection, STANDBYS_MAX } from '@meridian/topology'
 import type { RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
+import { shownLagMs, troubleText } from '../takeover/takeover-plan.ts'
 import type { StandbyFacts } from '../takeover/takeover-plan.ts'
 
 export interface PlanWorld {
@@ -25,7 +26,11 @@ export interface Obstacle {
   readonly text: string
   /** True: the transfer cannot begin. False: it only takes longer. */
   readonly blocks: boolean
+  /** The transfer can begin, but ends well only if this passes. So a dry run says no. */
+  readonly stalls?: boolean
 }
+
+export const prevents = ({ blocks, stalls = false }: Obstacle): boolean => blocks || stalls
 
 export interface PlannedTransfer {
   readonly range: RangeDescriptor
@@ -34,6 +39,7 @@ export interface PlannedTransfer {
   readonly obstacles: readonly Obstacle[]
   readonly shards: number
   readonly lagEntries: bigint | undefined
+  readonly lagMs?: number | undefined
   /** The least time that its commits at G take, ms. */
   readonly commitMs: number
   readonly writesPerS: number
@@ -52,6 +58,7 @@ export function planTransfer(range: RangeDescriptor, target: RegionId | undefine
     obstacles,
     shards: world.shards(range.rangeId),
     lagEntries: chosen === undefined ? undefined : world.lagEntries(range.rangeId, chosen),
+    lagMs: chosen && shownLagMs(world.standbyFacts(range.rangeId, chosen)),
     commitMs: TRANSFER_COMMITS * world.commitFloorMs,
     writesPerS: world.writesPerS(range.rangeId),
   }
@@ -69,6 +76,7 @@ function bestStandby(range: RangeDescriptor, world: PlanWorld): RegionId | undef
   const judged = range.standbys.map((region) => ({ region, obstacles: obstaclesOf(range, region, world) }))
   return (
     judged.find(({ obstacles }) => obstacles.length === 0) ??
+    judged.find(({ obstacles }) => !obstacles.some(prevents)) ??
     judged.find(({ obstacles }) => !obstacles.some(({ blocks }) => blocks)) ??
     judged[0]
   )?.region
@@ -105,5 +113,11 @@ function obstaclesOf(range: RangeDescriptor, target: RegionId | undefined, world
   if (facts.unfit !== undefined) add(true, `${target} ${facts.unfit}`)
   else if (!facts.hasPage) add(false, `${target} has no standby page yet: everything is copied first`)
   else if (facts.lagging === true) add(false, `${target} lags`)
+  const stall = (text: string): void => void found.push({ text, blocks: false, stalls: true })
+  const own = world.standbyFacts(range.rangeId, range.owner).trouble
+  if (own !== undefined && weakness === undefined) stall(troubleText(range.owner, own))
+  if (illness !== undefined) return found
+  if (facts.trouble !== undefined) stall(troubleText(target, facts.trouble))
+  else if (facts.stopped !== undefined) stall(`${target} has no write quorum for ${facts.stopped} of its shards`)
   return found
 }

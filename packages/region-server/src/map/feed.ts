@@ -18,7 +18,10 @@ import { publish } from './publish.ts'
 export interface Feed {
   readonly router: Router
   readonly others: FedRegions
-  readonly parts: Pick<ServerParts, 'followers' | 'globalIncarnation' | 'snapshot' | 'signatures' | 'reports'>
+  readonly parts: Pick<
+    ServerParts,
+    'followers' | 'globalIncarnation' | 'snapshot' | 'signatures' | 'reports' | 'hasBus'
+  >
   /** Publishes both tiers to all regions, until `signal` aborts. */
   readonly publish: (signal: AbortSignal) => Promise<void>
 }
@@ -60,6 +63,7 @@ export async function openFeed(
       globalIncarnation: globalStream.incarnation,
       snapshot: (stream) => ownSnapshot(stream) ?? router.follower(stream)?.view.snapshot(),
       signatures,
+      hasBus: () => bus.connected,
       reports: () => router.reports(),
     },
     publish: (signal) =>

@@ -44,7 +44,8 @@ export class FedRegions implements OtherRegions, Disposable {
   }
 
   ageMs(region: RegionId): number | undefined {
-    return this.#router.follower(regionStream(region))?.ageMs()
+    const ageMs = this.#router.follower(regionStream(region))?.ageMs()
+    return ageMs === Infinity ? undefined : ageMs
   }
 
   subscribe(listener: (changed: readonly RangeId[] | undefined) => void): () => void {

@@ -5,6 +5,8 @@ import { isMeridianError, rangeIsOpen } from '@meridian/topology'
 import type { Generation, InPool, RangeDescriptor, RangeId, RegionId, ShardId } from '@meridian/topology'
 import { finishedCopies } from '../finished-copies.ts'
 import type { RegionSight } from '../region-sights.ts'
+import { conditionsOf, NOT_ASKED } from './copy-troubles.ts'
+import type { Condition, Trouble } from './copy-troubles.ts'
 import { freshnessAfter } from './standby-lag.ts'
 import type { Freshness } from './standby-lag.ts'
 
@@ -46,6 +48,7 @@ export interface LogPosition {
   readonly installing?: boolean
   readonly behindMs?: number | undefined
   readonly synchronous?: boolean | undefined
+  readonly obstacle?: string | undefined
 }
 
 /** Positions by address, then by shard. A node that did not answer is missing. */
@@ -80,6 +83,7 @@ export class RangeLoads {
   /** Of each range, whether the copies of the standby regions that were asked are finished. */
   #finished = new Map<RangeId, ReadonlyMap<RegionId, boolean>>()
   #freshness = new Map<RangeId, Freshness>()
+  #conditions = new Map<RangeId, ReadonlyMap<RegionId, Condition>>()
   /** The ranges of the previous round. */
   #seen: Readonly<Record<'all' | 'open', readonly RangeDescriptor[]>> | undefined
   /** The last range of the previous round. The next round starts after it. */
@@ -108,6 +112,22 @@ export class RangeLoads {
   /** Up to when the standbys have the writes of a range of a named pool. */
   freshness(range: RangeId): Freshness | undefined {
     return this.#freshness.get(range)
+  }
+
+  /** For a region that has an open range of a named pool. Undefined: its nodes have answered, and name no obstacle. */
+  trouble(range: RangeId, region: RegionId): Trouble | undefined {
+    const condition = this.#conditions.get(range)?.get(region) ?? NOT_ASKED
+    return condition === 'works' ? undefined : condition
+  }
+
+  /** Renews `trouble` and `freshness` of as many of these ranges as fit into a round. */
+  async refresh(ranges: readonly RangeDescriptor[], signal: AbortSignal): Promise<void> {
+    const { places, wallMs } = this.#options
+    const pooled = ranges.filter((range) => range.pool !== undefined && rangeIsOpen(range))
+    const chosen = placesWithin(pooled, places)
+    const askedWallMs = wallMs?.()
+    const heard = await this.#hear([...chosen.values()], signal)
+    if (!signal.aborted) for (const [range, at] of chosen) this.#notePooled(range, at, heard, askedWallMs)
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -143,17 +163,25 @@ export class RangeLoads {
       const finished = finishedCopies(at, heard, this.#finished.get(range.rangeId), before?.commits)
       // The owner keeps its data when it becomes a standby.
       this.#finished.set(range.rangeId, finished.set(range.owner, true))
-      if (at.isPooled === true && askedWallMs !== undefined)
-        this.#freshness.set(range.rangeId, freshnessAfter(this.#freshness.get(range.rangeId), at, heard, askedWallMs))
+      if (at.isPooled === true) this.#notePooled(range, at, heard, askedWallMs)
       const sample = sampleOf(at, heard, clock.nowMs(), before)
       if (sample !== undefined) this.#samples.set(range.rangeId, sample)
     }
+  }
+
+  #notePooled({ rangeId, owner }: RangeDescriptor, at: RangePlaces, heard: Heard, askedWallMs?: number): void {
+    const before = this.#freshness.get(rangeId)
+    // A round and a refresh may overtake each other.
+    if (before !== undefined && before.generation > at.generation) return
+    this.#conditions.set(rangeId, conditionsOf(owner, at, heard))
+    if (askedWallMs !== undefined) this.#freshness.set(rangeId, freshnessAfter(before, at, heard, askedWallMs))
   }
 
   #keepOnly(open: readonly RangeDescriptor[]): void {
     const known = new Set(open.map(({ rangeId }) => rangeId))
     this.#samples = new Map([...this.#samples].filter(([id]) => known.has(id)))
     this.#freshness = new Map([...this.#freshness].filter(([id]) => known.has(id)))
+    this.#conditions = new Map([...this.#conditions].filter(([id]) => known.has(id)))
     this.#finished = new Map(open.flatMap((range) => this.#stillFinished(range)))
   }
 

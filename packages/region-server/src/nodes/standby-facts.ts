@@ -3,6 +3,7 @@ import { shardsStopped } from '@meridian/region'
 import type { OtherRegions, RegionView } from '@meridian/region'
 import { getOrInsert, hasRoom, nodesIn, poolObjection, rangeIsOpen } from '@meridian/topology'
 import type { InPool, NodeRecord, Page, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
+import type { Trouble } from './copy-troubles.ts'
 import { heirObjection } from './schema-gate.ts'
 import type { StandbyLag } from './standby-lag.ts'
 
@@ -15,6 +16,7 @@ const LAG_MS_MAX = 5000
  * still. Links may need some seconds after the loss of a region.
  */
 const UNHEARD_MS_MAX = 15_000
+const DOWN: Trouble = { state: 'unknown', why: 'its node is down' }
 
 export interface StandbySources {
   readonly globalView: Pick<GlobalView, 'range'>
@@ -28,6 +30,8 @@ export interface StandbySources {
   readonly lagEntries: (range: RangeId, region: RegionId) => bigint | undefined
   /** See `RangeLoads.isUnfinished`. */
   readonly isUnfinished?: (range: RangeId, region: RegionId, of?: InPool) => boolean
+  /** See `RangeLoads.trouble`. */
+  readonly troubleOf?: (range: RangeId, region: RegionId) => Trouble | undefined
   /** See `standbyLags`. */
   readonly lagOf?: (range: RangeDescriptor, region: RegionId) => StandbyLag | undefined
 }
@@ -38,7 +42,17 @@ export interface StandbySources {
  */
 export function standbyFactsOf(
   own: RegionId,
-  { globalView, regionView, others, nodesOf, regionalAgeMs, lagEntries, isUnfinished, lagOf }: StandbySources,
+  {
+    globalView,
+    regionView,
+    others,
+    nodesOf,
+    regionalAgeMs,
+    lagEntries,
+    isUnfinished,
+    lagOf,
+    troubleOf,
+  }: StandbySources,
 ): (range: RangeId, region: RegionId) => StandbyFacts {
   const pageOf = (range: RangeId, region: RegionId): Page | undefined =>
     region === own
@@ -54,12 +68,16 @@ export function standbyFactsOf(
     const unfit =
       poolObjection(nodes, descriptor ?? {}) ??
       (descriptor && rangeIsOpen(descriptor) ? heirObjection({ pageOf, nodesOf }, descriptor, region) : undefined)
-    const { down, isRoomy } = getOrInsert(summaries, nodesIn(nodes ?? [], descriptor), summaryOf)
+    const { down, isRoomy, isDown } = getOrInsert(summaries, nodesIn(nodes ?? [], descriptor), summaryOf)
     // A node that is not known here may be up.
     const stopped = hasPage && down.size > 0 ? shardsStopped(page, (node) => !down.has(node)) : undefined
     const strain = strainOf(isRoomy, region === own ? regionalAgeMs() : others.ageMs(region))
+    const isTold = descriptor?.pool !== undefined && rangeIsOpen(descriptor)
+    const hasCopy = descriptor?.owner === region || descriptor?.standbys.includes(region) === true
+    const trouble = isTold && (isDown ? DOWN : hasCopy && troubleOf?.(range, region))
     return {
       hasPage,
+      ...(trouble && { trouble }),
       ...(lag === undefined ? {} : { lagging: lag > LAG_ENTRIES_MAX }),
       ...(inTime && { ...inTime, lagging: inTime.lagMs > LAG_MS_MAX }),
       ...(unfit === undefined ? {} : { unfit }),
@@ -76,7 +94,7 @@ const summaries = new WeakMap<Iterable<NodeRecord>, ReturnType<typeof summaryOf>
 function summaryOf(records: Iterable<NodeRecord>) {
   const nodes = [...records]
   const down = new Set(nodes.filter(({ status }) => status === 'down').map(({ nodeId }) => nodeId))
-  return { down, isRoomy: hasRoom(nodes) }
+  return { down, isRoomy: hasRoom(nodes), isDown: down.size > 0 && down.size === nodes.length }
 }
 
 /** Why another standby is preferred to a region. */

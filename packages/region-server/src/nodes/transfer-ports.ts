@@ -68,7 +68,7 @@ export function transferPorts({ region, regionView, router, others, pool }: Tran
 }
 
 /** A node's words go into the journal and to terminals. */
-const shownText = (text: string): string =>
+export const shownText = (text: string): string =>
   text
     .slice(0, OBSTACLE_CHARS_MAX)
     .toWellFormed()

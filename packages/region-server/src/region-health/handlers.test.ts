@@ -28,6 +28,7 @@ async function rig(change: Partial<HealthParts> = {}) {
     stores: () => [],
     copyProgress: () => Promise.resolve(new Map()),
     hasStopped: () => false,
+    hasBus: () => true,
     agent: {
       globalAgeMs: () => 400,
       confirm: (asked) => ({ remainingMs: 7500, confirmed: asked.map((range) => ({ ...range, remainingMs: 7500 })) }),

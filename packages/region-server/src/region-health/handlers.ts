@@ -1,4 +1,4 @@
-import { lastDrillOf, toWireResult } from '@meridian/global'
+import { lastDrillOf, shownLagMs, toWireResult } from '@meridian/global'
 import type { Authority, Confinement, CopySights, GlobalView, Moratorium, RegionAgent } from '@meridian/global'
 import type { HybridClock } from '@meridian/hlc'
 import type { RegionServiceDefinition } from '@meridian/protocol'
@@ -37,6 +37,8 @@ export interface HealthParts {
   readonly stores: () => readonly StoreSight[]
   /** The region cannot write, and renews no lease. */
   readonly hasStopped: () => boolean
+  /** Whether this server is connected to NATS. */
+  readonly hasBus: () => boolean
   /** Time since E last committed something, ms. */
   readonly regionalAgeMs: () => number
 }
@@ -82,7 +84,8 @@ export function factsFrom(server: HealthParts): (region: RegionId) => Omit<Regio
     store: globalView.regionStores.get(region),
     ranges,
     lagOf: (range) => copies.load(range)?.lagEntries.get(region),
-    lagMsOf: (range) => copies.standbyFacts(range, region).lagMs,
+    lagMsOf: (range) => shownLagMs(copies.standbyFacts(range, region)),
+    troubleOf: (range) => copies.standbyFacts(range, region).trouble,
     mapAgeMs: region === server.region ? undefined : others.ageMs(region),
   })
 }
@@ -130,6 +133,7 @@ export function ownRegion(server: HealthParts, { waiting, ...findings }: PageFin
     },
     isConfined: server.confinement.has(region),
     crowded: stores().filter(isCrowded),
+    lacksBus: !server.hasBus(),
     leaseMs,
     hasStopped: hasStopped(),
     moratoriumMs,

@@ -16,6 +16,8 @@ export interface RangeTally {
   readonly followed: readonly RangeDescriptor[]
   /** Of `followed`, those that it takes over automatically only within a lag limit. */
   readonly lagLimited: readonly RangeDescriptor[]
+  /** Of `open` and `followed`, the open ones of named pools. */
+  readonly pooled: readonly RangeDescriptor[]
 }
 
 interface Kept {
@@ -46,6 +48,7 @@ export function rangeTally(
     moving: open.filter(({ status }) => status === 'moving').length,
     byBudget: [...Map.groupBy(open, ({ failover, budgetMs }) => (failover === 'manual' ? budgetMs : -1)).values()],
     followed,
+    pooled: [...open, ...followed].filter((range) => range.pool !== undefined && rangeIsOpen(range)),
     lagLimited: followed.filter(
       (range) => range.maxLagMs !== undefined && range.failover === 'auto' && rangeIsOpen(range),
     ),

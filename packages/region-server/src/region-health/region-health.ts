@@ -3,6 +3,7 @@ import type { RegionHealth } from '@meridian/protocol'
 import { STOPPED_ADVICE } from '@meridian/region'
 import type { ControllerHealth, MissingReplicas } from '@meridian/region'
 import { counted, formatKey, formatMs, waitMsOf } from '@meridian/topology'
+import type { Trouble } from '../nodes/copy-troubles.ts'
 import type { StoreSight } from '../space-keeper.ts'
 import type { RangeDescriptor, RangeId, RegionId, RegionStoreRecord } from '@meridian/topology'
 import { impairment } from './impairments.ts'
@@ -50,6 +51,8 @@ export interface OwnRegion {
   /** All open ranges of the region. */
   readonly groups: readonly RangeGroup[]
   readonly hasController: boolean
+  /** This server is not connected to NATS. */
+  readonly lacksBus?: boolean
   readonly nodesUp: number
   readonly nodesDown: number
   readonly missing: readonly MissingReplicas[]
@@ -75,6 +78,8 @@ export interface RegionFacts {
   readonly lagOf: (range: RangeId) => bigint | undefined
   /** See `StandbyFacts.lagMs`. Absent: not known. */
   readonly lagMsOf?: (range: RangeId) => number | undefined
+  /** See `StandbyFacts.trouble`. */
+  readonly troubleOf?: (range: RangeId) => Trouble | undefined
   /** For other regions: time since their map was last heard of, ms. Undefined if it never was. */
   readonly mapAgeMs: number | undefined
   /** Only for the region of the server that reports. */
@@ -133,7 +138,7 @@ export function regionHealth(facts: RegionFacts): RegionHealth {
 /** Says what still works in a region, and what does not. */
 export function regionWords(facts: WordFacts): Words {
   const { region, sight, drained, ranges } = facts
-  const { lost, open, frozen, moving, lagLimited } = rangeTally(ranges, region, facts.store)
+  const { lost, open, frozen, moving, lagLimited, pooled } = rangeTally(ranges, region, facts.store)
   const { works, impaired } = facts.own === undefined ? otherWords(facts, open) : ownWords(facts, facts.own, open)
   if (facts.store?.state === 'lost') {
     impaired.push(
@@ -173,8 +178,34 @@ export function regionWords(facts: WordFacts): Words {
     impaired.push(
       impairment('region-taken', 'an operator failed it over: it renews no lease until meridian region return'),
     )
-  impaired.push(...lagLimitWords(facts, lagLimited))
+  impaired.push(...lagLimitWords(facts, lagLimited), ...troubleWords(facts, pooled))
   return { works, impaired }
+}
+
+const TROUBLE_TEXTS = {
+  'owner-blocked': 'is blocked here',
+  'standby-stopped': 'has stopped here as a standby',
+  'copy-unknown': 'is not known to work here',
+} as const
+
+/** One line for each cause. */
+function troubleWords({ region, troubleOf, own, sight }: WordFacts, pooled: readonly RangeDescriptor[]): Impairment[] {
+  // Other lines say that nothing is heard of such a region.
+  if (own === undefined && sight?.verdict !== 'renewing') return []
+  const found = pooled.flatMap(({ rangeId, owner, keyspace, start }) => {
+    const trouble = troubleOf?.(rangeId)
+    if (trouble === undefined) return []
+    const kind = trouble.state === 'unknown' ? 'copy-unknown' : owner === region ? 'owner-blocked' : 'standby-stopped'
+    return { kind, why: trouble.why, name: `${keyspace}/${formatKey(start)}` } as const
+  })
+  const causes = [...Map.groupBy(found, ({ kind, why }) => `${kind} ${why}`).values()]
+  return causes.slice(0, LOST_MAX + 1).flatMap(([first, ...alike], at) => {
+    if (first === undefined) return []
+    const { kind, name, why } = first
+    if (at === LOST_MAX) return impairment(kind, 'more copies do not work: meridian replication list')
+    const more = alike.length === 0 ? '' : `, like ${counted(alike.length, 'other range')}`
+    return impairment(kind, `${name} ${TROUBLE_TEXTS[kind]}${more}: ${why}`)
+  })
 }
 
 /** The standby says it, because the owner may be gone. */
@@ -216,7 +247,11 @@ function ownWords(facts: WordFacts, own: OwnRegion, open: readonly RangeDescript
     served += group.ranges - group.waiting
   }
   const stopped = own.missing.reduce((sum, each) => sum + (each.role === 'owner' ? each.stopped : 0), 0)
+  const blocked = rangeTally(facts.ranges, region, facts.store).pooled.filter(
+    ({ rangeId, owner }) => owner === region && facts.troubleOf?.(rangeId) !== undefined,
+  ).length
   const unserved = [
+    ...(blocked === 0 ? [] : [`${counted(blocked, 'range')} in doubt`]),
     ...(stopped === 0 ? [] : [counted(stopped, 'stopped shard')]),
     ...(own.shardsLeaderless === 0 ? [] : ['shards without a leader']),
   ]
@@ -266,6 +301,13 @@ function ownWords(facts: WordFacts, own: OwnRegion, open: readonly RangeDescript
       ),
     )
   }
+  if (own.lacksBus === true)
+    impaired.push(
+      impairment(
+        'nats-silent',
+        'NATS does not answer: routers and other regions get changes of the map late. Start it',
+      ),
+    )
   if (own.isBalancePaused)
     impaired.push(impairment('balancing-paused', `balancing is paused: meridian rebalance ${region} --resume`))
   if (open.length === 0 && own.leaseMs <= 0) impaired.push(impairment('no-lease', 'the region has no lease'))

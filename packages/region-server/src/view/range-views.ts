@@ -1,4 +1,4 @@
-import { toWireOperation } from '@meridian/global'
+import { shownLagMs, toWireOperation } from '@meridian/global'
 import { toWireRange, toWireToken } from '@meridian/protocol'
 import type {
   DescribeRangeRequest,
@@ -159,6 +159,9 @@ export function describeRange(server: ViewParts, request: DescribeRangeRequest):
 
 function summaryOf(server: ViewParts, range: RangeDescriptor): RangeSummary {
   const page = pageIn(server, range, range.owner)
+  const [own, ...others] = (range.pool === undefined ? [] : [range.owner, ...range.standbys]).map(
+    (region) => server.copies.standbyFacts(range.rangeId, region).trouble,
+  )
   return {
     range: toWireRange(range),
     shards: page && shardCount(page),
@@ -166,6 +169,7 @@ function summaryOf(server: ViewParts, range: RangeDescriptor): RangeSummary {
     // The log positions of a named pool are no numbers of writes.
     writesPerS: range.pool === undefined ? server.copies.load(range.rangeId)?.writesPerS : undefined,
     lost: isLostRange(server.globalView.regionStores.get(range.owner), range),
+    trouble: own ?? others.find((each) => each?.state === 'stopped') ?? others.find((each) => each !== undefined),
   }
 }
 
@@ -202,12 +206,14 @@ function replicasIn(server: ViewParts, region: RegionId, ids: readonly NodeId[])
 
 function copyOf(server: ViewParts, range: RangeDescriptor, region: RegionId): RangeCopy {
   const isOwner = region === range.owner
+  const facts = server.copies.standbyFacts(range.rangeId, region)
   return {
     region,
     role: isOwner ? 'owner' : 'standby',
     current: pageIn(server, range, region) !== undefined,
     lagEntries: isOwner ? undefined : server.copies.load(range.rangeId)?.lagEntries.get(region),
-    lagMs: isOwner ? undefined : server.copies.standbyFacts(range.rangeId, region).lagMs,
+    lagMs: isOwner ? undefined : shownLagMs(facts),
+    trouble: facts.trouble,
     ageMs: mapAgeMs(server, region),
   }
 }

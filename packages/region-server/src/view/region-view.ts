@@ -78,6 +78,7 @@ function lossOf(
       return page === undefined ? 0 : shardCount(page)
     },
     load: (range) => copies.load(range),
+    standbyFacts: (range, standby) => copies.standbyFacts(range, standby),
     nodesOf,
     commitMs: copies.commitFloorMs() ?? 0,
     isSummed: true,
@@ -90,6 +91,7 @@ function groupOf(ranges: readonly RangeLoss[]): LossGroup {
   const { target = '', byHand = false, why = '' } = ranges[0] ?? {}
   const times = ranges.map(({ unavailableMs }) => unavailableMs).filter((ms) => ms !== undefined)
   const lags = ranges.map(({ lagEntries }) => lagEntries).filter((lag) => lag !== undefined)
+  const ages = ranges.flatMap(({ lagMs, synchronous }) => (synchronous === true ? 0 : (lagMs ?? [])))
   return {
     target: target === '' ? undefined : target,
     byHand,
@@ -97,5 +99,7 @@ function groupOf(ranges: readonly RangeLoss[]): LossGroup {
     why,
     unavailableMs: times.length < ranges.length ? undefined : times.reduce((most, ms) => Math.max(most, Number(ms)), 0),
     lagEntries: lags.length < ranges.length ? undefined : lags.reduce((sum, lag) => sum + lag, 0n),
+    lagMs: ages.length < ranges.length ? undefined : ages.reduce((most, ms) => Math.max(most, ms), 0),
+    trouble: ranges.find(({ trouble }) => trouble !== undefined)?.trouble,
   }
 }

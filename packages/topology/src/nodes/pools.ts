@@ -53,6 +53,7 @@ const isInUse = ({ duty }: NodeRecord): boolean => duty !== 'decommissioned'
  * region whose nodes have not started yet is expected to get those of the default pool.
  */
 export function poolObjection(nodes: Iterable<NodeRecord> | undefined, range: InPool): string | undefined {
+  if (nodes === undefined && range.pool !== undefined) return 'has not told which nodes it has'
   const pools = nodesByPool(nodes ?? NOBODY)
   if (range.pool === undefined && pools.keys().every((pool) => pool === undefined)) return undefined
   return pools.get(range.pool)?.some(isInUse) === true ? undefined : `has no node of ${poolText(range)}`

@@ -43,9 +43,10 @@ const TONES: Partial<Record<string, Tone>> = {
   aborting: 'warn',
 }
 
-export const Phase = ({ of: { phase, ended } }: { readonly of: Operation }): JSX.Element => (
-  <Badge tone={TONES[phase] ?? (ended ? undefined : 'info')}>{phase}</Badge>
-)
+export function Phase({ of: { phase, ended, left } }: { readonly of: Operation }): JSX.Element {
+  if (phase === 'done' && left > 0) return <Badge tone="warn">{`done, ${count(left)} left`}</Badge>
+  return <Badge tone={TONES[phase] ?? (ended ? undefined : 'info')}>{phase}</Badge>
+}
 
 /** The phases that the journal stores, in order, for the kinds that have a fixed way. */
 const STEPS: Partial<Record<string, Readonly<Record<string, string>>>> = {

@@ -6,7 +6,7 @@ import { ChangeButton } from '../../change/change-button.tsx'
 import { href, route } from '../../route.ts'
 import { can } from '../../state/identity.ts'
 import { MAP_OLD_MS } from '../../state/overview.ts'
-import { bounds, count, counted, duration, figure, roughly } from '../../ui/format.ts'
+import { bounds, count, duration, figure, roughly } from '../../ui/format.ts'
 import { Card, Facts, Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Link } from '../../ui/link.tsx'
 import { FromTo, RegionName } from '../../ui/region-name.tsx'
@@ -15,7 +15,8 @@ import { Pager, pageToken, Table } from '../../ui/table.tsx'
 import type { Column } from '../../ui/table.tsx'
 import { Ago } from '../../ui/time.tsx'
 import { Phase } from '../operations/operation-parts.tsx'
-import { RangeState } from './range-state.tsx'
+import { lagText } from './lag.ts'
+import { CopyTrouble, RangeState } from './range-state.tsx'
 import { TransferDialog } from './transfer.tsx'
 
 export function RangeScreen({ keyspace }: { readonly keyspace: string }): JSX.Element {
@@ -83,6 +84,9 @@ function Details({
         <Stat label="Shards">{summary.shards === undefined ? '–' : count(summary.shards)}</Stat>
         <Stat label="Writes per second">{summary.writesPerS === undefined ? '–' : figure(summary.writesPerS)}</Stat>
       </Stats>
+      {copies.map(({ region, trouble }) => (
+        <CopyTrouble key={region} region={region} trouble={trouble} />
+      ))}
       <div class="columns">
         <Card title="Copies">
           <Table label="Copies" columns={COPIES} rows={copies} keyOf={({ region }) => region} />
@@ -128,11 +132,9 @@ function Details({
   )
 }
 
-function lagOf({ role, current, lagEntries, lagMs }: Schemas['RangeCopy']): string {
-  if (role === 'owner') return '–'
-  if (!current || lagEntries === undefined) return 'not known'
-  if (Number(lagEntries) === 0) return 'none'
-  return counted(lagEntries, 'entry', 'entries') + (lagMs === undefined ? '' : `, ${duration(lagMs)}`)
+function lagOf(copy: Schemas['RangeCopy']): string {
+  if (copy.role === 'owner') return '–'
+  return copy.current ? lagText(copy) : 'not known'
 }
 
 const COPIES: readonly Column<Schemas['RangeCopy']>[] = [

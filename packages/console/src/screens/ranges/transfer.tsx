@@ -6,9 +6,10 @@ import { useOperation } from '../../api/use-operation.ts'
 import { ChangeDialog } from '../../change/change-dialog.tsx'
 import type { Order, Plan } from '../../change/change-dialog.tsx'
 import { overview, regionOf } from '../../state/overview.ts'
-import { bounds, count, counted, duration, figure, sentence } from '../../ui/format.ts'
+import { bounds, counted, duration, figure, sentence } from '../../ui/format.ts'
 import { Facts } from '../../ui/layout.tsx'
 import { Loaded, Notice } from '../../ui/status.tsx'
+import { lagText } from './lag.ts'
 
 interface TransferPlan extends Plan {
   /** The transfer is refused if the range has changed since the dry run. */
@@ -63,7 +64,8 @@ export function TransferDialog({ range }: { readonly range: Schemas['Range'] }):
 }
 
 function Planned({ planned }: { readonly planned: Schemas['PlannedTransfer'] }): JSX.Element {
-  const { range, target, obstacles, remarks, shards, lagEntries, commitMs, writesPerS } = planned
+  const { range, target, obstacles, remarks, shards, lagUnknown, commitMs, writesPerS } = planned
+  const rate = range?.pool === undefined ? `, at ${figure(writesPerS)} writes/s` : ''
   return (
     <>
       {obstacles.length === 0 && (
@@ -82,9 +84,9 @@ function Planned({ planned }: { readonly planned: Schemas['PlannedTransfer'] }):
       <Facts
         of={{
           Keys: range && <code>{`${range.keyspace} ${bounds(range.start, range.end)}`}</code>,
-          Moves: `${counted(shards, 'shard')} from ${range?.owner} to ${target}, at ${figure(writesPerS)} writes/s`,
-          'Entries to copy': count(lagEntries),
-          'Global commits': `about ${duration(commitMs)}`,
+          Moves: `${counted(shards, 'shard')} from ${range?.owner} to ${target}${rate}`,
+          'Replication lag': lagUnknown ? 'not known' : lagText(planned),
+          'Global commits': commitMs > 0 ? `about ${duration(commitMs)}` : 'not known',
         }}
       />
     </>

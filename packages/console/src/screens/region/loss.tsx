@@ -6,6 +6,8 @@ import { RegionName } from '../../ui/region-name.tsx'
 import { Badge, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import type { Column } from '../../ui/table.tsx'
+import { lagText } from '../ranges/lag.ts'
+import { CopyTrouble } from '../ranges/range-state.tsx'
 
 type Summary = Schemas['LossSummary']
 type Group = Schemas['LossGroup']
@@ -30,17 +32,16 @@ export function Loss({ loss }: { readonly loss: Summary }): JSX.Element {
       class: 'number',
       cell: ({ unavailableMs }) => (unavailableMs === undefined ? 'not known' : `at least ${duration(unavailableMs)}`),
     },
-    {
-      title: 'Entries lost',
-      class: 'number',
-      cell: ({ lagEntries }) => (lagEntries === undefined ? 'not known' : count(lagEntries)),
-    },
+    { title: 'Writes lost', class: 'number', cell: lagText },
     { title: 'Why', class: 'text optional', cell: ({ why }) => <span class="hint">{why}</span> },
   ]
   const voters = `The global tier would have ${counted(loss.votersLeft, 'voter')} and needs ${loss.votersNeeded}.`
   return (
     <Card title="If it is lost now" hint={loss.leadsGlobal ? `${voters} It would have to elect a new leader.` : voters}>
       <Verdict loss={loss} />
+      {loss.groups.map(({ target, byHand, trouble }) => (
+        <CopyTrouble key={`${target} ${byHand}`} region={target} trouble={trouble} />
+      ))}
       <Table
         label="Heirs"
         columns={columns}
@@ -74,6 +75,7 @@ function Verdict({
     )
   if (stranded > 0) return <Notice tone="bad" title={`${counted(stranded, 'range')} would stay unavailable.`} />
   if (byHand > 0) return <Notice tone="warn" title={`${counted(byHand, 'range')} would wait for a failover by hand.`} />
+  if (groups.some(({ trouble }) => trouble)) return <Notice tone="warn" title="An heir may lack many writes." />
   return (
     <Notice tone="good" title="Every range has an heir.">
       The takeover would begin after {duration(waitMs)}.

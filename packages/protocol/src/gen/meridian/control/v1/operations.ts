@@ -82,13 +82,19 @@ export interface PlannedTransfer {
   /** What stands in the way; empty when nothing does. */
   obstacles: string[];
   shards: number;
-  /** Entries that the target still lacks, as far as known. */
+  /** Entries that the target still lacks. Means nothing with `lag_ms` or `lag_unknown`. */
   lagEntries: bigint;
   /** Expected cost at the global tier, ms: its commits at today's floor. */
   commitMs: number;
   writesPerS: number;
   /** What makes it take longer without standing in its way. */
   remarks: string[];
+  /** How far the target is behind the owner, ms. Absent when its nodes do not tell it. */
+  lagMs?:
+    | number
+    | undefined;
+  /** The lag is known neither in entries nor in time. */
+  lagUnknown?: boolean | undefined;
 }
 
 export interface ListOperationsRequest {
@@ -264,7 +270,18 @@ export interface RangeLoss {
     | number
     | undefined;
   /** The owner's commits wait for the target, so it has every acknowledged write. */
-  synchronous?: boolean | undefined;
+  synchronous?:
+    | boolean
+    | undefined;
+  /** Of the target's copy. */
+  trouble?: CopyTrouble | undefined;
+}
+
+/** Why a region's copy of a range is not known to work. Only ranges of a named pool have it. */
+export interface CopyTrouble {
+  /** "stopped": its node names an obstacle. "unknown": its node has not answered. */
+  state: string;
+  why: string;
 }
 
 export interface RegionHeir {
@@ -1130,6 +1147,8 @@ function createBasePlannedTransfer(): PlannedTransfer {
     commitMs: 0,
     writesPerS: 0,
     remarks: [],
+    lagMs: undefined,
+    lagUnknown: undefined,
   };
 }
 
@@ -1161,6 +1180,12 @@ export const PlannedTransfer: MessageFns<PlannedTransfer> = {
     }
     for (const v of message.remarks) {
       writer.uint32(66).string(v!);
+    }
+    if (message.lagMs !== undefined) {
+      writer.uint32(73).double(message.lagMs);
+    }
+    if (message.lagUnknown !== undefined) {
+      writer.uint32(80).bool(message.lagUnknown);
     }
     return writer;
   },
@@ -1240,6 +1265,22 @@ export const PlannedTransfer: MessageFns<PlannedTransfer> = {
             }
 
             message.remarks.push(reader.string());
+            continue;
+          }
+          case 9: {
+            if (tag !== 73) {
+              break;
+            }
+
+            message.lagMs = reader.double();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.lagUnknown = reader.bool();
             continue;
           }
         }
@@ -2681,6 +2722,7 @@ function createBaseRangeLoss(): RangeLoss {
     writesPerS: 0,
     lagMs: undefined,
     synchronous: undefined,
+    trouble: undefined,
   };
 }
 
@@ -2721,6 +2763,9 @@ export const RangeLoss: MessageFns<RangeLoss> = {
     }
     if (message.synchronous !== undefined) {
       writer.uint32(80).bool(message.synchronous);
+    }
+    if (message.trouble !== undefined) {
+      CopyTrouble.encode(message.trouble, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -2816,6 +2861,71 @@ export const RangeLoss: MessageFns<RangeLoss> = {
             }
 
             message.synchronous = reader.bool();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.trouble = CopyTrouble.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCopyTrouble(): CopyTrouble {
+  return { state: "", why: "" };
+}
+
+export const CopyTrouble: MessageFns<CopyTrouble> = {
+  encode(message: CopyTrouble, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.state !== "") {
+      writer.uint32(10).string(message.state);
+    }
+    if (message.why !== "") {
+      writer.uint32(18).string(message.why);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CopyTrouble {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCopyTrouble();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.why = reader.string();
             continue;
           }
         }

@@ -7,7 +7,7 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Range, Token } from "../../topology/v1/topology.ts";
-import { LastDrill, Operation, RegionHeir } from "./operations.ts";
+import { CopyTrouble, LastDrill, Operation, RegionHeir } from "./operations.ts";
 
 export interface GetOverviewRequest {
 }
@@ -222,6 +222,8 @@ export interface RangeSummary {
     | undefined;
   /** Its shards were lost with the store of its owner. */
   lost: boolean;
+  /** Of the owner's copy, or else the worst of its standbys. */
+  trouble?: CopyTrouble | undefined;
 }
 
 export interface DescribeRangeRequest {
@@ -283,6 +285,7 @@ export interface RangeCopy {
     | undefined;
   /** Since the region's map was last known to be complete, ms. Absent: this server has never had it. */
   ageMs?: number | undefined;
+  trouble?: CopyTrouble | undefined;
 }
 
 export interface DescribeRegionRequest {
@@ -343,7 +346,15 @@ export interface LossGroup {
     | number
     | undefined;
   /** Entries that would be lost. Absent: not known for one of them. */
-  lagEntries?: bigint | undefined;
+  lagEntries?:
+    | bigint
+    | undefined;
+  /** The same in time: the largest lag of their copies, ms. 0 if commits wait for them. */
+  lagMs?:
+    | number
+    | undefined;
+  /** Of the first of their copies that has one. */
+  trouble?: CopyTrouble | undefined;
 }
 
 export interface SearchAuditRequest {
@@ -1960,7 +1971,14 @@ export const SearchRangesResponse: MessageFns<SearchRangesResponse> = {
 };
 
 function createBaseRangeSummary(): RangeSummary {
-  return { range: undefined, shards: undefined, shardsLeaderless: undefined, writesPerS: undefined, lost: false };
+  return {
+    range: undefined,
+    shards: undefined,
+    shardsLeaderless: undefined,
+    writesPerS: undefined,
+    lost: false,
+    trouble: undefined,
+  };
 }
 
 export const RangeSummary: MessageFns<RangeSummary> = {
@@ -1979,6 +1997,9 @@ export const RangeSummary: MessageFns<RangeSummary> = {
     }
     if (message.lost !== false) {
       writer.uint32(40).bool(message.lost);
+    }
+    if (message.trouble !== undefined) {
+      CopyTrouble.encode(message.trouble, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -2034,6 +2055,14 @@ export const RangeSummary: MessageFns<RangeSummary> = {
             }
 
             message.lost = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.trouble = CopyTrouble.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -2418,7 +2447,15 @@ export const ReplicaSummary: MessageFns<ReplicaSummary> = {
 };
 
 function createBaseRangeCopy(): RangeCopy {
-  return { region: "", role: "", current: false, lagEntries: undefined, lagMs: undefined, ageMs: undefined };
+  return {
+    region: "",
+    role: "",
+    current: false,
+    lagEntries: undefined,
+    lagMs: undefined,
+    ageMs: undefined,
+    trouble: undefined,
+  };
 }
 
 export const RangeCopy: MessageFns<RangeCopy> = {
@@ -2443,6 +2480,9 @@ export const RangeCopy: MessageFns<RangeCopy> = {
     }
     if (message.ageMs !== undefined) {
       writer.uint32(49).double(message.ageMs);
+    }
+    if (message.trouble !== undefined) {
+      CopyTrouble.encode(message.trouble, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -2506,6 +2546,14 @@ export const RangeCopy: MessageFns<RangeCopy> = {
             }
 
             message.ageMs = reader.double();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.trouble = CopyTrouble.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -2860,7 +2908,16 @@ export const LossSummary: MessageFns<LossSummary> = {
 };
 
 function createBaseLossGroup(): LossGroup {
-  return { target: undefined, byHand: false, ranges: 0, why: "", unavailableMs: undefined, lagEntries: undefined };
+  return {
+    target: undefined,
+    byHand: false,
+    ranges: 0,
+    why: "",
+    unavailableMs: undefined,
+    lagEntries: undefined,
+    lagMs: undefined,
+    trouble: undefined,
+  };
 }
 
 export const LossGroup: MessageFns<LossGroup> = {
@@ -2885,6 +2942,12 @@ export const LossGroup: MessageFns<LossGroup> = {
         throw new globalThis.Error("value provided for field message.lagEntries of type uint64 too large");
       }
       writer.uint32(48).uint64(message.lagEntries);
+    }
+    if (message.lagMs !== undefined) {
+      writer.uint32(57).double(message.lagMs);
+    }
+    if (message.trouble !== undefined) {
+      CopyTrouble.encode(message.trouble, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -2948,6 +3011,22 @@ export const LossGroup: MessageFns<LossGroup> = {
             }
 
             message.lagEntries = reader.uint64() as bigint;
+            continue;
+          }
+          case 7: {
+            if (tag !== 57) {
+              break;
+            }
+
+            message.lagMs = reader.double();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.trouble = CopyTrouble.decode(reader, reader.uint32());
             continue;
           }
         }

@@ -384,7 +384,7 @@ export interface Holding {
   end: Buffer;
   /**
    * "replica": the node is given these keys. "leftover": it was. "log": the log of a neighbour has writes to them from
-   * before a split. "quarantine": writes that a takeover left behind.
+   * before a split. "quarantine": writes that a takeover left behind. "stray": data that the node was never given.
    */
   kind: string;
 }
