@@ -1,18 +1,26 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import type { Holding } from '@meridian/protocol'
-import { EVERY_KEY, isMeridianError, keyBytes } from '@meridian/topology'
+import { EVERY_KEY, getOrInsert, isMeridianError, keyBytes, MeridianError } from '@meridian/topology'
 import type { Key, KeyRange } from '@meridian/topology'
-import { rows } from '../connection.ts'
+import { rows, transaction } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { readInstallation } from '../install/installation.ts'
-import { keyOfTenant } from '../keys.ts'
+import { keyOfTenant, rangeCondition } from '../keys.ts'
+import type { KeyType } from '../keys.ts'
+import { quoteName, quoteTable } from '../quoting.ts'
 import type { AgentRun } from './agent-run.ts'
-import { overlapping } from './state.ts'
+import { overlapping, without } from './state.ts'
 
 /** A quarantine with more tenants counts for all keys. */
 const TENANTS_MAX = 10_000
+/** A report waits so long for the search of the tables. A longer one goes on, and serves the next report, ms. */
+const SEARCH_MS = { awaited: 3_000, kept: 60_000 }
+
+const searches = new WeakMap<AgentRun, Promise<KeyRange[]>>()
 
 /** The keys of which this database has rows or lost transactions. Adopted rows count before their range is opened. */
 export async function holdingsOf(run: AgentRun): Promise<Holding[]> {
+  const found = await searched(run)
   const { local, duties } = await run.read(false)
   const holding = (kind: string, { start, end }: KeyRange): Holding => ({
     keyspace: local.keyspace,
@@ -24,7 +32,62 @@ export async function holdingsOf(run: AgentRun): Promise<Holding[]> {
     holding(overlapping(duties, keys).length > 0 ? 'replica' : 'leftover', keys),
   )
   const lost = await run.session.forSteps.use(quarantinedKeys)
-  return [...kept, ...lost.map((keys) => holding('quarantine', keys))]
+  // A copy may have begun during the search.
+  const stray = found.filter((keys) => overlapping(local.copies, keys).length === 0)
+  return [
+    ...kept,
+    ...lost.map((keys) => holding('quarantine', keys)),
+    ...stray.map((keys) => holding('stray', keys)),
+    ...(found.length > TENANTS_MAX ? [{ ...holding('stray', EVERY_KEY), keyspace: '' }] : []),
+  ]
+}
+
+/** Without an index that begins with the tenant, the search reads whole tables. @throws MeridianError UNAVAILABLE while it runs */
+async function searched(run: AgentRun): Promise<KeyRange[]> {
+  const forget = (search: Promise<KeyRange[]>): void => void (searches.get(run) === search && searches.delete(run))
+  const search = getOrInsert(searches, run, () => {
+    const begun = strayKeys(run)
+    void begun.then(
+      () => setTimeout(forget, SEARCH_MS.kept, begun).unref(),
+      () => forget(begun),
+    )
+    return begun
+  })
+  const found = await Promise.race([search, delay(SEARCH_MS.awaited, undefined, { ref: false })])
+  if (found === undefined)
+    throw new MeridianError(
+      'UNAVAILABLE',
+      'it still searches its tables for rows of other ranges. Ask again within a minute',
+    )
+  forget(search)
+  return found
+}
+
+/** Tenants with rows that no record of the agent accounts for, such as restored ones. It ends above TENANTS_MAX. */
+async function strayKeys(run: AgentRun): Promise<KeyRange[]> {
+  const { local } = await run.read(false)
+  let gaps: KeyRange[] = [EVERY_KEY]
+  for (const kept of [...local.copies, ...local.unclaimed]) gaps = gaps.flatMap((gap) => without(gap, kept))
+  if (gaps.length === 0) return []
+  return run.session.forSteps.use(async (db) => {
+    const { tables, keyType } = await readInstallation(db)
+    const tenants = new Set<string>()
+    for (const table of tables) {
+      const outside = gaps.map((gap) => rangeCondition(keyType, table.column, gap)).join(' or ')
+      const select = `select distinct ${quoteName(table.column)}::text collate "C" as tenant from ${quoteTable(table)}
+                      where ${outside} limit ${TENANTS_MAX + 1}`
+      // A row policy must fail the search, and not hide rows from it.
+      const found = await transaction(db, () => rows<{ tenant: string }>(db, select), { row_security: 'off' })
+      for (const { tenant } of found) tenants.add(tenant)
+      if (tenants.size > TENANTS_MAX) break
+    }
+    return [...tenants].map((tenant) => keysOfTenant(keyType, tenant))
+  })
+}
+
+function keysOfTenant(keyType: KeyType, tenant: string): KeyRange {
+  const start = keyOfTenant(keyType, tenant)
+  return { start, end: `${start}\0` as Key }
 }
 
 /** A list of lost transactions outlasts its shard, so only its rows tell whose they are. */
@@ -40,8 +103,7 @@ async function quarantinedKeys(db: Database): Promise<KeyRange[]> {
   return tenants.map(({ tenant }) => {
     if (tenant === null) return EVERY_KEY
     try {
-      const start = keyOfTenant(keyType, tenant)
-      return { start, end: `${start}\0` as Key }
+      return keysOfTenant(keyType, tenant)
     } catch (error) {
       if (isMeridianError(error)) return EVERY_KEY
       throw error

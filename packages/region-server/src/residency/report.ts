@@ -7,7 +7,7 @@ export const NOT_RESTRICTED = [
   'The bounds of ranges and shards are keys. They are in all regions and routers.',
   'Audit records, logs, metrics and traces may name such bounds. They are in all regions.',
   'What a client reads is wherever that client is. So are backups and exports that a command writes on its own machine.',
-  'The report does not see disks of removed nodes and regions, free space in files, backups outside the backup places, or WAL archives of PostgreSQL.',
+  'The report does not see disks of removed nodes and regions, free space in files, backups outside the backup places, or WAL archives and unlisted tables of PostgreSQL.',
 ]
 
 /** Compares what the regions have found with the rules. Pure. @param answers for the spans of `ranges`, in their order */
