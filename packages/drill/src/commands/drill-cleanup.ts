@@ -3,11 +3,10 @@ import type { CommandContext } from '@meridian/cli'
 import { keyspaceName, messageOf } from '@meridian/topology'
 import { owedUndos } from '../faults/hook.ts'
 import { abandonDrills } from '../faults/session.ts'
+import { DRILL_ID } from '../run/preflight.ts'
 import { removeWorkload } from '../workload/open-workload.ts'
 import { regionPlaces } from '../workload/region-places.ts'
 import { venueOf } from './drill-venue.ts'
-
-const DRILL_ID = /^drill-[0-9a-f]{8}$/
 
 export async function cleanup(context: CommandContext, isDry: boolean): Promise<void> {
   const { terminal, signal, options } = context

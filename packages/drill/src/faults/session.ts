@@ -224,6 +224,8 @@ export async function abandonDrills(context: CommandContext, places: readonly Re
   const request = { operation, verdict: 'abandoned', rehearsed: false }
   const { drill = found } = await regions.ask((...to) => drills(...to).endDrill(request), signal, options.timeoutMs)
   const { phase, note } = await regions.follow(drill, signal)
-  if (phase === 'failed') throw new MeridianError('UNAVAILABLE', `${operation}: ${note}`, { details: { operation } })
+  // A drill that has not passed ends as failed too. If all is healed, its note is just its verdict.
+  if (phase === 'failed' && !['failed', 'void'].includes(note))
+    throw new MeridianError('UNAVAILABLE', `${operation}: ${note}`, { details: { operation } })
   return [`${operation} (${subject}) has ended as ${note}, and the servers have cleaned up`]
 }

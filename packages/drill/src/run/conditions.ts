@@ -1,5 +1,5 @@
 import { pollUntil } from '@meridian/loop'
-import { formatMs, isMeridianError, MeridianError } from '@meridian/topology'
+import { counted, formatMs, isMeridianError, MeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import type { CONDITIONS } from '../file/drill-file.ts'
 import { PATIENCE_MS } from '../wait-until.ts'
@@ -32,9 +32,18 @@ const LACKS: Readonly<Record<Condition, Lack>> = {
     if (!takeover.ended) return `the takeover is ${takeover.phase}${takeover.note && `: ${takeover.note}`}`
     return observer.last('owner', $region) === $region ? `${$region} still owns its range` : undefined
   },
-  'writes-again': ({ pulse, faults, drill }, since) => {
+  'writes-again': ({ pulse, faults, drill, observer }, since) => {
     const late = pulse.beats.find(({ client, sent }) => sent < since && !faults.isAway(client))
     if (late !== undefined) return `the client in ${late.client} cannot write to the range of ${late.range}`
+    // The workload does not write to every range.
+    const takeovers = [...observer.operations.values()].filter(({ kind }) => kind === 'takeover')
+    for (const { source, left, note, phase } of new Map(takeovers.map((each) => [each.source, each])).values()) {
+      if (left === 0 || phase === 'stopped' || observer.last('region', source) === 'live') continue
+      const lack = `${counted(left, 'range')} of ${source} not taken over: ${note}`
+      // To wait would only keep them down.
+      if (phase === 'done' && faults.isAway(source)) throw new MeridianError('UNAVAILABLE', lack)
+      return lack
+    }
     const isProbed = drill.objectives.controlRecoveryTime !== undefined
     return isProbed && pulse.commitSent < since ? 'the global tier commits nothing' : undefined
   },

@@ -1,5 +1,5 @@
 import type { CommandContext } from '@meridian/cli'
-import type { PredictRegionLossResponse } from '@meridian/protocol'
+import type { PredictRegionLossResponse, RangeLoss } from '@meridian/protocol'
 import { counted, isMeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { whyNoDrill } from '../faults/session.ts'
@@ -10,9 +10,16 @@ import type { Cluster } from './cluster.ts'
 
 const CRASHING: readonly unknown[] = [undefined, 'server', 'controller', 'node', 'leader']
 
+export const DRILL_ID = /^drill-[0-9a-f]{8}$/
+
+/** The keyspace of the last drill may still be there, while the servers delete it. */
+const isOfUsers = ({ range }: Pick<RangeLoss, 'range'>): boolean => !DRILL_ID.test(range?.keyspace ?? '')
+
 export interface Terms {
   readonly isLab: boolean
   readonly acceptLoss: boolean
+  /** The lab was started for this drill, so nobody depends on its ranges. */
+  readonly isOwnLab?: boolean
 }
 
 /** What forbids the drill, whatever the state of the cluster is. */
@@ -68,18 +75,17 @@ export async function obstaclesTo(
   cluster: Cluster,
   drill: Drill,
   region: RegionId,
-  { isLab }: Terms,
+  { isLab, isOwnLab = false }: Terms,
 ): Promise<string[]> {
   const { signal } = context
-  const forbidden = isLab ? undefined : await whyNoDrill(context, cluster.places)
+  const forbidden = await (isLab ? whyNotInLab(cluster, signal) : whyNoDrill(context, cluster.places))
   const unwell = await Promise.all(cluster.regions.map((each) => troublesOf(context, cluster, each, region)))
   const obstacles = [...(forbidden === undefined ? [] : [forbidden]), ...unwell.flat()]
   const lost = regionsHit({ steps: drill.steps.filter(isWhole) }, cluster, region)
   const { from } = drill.workload
   if (from !== 'all' && from.every((each) => lost.some((id) => id === (each === '$region' ? region : each))))
     obstacles.push('only clients outside a lost region can measure an outage: add one to workload.from')
-  // Nobody depends on the ranges of a lab.
-  if (isLab) return obstacles
+  if (isOwnLab) return obstacles
   const running = await cluster.ask(signal, ({ operations }, call) => operations.list(false, call))
   for (const { kind, operation } of running)
     if (!['drill', 'delete-keyspace'].includes(kind)) obstacles.push(`${kind} ${operation} is running: wait for it`)
@@ -89,11 +95,23 @@ export async function obstaclesTo(
   return obstacles
 }
 
+/** The runner turns drills on in a lab. Until then the servers would only say that they are off. */
+async function whyNotInLab(cluster: Cluster, signal: AbortSignal): Promise<string | undefined> {
+  const [{ takeoverPause }, running] = await cluster.ask(signal, ({ control, operations }, call) =>
+    Promise.all([control.status(undefined, call), operations.list(false, call)]),
+  )
+  if (takeoverPause !== undefined) return 'takeovers are paused; end that with: meridian takeovers resume'
+  const other = running.find(({ kind }) => kind === 'drill')?.operation
+  return other && `${other} has not ended; wait for it: meridian ops wait ${other}`
+}
+
 /** A range without a standby would fail the drill after the others have moved. Residency may forbid it to have one. */
 async function stayingIn(cluster: Cluster, region: RegionId, signal: AbortSignal): Promise<string[]> {
   const query = { kind: 'evacuate', region, target: undefined } as const
   const plans = await cluster.ask(signal, ({ operations }, call) => operations.plan(query, call))
-  const staying = plans.filter(({ target }) => target === '').length
+  const staying = plans
+    .filter(isOfUsers)
+    .filter(({ target, obstacles }) => target === '' || obstacles.length > 0).length
   if (staying === 0) return []
   return [`${counted(staying, 'range')} could not leave ${region}: see meridian region evacuate ${region} --dry-run`]
 }
@@ -121,11 +139,13 @@ export const whatIf = (cluster: Cluster, region: RegionId, signal: AbortSignal):
   cluster.ask(signal, ({ operations }, call) => operations.predictLoss(region, call))
 
 function dangersOf(region: RegionId, { brake, ranges, votersLeft, votersNeeded }: PredictRegionLossResponse): string[] {
-  const stranded = ranges.filter(({ target, byHand }) => target === '' || byHand).length
+  const stranded = ranges.filter(isOfUsers).filter(({ target, byHand }) => target === '' || byHand).length
+  const troubled = ranges.filter(({ trouble }) => trouble !== undefined).length
   return [
     ...(brake === '' ? [] : [brake]),
     ...(votersLeft < votersNeeded ? ['the global tier would have no majority'] : []),
     ...(stranded > 0 ? [`${counted(stranded, 'range')} would not be taken over`] : []),
+    ...(troubled > 0 ? [`${counted(troubled, 'range')} would go to a copy that has stopped or gives no answer`] : []),
   ].map((text) => `without ${region}, ${text}: see meridian region what-if ${region}`)
 }
 

@@ -64,7 +64,11 @@ export async function runDrill(context: CommandContext, order: DrillOrder): Prom
   const region = await regionUnderTest(drill, cluster, context.signal)
   cluster.avoid(region)
   const isLab = inLab !== undefined
-  const obstacles = await obstaclesTo(context, cluster, drill, region, { isLab, acceptLoss })
+  const obstacles = await obstaclesTo(context, cluster, drill, region, {
+    isLab,
+    acceptLoss,
+    isOwnLab: order.stores !== undefined,
+  })
   if (obstacles.length > 0) throw new MeridianError('REGION_BUSY', `the drill cannot begin:\n${obstacles.join('\n')}`)
   if (isLab) await allowDrills(context, cluster.places[0])
   const id = keyspaceName(`drill-${randomBytes(4).toString('hex')}`)

@@ -74,7 +74,8 @@ export function drillKind(options: DrillJobOptions): JobKind {
       }
       const left = job.phase === 'heal' ? await healRegions(options, order, run, note) : []
       if (left.length > 0) return run.commit({ phase: 'failed', note: `${note}; not healed: ${left.join('; ')}` })
-      await run.commit({ phase: CUT_SHORT.includes(end.verdict) ? 'aborted' : 'done', note })
+      const phase = end.verdict === 'passed' ? 'done' : CUT_SHORT.includes(end.verdict) ? 'aborted' : 'failed'
+      await run.commit({ phase, note })
     },
   }
 }
