@@ -209,6 +209,7 @@ async function open(
       nodes: regionView.nodeRecords(),
       wallMs: wallMs(),
       startedWallMs,
+      failoverAfterMs: timing.failoverAfterMs,
     })
   hearers.hasStopped = stopped
   const writer = new MeteredWriter(regionStore, hlc, clock, meter.regional)

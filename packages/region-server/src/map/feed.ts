@@ -35,7 +35,7 @@ export async function openFeed(
   running: AsyncDisposableStack,
 ): Promise<Feed> {
   const { clock, random, signatures } = ports
-  const bus = running.use(gatedBus(await ports.openBus(), faultGate))
+  const bus = running.use(gatedBus(await ports.openBus(() => faultGate.isCut), faultGate))
   const ownSnapshot = (stream: StreamId) =>
     [globalStream, regionStream].find((tier) => tier.stream === stream)?.snapshot()
   const elsewhere = (stream: StreamId): readonly string[] => {
