@@ -82,6 +82,10 @@ function addList(group: Command): void {
           terminal.note(`the script is not complete: the shard has more than ${counted(count, 'entry', 'entries')}`)
           context.exitWith(EXIT_CODES.findings)
         }
+        if (sql && transactions.some((each) => each.sql === '')) {
+          terminal.note('the script is not complete: its comments name the transactions that it lacks')
+          context.exitWith(EXIT_CODES.findings)
+        }
         for (const line of owedLines(silent, pending)) terminal.note(line)
       }
       if (complete) return
