@@ -11,7 +11,7 @@ import { application, INDONESIA, readCustomers, standbysCopied, tryFormerOwner }
 
 const NAME = 'return'
 /** One transaction, with its comment. */
-const SCRIPT_LINES = 6
+const SCRIPT_LINES = 9
 const ENTRIES_MAX = 100_000
 
 interface Overview {

@@ -5,6 +5,8 @@ import type { Layout } from './table.ts'
 
 /** Characters of a transaction's changes in a table; `--json` and `--sql` print all. */
 const CHANGES_CHARS_MAX = 400
+/** The first lines of a script, which change no row. */
+const PREAMBLE = /^((--|SET|SELECT) .*\n)+/
 
 function timeOf({ committedWallMs }: LostTransaction): string | null {
   const time = new Date(committedWallMs)
@@ -39,7 +41,7 @@ export function transactionLines(transactions: readonly LostTransaction[], layou
     transactions.map((each) => [
       timeOf(each) ?? 'not known',
       printable(each.id),
-      printable(cut(each.sql || each.document).replaceAll('\n', ' ')),
+      printable(cut(each.sql.replace(PREAMBLE, '') || each.document).replaceAll('\n', ' ')),
     ]),
     layout,
   )

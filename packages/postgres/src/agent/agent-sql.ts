@@ -1,3 +1,4 @@
+import { REPLAY_SQL } from './lost/replay-sql.ts'
 import { SCHEMA_SQL } from './schema/schema-sql.ts'
 
 /** Has every sharded table without a row filter. The list of lost transactions is decoded with it. */
@@ -85,7 +86,7 @@ exception when others or query_canceled then
   raise exception using errcode = sqlstate, message = sqlerrm;
 end $$;
 revoke all on function meridian.secretly from public;
-${SCHEMA_SQL}`
+${REPLAY_SQL}${SCHEMA_SQL}`
 
 /**
  * Makes the fence's unlogged sequences again if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was

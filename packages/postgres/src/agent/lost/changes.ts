@@ -1,4 +1,6 @@
-import { quoteName, quoteText } from '../../quoting.ts'
+import { rows } from '../../connection.ts'
+import type { Database } from '../../connection.ts'
+import type { QualifiedName } from '../../quoting.ts'
 import type { Relation, RowMessage, Tuple } from './pgoutput.ts'
 
 /** Values as PostgreSQL prints them, by column. */
@@ -19,11 +21,45 @@ export interface Change {
 }
 
 /** What the catalog says about a table. */
-export interface TableFacts {
+export interface TableFacts extends QualifiedName {
   readonly tenant: string
+  /** Without generated ones. */
+  readonly columns: readonly string[]
+  /** Empty for a deferrable one: within a transaction it is not unique. */
   readonly primaryKey: readonly string[]
   /** Identity columns that no UPDATE may set. */
   readonly fixed: readonly string[]
+  /** Columns whose type is not built in, so that `=` with a constant may fail. */
+  readonly printed: readonly string[]
+}
+
+export const DROPPED: TableFacts = {
+  schema: '',
+  name: '',
+  tenant: '',
+  columns: [],
+  primaryKey: [],
+  fixed: [],
+  printed: [],
+}
+
+/** Of the sharded tables, by their oid. */
+export async function tableFacts(db: Database): Promise<Map<number, TableFacts>> {
+  const columns = (condition: string): string =>
+    `array(select attname::text from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped and ${condition})`
+  const key =
+    'select unnest((indkey::int2[])[0:indnkeyatts - 1]) from pg_index where indrelid = c.oid and indisprimary and indimmediate'
+  const builtIn = `select from pg_type t join pg_type b on b.oid in (t.oid, t.typbasetype)
+    where t.oid = atttypid and b.typnamespace = 'pg_catalog'::regnamespace`
+  const found = await rows<TableFacts & { oid: number }>(
+    db,
+    `select c.oid, nspname as schema, relname as name, tenant_column as tenant, ${columns(`attgenerated = ''`)} as columns,
+       ${columns(`attnum in (${key})`)} as "primaryKey", ${columns(`attidentity = 'a'`)} as fixed,
+       ${columns(`not exists (${builtIn})`)} as printed
+     from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
+     where tenant_column is not null`,
+  )
+  return new Map(found.map((table) => [table.oid, table]))
 }
 
 export function changeOf({ kind, before, after }: RowMessage, relation: Relation, table: TableFacts): Change {
@@ -35,10 +71,9 @@ export function changeOf({ kind, before, after }: RowMessage, relation: Relation
       }),
     )
   // With the whole row as its identity, every column counts as key. Some types cannot be compared.
-  const isKey: Parameters<typeof rowOf>[1] =
-    before?.isWhole === true
-      ? ({ name }) => table.primaryKey.length === 0 || table.primaryKey.includes(name) || name === table.tenant
-      : (column) => column.isKey
+  const isKey: Parameters<typeof rowOf>[1] = relation.columns.every((column) => column.isKey)
+    ? ({ name }) => table.primaryKey.length === 0 || table.primaryKey.includes(name) || name === table.tenant
+    : (column) => column.isKey
   const known = before?.values ?? after ?? []
   return {
     operation: kind,
@@ -49,38 +84,4 @@ export function changeOf({ kind, before, after }: RowMessage, relation: Relation
     ...(before?.isWhole === true && { old: rowOf(before.values) }),
     ...(after !== undefined && { new: rowOf(after) }),
   }
-}
-
-/** A statement that makes the change again. It is one line, and has no character that a terminal would hide. */
-export function statementOf(change: Change, { fixed }: Pick<TableFacts, 'fixed'>): string {
-  const table = `${name(change.schema)}.${name(change.table)}`
-  const row = Object.entries(change.new ?? {})
-  if (change.operation === 'insert') {
-    const overrides = fixed.length > 0 ? ' OVERRIDING SYSTEM VALUE' : ''
-    const values = row.map(([, text]) => constant(text)).join(', ')
-    return `INSERT INTO ${table} (${row.map(([column]) => name(column)).join(', ')})${overrides} VALUES (${values});`
-  }
-  const where = Object.entries(change.key ?? {})
-    .map(([column, text]) => `${name(column)} ${text === null ? 'IS NULL' : `= ${constant(text)}`}`)
-    .join(' AND ')
-  if (change.operation === 'delete') return `DELETE FROM ${table} WHERE ${where};`
-  const settable = row.filter(([column]) => !fixed.includes(column))
-  const changed = settable.filter(([column, text]) => (change.old ?? change.key)?.[column] !== text)
-  const sets = (changed.length > 0 ? changed : settable).map(([column, text]) => `${name(column)} = ${constant(text)}`)
-  return `UPDATE ${table} SET ${sets.join(', ')} WHERE ${where};`
-}
-
-const HIDDEN = /[\p{C}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/gu
-
-const hexOf = (char: string, digits: number): string => (char.codePointAt(0) ?? 0).toString(16).padStart(digits, '0')
-
-function constant(text: string | null): string {
-  if (text === null) return 'NULL'
-  if (text.search(HIDDEN) < 0) return quoteText(text)
-  return `E'${text.replaceAll(/['\\]/g, '$&$&').replaceAll(HIDDEN, (char) => `\\U${hexOf(char, 8)}`)}'`
-}
-
-function name(text: string): string {
-  if (text.search(HIDDEN) < 0) return quoteName(text)
-  return `U&${quoteName(text.replaceAll('\\', '\\\\').replaceAll(HIDDEN, (char) => `\\+${hexOf(char, 6)}`))}`
 }

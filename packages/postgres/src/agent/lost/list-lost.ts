@@ -13,10 +13,11 @@ import type { Copy } from '../state.ts'
 import { durably, storeCopy } from '../steps/context.ts'
 import type { StepContext } from '../steps/context.ts'
 import { copySpare, dropSlot } from '../steps/slots.ts'
-import { changeOf, statementOf } from './changes.ts'
-import type { Change, TableFacts } from './changes.ts'
+import { changeOf, DROPPED, tableFacts } from './changes.ts'
+import type { Change } from './changes.ts'
 import { parseMessage } from './pgoutput.ts'
 import type { Relation } from './pgoutput.ts'
+import { scriptOf } from './script.ts'
 
 /** A transaction, or a part of a large one. */
 interface Entry {
@@ -32,8 +33,8 @@ export const UNLISTED = 'unlisted'
 /** An entry ends after this many characters. A character has up to three bytes. */
 const ENTRY_CHARS_MAX = 256 * 1024
 const MESSAGES_PER_FETCH = 500
-/** Every server reads values in these forms alike. */
-const OUTPUT = {
+/** Every server reads values in these forms alike. `meridian.replay` sets the same. */
+export const OUTPUT = {
   datestyle: 'ISO',
   intervalstyle: 'iso_8601',
   extra_float_digits: '3',
@@ -77,7 +78,7 @@ export async function listLost(context: StepContext, action: Extract<Action, { k
 }
 
 /** The transactions after `from` that changed rows of these keys, in the order of their commits. It needs a transaction. */
-async function* decode(db: Database, slot: string, from: LostFrom, keys: KeyRange): AsyncGenerator<Entry> {
+export async function* decode(db: Database, slot: string, from: LostFrom, keys: KeyRange): AsyncGenerator<Entry> {
   const { keyType } = await readInstallation(db)
   const tables = await tableFacts(db)
   const relations = new Map<number, Relation>()
@@ -87,8 +88,7 @@ async function* decode(db: Database, slot: string, from: LostFrom, keys: KeyRang
     [slot, ALL_ROWS],
   )
   let head = { commitLsn: 0, committedMs: 0, xid: 0 }
-  let changes: string[] = []
-  let statements: string[] = []
+  let changes: Change[] = []
   let chars = 0
   for (let isLast = false; !isLast;) {
     const fetched = await rows<{ data: Buffer }>(db, `fetch ${MESSAGES_PER_FETCH} from messages`)
@@ -100,23 +100,19 @@ async function* decode(db: Database, slot: string, from: LostFrom, keys: KeyRang
         const [relation, table = DROPPED] = [relations.get(message.oid), tables.get(message.oid)]
         const change = relation && changeOf(message, relation, table)
         if (change === undefined || !mayBelong(change, keyType, keys)) continue
-        const [json, sql] = [JSON.stringify(change), statementOf(change, table)]
-        changes.push(json)
-        statements.push(sql)
-        chars += json.length + sql.length
+        changes.push(change)
+        // Its statement is about as long.
+        chars += 2 * JSON.stringify(change).length
       }
       if (changes.length === 0 || (message.kind !== 'commit' && chars < ENTRY_CHARS_MAX)) continue
-      const document = `{"changes":[${changes.join(',')}]}`
-      yield { id: String(head.xid), committedMs: head.committedMs, document, statements: statements.join('\n') }
+      const [document, statements] = [JSON.stringify({ changes }), scriptOf(changes, [...tables.values()])]
+      yield { id: String(head.xid), committedMs: head.committedMs, document, statements }
       changes = []
-      statements = []
       chars = 0
     }
   }
   await db.query('close messages')
 }
-
-const DROPPED: TableFacts = { tenant: '', primaryKey: [], fixed: [] }
 
 /** A row whose table was dropped since, or whose tenant column was renamed, is listed rather than left out. */
 function mayBelong({ tenant }: Change, type: KeyType, keys: KeyRange): boolean {
@@ -126,16 +122,4 @@ function mayBelong({ tenant }: Change, type: KeyType, keys: KeyRange): boolean {
     if (isMeridianError(error)) return true
     throw error
   }
-}
-
-async function tableFacts(db: Database): Promise<Map<number, TableFacts>> {
-  const found = await rows<TableFacts & { oid: number }>(
-    db,
-    `select relation::oid as oid, tenant_column as tenant,
-       array(select attname::text from pg_attribute join pg_index on indrelid = attrelid and attnum = any(indkey)
-             where attrelid = relation and indisprimary) as "primaryKey",
-       array(select attname::text from pg_attribute where attrelid = relation and attidentity = 'a') as fixed
-     from meridian.listed_table where tenant_column is not null`,
-  )
-  return new Map(found.map((table) => [table.oid, table]))
 }

@@ -6,6 +6,8 @@ import type { Database } from '../../connection.ts'
 import { keysOf } from '../state.ts'
 import type { Copy } from '../state.ts'
 import { durably, storeCopy } from '../steps/context.ts'
+import { tableFacts } from './changes.ts'
+import { currentScript } from './script.ts'
 
 const ENTRIES_MAX = 1_000
 /** A page ends after so many bytes. An entry that is larger alone stays in the database, bytes. */
@@ -43,6 +45,7 @@ export async function listQuarantine(db: Database, request: ListQuarantineReques
      from summed where before < $4 and place <= $3 order by n`,
     [shard, after, limit, PAGE_BYTES_MAX],
   )
+  const tables = [...(await tableFacts(db)).values()]
   const entries = found.map(({ n, id, generation, document, statements, ...row }) => ({
     entry: { index: BigInt(n), token: { generation: BigInt(generation), epoch: 0n }, session: '', items: [] },
     committed: true,
@@ -53,7 +56,7 @@ export async function listQuarantine(db: Database, request: ListQuarantineReques
       committedWallMs: row.committed_ms,
       document:
         document ?? JSON.stringify({ tooLarge: `Read it in the database: select * from meridian.lost where n = ${n}` }),
-      sql: statements ?? '',
+      sql: currentScript(document ?? '', statements ?? '', tables),
     },
   }))
   return { entries, more: found.at(-1)?.more ?? false }
