@@ -83,6 +83,13 @@ describe('databases in the topology', () => {
     expect(pod.metadata.labels).toMatchObject(budget.spec.selector.matchLabels)
   })
 
+  it('may name the files of CloudNativePG, and any file for streams', () => {
+    const url = 'postgres://m@db/shop?sslrootcert=/projected/shop/ca.crt&stream_sslrootcert=/srv/x'
+    const projected = parseTopology(file(database('', url)), 't.yaml')
+    expect(renderDeployment(projected, 'kustomize').get('us/h1/processes.yaml')).toContain('mountPath: /projected/shop')
+    expect(() => renderDeployment(projected, 'compose')).toThrow('names /projected/shop/ca.crt')
+  })
+
   it.each([
     database('', 'postgres://m@db/shop?sslmode=verify-ca&sslrootcert=/srv/x'),
     database('proxy: { certificate: /srv/x }'),

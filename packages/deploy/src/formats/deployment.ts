@@ -4,7 +4,7 @@ import { parseRegionFolder } from '../region-folder.ts'
 import { regionProcesses } from '../region-processes.ts'
 import { machinesOf } from '../machines.ts'
 import { render } from '../render.ts'
-import { secretsFolder } from '../render/postgres-places.ts'
+import { podFolders, secretsFolder } from '../render/postgres-places.ts'
 import { tlsFolder } from '../tls-folder.ts'
 import type { Topology } from '../topology.ts'
 import { certManagerFiles } from './cert-manager.ts'
@@ -34,7 +34,7 @@ export function renderDeployment(topology: Topology, format: string): Map<string
     const known = [...FORMATS.keys()].join(', ')
     throw new MeridianError('INVALID_ARGUMENT', `${JSON.stringify(format)} is not a format; use ${known}`)
   }
-  if (format !== 'systemd') refuseUnmounted(topology)
+  if (format !== 'systemd') refuseUnmounted(topology, format)
   const files = render(topology)
   const machines = topology.regions.flatMap((region) => machinesOf(region).map((machine) => ({ region, machine })))
   for (const { region, machine } of machines) {
@@ -64,19 +64,19 @@ export function renderDeployment(topology: Topology, format: string): Map<string
   return new Map([...files, ...disruptionBudgetFiles(topology), ...certManagerFiles(topology)])
 }
 
-/** Containers get one folder for each pool. */
-function refuseUnmounted({ regions }: Topology): void {
+/** Containers get one folder for each pool. The files of streams are read by PostgreSQL. */
+function refuseUnmounted({ regions }: Topology, format: string): void {
   for (const { id, postgres = [] } of regions) {
     for (const { pool, url, proxy } of postgres) {
-      const folder = secretsFolder(pool)
+      const folders = format === 'kustomize' ? podFolders(pool) : [secretsFolder(pool)]
       const inUrl = [...new URLSearchParams(url.split('?')[1])].flatMap(([name, path]) =>
-        name === 'sslmode' ? [] : path,
+        name === 'sslmode' || name.startsWith('stream_') ? [] : path,
       )
       const outside = [...inUrl, proxy?.usersFile, proxy?.certificate].find(
-        (path) => path !== undefined && !normalize(`${path}/`).startsWith(`${folder}/`),
+        (path) => path !== undefined && !folders.some((folder) => normalize(`${path}/`).startsWith(`${folder}/`)),
       )
       if (outside === undefined) continue
-      const text = `the database ${pool} of ${id} names ${outside}, and containers get only ${folder}: move it there`
+      const text = `the database ${pool} of ${id} names ${outside}, and containers get only ${folders.join(' and ')}: move it there`
       throw new MeridianError('CONFIG_INVALID', text)
     }
   }

@@ -2,7 +2,7 @@ import { RELEASE } from '@meridian/topology'
 import { splitHostPort } from '../host.ts'
 import { STOP_TIMEOUT_MS } from '../process-spec.ts'
 import { BACKUP_SECRETS_FOLDER } from '../backup-places.ts'
-import { secretsFolder } from '../render/postgres-places.ts'
+import { podFolders } from '../render/postgres-places.ts'
 import { livenessOf, probeCommand, readinessOf } from './health-checks.ts'
 import type { HealthCheck } from './health-checks.ts'
 import { groupLabels, manifestText, secretName } from './kubernetes-objects.ts'
@@ -84,7 +84,9 @@ function statefulSet(plan: MachinePlan, spec: PlannedProcess): object {
       { name: 'config', mountPath: configDir, readOnly: true },
       { name: 'data', mountPath: '/var/lib/meridian' },
       ...(tls === undefined ? [] : [{ name: 'tls', mountPath: tls, readOnly: true }]),
-      ...(pool === undefined ? [] : [{ name: 'postgres', mountPath: secretsFolder(pool), readOnly: true }]),
+      ...(pool === undefined
+        ? []
+        : podFolders(pool).map((mountPath) => ({ name: 'postgres', mountPath, readOnly: true }))),
       ...(isServer ? [{ name: 'backup-places', mountPath: BACKUP_SECRETS_FOLDER, readOnly: true }] : []),
     ],
     resources: resources(plan, spec.role),

@@ -8,6 +8,9 @@ import type { Topology, TopologyDatabase, TopologyRegion } from '../topology.ts'
 /** Has the file `password`, and any other file that the URLs of the pool name. Containers get this folder. */
 export const secretsFolder = (pool: string): string => `/etc/meridian/postgres/${pool}`
 
+/** CloudNativePG mounts files only below `/projected`. Our pods get the pool's there too, so one URL serves both. */
+export const podFolders = (pool: string): string[] => [secretsFolder(pool), `/projected/${pool}`]
+
 /** An agent keeps its name when it moves to another host. */
 export const agentName = (region: string, pool: string): string => `${region}-${pool}-agent`
 export const proxyName = (machine: string, pool: string): string => `${machine}-${pool}-proxy`
