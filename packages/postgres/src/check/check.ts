@@ -13,9 +13,12 @@ import type { Relation } from './catalog.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { foreignKeyFindings } from './foreign-key-findings.ts'
+import { exposureFindings, ownerFinding } from './role-findings.ts'
 import { addSequenceFindings, SEQUENCE_STEP } from './sequence-findings.ts'
 import type { WithTables } from './sequence-findings.ts'
 import { serverFindings, unusableServer } from './server-findings.ts'
+import { streamFindings } from './stream-findings.ts'
+import type { StreamTrial } from './stream-findings.ts'
 import { findSharded, findTable, tableFindings } from './table-findings.ts'
 import type { Sharded } from './table-findings.ts'
 import { uncopiedFindings } from './uncopied-findings.ts'
@@ -36,6 +39,9 @@ interface Inspected extends WithTables, Omit<Checked, 'findings'> {
   readonly identity: string | undefined
   /** It takes writes to keys that no range has claimed. */
   readonly isAdopted?: boolean
+  /** Nothing about its server or role is refused. */
+  readonly mayStream?: boolean
+  readonly encoding?: string | undefined
 }
 
 const NAMES_MAX = 10
@@ -44,18 +50,24 @@ const NAMES_MAX = 10
  * Finds what stands in the way of sharding these databases, one for each region. It changes nothing, but may read whole tables.
  *
  * @param file default: the tables that are installed
+ * @param trial also runs streams between the databases, unless a server or role is refused
  */
 export async function check(
   databases: readonly Database[],
   file?: Tables,
-): Promise<{ tables: Tables; databases: Checked[] }> {
+  trial?: StreamTrial,
+): Promise<{ tables: Tables; databases: Checked[]; streamsTried: boolean }> {
   if (databases.length > SEQUENCE_STEP)
     throw new MeridianError('INVALID_ARGUMENT', `a keyspace has at most ${SEQUENCE_STEP} databases`)
   let tables = file
   for (const db of databases) {
+    if (tables !== undefined) break
+    const foreign = await ownerFinding(db)
+    if (foreign !== undefined)
+      throw new MeridianError('FORBIDDEN', `the ${foreign.subject} ${foreign.message} With --tables, check prints it`)
     const installed = await findInstallation(db)
     // The tables are recorded in the last step of an installation.
-    if (installed !== undefined && installed.tables.length > 0) tables ??= installed
+    if (installed !== undefined && installed.tables.length > 0) tables = installed
   }
   if (tables === undefined)
     throw new MeridianError('INVALID_ARGUMENT', 'no tables are installed yet: name the tables file with --tables')
@@ -63,8 +75,12 @@ export async function check(
   for (const db of databases) inspected.push(await inspect(db, tables))
   for (const [at, each] of inspected.entries()) each.findings.push(...differences(each, inspected, at))
   await addSequenceFindings(inspected)
+  const streamsTried = trial !== undefined && inspected.length > 1 && inspected.every(({ mayStream }) => mayStream)
+  if (streamsTried)
+    for (const [at, found] of (await streamFindings(trial)).entries()) inspected[at]?.findings.push(...found)
   return {
     tables,
+    streamsTried,
     databases: inspected.map(({ installed, hasRows, keyType, findings }) => ({
       installed,
       hasRows,
@@ -83,6 +99,7 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
   if (unusable !== undefined)
     return { db, identity, installed: false, hasRows: false, keyType: undefined, sharded: [], findings: [unusable] }
   const findings = await serverFindings(db)
+  const mayStream = findings.every(({ severity }) => severity !== 'refused')
   const [installation, relations] = [await findInstallation(db), await readRelations(db)]
   const role = (await value<string>(db, 'select current_user')) ?? ''
   const sharded: Sharded[] = []
@@ -109,13 +126,28 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
     findings.push(refused('encoding', 'database', `has the encoding ${encoding}. Keys of text need UTF8.`))
   findings.push(
     ...(await foreignKeyFindings(db, relations, file, sharded)),
+    ...(await exposureFindings(
+      db,
+      sharded.flatMap(({ owner, owned }) => (owned ? [owner] : [])),
+    )),
     ...otherTables(relations, file),
     ...(installation === undefined
       ? []
       : [...installedFindings(installation, file, sharded), ...(await uncopiedFindings(db, sharded))]),
   )
   const isAdopted = installation !== undefined && (await unclaimedRanges(db)).length > 0
-  return { db, identity, isAdopted, installed: installation !== undefined, hasRows, keyType, sharded, findings }
+  return {
+    db,
+    identity,
+    isAdopted,
+    mayStream,
+    encoding,
+    installed: installation !== undefined,
+    hasRows,
+    keyType,
+    sharded,
+    findings,
+  }
 }
 
 function otherTables(relations: readonly Relation[], { tables, shared }: Tables): Finding[] {
@@ -182,6 +214,15 @@ function differences(own: Inspected, all: readonly Inspected[], at: number): Fin
       refused('same-database', 'database', `is also number ${same + 1} of the command. Each region needs its own.`),
     ]
   const found: Finding[] = []
+  const { encoding = own.encoding } = all[0] ?? own
+  if (own.encoding !== undefined && own.encoding !== encoding)
+    found.push(
+      warning(
+        'encoding',
+        'database',
+        `has the encoding ${own.encoding}, and the first one ${encoding}. A character that one of them lacks stops its stream.`,
+      ),
+    )
   const other = all.findIndex((each, index) => each.hasRows && (each.installed || index < at))
   if (own.hasRows && !own.installed && other >= 0) {
     const message = `has rows, and so has database ${other + 1}. Only one can be adopted: empty the sharded tables of the others.`

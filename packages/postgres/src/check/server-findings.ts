@@ -1,10 +1,11 @@
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
-import { agentRights } from '../install/agent-role.ts'
 import { MAJOR_MIN } from '../local/programs.ts'
-import { quoteName } from '../quoting.ts'
+import { otherManager, providerOf } from '../parameters/manager.ts'
+import type { Provider } from '../parameters/manager.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
+import { ownerFinding, roleFindings } from './role-findings.ts'
 
 /** Each stream takes one of each, and two more while it copies. */
 const CAPACITIES = [
@@ -26,46 +27,81 @@ export async function unusableServer(db: Database): Promise<Finding | undefined>
     return refused('standby', 'server', 'is a standby. Name the primary.')
   const isForeign = await value(
     db,
-    `select to_regclass('meridian.installation') is null and exists (select from pg_class where relnamespace = n.oid)
-     from pg_namespace n where nspname = 'meridian'`,
+    `select bool_and(relname <> 'installation')
+     from pg_class join pg_namespace n on n.oid = relnamespace where nspname = 'meridian'`,
   )
-  if (isForeign !== true) return undefined
+  if (isForeign !== true) return ownerFinding(db)
   return refused('schema-taken', 'schema meridian', 'has objects that are not ours. Move them to another schema.')
 }
 
 export async function serverFindings(db: Database): Promise<Finding[]> {
-  return [...(await settingFindings(db)), ...(await roleFindings(db))]
+  const provider = await providerOf(db)
+  return [
+    ...(await settingFindings(db, provider)),
+    ...(await replicaFindings(db)),
+    ...(await roleFindings(db, await majorOf(db), provider)),
+  ]
 }
 
-const majorOf = async (db: Database): Promise<number> =>
+export const majorOf = async (db: Database): Promise<number> =>
   Math.floor(Number(await value(db, 'show server_version_num')) / 10_000)
 
-async function settingFindings(db: Database): Promise<Finding[]> {
-  const all = await rows<{ name: string; setting: string }>(db, 'select name, setting from pg_settings')
-  const settings = new Map(all.map(({ name, setting }) => [name, setting]))
-  const number = (name: string): number => Number(settings.get(name))
-  const set = (name: string, to: string | number): string => `alter system set ${name} = '${to}'`
+async function settingFindings(db: Database, provider: Provider | undefined): Promise<Finding[]> {
+  const all = await rows<Record<'name' | 'setting' | 'context' | 'source', string>>(
+    db,
+    'select name, setting, context, source from pg_settings',
+  )
+  const settings = new Map(all.map((each) => [each.name, each]))
+  const text = (name: string): string | undefined => settings.get(name)?.setting
+  const number = (name: string): number => Number(text(name))
+  const manager = await otherManager(db)
   const found: Finding[] = []
-  if (settings.get('wal_level') !== 'logical')
+  const change = (finding: typeof refused, name: string, to: string | number, why: string): void => {
+    const { context, source } = settings.get(name) ?? {}
+    const restarts = context === 'postmaster'
+    const message = restarts ? `${why} The change needs a restart.` : why
+    const elsewhere = manager ?? (source === 'command line' ? 'It is on the command line of the server' : undefined)
+    const wanted = (name === 'wal_level' && provider?.logical) || `${name} = ${to}`
     found.push(
-      refused('setting', 'wal_level', 'must be logical. The change needs a restart.', set('wal_level', 'logical')),
+      elsewhere === undefined
+        ? finding('setting', name, message, `alter system set ${name} = '${to}'`, ...(restarts ? [] : [RELOAD]))
+        : finding('setting', name, `${message} Set ${wanted}. ${elsewhere}.`),
     )
+  }
+  if (text('wal_level') !== 'logical') change(refused, 'wal_level', 'logical', 'must be logical.')
   for (const name of CAPACITIES.filter((each) => number(each) < CAPACITY.wanted)) {
-    const message = `is ${number(name)}, and each range needs up to three for each standby. The change needs a restart.`
-    found.push(
-      (number(name) < CAPACITY.least ? refused : warning)('setting', name, message, set(name, CAPACITY.advised)),
-    )
+    const why = `is ${number(name)}, and each range needs up to three for each standby.`
+    change(number(name) < CAPACITY.least ? refused : warning, name, CAPACITY.advised, why)
   }
+  if (number('max_sync_workers_per_subscription') === 0)
+    change(refused, 'max_sync_workers_per_subscription', 2, 'is 0, so no first copy starts.')
   if (number('max_slot_wal_keep_size') < 0) {
-    const name = 'max_slot_wal_keep_size'
-    const message =
+    const why =
       'has no limit. While the agent is down, a lost standby can fill the disk. Choose a size that the disk has free.'
-    found.push(warning('setting', name, message, set(name, '20GB'), RELOAD))
+    change(warning, 'max_slot_wal_keep_size', '20GB', why)
   }
-  if (number('wal_retrieve_retry_interval') > 1_000) {
-    const name = 'wal_retrieve_retry_interval'
-    const message = `is ${number(name)} ms. A stream may wait that long before it starts.`
-    found.push(warning('setting', name, message, set(name, '200ms'), RELOAD))
+  const retryMs = number('wal_retrieve_retry_interval')
+  if (retryMs > 1_000)
+    change(
+      warning,
+      'wal_retrieve_retry_interval',
+      '200ms',
+      `is ${retryMs} ms. A stream may wait that long before it starts.`,
+    )
+  if (number('idle_replication_slot_timeout') > 0)
+    change(
+      warning,
+      'idle_replication_slot_timeout',
+      0,
+      'ends the slots of a region that is cut off. Its lost transactions cannot be listed then.',
+    )
+  const role = settings.get('session_replication_role')
+  if (role?.setting === 'replica' && ['configuration file', 'command line'].includes(role.source))
+    change(refused, role.name, 'origin', 'is replica, so the fence checks no write.')
+  if (text('synchronous_standby_names')?.includes('*')) {
+    const message =
+      'has *, so a stream to another region can confirm commits in the place of your standbys. List them by name.'
+    found.push(warning('setting', 'synchronous_standby_names', message))
   }
   if (number('max_prepared_transactions') > 0) {
     const message = 'allows two-phase commit. A prepared transaction blocks a freeze, and can commit after the lease.'
@@ -76,7 +112,7 @@ async function settingFindings(db: Database): Promise<Finding[]> {
     `select exists (select from pg_replication_slots where slot_type = 'physical')
          or exists (select from pg_stat_replication where pid not in (select coalesce(active_pid, 0) from pg_replication_slots))`,
   )
-  if (hasStandby === true && !settings.get('synchronized_standby_slots')) {
+  if (hasStandby === true && !text('synchronized_standby_slots')) {
     const message =
       'is not set, and the server has a physical standby. After a failover the other regions must copy everything again. ' +
       'Use PostgreSQL 17 or later, and list the slots of the standbys.'
@@ -85,31 +121,21 @@ async function settingFindings(db: Database): Promise<Finding[]> {
   return found
 }
 
-async function roleFindings(db: Database): Promise<Finding[]> {
-  const [{ role, database } = { role: '', database: '' }] = await rows<{ role: string; database: string }>(
+/** Ordinary triggers do not fire in such sessions, so they pass the fence. */
+async function replicaFindings(db: Database): Promise<Finding[]> {
+  const name = 'session_replication_role'
+  const stored = await rows<{ role: string | null; sql: string }>(
     db,
-    'select current_user as role, current_database() as database',
+    `select rolname as role, format('alter role %s%s reset ${name}', coalesce(quote_ident(rolname), 'all'), ' in database ' || quote_ident(datname)) as sql
+     from pg_db_role_setting left join pg_roles r on r.oid = setrole left join pg_database d on d.oid = setdatabase
+     where '${name}=replica' ilike any(setconfig) and (setdatabase = 0 or datname = current_database()) order by 1`,
   )
-  const major = await majorOf(db)
-  const missing: string[] = []
-  for (const { held, grant } of agentRights(major, role, database))
-    if ((await value(db, `select ${held}`)) !== true) missing.push(grant)
-  const found: Finding[] = []
-  if (missing.length > 0) {
-    const why =
-      major < 16 ? 'must be a superuser on PostgreSQL 15. From 16 on it need not.' : 'lacks rights of the agent.'
-    found.push(refused('rights', `role ${role}`, `${why} Run the fix as a superuser.`, ...missing))
-  }
-  const isShadowed = await value(
-    db,
-    `select not exists (select from pg_db_role_setting s, unnest(setconfig) c where s.setrole = r.oid and c like 'search_path=%')
-     from pg_roles r where rolname = 'meridian'`,
+  return stored.map(({ role, sql }) =>
+    (role === null ? refused : warning)(
+      'setting',
+      name,
+      `is replica for ${role ?? 'all roles'}, whose writes the fence does not check.`,
+      sql,
+    ),
   )
-  if (isShadowed === true) {
-    const message = 'has the name of our schema, so the tables that it creates would go there.'
-    found.push(
-      warning('search-path', 'role meridian', message, `alter role ${quoteName('meridian')} set search_path = public`),
-    )
-  }
-  return found
 }

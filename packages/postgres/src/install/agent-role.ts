@@ -1,3 +1,4 @@
+import type { Provider } from '../parameters/manager.ts'
 import { quoteName } from '../quoting.ts'
 
 export interface Right {
@@ -5,6 +6,10 @@ export interface Right {
   readonly held: string
   /** A superuser runs this in the database. */
   readonly grant: string
+  /** A statement that succeeds if a service gives the right in a way of its own. */
+  readonly trial?: string
+  /** What it allows, if the administrator of a managed service cannot grant it. */
+  readonly reserved?: string
 }
 
 const ORIGIN_PROGRESS = 'pg_catalog.pg_replication_origin_progress(text, boolean)'
@@ -14,7 +19,7 @@ export const MAY_READ_ORIGIN = {
 }
 
 /** What the agent's role needs besides the rights of the tables' owner. */
-export function agentRights(major: number, role: string, database: string): Right[] {
+export function agentRights(major: number, role: string, database: string, provider?: Provider): Right[] {
   const name = quoteName(role)
   const isSuperuser = `current_setting('is_superuser')::boolean`
   if (major < 16) return [{ held: isSuperuser, grant: `alter role ${name} superuser` }]
@@ -23,7 +28,7 @@ export function agentRights(major: number, role: string, database: string): Righ
       // Amazon RDS gives this right as a role.
       held: `${isSuperuser} or exists (select from pg_roles where rolname = current_user and rolreplication
                                        or rolname = 'rds_replication' and pg_has_role(oid, 'member'))`,
-      grant: `alter role ${name} replication`,
+      grant: provider?.replication ? `grant ${provider.replication} to ${name}` : `alter role ${name} replication`,
     },
     ...['pg_create_subscription', 'pg_signal_backend'].map((group) => ({
       held: `pg_has_role('${group}', 'usage')`,
@@ -36,10 +41,13 @@ export function agentRights(major: number, role: string, database: string): Righ
     {
       held: `has_parameter_privilege('session_replication_role', 'set')`,
       grant: `grant set on parameter session_replication_role to ${name}`,
+      trial: 'set local session_replication_role = replica',
+      reserved: 'set session_replication_role',
     },
     {
       held: Object.values(MAY_READ_ORIGIN).join(' or '),
       grant: `grant execute on function ${ORIGIN_PROGRESS} to ${name}`,
+      reserved: 'call pg_replication_origin_progress or pg_show_replication_origin_status',
     },
   ]
 }

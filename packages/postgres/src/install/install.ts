@@ -1,6 +1,6 @@
 import { EMPTY_KEY, MeridianError } from '@meridian/topology'
 import { AGENT_SQL } from '../agent/agent-sql.ts'
-import { rows } from '../connection.ts'
+import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fenceSql, ROW_TRIGGERS, rowTriggerSql, TRUNCATE_TRIGGER, truncateTriggerSql } from '../fence/fence-sql.ts'
 import { tenantAtOrAbove } from '../keys.ts'
@@ -42,10 +42,16 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
   const unclaimed = `insert into meridian.shard (start_key, end_key, low, layout)
     values ('', '', ${quoteText(tenantAtOrAbove(keyType, EMPTY_KEY) ?? '')}, 1);`
   const own = before === undefined ? [first, ...(adopt ? [unclaimed] : [])] : before.isOutdated ? [UPGRADE] : []
+  // What an administrator adds must belong to the agent's role too.
+  const asOwner = await value<string>(
+    db,
+    `select format('set local role %s;', relowner::regrole) from pg_class
+     where oid = to_regclass('meridian.installation') and pg_get_userbyid(relowner) <> current_user`,
+  )
   const steps: Step[] = [
     {
       title: `${before?.isOutdated ? 'upgrade' : 'create'} the schema meridian`,
-      sql: [fenceSql(keyType), AGENT_SQL, ...own].join('\n'),
+      sql: [...(asOwner ? [asOwner] : []), fenceSql(keyType), AGENT_SQL, ...own].join('\n'),
     },
   ]
   for (const table of file.tables) steps.push(...(await fenceSteps(db, keyType, table)))

@@ -1,33 +1,69 @@
-import { rows } from '../connection.ts'
+import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { quoteName } from '../quoting.ts'
 
-/** Each provider has a role in the place of the superuser. */
-const PROVIDERS = [
-  ['alloydbsuperuser', 'AlloyDB', 'database flags'],
-  ['cloudsqlsuperuser', 'Cloud SQL', 'database flags'],
-  ['rds_superuser', 'Amazon RDS', 'a parameter group'],
-  ['azure_pg_admin', 'Azure', 'server parameters'],
-] as const
+/** A managed service. */
+export interface Provider {
+  readonly name: string
+  /** The role that its customers get in the place of a superuser. */
+  readonly administrator: string
+  /** The role that it is recognised by, if that is another. */
+  readonly sign?: string
+  /** Where its parameters are set. */
+  readonly tool: string
+  /** What it takes in the place of `wal_level = logical`. */
+  readonly logical?: string
+  /** The role that it has in the place of the attribute `REPLICATION`. */
+  readonly replication?: string
+}
+
+const PROVIDERS: readonly Provider[] = [
+  {
+    name: 'AlloyDB',
+    administrator: 'alloydbsuperuser',
+    tool: 'database flags',
+    logical: 'alloydb.logical_decoding = on',
+  },
+  {
+    name: 'Cloud SQL',
+    administrator: 'cloudsqlsuperuser',
+    tool: 'database flags',
+    logical: 'cloudsql.logical_decoding = on',
+  },
+  {
+    name: 'Amazon RDS',
+    administrator: 'rds_superuser',
+    tool: 'a parameter group',
+    logical: 'rds.logical_replication = 1',
+    replication: 'rds_replication',
+  },
+  { name: 'Azure', administrator: 'azure_pg_admin', tool: 'server parameters' },
+  { name: 'Neon', administrator: 'neon_superuser', tool: 'the settings of the project' },
+  { name: 'Supabase', administrator: 'postgres', sign: 'supabase_admin', tool: 'supabase postgres-config' },
+]
+
+export async function providerOf(db: Database): Promise<Provider | undefined> {
+  const signs = PROVIDERS.map(({ sign, administrator }) => sign ?? administrator)
+  const at = await value<number>(db, 'select min(array_position($1::name[], rolname)) - 1 from pg_roles', [signs])
+  return at === undefined ? undefined : PROVIDERS[at]
+}
 
 const owned = (owner: string, tool: string): string => `${owner} owns the parameters of this server. Use ${tool}`
 
 /** Who else owns the configuration of the server, and what to use instead. It needs no rights. */
 export async function otherManager(db: Database): Promise<string | undefined> {
   // Patroni passes these on the command line, so that no file overrides them.
-  const [found] = await rows<{ roles: string[]; isPatroni: boolean; isOperator: boolean; isClosed: boolean }>(
+  const [found] = await rows<{ isPatroni: boolean; isOperator: boolean; isClosed: boolean }>(
     db,
-    `select array(select rolname::text from pg_roles where rolname = any($1)) as roles,
-       (select count(*) = 3 from pg_settings
+    `select (select count(*) = 3 from pg_settings
         where name in ('cluster_name', 'hot_standby', 'wal_log_hints') and source = 'command line') as "isPatroni",
        current_setting('cnpg.config_sha256', true) is not null as "isOperator",
        current_setting('allow_alter_system', true) = 'off' as "isClosed"`,
-    [PROVIDERS.map(([role]) => role)],
   )
   if (found?.isPatroni) return owned('Patroni', 'patronictl edit-config')
   if (found?.isOperator) return owned('CloudNativePG', 'spec.postgresql.parameters of its Cluster')
-  const provider = PROVIDERS.find(([role]) => found?.roles.includes(role))
-  if (provider) return owned(provider[1], provider[2])
+  const provider = await providerOf(db)
+  if (provider) return owned(provider.name, provider.tool)
   return found?.isClosed ? owned('Another tool', 'that tool: allow_alter_system is off') : undefined
 }
 

@@ -4,7 +4,7 @@ import { REGIONS } from '@meridian/cli'
 import type { CommandContext } from '@meridian/cli'
 import { loadProcessConfig, parseYaml, readConfig } from '@meridian/deploy'
 import { connect, formatAddress, parseAddress, tablesFile } from '@meridian/postgres'
-import type { Database, Tables } from '@meridian/postgres'
+import type { Database, DatabaseAddress, Tables } from '@meridian/postgres'
 import { codeOf, MeridianError, messageOf } from '@meridian/topology'
 
 export interface DatabaseOptions {
@@ -29,7 +29,7 @@ export async function withDatabases<T>(
   context: CommandContext,
   named: readonly string[],
   options: DatabaseOptions,
-  work: (databases: ReadonlyMap<string, Database>) => Promise<T>,
+  work: (databases: ReadonlyMap<string, Database>, addresses: readonly DatabaseAddress[]) => Promise<T>,
 ): Promise<T> {
   const { signal } = context
   const [first = ''] = named
@@ -57,7 +57,10 @@ export async function withDatabases<T>(
     databases.set(name, db)
   }
   try {
-    return await work(databases)
+    return await work(
+      databases,
+      places.map(({ address }) => address),
+    )
   } catch (error) {
     signal.throwIfAborted()
     throw explained(error)

@@ -1,7 +1,7 @@
 import { confirm, printable } from '@meridian/cli'
 import type { CommandContext } from '@meridian/cli'
 import { check, installSteps, runSteps, uninstall, uninstallObjections, uninstallSteps } from '@meridian/postgres'
-import type { Checked, Database, Step } from '@meridian/postgres'
+import type { Checked, Database, DatabaseAddress, Step } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
 import { counted, MeridianError } from '@meridian/topology'
 import { loadTables, withDatabases } from './postgres-databases.ts'
@@ -10,6 +10,7 @@ import type { DatabaseOptions } from './postgres-databases.ts'
 export interface SetupOptions extends DatabaseOptions {
   readonly tables?: string
   readonly dryRun?: boolean
+  readonly streams?: boolean
   readonly adopt?: boolean
   readonly force?: boolean
   readonly yes?: boolean
@@ -30,8 +31,9 @@ export async function runCheck(
   options: SetupOptions,
 ): Promise<void> {
   const file = await loadTables(options.tables)
-  await withDatabases(context, named, options, async (databases) => {
-    showReports(context, reportsOf(databases, (await check([...databases.values()], file)).databases))
+  await withDatabases(context, named, options, async (databases, addresses) => {
+    const checked = await check([...databases.values()], file, trialOf(context, options, addresses))
+    showReports(context, reportsOf(databases, checked.databases), checked.streamsTried)
   })
 }
 
@@ -43,10 +45,11 @@ export async function runInstall(
   const { terminal } = context
   const { dryRun = false } = options
   const file = await loadTables(options.tables)
-  await withDatabases(context, named, options, async (databases) => {
-    const { tables, databases: checked } = await check([...databases.values()], file)
+  await withDatabases(context, named, options, async (databases, addresses) => {
+    const trial = trialOf(context, options, addresses)
+    const { tables, databases: checked, streamsTried } = await check([...databases.values()], file, trial)
     const reports = reportsOf(databases, checked)
-    if (countOf(reports, 'refused') > 0) return showReports(context, reports)
+    if (countOf(reports, 'refused') > 0) return showReports(context, reports, streamsTried)
     const isEmpty = checked.every(({ hasRows, installed }) => !hasRows && !installed)
     if (options.adopt === true && checked[0]?.installed === true)
       terminal.note('--adopt has no effect: only the first installation decides it')
@@ -70,7 +73,7 @@ export async function runInstall(
           : ', and takes writes once it owns a range'
     const { keyspace } = tables
     terminal.show(
-      () => ({ ok: true, dryRun, keyspace, databases: plans.map(withTitles) }),
+      () => ({ ok: true, dryRun, keyspace, streamsTried, databases: plans.map(withTitles) }),
       () =>
         dryRun
           ? stepLines(plans)
@@ -133,6 +136,12 @@ export async function runUninstall(
   })
 }
 
+const trialOf = (
+  { signal }: CommandContext,
+  { streams }: SetupOptions,
+  addresses: readonly DatabaseAddress[],
+): Parameters<typeof check>[2] => (streams === false ? undefined : { addresses, signal })
+
 const reportsOf = (databases: ReadonlyMap<string, Database>, checked: readonly Checked[]): Report[] =>
   checked.map((each, at) => ({ database: [...databases.keys()][at] ?? '', ...each }))
 
@@ -144,11 +153,11 @@ const withTitles = <T extends Plan>(plan: T): object => ({
   steps: plan.steps.map(({ title, sql }) => ({ title, sql })),
 })
 
-function showReports(context: CommandContext, reports: readonly Report[]): void {
+function showReports(context: CommandContext, reports: readonly Report[], streamsTried: boolean): void {
   const { terminal } = context
   const [refused, warnings] = [countOf(reports, 'refused'), countOf(reports, 'warning')]
   terminal.show(
-    () => ({ ok: refused === 0, refused, warnings, databases: reports }),
+    () => ({ ok: refused === 0, refused, warnings, streamsTried, databases: reports }),
     () => [
       ...reports.flatMap(({ database, findings }) => [
         printable(database),
@@ -159,6 +168,9 @@ function showReports(context: CommandContext, reports: readonly Report[]): void 
         ]),
         '',
       ]),
+      streamsTried
+        ? 'A stream was tried from each database to each other one.'
+        : 'No stream between the databases was tried.',
       `${refused} refused, ${counted(warnings, 'warning')}. Nothing was changed.`,
       ...(refused > 0 ? ['Check again after the fixes: with more rights, it sees more.'] : []),
     ],

@@ -7,6 +7,7 @@ import { addPostgresProxyCommand } from './postgres-proxy.ts'
 import type { SetupOptions } from './postgres-setup.ts'
 import type { VerifyOptions } from './postgres-verify.ts'
 
+const NO_STREAMS = ['--no-streams', 'try no stream: the servers reach each other by other URLs than these'] as const
 const TABLES = ['--tables <file>', 'the tables file; default: the tables that are installed'] as const
 const DRY_RUN = ['--dry-run', 'only print the SQL'] as const
 
@@ -49,10 +50,13 @@ function addSetupCommands(postgres: Command): void {
     postgres,
     'check',
     'Say what stands in the way, with the SQL that fixes it.',
-    'Checks settings, rights, tables and rows of the databases, and compares them. Name all databases of the keyspace. It changes ' +
-      'nothing, but may read whole tables. The password comes from ?password_file= or PGPASSWORD. Exits with 6 if it refuses something.',
+    'Checks settings, rights, tables and rows of the databases, compares them, and tries streams between them. Name all databases of the keyspace. It leaves ' +
+      'nothing behind, but may read whole tables. The password comes from ?password_file= or PGPASSWORD. Exits with 6 if it refuses something.',
   )
-  check.option(...TABLES).action(running('runCheck'))
+  check
+    .option(...TABLES)
+    .option(...NO_STREAMS)
+    .action(running('runCheck'))
   withExamples(check, 'meridian postgres check postgres://agent@db/shop --tables shop.yaml')
 
   const install = onDatabases(
@@ -64,6 +68,7 @@ function addSetupCommands(postgres: Command): void {
   )
   install
     .option(...TABLES)
+    .option(...NO_STREAMS)
     .option('--adopt', 'if all databases are empty, let the first take writes at once')
     .option(...DRY_RUN)
     .addOption(lockTimeout())

@@ -53,7 +53,7 @@ describe('servers as operators set them up', () => {
     await us.sql(`alter role meridian in database ${us.database.name} reset all`)
     await regions.until('the agent has stored its settings again', async () => {
       const plain = await us.database.session('meridian')
-      return (await value(plain, 'show row_security').finally(() => plain.end())) === 'off'
+      return (await value(plain, 'show row_security').finally(() => void plain.end())) === 'off'
     })
   })
 

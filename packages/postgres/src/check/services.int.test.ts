@@ -1,0 +1,141 @@
+import { relative } from 'node:path'
+import { waitFor } from '@meridian/testkit'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { parseAddress } from '../address.ts'
+import type { DatabaseAddress } from '../address.ts'
+import { observe } from '../agent/observe.ts'
+import { pinStreamSettings } from '../agent/stream-settings.ts'
+import { connect, rows, value } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { install } from '../install/install.ts'
+import { uninstall } from '../install/uninstall.ts'
+import { findPostgres } from '../local/programs.ts'
+import { tablesFile } from '../tables-file.ts'
+import { oddSettings, startPostgres, TEST_PASSWORD } from '../testing/index.ts'
+import type { PostgresServer, TestDatabase } from '../testing/index.ts'
+import { check } from './check.ts'
+import type { Finding } from './finding.ts'
+import { streamFindings } from './stream-findings.ts'
+
+const FILE = tablesFile.parse({ keyspace: 'shop', column: 't', tables: ['a'] })
+const SCHEMA = 'create table a (t int primary key)'
+const { signal } = new AbortController()
+const TRACES = `select subname from pg_subscription union all select slot_name from pg_replication_slots
+  union all select pubname from pg_publication union all select roname from pg_replication_origin`
+
+async function findingsOf(...addresses: DatabaseAddress[]): Promise<Finding[]> {
+  const all = await Promise.all(addresses.map((address) => connect(address)))
+  const checked = await check(all, FILE, { addresses, signal })
+  await Promise.all(all.map((db) => db.end()))
+  expect(checked.streamsTried).toBe(addresses.length > 1)
+  return checked.databases.flatMap(({ findings }) => findings)
+}
+const said = (findings: readonly Finding[]): string[] =>
+  findings.map(({ severity, code, subject, message }) => `${severity} ${code} ${subject}: ${message}`)
+const like = (...patterns: RegExp[]): unknown[] => patterns.map((pattern) => expect.stringMatching(pattern))
+async function fix(db: Database, findings: readonly Finding[]): Promise<void> {
+  for (const statement of findings.flatMap((each) => each.fix)) await db.query(statement)
+}
+
+describe.each(findPostgres())('check of servers and roles on PostgreSQL $major', (programs) => {
+  let server: PostgresServer
+  let east: TestDatabase, west: TestDatabase, admin: Database
+  beforeAll(async () => {
+    server = await startPostgres({ programs, tls: true, settings: { log_statement: 'ddl' } })
+    ;[east, west] = [await server.createDatabase('east', SCHEMA), await server.createDatabase('west', SCHEMA)]
+    admin = await east.connect('postgres')
+  })
+  afterAll(() => server[Symbol.asyncDispose]())
+
+  it('runs streams between all databases, logs no password, and removes what a crash has left', async () => {
+    const odd = await server.createDatabase('odd', SCHEMA)
+    for (const [name, text] of Object.entries(oddSettings(programs.major)))
+      if (!name.endsWith('timeout')) await admin.query(`alter database odd set ${name} = '${text}'`)
+    await admin.query(`select pg_create_logical_replication_slot('meridian_check_7_1', 'pgoutput')`)
+    expect(await findingsOf(east.address(), west.address(), odd.address())).toEqual([])
+    expect(await rows(admin, TRACES)).toEqual([])
+    expect(server.logs().replaceAll(`login password '${TEST_PASSWORD}'`, '')).not.toContain(TEST_PASSWORD)
+  })
+
+  it('refuses a CA file that only the agent finds, until streams have their own options', async () => {
+    const file = east.address().sslrootcert ?? ''
+    const url = `${east.url()}&sslrootcert=packages/../${relative('.', file)}`
+    expect(said(await findingsOf(parseAddress(url), west.address()))).toEqual(
+      like(/^refused stream .*east: .*root certificate.*stream_sslrootcert/),
+    )
+    for (const own of [`stream_sslrootcert=${file}`, 'stream_sslmode=require'])
+      expect(await findingsOf(parseAddress(`${url}&${own}`), west.address())).toEqual([])
+    expect(await rows(admin, TRACES)).toEqual([])
+  })
+
+  it('says that an open transaction kept a stream from being tried', async () => {
+    await admin.query('begin; select pg_current_xact_id()')
+    const found = await findingsOf(east.address(), west.address())
+    await admin.query('rollback')
+    expect(said(found)).toEqual(like(/^warning stream .*not started/, /^warning stream .*not started/))
+  })
+
+  it('refuses a stream without a worker, and leaves nothing behind when its connections are cut', async () => {
+    await using full = await startPostgres({ programs, settings: { max_logical_replication_workers: '0' } })
+    const database = await full.createDatabase('north')
+    const addresses = [database.address(), east.address()]
+    const [found = []] = await streamFindings({ addresses, signal, startMsMax: 0 })
+    expect(said(found)).toEqual(like(/^refused stream .*nothing arrives/))
+    const [db, killed] = [await database.connect('postgres'), new AbortController()]
+    const trial = streamFindings({ addresses, signal: killed.signal, startMsMax: 600_000 }).catch(() => {})
+    await waitFor('the trial waits', () => value<boolean>(db, 'select subenabled from pg_subscription'))
+    killed.abort()
+    await trial
+    for (const each of [db, admin])
+      await waitFor('nothing is left', async () => (await rows(each, TRACES)).length === 0)
+  })
+
+  it("names who can get the agent's rights, and who passes the fence", async () => {
+    const database = await server.createDatabase('exposed', SCHEMA)
+    const db = await database.connect('postgres')
+    await db.query(`create role reports login in role pg_read_all_data; create role web login role meridian;
+      alter table public.a owner to web; alter database exposed set session_replication_role = replica`)
+    const found = await findingsOf(database.address())
+    expect(said(found)).toEqual(
+      like(/^refused setting session_replication_role/, /role reports: can read/, /role web: can add triggers/),
+    )
+    await fix(db, found)
+    await db.query('drop role reports; alter role web nologin')
+    expect(await findingsOf(database.address())).toEqual([])
+  })
+
+  it("hands an administrator's installation to the agent, keeps it so, and leaves no setting behind", async () => {
+    const database = await server.createDatabase('handed', SCHEMA)
+    const [db, agent] = [await database.connect('postgres'), await database.connect('app')]
+    await db.query('grant create on database handed to app')
+    await install(db, FILE, { keyType: 'bigint' })
+    const found = await findingsOf(database.address('app'))
+    expect(said(found)).toEqual(like(/^refused rights schema meridian: belongs to the role postgres/))
+    await fix(db, found)
+    await db.query('drop table meridian.term')
+    await install(db, FILE, { keyType: 'bigint' })
+    expect(await observe(agent)).toMatchObject({ installed: true, terms: [] })
+    await pinStreamSettings(agent)
+    await uninstall(db)
+    expect(await rows(db, `select setconfig from pg_db_role_setting where setrole = 'app'::regrole`)).toEqual([])
+  })
+
+  it('prints only what the administrator of a managed service can run, and names what it withholds', async () => {
+    await using managed = await startPostgres({ programs, settings: { wal_level: 'replica' } })
+    const database = await managed.createDatabase('shop', SCHEMA)
+    const db = await database.connect('postgres')
+    await db.query(`create role rds_superuser; create role rds_replication; grant meridian to app;
+      alter role meridian nologin; revoke set on parameter session_replication_role from meridian;
+      grant rds_replication, pg_signal_backend ${programs.major > 15 ? ', pg_create_subscription' : ''} to rds_superuser with admin option;
+      revoke execute on function pg_walfile_name, pg_replication_slot_advance from public; set role rds_superuser`)
+    await fix(db, await findingsOf(database.address('app')))
+    expect(said(await findingsOf(database.address('app')))).toEqual(
+      like(
+        /Set rds.logical_replication = 1.*parameter group/,
+        programs.major > 15 ? /may not set session_replication_role.*rds_superuser/ : /Amazon RDS gives none/,
+        /^refused function pg_walfile_name/,
+        /^refused function pg_replication_slot_advance/,
+      ),
+    )
+  })
+})
