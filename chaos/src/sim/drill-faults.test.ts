@@ -135,7 +135,8 @@ const lose =
     return fault
   }
 
-it.each([1, 2])('a silence is taken over and loses nothing, although the standby lags: seed %i', async (seed) => {
+// With seed 6, the cut drops feed messages whose stamps are ahead of the server's clock.
+it.each([1, 2, 6])('a silence is taken over and loses nothing, although the standby lags: seed %i', async (seed) => {
   const { told, takeovers, lost } = await drill({ seed, faults: LAGGING }, lose('silence'))
   expect({ takeovers, lost }).toEqual({ takeovers: 1, lost: 0 })
   expect(told.lag?.writes).toBeGreaterThan(0)

@@ -99,7 +99,7 @@ export class Processes {
       },
       transport: transportOf(sim.network, life),
       openStore: (tier) => Promise.resolve(sim.openStore(tier === 'global' ? 'g' : region, life)),
-      openBus: () => Promise.resolve(sim.bus.open(life)),
+      openBus: (isCut) => Promise.resolve(sim.bus.open(life, isCut)),
       crash: () => this.#restart(life),
       fetchIssuerKeys: () => Promise.reject(new Error('nobody logs in here')),
       postWebhook: this.postWebhook?.(life),

@@ -9,6 +9,7 @@ import type { Links } from './links.ts'
 
 interface Subscriber {
   readonly life: Life
+  readonly isCut: () => boolean
   readonly handler: (payload: Uint8Array) => void
 }
 
@@ -26,7 +27,7 @@ export class SimBusNetwork {
     this.#links = links
   }
 
-  open(life: Life): FeedBus {
+  open(life: Life, isCut = (): boolean => false): FeedBus {
     return {
       connected: true,
       publish: (subject, payload) => {
@@ -37,7 +38,7 @@ export class SimBusNetwork {
       subscribe: (subject, handler) => {
         const subscribers = this.#subscribers.get(subject) ?? new Set()
         this.#subscribers.set(subject, subscribers)
-        const subscriber: Subscriber = { life, handler }
+        const subscriber: Subscriber = { life, isCut, handler }
         subscribers.add(subscriber)
         const end = (): void => void subscribers.delete(subscriber)
         life.onEnd.add(end)
@@ -69,7 +70,8 @@ export class SimBusNetwork {
             if (this.#subscribers.get(subject)?.has(subscriber) !== true) return
             this.counts.delivered += 1
             subscriber.handler(this.#bends.deafTo?.includes('feed') === true ? longAgo(payload) : payload.slice())
-            subscriber.life.heard.hear(told, shown)
+            // A message that the cut of a drill drops has not reached the process, and causes nothing there.
+            if (!subscriber.isCut()) subscriber.life.heard.hear(told, shown)
           }),
         )
       }
