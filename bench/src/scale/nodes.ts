@@ -128,6 +128,7 @@ export class SimulatedNode {
     const channel = new GrpcChannel(address, { tls: this.#tls })
     return {
       address,
+      stopRedialling: () => channel.stopRedialling(),
       unary: (service, method, request, options) => {
         if (method.name === 'RenewNode') this.server = address
         return this.isAlive ? channel.unary(service, method, request, options) : refusedCall(systemClock)

@@ -13,6 +13,12 @@ export const MEMBERSHIP_LIMITS = {
   /** Mean pause between the attempts of a node to go back to its home server. */
   homeEveryMs: 30_000,
   regionCallMs: 1_500,
+  /** Without an answer to a renewal for this long, the node asks the next server too. */
+  askNextMs: 1_200,
+  /** So long the answer to a renewal still counts. */
+  renewalCallMs: 4_000,
+  /** So long a node that is behind waits for a stream that has not opened. */
+  streamOpenMs: 1_000,
   /** How long a node that stops tries to tell its region. */
   endLifeMs: 3_000,
   retryDelayMsMin: 100,

@@ -1,16 +1,17 @@
-import { silentLogger } from '@meridian/loop'
+import { aborted, silentLogger, unlessAborted } from '@meridian/loop'
 import { ManualClock } from '@meridian/loop/testing'
 import type { RenewNodeRequest } from '@meridian/protocol'
 import { ChannelPool } from '@meridian/rpc'
-import type { Channel, Transport } from '@meridian/rpc'
+import type { Channel, Transport, UnaryOptions } from '@meridian/rpc'
 import { generation, MeridianError, nodeEpoch, nodeId, rangeId, RELEASE, zoneId } from '@meridian/topology'
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { LeaseClock, RegionLeases } from './fence/lease-clock.ts'
 import { LagMeter } from './lag-meter.ts'
 import { Membership } from './membership.ts'
-import { RegionApi } from './region-api.ts'
+import { RegionApi, serversFor } from './region-api.ts'
 
 const SERVERS = ['s1:1', 's2:1', 's3:1']
+const [HOME = '', SECOND = '', THIRD = ''] = serversFor('n1', SERVERS)
 const LED = { rangeId: rangeId(1), generation: generation(1) }
 
 /** A node that leads one range, and three servers that answer as the test says. */
@@ -18,6 +19,12 @@ function world(leasesOnDemand = false) {
   const clock = new ManualClock()
   const region = {
     silent: new Set<string>(),
+    /** These accept connections, but finish no handshake. */
+    starting: new Set<string>(),
+    stopped: new Set<string>(),
+    answerMs: 400,
+    /** Until then, each server looks for a controller in vain. */
+    electedMs: 0,
     hasController: true,
     isOlder: false,
     leaseMs: 6000,
@@ -34,29 +41,42 @@ function world(leasesOnDemand = false) {
     remainingMs: 8600 - (clock.nowMs() % 2000),
     confirmed: [{ ...LED, remainingMs: 0, minSchema: region.minSchema }],
   })
-  async function unary(server: string, method: string, request: RenewNodeRequest, signal?: AbortSignal) {
+  async function unary(server: string, method: string, request: RenewNodeRequest, { signal, timeoutMs }: UnaryOptions) {
     region.calls.push(method)
+    if (region.stopped.has(server)) throw new MeridianError('UNAVAILABLE', 'connection refused')
+    if (region.starting.has(server) || (method === 'RenewNode' && region.answerMs > timeoutMs)) {
+      await clock.sleep(timeoutMs, signal)
+      throw new MeridianError('OUTCOME_UNKNOWN', 'deadline exceeded')
+    }
     if (region.silent.has(server) || (method === 'RenewNode' && !region.hasController)) {
       await clock.sleep(1500, signal)
       throw new MeridianError('UNAVAILABLE', 'no answer in time')
     }
     if (method !== 'RenewNode') return { nodeEpoch: 1n, ...confirmation() }
     region.isForgone = request.forgoesLease
-    await clock.sleep(400, signal)
+    if (clock.nowMs() < region.electedMs) {
+      await clock.sleep(Math.min(1200, region.electedMs - clock.nowMs()), signal)
+      if (clock.nowMs() < region.electedMs) throw new MeridianError('NOT_CONTROLLER', 'no controller')
+    }
+    await clock.sleep(region.answerMs, signal)
     const { leaseMs, awaited, isOlder } = region
     const details = { behind: String(awaited), leaseMs: String(leaseMs) }
     if (request.appliedRevision < awaited) throw new MeridianError('UNAVAILABLE', 'the node is behind', { details })
     return { leaseMs, confirmation: isOlder ? undefined : confirmation() }
   }
-  async function* stream() {
-    yield { complete: true, shards: [], removed: [], revision: await region.assignments.promise, digest: 0n, trace: '' }
+  async function* stream(server: string, signal: AbortSignal) {
+    const revision = await unlessAborted(region.assignments.promise, signal)
+    if (region.starting.has(server)) await aborted(signal)
+    if (region.stopped.has(server) || signal.aborted) return
+    yield { complete: true, shards: [], removed: [], revision, digest: 0n, trace: '' }
     await new Promise(() => {})
   }
   const connect = (address: string) =>
     ({
       address,
-      unary: (_, { name }, request, { signal }) => unary(address, name, request as RenewNodeRequest, signal),
-      stream: () => stream(),
+      unary: (_, { name }, request, options) => unary(address, name, request as RenewNodeRequest, options),
+      stream: (_service, _method, _request, { signal }) => stream(address, signal),
+      stopRedialling: () => void region.calls.push(`stop dialling ${address}`),
       [Symbol.asyncDispose]: () => Promise.resolve(),
     }) as Channel
   const pool = new ChannelPool({ transport: { connect } as unknown as Transport })
@@ -96,17 +116,18 @@ function world(leasesOnDemand = false) {
     schemas,
     membership,
     clock,
-    /** The calls in the next `ms`, and whether the region lease held all the time. */
+    /** The calls in the next `ms`, and whether the region lease and the node lease held all the time. */
     pass: async (ms: number) => {
       region.calls = []
       await clock.advance(0)
-      let held = true
+      let [held, isLeased] = [true, true]
       for (let left = ms; left > 0; left -= 100) {
         await clock.advance(100)
         held &&= regionLeases.check(LED, clock.nowMs())
+        isLeased &&= nodeLease.check(clock.nowMs())
       }
       const count = (method: string): number => region.calls.filter((each) => each === method).length
-      return { held, renewals: count('RenewNode'), confirms: count('ConfirmRanges') }
+      return { held, isLeased, renewals: count('RenewNode'), confirms: count('ConfirmRanges') }
     },
   }
 }
@@ -116,6 +137,38 @@ test('slow answers do not delay the next renewal', async () => {
   await pass(1000)
   // Each pause is 2,320 ms here, and each answer takes 400 ms of it.
   expect(await pass(23_200)).toMatchObject({ renewals: 10 })
+})
+
+describe.each([0, 600, 1200, 1800])('the node lease holds, %d ms into a pause,', (ms) => {
+  test.each([[[]], [[SECOND, THIRD]]])('if answers take 2.5 s while these servers start: %j', async (starting) => {
+    const { region, pass } = world()
+    await pass(5100 + ms)
+    Object.assign(region, { answerMs: 2500, starting: new Set(starting) })
+    expect(await pass(20_000)).toMatchObject({ isLeased: true })
+  })
+
+  test('if the controller changes while the other servers start', async () => {
+    const { region, clock, pass } = world()
+    await pass(5100 + ms)
+    Object.assign(region, { electedMs: clock.nowMs() + 2000, starting: new Set([SECOND, THIRD]) })
+    expect(await pass(20_000)).toMatchObject({ isLeased: true })
+  })
+
+  test('if its server stops, the next one starts, and a new controller waits for the assignments', async () => {
+    const { region, pass } = world()
+    await pass(5100 + ms)
+    Object.assign(region, { awaited: 7n, stopped: new Set([HOME]), starting: new Set([SECOND]) })
+    region.assignments.resolve(7n)
+    expect(await pass(20_000)).toMatchObject({ isLeased: true })
+  })
+})
+
+test('a node that has found another server stops dialling the one that is down', async () => {
+  const { region, pass } = world()
+  region.stopped.add(HOME)
+  region.assignments.resolve(7n)
+  await pass(1000)
+  expect(region.calls).toContain(`stop dialling ${HOME}`)
 })
 
 test('a node at rest only renews, unless its server is too old to confirm with a renewal', async () => {

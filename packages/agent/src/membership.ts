@@ -1,4 +1,12 @@
-import { backoffMs, InterruptibleSleep, LoopScope, tracedFrom, unlessAborted, withTimeLimit } from '@meridian/loop'
+import {
+  backoffMs,
+  InterruptibleSleep,
+  LinkedAbort,
+  LoopScope,
+  tracedFrom,
+  unlessAborted,
+  withTimeLimit,
+} from '@meridian/loop'
 import type { Clock, Logger, SpanFacts } from '@meridian/loop'
 import { CONFIRM_RANGES_MAX } from '@meridian/protocol'
 import type {
@@ -174,7 +182,7 @@ export class Membership {
       signal.addEventListener('abort', stop, { once: true })
       const servers = new ServerChoice({ ...this.#options, api: () => this.#api() })
       try {
-        life.start('renew', (inner) => this.#renew(servers.renewals, epoch, inner, () => over.resolve()))
+        life.start('renew', (inner) => this.#renew(servers, epoch, inner, () => over.resolve()))
         life.start('confirm', (inner) => this.#confirm(inner))
         life.start('watch', (inner) => this.#watch(servers, inner))
         life.start('home', (inner) => servers.returnHome(inner))
@@ -270,14 +278,15 @@ export class Membership {
     }
   }
 
-  async #renew(api: RegionApi, epoch: NodeEpoch, signal: AbortSignal, stale: () => void): Promise<void> {
+  async #renew(servers: ServerChoice, epoch: NodeEpoch, signal: AbortSignal, stale: () => void): Promise<void> {
     const { nodeId, clock, log, lag, probe, nodeLease, leasesOnDemand = false, random, guard } = this.#options
+    const api = servers.renewals
     // At least every second renewal must run to its end, however often shards are lost.
     let mayCut = true
     // The lease counts from the request. So does the pause, or a slow answer would leave less time for retries.
     const pause = (leaseMs: number, spentMs = 0): Promise<void> => {
       const everyMs = Math.min(MEMBERSHIP_LIMITS.renewEveryMs, leaseMs / MEMBERSHIP_LIMITS.renewalsPerLease)
-      return this.#renewalSleep.wait(everyMs * (0.8 + 0.4 * random()) - Math.min(spentMs, everyMs / 2), signal)
+      return this.#renewalSleep.wait(Math.max(0, everyMs * (0.8 + 0.4 * random()) - spentMs), signal)
     }
     for (let failures = 0; ;) {
       const begunMs = clock.nowMs()
@@ -294,7 +303,7 @@ export class Membership {
         // A renewal waits for the next commit in its region. If its content is old by then, it is not worth waiting
         // for.
         const answered = await this.#renewalSleep.during(signal, (cut) =>
-          api.ask(async (client) => {
+          api.askOverlapping(clock, mayCut ? cut : signal, async (client, unneeded) => {
             // Read for each attempt, before sending: the lease counts from here.
             const sentMs = clock.nowMs()
             const { jumps } = guard
@@ -308,8 +317,8 @@ export class Membership {
               ...this.#heldSchemas(),
             }
             const { leaseMs, confirmation } = await client.renewNode(request, {
-              timeoutMs: MEMBERSHIP_LIMITS.regionCallMs,
-              signal: mayCut ? cut : signal,
+              timeoutMs: MEMBERSHIP_LIMITS.renewalCallMs,
+              signal: unneeded,
             })
             return { sentMs, leaseMs, confirmation, jumps, forgoesLease }
           }),
@@ -341,7 +350,13 @@ export class Membership {
         else if (awaited.revision > this.#appliedRevision) {
           // Only the assignments help. Quick retries of thousands of nodes would keep the server from sending them.
           this.#awaitedRevision = awaited.revision
+          using paused = new LinkedAbort(signal)
+          clock.sleep(MEMBERSHIP_LIMITS.streamOpenMs, paused.signal).then(
+            () => servers.followRenewals(),
+            () => {},
+          )
           await pause(awaited.leaseMs)
+          paused.abort()
           this.#awaitedRevision = undefined
         }
       }

@@ -1,10 +1,15 @@
 import { hash } from 'node:crypto'
+import { LinkedAbort } from '@meridian/loop'
+import type { Clock } from '@meridian/loop'
 import { NodeServiceDefinition } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import type { ChannelPool, ClientOf } from '@meridian/rpc'
-import { isMeridianError } from '@meridian/topology'
+import { isMeridianError, MeridianError } from '@meridian/topology'
+import { MEMBERSHIP_LIMITS } from './membership-limits.ts'
 
 export type NodeServiceClient = ClientOf<typeof NodeServiceDefinition>
+
+const ANSWERED = new Error('the answer is no longer needed')
 
 /**
  * The region's servers, for one loop of the node. It stays with one server while that server answers. If the server is
@@ -65,6 +70,55 @@ export class RegionApi {
         this.next()
       }
     }
+  }
+
+  /**
+   * Like `ask`, but a call stays open while the next servers are asked, and the first answer counts. A slow server is usually
+   * still quicker than one that needs a handshake. While a call is open, the servers are asked again, for `renewalCallMs`.
+   */
+  async askOverlapping<T>(
+    clock: Clock,
+    signal: AbortSignal,
+    call: (client: NodeServiceClient, signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const { askNextMs, renewalCallMs, retryDelayMsMin } = MEMBERSHIP_LIMITS
+    const untilMs = clock.nowMs() + renewalCallMs
+    using over = new LinkedAbort(signal)
+    const answered = Promise.withResolvers<{ address: string; answer: Promise<T> }>()
+    const failures: unknown[] = []
+    const sleep = (ms: number): Promise<void> => clock.sleep(ms, over.signal)
+    try {
+      for (let tried = 1; ; tried++) {
+        const { address } = this
+        const answer = call(this.client, over.signal)
+        const settled = answer.then(
+          () => answered.resolve({ address, answer }),
+          (error: unknown) =>
+            asksElsewhere(error) ? void failures.push(error) : answered.resolve({ address, answer }),
+        )
+        // A server that has refused may soon have a controller again, so get back to it in time.
+        let first = await Promise.race([answered.promise, settled, sleep(askNextMs / (failures.length > 0 ? 2 : 1))])
+        if (first === undefined) {
+          signal.throwIfAborted()
+          // Otherwise `use` has named a server that works.
+          if (this.address === address) this.next()
+          if (tried % this.servers !== 0) continue
+          if (failures.length === tried || clock.nowMs() >= untilMs)
+            throw failures.at(-1) ?? new MeridianError('OUTCOME_UNKNOWN', 'no server of the region has answered')
+          first = await Promise.race([answered.promise, sleep(retryDelayMsMin)])
+          if (first === undefined) continue
+        }
+        if (tried > 1) this.use(first.address)
+        return await first.answer
+      }
+    } finally {
+      over.abort(ANSWERED)
+    }
+  }
+
+  /** Otherwise all nodes would connect to a server in the second in which it starts, although none needs it yet. */
+  stopRedialling(): void {
+    for (const address of this.#addresses) this.#pool.channel(address).stopRedialling?.()
   }
 }
 

@@ -20,6 +20,8 @@ export class ServerChoice {
   readonly #stream: RegionApi
   readonly #options: ServerChoiceOptions
   readonly #watching: InterruptibleSleep
+  /** Whether the present stream has brought a message. */
+  #isHeard = false
 
   constructor(options: ServerChoiceOptions) {
     this.#options = options
@@ -33,7 +35,7 @@ export class ServerChoice {
   }
 
   /**
-   * Runs one stream, and chooses the server for the next one. Resolves if the stream was ended to go home.
+   * Runs one stream, and chooses the server for the next one. Resolves if the stream was ended to go to another server.
    *
    * @param follow calls `heard` after each message, and throws when the stream ends
    */
@@ -42,20 +44,32 @@ export class ServerChoice {
     follow: (client: NodeServiceClient, cut: AbortSignal, heard: () => void) => Promise<never>,
   ): Promise<void> {
     const stream = this.#stream
-    let isHeard = false
+    const { address } = stream
     const heard = (): void => {
-      if (!isHeard) this.renewals.use(stream.address)
-      isHeard = true
+      if (!this.#isHeard) this.renewals.use(address)
+      this.#isHeard = true
+      stream.stopRedialling()
     }
     try {
       await this.#watching.during(signal, (cut) => follow(stream.client, cut, heard))
-      stream.use(stream.home)
     } catch (error) {
       // With `next` alone, a rolling restart would drive all nodes to one server.
-      if (isHeard && stream.address !== stream.home) stream.use(stream.home)
+      if (this.#isHeard && stream.address !== stream.home) stream.use(stream.home)
       else stream.next()
       throw error
+    } finally {
+      this.#isHeard = false
     }
+  }
+
+  /** A stream that has not opened goes to the server that answers the renewals. */
+  followRenewals(): void {
+    if (!this.#isHeard && this.#stream.address !== this.renewals.address) this.#moveStream(this.renewals.address)
+  }
+
+  #moveStream(address: string): void {
+    this.#stream.use(address)
+    this.#watching.interrupt()
   }
 
   /** Goes back to the home server some time after it answers again. */
@@ -71,7 +85,7 @@ export class ServerChoice {
       // A server without the region lease would confirm no range.
       if (answer === undefined || answer.remainingMs === 0) continue
       if (this.#stream.address === home) this.renewals.use(home)
-      else this.#watching.interrupt()
+      else this.#moveStream(home)
     }
   }
 }

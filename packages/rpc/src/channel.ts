@@ -29,6 +29,8 @@ export interface Channel extends AsyncDisposable {
   readonly address: string
   /** Begins to open the connection for calls of this service, unless it is open. Then the first call waits for no handshake. */
   prepare?(service: ServiceDefinition): void
+  /** A channel that could not connect tries again every second, for ever. This ends that until its next call. */
+  stopRedialling?(): void
   unary<M extends MethodDefinition>(
     service: ServiceDefinition,
     method: M,

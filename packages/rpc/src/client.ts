@@ -1,4 +1,4 @@
-import { Client, credentials, Metadata } from '@grpc/grpc-js'
+import { Client, connectivityState, credentials, Metadata } from '@grpc/grpc-js'
 import type { ServiceError } from '@grpc/grpc-js'
 import type { MessageClock } from '@meridian/hlc'
 import { currentTrace, serverCheck, tracedFrom } from '@meridian/loop'
@@ -77,6 +77,14 @@ export class GrpcChannel implements Channel {
 
   prepare(service: ServiceDefinition): void {
     if (!this.#isClosed) withConnectLimits(() => this.#clientFor(service).getChannel().getConnectivityState(true))
+  }
+
+  stopRedialling(): void {
+    for (const each of this.#clients.splice(0)) {
+      const state = each.client.getChannel().getConnectivityState(false)
+      if (state === connectivityState.TRANSIENT_FAILURE) each.client.close()
+      else this.#clients.push(each)
+    }
   }
 
   unary<M extends MethodDefinition>(

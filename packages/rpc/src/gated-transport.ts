@@ -63,6 +63,7 @@ function gatedChannel(channel: Channel, gate: FaultGate, clock: Clock): Channel 
   const isBlocked = (): boolean => gate.isCut && gate.fault?.inside.has(address) !== true
   return {
     address,
+    stopRedialling: () => channel.stopRedialling?.(),
     unary: (service, method, request, options) => {
       if (gate.fault === undefined || isDoor(service)) return channel.unary(service, method, request, options)
       return isBlocked() ? refusedCall(clock) : channel.unary(service, method, request, { ...options, isInside: true })

@@ -11,15 +11,17 @@ async function region() {
   const [first, , last] = [await rig.server('s1'), await rig.server('s2'), await rig.server('s3')]
   await rig.join('a@z1 b@z2 c@z3')
   await rig.pass(1000)
-  const wire = { calls: [] as RelayRequest[], error: undefined as MeridianError | undefined }
+  const wire = { calls: [] as RelayRequest[], slowMs: 0, error: undefined as MeridianError | undefined }
   const relay = new Relay({
     controller: last.controller,
     clock: rig.clock,
     scope: new LoopScope(silentLogger),
-    send: (address, request, _, signal) => {
+    send: async (address, request, timeoutMs, signal) => {
       wire.calls.push(request)
+      if (wire.slowMs > 0) await rig.clock.sleep(Math.min(wire.slowMs, timeoutMs))
+      if (wire.slowMs > timeoutMs) throw new MeridianError('OUTCOME_UNKNOWN', 'deadline exceeded')
       const server = rig.servers.find(({ name }) => address.startsWith(name)) ?? last
-      if (wire.error !== undefined) return Promise.reject(wire.error)
+      if (wire.error !== undefined) throw wire.error
       return relayHandlers(() => server).relay(request, { signal, caller: undefined })
     },
   })
@@ -49,6 +51,14 @@ describe('a server that is not the controller (R26)', () => {
     await world.first.stop()
     const answer = world.renew('a', { appliedRevision: 1000n })
     await world.rig.pass(1000)
+    expect(await answer).toMatchObject({ leaseMs: NODE_LEASE_MS })
+  })
+
+  it('passes on the late answer of a busy controller', async () => {
+    await using world = await region()
+    world.wire.slowMs = 2000
+    const answer = world.renew('a')
+    await world.rig.pass(3000)
     expect(await answer).toMatchObject({ leaseMs: NODE_LEASE_MS })
   })
 

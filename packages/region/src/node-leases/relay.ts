@@ -9,8 +9,10 @@ import type { RenewalAnswer, RenewalRequest } from './renewal-batcher.ts'
 
 /** A server makes at most one call in this time, ms. The first one after a pause is made at once. */
 const RELAY_EVERY_MS = 25
-/** How long a server tries to reach a controller, ms. Shorter than a node waits, and longer than a planned change of controller. */
+/** How long a server tries to reach a controller, ms. Longer than a planned change of controller. */
 const RELAY_MS_MAX = 1200
+/** How long it waits for the answer of a busy controller, ms. A node waits as long, and asks other servers meanwhile. */
+const ANSWER_MS_MAX = 4000
 const NO_ERROR = Buffer.alloc(0)
 
 type Controller = Pick<RegionController, 'isController' | 'controllerAddress' | 'renew' | 'acting'>
@@ -91,15 +93,13 @@ export class Relay {
   }
 
   async #send(batch: readonly Waiting[], lostNodeIds: NodeId[], signal: AbortSignal): Promise<void> {
-    const { controller, send, clock } = this.#options
+    const { controller, send } = this.#options
     const address = controller.controllerAddress
     const request = { renewals: batch.map(({ request: each }) => ({ forgoesLease: false, ...each })), lostNodeIds }
-    const untilMs = batch.reduce((last, each) => Math.max(last, each.untilMs), -Infinity)
-    const timeoutMs = batch.length === 0 ? RELAY_MS_MAX : Math.max(RELAY_EVERY_MS, untilMs - clock.nowMs())
     let answers: RelayedAnswer[] = []
     try {
       if (controller.isController) ({ answers } = await relayed(controller, request, signal))
-      else if (address !== undefined) ({ answers } = await send(address, request, timeoutMs, signal))
+      else if (address !== undefined) ({ answers } = await send(address, request, ANSWER_MS_MAX, signal))
     } catch (error) {
       // A node ends at this error. With the other one, it looks for the controller itself.
       if (isMeridianError(error, 'VERSION_MISMATCH')) {
