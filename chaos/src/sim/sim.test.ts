@@ -202,6 +202,15 @@ it('a region whose nodes stay away loses its ranges, although its server works',
   expect(run.counts['regionTakeovers']).toBe(1)
 })
 
+it('timing.failoverAfter shortens that wait', async () => {
+  const away = { kind: 'storm', target: 'us-east', atMs: 1000, forMs: 55_000, amount: 1 } as const
+  const calm = { workersPerRegion: 1, pauseMs: 500, operatorPauseMs: 30_000, transferShare: 0, moratorium: false }
+  const timing = { ...PROFILES.small.timing, failoverAfterMs: 3000 }
+  const run = await runSeed(1, { ...PROFILES.small, ...calm, timing, faultyMs: 57_000 }, { faults: [away] })
+  expect(brokenOf(run)).toEqual([])
+  expect(run.counts['regionTakeovers']).toBe(1)
+})
+
 it('the memory of a cluster is freed after its run, so thousands can run in one process', async () => {
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void
