@@ -18,6 +18,10 @@ const PAUSE_FACTOR = 10
 /** One failure may be a broken connection. */
 const FAILURES_MIN = 2
 
+/** A stream that runs brings several marks a second, ms. */
+const SILENT_MS = 10_000
+const SILENT = `its stream has applied nothing for more than ${SILENT_MS / 1000} s: the owner is away, the link drops packets, or a transaction is large`
+
 interface StallsOptions {
   readonly connections: Connections
   readonly clock: Clock
@@ -32,6 +36,9 @@ interface Stay {
   /** Of its subscription, when it came there or was last found to be sound. */
   errors: number
   dueMs: number
+  /** When it last had a reason to stand still, and its errors then. */
+  excused: { readonly atMs: number; readonly errors: number }
+  isSilent?: boolean
   badRow?: string | undefined
   heldLock?: string | undefined
 }
@@ -48,7 +55,7 @@ export class Stalls {
 
   get obstacles(): { readonly on: KeyRange; readonly obstacle: string }[] {
     return [...this.#stays.values()].flatMap((stay) => {
-      const obstacle = stay.heldLock ?? stay.badRow
+      const obstacle = stay.heldLock ?? stay.badRow ?? (stay.isSilent ? SILENT : undefined)
       return obstacle === undefined ? [] : [{ on: stay.on, obstacle }]
     })
   }
@@ -61,11 +68,15 @@ export class Stalls {
     for (const copy of local.copies.filter(hasStream)) {
       const subscription = subscriptionOf(local, copy)
       if (subscription?.enabled !== true) continue
+      const { oid, unready, errors, running } = subscription
+      const [mark, excused] = [markOf(local, copy.position.term), { atMs: nowMs, errors }]
       // Marks also arrive while a first copy fails.
-      const { oid, unready, errors } = subscription
-      const place = `${oid} ${unready} ${unready > 0 ? '' : markOf(local, copy.position.term)?.n}`
-      const stay = before.get(place) ?? { on: keysOf(copy), errors, dueMs: nowMs + STILL_MS }
+      const place = `${oid} ${unready} ${unready > 0 ? '' : mark?.n}`
+      const stay = before.get(place) ?? { on: keysOf(copy), errors, excused, dueMs: nowMs + STILL_MS }
       stay.errors = Math.min(stay.errors, errors)
+      if (copy.state !== 'following' || !running || mark?.barrier || errors !== stay.excused.errors)
+        stay.excused = excused
+      stay.isSilent = nowMs - stay.excused.atMs > SILENT_MS
       this.#stays.set(place, stay)
       if (stay.dueMs <= nowMs) due.push({ place, stay, copy, subscription })
     }
