@@ -1,6 +1,7 @@
 import { rows } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { ROW_TRIGGERS } from '../fence/fence-sql.ts'
+import type { KeyType } from '../keys.ts'
 import { quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 
@@ -17,6 +18,8 @@ export interface Column {
   readonly generated: string | null
   /** `GENERATED ALWAYS AS IDENTITY`: no update may set it. */
   readonly isFixed: boolean
+  /** Its default is a new uuid. */
+  readonly drawsUuid: boolean
   /** Its collation takes different bytes as equal. */
   readonly isInexact: boolean
   /** Of an enum, in their order. */
@@ -42,6 +45,8 @@ export interface ForeignKey {
   readonly columns: readonly string[]
   readonly target: QualifiedName
   readonly targetColumns: readonly string[]
+  /** Those of its columns that `SET NULL` empties. */
+  readonly nulled: readonly string[]
 }
 
 /** A table, partition or view of the application. */
@@ -57,8 +62,10 @@ export interface Relation extends QualifiedName {
   /** It has a parent or a child by `INHERITS`. */
   readonly inherits: boolean
   readonly fullIdentity: boolean
-  /** Its policies also bind its owner. */
+  /** Its policies bind the connected role, even with the rights of the owner. */
   readonly forcesPolicies: boolean
+  /** The connected role can read all its rows. */
+  readonly isReadable: boolean
   readonly ofExtension: boolean
   /** The column that the fence reads. */
   readonly fencedBy: string | null
@@ -67,6 +74,14 @@ export interface Relation extends QualifiedName {
   readonly foreignKeys: readonly ForeignKey[]
   /** `enabled` is `tgenabled`. */
   readonly triggers: readonly { readonly name: string; readonly enabled: string }[]
+}
+
+/** A listed table that can be sharded. */
+export interface Sharded extends Relation {
+  readonly tenant: Column
+  readonly keyType: KeyType
+  /** At all levels. */
+  readonly partitions: readonly Relation[]
 }
 
 export const isSame = (a: QualifiedName, b: QualifiedName): boolean => a.schema === b.schema && a.name === b.name
@@ -79,9 +94,17 @@ const columnsAt = (table: string, numbers: string): string =>
          join pg_attribute on attrelid = ${table} and attnum = number order by place)`
 const list = (query: string): string => `(select coalesce(json_agg(each), '[]') from (${query}) each)`
 
+/** SQL for the oids of the table with the schema `$1` and the name `$2`, and of its partitions. It needs no right on the schema. */
+export const WITH_PARTITIONS = `(
+  select part from pg_class top join pg_namespace place on place.oid = top.relnamespace,
+    lateral (select top.oid as part union select relid::oid from pg_partition_tree(top.oid)) parts
+  where place.nspname = $1 and top.relname = $2)`
+
 const COLUMNS = `
   select a.attname as name, format_type(a.atttypid, a.atttypmod) as type, a.attnotnull as "notNull", a.attidentity = 'a' as "isFixed",
          (select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = c.oid and adnum = a.attnum and a.attgenerated <> '') as generated,
+         exists (select from pg_attrdef where adrelid = c.oid and adnum = a.attnum
+                 and case when a.atttypid = 'uuid'::regtype then pg_get_expr(adbin, adrelid) ~ '(random_uuid|uuid\\w*v[147]\\w*)[(][)]$' end) as "drawsUuid",
          exists (select from pg_collation where oid = a.attcollation and not collisdeterministic) as "isInexact",
          array(select enumlabel from pg_enum where enumtypid = a.atttypid order by enumsortorder) as labels,
          (select b.typname from pg_type t join pg_type b on b.oid in (t.oid, t.typbasetype)
@@ -107,7 +130,8 @@ const INDEXES = `
   where i.indrelid = c.oid and i.indisvalid and (i.indisunique or i.indisexclusion) order by 1`
 const FOREIGN_KEYS = `
   select k.conname as name, ${columnsAt('k.conrelid', 'k.conkey')} as columns, ${named('k.confrelid')} as target,
-         ${columnsAt('k.confrelid', 'k.confkey')} as "targetColumns"
+         ${columnsAt('k.confrelid', 'k.confkey')} as "targetColumns",
+         ${columnsAt('k.conrelid', `case when confupdtype = 'n' then conkey when confdeltype = 'n' then coalesce(confdelsetcols, conkey) end`)} as nulled
   from pg_constraint k where k.conrelid = c.oid and k.contype = 'f' and k.conparentid = 0 order by 1`
 
 /** Everything outside the schemas of PostgreSQL and Meridian, by name. @param only these, with their partitions */
@@ -120,7 +144,9 @@ export function readRelations(db: Database, only?: readonly QualifiedName[]): Pr
             c.relkind = 'r' and not c.relispartition
               and exists (select from pg_inherits where c.oid in (inhrelid, inhparent)) as inherits,
             c.relreplident = 'f' as "fullIdentity",
-            c.relrowsecurity and c.relforcerowsecurity and not (r.rolsuper or r.rolbypassrls) as "forcesPolicies",
+            c.relforcerowsecurity and row_security_active(c.oid) as "forcesPolicies",
+            has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')
+              and not row_security_active(c.oid) as "isReadable",
             exists (select from pg_depend where classid = 'pg_class'::regclass and objid = c.oid and deptype = 'e') as "ofExtension",
             (select a.attname from pg_trigger t join pg_depend d on d.classid = 'pg_trigger'::regclass and d.objid = t.oid
                join pg_attribute a on a.attrelid = c.oid and d.refobjid = c.oid and a.attnum = d.refobjsubid

@@ -50,7 +50,7 @@ describe.each(findPostgres())('check on PostgreSQL $major', (programs) => {
       `tenant-nullable ${odd}`,
       'unlogged keyless',
     ])
-    await fix(db, before?.findings)
+    await fix(await database.connect('postgres'), before?.findings)
     expect(named((await check([db], tables)).databases[0]?.findings)).toEqual([])
     await install(db, tables, { keyType: 'bigint', adopt: true })
     for (const [at, { name, column }] of tables.tables.entries()) {

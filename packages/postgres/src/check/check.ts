@@ -74,7 +74,7 @@ export async function check(
   const inspected: Inspected[] = []
   for (const db of databases) inspected.push(await inspect(db, tables))
   for (const [at, each] of inspected.entries()) each.findings.push(...differences(each, inspected, at))
-  await addSequenceFindings(inspected)
+  await addSequenceFindings(inspected, tables.shared)
   const streamsTried = trial !== undefined && inspected.length > 1 && inspected.every(({ mayStream }) => mayStream)
   if (streamsTried)
     for (const [at, found] of (await streamFindings(trial)).entries()) inspected[at]?.findings.push(...found)
@@ -117,8 +117,7 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
     }
     sharded.push(table)
     findings.push(...(await tableFindings(db, table, role)))
-    if (table.owned && !table.forcesPolicies)
-      hasRows ||= (await value(db, `select true from ${quoteTable(table)} limit 1`)) === true
+    if (table.isReadable) hasRows ||= (await value(db, `select true from ${quoteTable(table)} limit 1`)) === true
   }
   const keyType = sharded[0]?.keyType
   const encoding = await value<string>(db, 'show server_encoding')

@@ -23,3 +23,5 @@ const finding =
 
 export const refused = finding('refused')
 export const warning = finding('warning')
+
+export const asWarning = (found: Finding): Finding => ({ ...found, severity: 'warning' })

@@ -4,10 +4,9 @@ import { formatTable, quoteName, quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import type { Tables } from '../tables-file.ts'
 import { isSame } from './catalog.ts'
-import type { ForeignKey, Relation } from './catalog.ts'
+import type { ForeignKey, Relation, Sharded } from './catalog.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
-import type { Sharded } from './table-findings.ts'
 
 /** A tenant moves alone. So a foreign key must stay within one tenant, or point to a table that every region has. */
 export async function foreignKeyFindings(
@@ -54,7 +53,7 @@ async function crossingTenant(
   to: Sharded,
 ): Promise<string | undefined> {
   // These are refused already, and could not be read.
-  if ([from, to].some(({ owned, forcesPolicies }) => !owned || forcesPolicies)) return undefined
+  if ([table, from, to].some(({ isReadable }) => !isReadable)) return undefined
   const on = key.columns.map((column, at) => `a.${quoteName(column)} = b.${quoteName(key.targetColumns[at] ?? '')}`)
   const [mine, theirs] = [`a.${quoteName(from.tenant.name)}::text`, `b.${quoteName(to.tenant.name)}::text`]
   return value<string>(

@@ -1,16 +1,20 @@
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { findInstallation } from '../install/installation.ts'
 import { formatTable, quoteName, quoteTable, quoteText } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
-import { isSame } from './catalog.ts'
-import { refused, warning } from './finding.ts'
+import { isSame, readRelations } from './catalog.ts'
+import type { Relation, Sharded } from './catalog.ts'
+import { asWarning, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
-import type { Sharded } from './table-findings.ts'
+import { accessFindings } from './table-findings.ts'
 
 /** Each database draws every 16th value, from an offset of its own. */
 export const SEQUENCE_STEP = 16n
 /** Other databases begin this far above all values: the one in use draws more until it is fixed too. */
 const HEADROOM = 1_000_000n
+/** A fix must leave each database so many values. */
+const LEFT_MIN = 100n
 const TYPE_MAX = new Map([
   ['int2', 2n ** 15n - 1n],
   ['int4', 2n ** 31n - 1n],
@@ -31,37 +35,75 @@ interface State {
   readonly max: bigint
 }
 
-/** Rows move, so no database may draw a value that another has drawn or will draw. */
-export async function addSequenceFindings(databases: readonly WithTables[]): Promise<void> {
-  const all = databases.flatMap(({ sharded }) =>
-    sharded.flatMap(({ columns }) => columns.flatMap(({ sequence }) => sequence ?? [])),
+/**
+ * Rows move, so no database may draw a value that another has drawn or will draw. That also holds for shared tables, to
+ * which they point.
+ */
+export async function addSequenceFindings(
+  inspected: readonly WithTables[],
+  shared: readonly QualifiedName[] = [],
+): Promise<void> {
+  const usable = inspected.filter(({ sharded }) => sharded.length > 0)
+  // Earlier releases have installed shared tables without these rules, and `install` must go on working there.
+  const accepted: QualifiedName[] = []
+  for (const { db } of usable) accepted.push(...((await findInstallation(db))?.shared ?? []))
+  const isShared = (table: Relation): boolean => shared.some((each) => isSame(each, table))
+  const isAccepted = (table: Relation): boolean => isShared(table) && accepted.some((each) => isSame(each, table))
+  const databases = []
+  for (const { db, sharded, findings } of usable) {
+    const common = shared.length === 0 ? [] : (await readRelations(db)).filter(isShared)
+    for (const table of common.filter(({ isReadable }) => !isReadable)) {
+      const lacks = await accessFindings(db, table, (await value<string>(db, 'select current_user')) ?? '')
+      findings.push(...(isAccepted(table) ? lacks.map(asWarning) : lacks))
+    }
+    databases.push({ db, findings, tables: [...sharded, ...common] })
+  }
+  const all = databases.flatMap(({ tables }) =>
+    tables.flatMap(({ columns }) => columns.flatMap(({ sequence }) => sequence ?? [])),
   )
   for (const sequence of new Map(all.map((each) => [quoteTable(each), each])).values()) {
     const users = []
-    for (const { db, sharded, findings } of databases) {
-      const uses = sharded.flatMap((table) =>
+    for (const { db, tables, findings } of databases) {
+      const uses = tables.flatMap((table) =>
         table.columns.flatMap((column) =>
           column.sequence && isSame(column.sequence, sequence) ? [{ table, column }] : [],
         ),
       )
-      if (uses.length === 0 || uses.some(({ table }) => !table.owned || table.forcesPolicies)) continue
+      if (uses.length === 0 || uses.some(({ table }) => !table.isReadable)) continue
+      const report = uses.every(({ table }) => isAccepted(table)) ? warning : refused
       const state = await stateOf(db, sequence)
       if (state === undefined) {
-        findings.push(refused('rights', formatTable(sequence), 'cannot be read. Give it the owner of its table.'))
+        const role = quoteName((await value<string>(db, 'select current_user')) ?? '')
+        findings.push(
+          report(
+            'rights',
+            formatTable(sequence),
+            'cannot be read.',
+            `grant select on sequence ${quoteTable(sequence)} to ${role}`,
+          ),
+        )
         continue
       }
       // The highest value in the tables, for each offset.
       const highest = new Map<bigint, bigint>()
-      for (const { table, column } of uses.filter((use) => /^int[248]$/.test(use.column.builtIn ?? ''))) {
+      for (const { table, column } of uses.filter((use) => /^int[248]$/.test(use.column.base ?? ''))) {
         const name = quoteName(column.name)
         const sql = `select max(${name})::text as top from ${quoteTable(table)} where ${name} >= 0 group by ${name} % ${SEQUENCE_STEP}`
         for (const { top } of await rows<{ top: string }>(db, sql))
           highest.set(offsetOf(BigInt(top)), largest(BigInt(top), highest.get(offsetOf(BigInt(top))) ?? 0n))
       }
-      const max = [state.max, ...uses.flatMap(({ column }) => TYPE_MAX.get(column.builtIn ?? '') ?? [])].reduce(
-        (a, b) => (a < b ? a : b),
+      const max = [state.max, ...uses.flatMap(({ column }) => TYPE_MAX.get(column.base ?? '') ?? [])].reduce((a, b) =>
+        a < b ? a : b,
       )
-      users.push({ db, findings, highest, state, max })
+      users.push({
+        db,
+        findings,
+        highest,
+        state,
+        max,
+        report,
+        sharedTable: uses.map(({ table }) => table).find(isShared),
+      })
     }
     // Read again, after all tables: a value that was drawn meanwhile is no collision.
     for (const user of users) user.state = (await stateOf(user.db, sequence)) ?? user.state
@@ -85,12 +127,22 @@ export async function addSequenceFindings(databases: readonly WithTables[]): Pro
       taken.add(offset)
       const room = (user.max - top) / 100n
       const floor = top + (user.state.last === top && top > 1n ? 0n : room < HEADROOM ? room : HEADROOM)
-      const message = `${why}, so two regions can draw the same value, and their stream stops at the duplicate.`
-      user.findings.push(refused('sequence', subject, message, interleave(sequence, floor, offset)))
+      const effect =
+        user.sharedTable === undefined
+          ? 'their stream stops at the duplicate.'
+          : `a tenant that moves then points to another row of ${formatTable(user.sharedTable)}. Insert each row in one region, and copy it with its id to the others.`
+      const message = `${why}, so two regions can draw the same value, and ${effect}`
+      const fix = interleave(sequence, floor, offset)
+      const caveat = caveatOf(user.state.step, user.max - floor, fix)
+      user.findings.push(
+        caveat === undefined
+          ? user.report('sequence', subject, message, fix)
+          : user.report('sequence', subject, `${message} ${caveat}`),
+      )
     }
     for (const { findings, max } of users) {
       const left = (max - top) / SEQUENCE_STEP
-      if (max < 2n ** 31n)
+      if (max > 0n && max < 2n ** 31n)
         findings.push(warning('sequence-small', subject, `has ${left} values left for each region. Consider bigint.`))
       if (databases.length === 1)
         findings.push(
@@ -102,6 +154,15 @@ export async function addSequenceFindings(databases: readonly WithTables[]): Pro
         )
     }
   }
+}
+
+/** What to do first, if the fix would fail or could break the application. */
+function caveatOf(step: bigint, room: bigint, fix: string): string | undefined {
+  if (step < 0n) return 'Let it count upwards, and check again.'
+  if (room / SEQUENCE_STEP < LEFT_MIN)
+    return 'Too few values are left to share: raise its MAXVALUE or use bigint, and check again.'
+  if (step === 1n || step === SEQUENCE_STEP) return undefined
+  return `The application may take ${step} ids for each value, as Hibernate does. Make sure that it takes one, and then run: ${fix}`
 }
 
 /** `ALTER SEQUENCE` holds back `nextval` until the commit, so nothing is drawn between the two steps. */

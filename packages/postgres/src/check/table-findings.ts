@@ -1,3 +1,4 @@
+import { counted } from '@meridian/topology'
 import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { ROW_TRIGGERS, TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
@@ -5,10 +6,13 @@ import type { KeyType } from '../keys.ts'
 import { formatTable, quoteName, quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import type { ShardedTable } from '../tables-file.ts'
-import { isSame } from './catalog.ts'
-import type { Column, Relation } from './catalog.ts'
+import { isSame, readRelations, WITH_PARTITIONS } from './catalog.ts'
+import type { Relation, Sharded } from './catalog.ts'
+import { rowFindings, uniqueFindings } from './constraint-findings.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
+import { identityFindings } from './identity-findings.ts'
+import { publicationFindings, readPublications } from './publications.ts'
 
 const KEY_TYPES = new Map<string | null, KeyType>([
   ['int2', 'bigint'],
@@ -18,17 +22,9 @@ const KEY_TYPES = new Map<string | null, KeyType>([
   ['text', 'text'],
   ['varchar', 'text'],
 ])
-/** A standby cannot look for a row by a value of these types. */
-const WITHOUT_EQUALITY = /^_?(json|xml|point|line|lseg|box|path|polygon|circle)$/
 const OUR_TRIGGERS = new Set<string>([...ROW_TRIGGERS, TRUNCATE_TRIGGER])
 
-/** A listed table that can be sharded. */
-export interface Sharded extends Relation {
-  readonly tenant: Column
-  readonly keyType: KeyType
-  /** At all levels. */
-  readonly partitions: readonly Relation[]
-}
+export type { Sharded }
 
 /** The table of that name, or why there is none. */
 export function findTable(relations: readonly Relation[], table: QualifiedName): Relation | Finding {
@@ -76,11 +72,21 @@ export function findSharded(relations: readonly Relation[], table: ShardedTable)
 
 export async function tableFindings(db: Database, table: Sharded, role: string): Promise<Finding[]> {
   const parts = [table, ...table.partitions]
+  const found: Finding[] = []
+  for (const part of parts) found.push(...(await partFindings(db, part, role)))
+  const isLocal = parts.every(({ kind }) => kind !== 'f')
+  const isReadable = isLocal && table.isReadable
+  const nullable = table.tenant.notNull ? [] : [await nullableFinding(db, table, isReadable)]
+  const isFixable = isLocal && nullable.every(({ fix }) => fix.length > 0)
+  const publications = await readPublications(db, table)
   return [
-    ...parts.flatMap((part) => partFindings(part, role)),
-    ...(await tenantFindings(db, table)),
-    ...identityFindings(table),
-    ...uniqueFindings(table),
+    ...found,
+    ...nullable,
+    ...(isReadable ? await negativeFindings(db, table) : []),
+    ...(await identityFindings(db, table, publications, isFixable)),
+    ...publicationFindings(table, publications),
+    ...(await uniqueFindings(db, table)),
+    ...(isLocal && parts.every((part) => part.isReadable) ? await rowFindings(db, table) : []),
     ...table.columns
       .filter(({ builtIn, type }) => builtIn === 'oid' || /(^|\.)lo$/.test(type))
       .map(({ name }) =>
@@ -89,132 +95,130 @@ export async function tableFindings(db: Database, table: Sharded, role: string):
   ]
 }
 
-function partFindings(part: Relation, role: string): Finding[] {
+async function partFindings(db: Database, part: Relation, role: string): Promise<Finding[]> {
   const [subject, alter] = [formatTable(part), `alter table ${quoteTable(part)}`]
   const found: Finding[] = []
   if (part.kind === 'f') found.push(refused('kind', subject, 'is a foreign partition, which is not supported.'))
-  if (!part.owned) {
-    const message = `belongs to ${part.owner}, and the agent needs the rights of the owner.`
-    found.push(refused('rights', subject, message, `grant ${quoteName(part.owner)} to ${quoteName(role)}`))
-  }
-  if (part.unlogged)
-    found.push(refused('unlogged', subject, 'is unlogged, so its rows cannot be copied.', `${alter} set logged`))
-  if (part.forcesPolicies) {
-    const message =
-      'forces row-level security on its owner, which stops logical replication. Let applications use another role.'
-    found.push(refused('row-security', subject, message, `${alter} no force row level security`))
-  }
+  found.push(...(await accessFindings(db, part, role)))
+  // A partitioned table has no rows of its own, and SET LOGGED does not change it.
+  if (part.unlogged && part.kind === 'r') found.push(await unloggedFinding(db, part))
   for (const { name, enabled } of part.triggers) {
-    const fix = `${alter} enable trigger ${quoteName(name)}`
+    const fix = (verb: string): string => `${alter} ${verb} trigger ${quoteName(name)}`
     if (OUR_TRIGGERS.has(name) && enabled !== 'O')
-      found.push(refused('fence-changed', subject, `the trigger ${name} of the fence was changed.`, fix))
-    else if (enabled === 'A' || enabled === 'R')
-      found.push(
-        warning(
-          'replica-trigger',
-          subject,
-          `the trigger ${name} also runs for copied rows, so regions may differ.`,
-          fix,
-        ),
-      )
+      found.push(refused('fence-changed', subject, `the trigger ${name} of the fence was changed.`, fix('enable')))
+    else if (enabled === 'A' || enabled === 'R') {
+      const message = `the trigger ${name} runs for copied rows, so regions may differ.`
+      // One that ran only for copied rows must not begin to run for the application.
+      found.push(warning('replica-trigger', subject, message, fix(enabled === 'A' ? 'enable' : 'disable')))
+    }
   }
   return found
 }
 
-async function tenantFindings(db: Database, table: Sharded): Promise<Finding[]> {
-  const { tenant, keyType, owned } = table
-  const [subject, name, column] = [formatTable(table), quoteTable(table), quoteName(tenant.name)]
+/** What keeps the agent's role from the rows of a table. */
+export async function accessFindings(db: Database, table: Relation, role: string): Promise<Finding[]> {
+  const [subject, agent] = [formatTable(table), quoteName(role)]
   const found: Finding[] = []
-  if (!tenant.notNull) {
-    const proof = quoteName('meridian_not_null')
+  if (!table.owned) {
+    const inherits = await value(db, 'select rolinherit from pg_roles where rolname = current_user')
+    const isCircular = await value(
+      db,
+      `select not rolsuper and pg_has_role(oid, current_user, 'member') from pg_roles where rolname = $1`,
+      [table.owner],
+    )
+    const option =
+      Number(await value(db, 'show server_version_num')) >= 160_000 && inherits === false ? ' with inherit true' : ''
+    const message = `belongs to ${table.owner}, and the agent needs the rights of the owner.`
     found.push(
-      refused(
-        'tenant-nullable',
-        subject,
-        `${tenant.name} may be NULL, and such a row belongs to no range. The fix reads the table without blocking writes.`,
-        `alter table ${name} add constraint ${proof} check (${column} is not null) not valid`,
-        `alter table ${name} validate constraint ${proof}`,
-        `alter table ${name} alter ${column} set not null`,
-        `alter table ${name} drop constraint ${proof}`,
-      ),
+      isCircular === true
+        ? refused('rights', subject, `${message} That role is a member of ${role}, so use another role for the agent.`)
+        : refused('rights', subject, message, `grant ${quoteName(table.owner)} to ${agent}${option}`),
     )
   }
-  if (keyType === 'bigint' && owned && !table.forcesPolicies) {
-    const negative = await value<string>(db, `select min(${column})::text from ${name} where ${column} < 0`)
-    if (negative !== undefined)
-      found.push(
-        refused('tenant-negative', subject, `has the tenant ${negative}. Keys begin at 0: give it another number.`),
-      )
-  }
-  return found
-}
-
-/** Without the tenant in the replica identity, a row filter makes every update of the table fail. */
-function identityFindings(table: Sharded): Finding[] {
-  const { tenant, partitions } = table
-  const [subject, name] = [formatTable(table), quoteTable(table)]
-  const lacking = [table, ...partitions].filter(
-    ({ fullIdentity, indexes }) =>
-      !fullIdentity && !indexes.some((index) => index.identity && index.columns.includes(tenant.name)),
-  )
-  const keys = table.indexes.filter(
-    ({ usable, columns }) =>
-      usable && table.columns.every((column) => column.notNull || column === tenant || !columns.includes(column.name)),
-  )
-  const hasKey = table.indexes.some(({ primary, usable, identity }) => identity || (primary && usable))
-  const found: Finding[] = []
-  const needsFull = partitions.length > 0 || keys.length === 0
-  const isFull = (needsFull && lacking.length > 0) || [table, ...partitions].some(({ fullIdentity }) => fullIdentity)
-  const generated = table.columns.find(
-    (column) =>
-      column.generated !== null &&
-      (isFull || table.indexes.some(({ identity, columns }) => identity && columns.includes(column.name))),
-  )
-  if (generated !== undefined) {
-    const message =
-      `the generated column ${generated.name} would be in its replica identity, so updates and deletes would fail. ` +
-      `Add a primary key of ${tenant.name} and plain columns, and use REPLICA IDENTITY DEFAULT.`
-    return [refused('replica-identity', subject, message)]
-  }
-  if (lacking.length > 0) {
-    const fitting = keys.find(({ columns }) => columns.includes(tenant.name))
-    const index = quoteName(
-      fitting?.name ?? `${Buffer.from(table.name).subarray(0, 40).toString().replaceAll('\uFFFD', '')}_tenant_identity`,
-    )
-    const columns = [tenant.name, ...((keys.find(({ primary }) => primary) ?? keys[0])?.columns ?? [])].map(quoteName)
-    const fix = needsFull
-      ? lacking.map((part) => `alter table ${quoteTable(part)} replica identity full`)
-      : [
-          ...(fitting ? [] : [`create unique index concurrently ${index} on ${name} (${columns.join(', ')})`]),
-          `alter table ${name} replica identity using index ${index}`,
-        ]
-    const message = `${tenant.name} is not in its replica identity. With a standby, updates and deletes would fail for all tenants.`
-    found.push(refused('replica-identity', subject, message, ...fix))
-  }
-  if (!hasKey && (needsFull || table.fullIdentity)) {
-    const odd = table.columns.find(({ base }) => WITHOUT_EQUALITY.test(base ?? ''))
+  if (table.forcesPolicies) {
+    // NO FORCE would show all rows to an application that connects as the owner.
+    const message = `forces row-level security on ${role}, which must see all rows. Run the fix as a superuser, and let no application use that role.`
+    found.push(refused('row-security', subject, message, `alter role ${agent} bypassrls`))
+  } else if (table.owned && !table.isReadable) {
+    const grants = [`usage on schema ${quoteName(table.schema)}`, `select on ${quoteTable(table)}`]
     found.push(
-      odd === undefined
-        ? warning('no-key', subject, 'has no primary key. A standby reads the whole table for each update or delete.')
-        : refused(
-            'no-key',
-            subject,
-            `has no primary key, and a standby cannot compare ${odd.name} (${odd.type}). Add one that is not deferrable.`,
-          ),
+      refused('rights', subject, `cannot be read by ${role}.`, ...grants.map((each) => `grant ${each} to ${agent}`)),
     )
   }
   return found
 }
 
-function uniqueFindings({ tenant, columns, indexes, ...table }: Sharded): Finding[] {
-  const safe = columns.filter((column) => column === tenant || column.sequence !== null || column.builtIn === 'uuid')
-  return indexes
-    .filter((index) => !safe.some(({ name }) => index.columns.includes(name)))
-    .map(({ name }) =>
-      warning(
-        'unique-across-tenants',
-        formatTable(table),
-        `${name} lacks ${tenant.name}, so it holds only within a region. If two regions write the same value, their stream stops.`,
-      ),
+async function unloggedFinding(db: Database, table: Relation): Promise<Finding> {
+  const refuse = (advice: string, ...fix: string[]): Finding =>
+    refused('unlogged', formatTable(table), `is unlogged, so its rows cannot be copied.${advice}`, ...fix)
+  const order = loggingOrder(table.foreignKeys.length === 0 ? [] : await readRelations(db), table)
+  if (order === undefined)
+    return refuse(' Foreign keys between unlogged tables form a cycle: drop one, and check again.')
+  // SET LOGGED builds each index again, also one whose build has failed.
+  const sql = `select indexrelid::regclass::text from pg_index where not indisvalid and indrelid in ${WITH_PARTITIONS}`
+  for (const { schema, name } of order) {
+    const invalid = await value<string>(db, sql, [schema, name])
+    if (invalid !== undefined) return refuse(` Drop the invalid index ${invalid}, and check again.`)
+  }
+  return refuse('', ...new Set(order.map((each) => `alter table ${quoteTable(each)} set logged`)))
+}
+
+/** A logged table may refer only to logged ones, so those come first. Undefined if there is no such order. */
+function loggingOrder(
+  relations: readonly Relation[],
+  table: Relation,
+  path: readonly Relation[] = [],
+): Relation[] | undefined {
+  if (path.some((each) => isSame(each, table))) return undefined
+  const before = relations
+    .filter(
+      (each) => each.unlogged && !isSame(each, table) && table.foreignKeys.some(({ target }) => isSame(each, target)),
     )
+    .map((each) => loggingOrder(relations, each, [...path, table]))
+  return before.every((each) => each !== undefined) ? [...before.flat(), table] : undefined
+}
+
+/** It has a fix only if that is known to succeed: the first line alone makes writes of NULL fail. */
+async function nullableFinding(db: Database, table: Sharded, isReadable: boolean): Promise<Finding> {
+  const { tenant } = table
+  const [name, column, proof] = [quoteTable(table), quoteName(tenant.name), quoteName('meridian_not_null')]
+  const refuse = (advice: string, ...fix: string[]): Finding =>
+    refused(
+      'tenant-nullable',
+      formatTable(table),
+      `${tenant.name} may be NULL, and such a row belongs to no range. ${advice}`,
+      ...fix,
+    )
+  if (!isReadable) return refuse('Check again when the agent can read the table.')
+  const count = Number(await value(db, `select count(*) from ${name} where ${column} is null`))
+  if (count > 0)
+    return refuse(
+      `It has ${counted(count, 'such row')}. Give each a tenant, or move it to a shared table. Then check again.`,
+    )
+  const key = [table, ...table.partitions]
+    .flatMap(({ foreignKeys }) => foreignKeys)
+    .find(({ nulled }) => nulled.includes(tenant.name))
+  if (key !== undefined)
+    return refuse(`${key.name} sets it to NULL. Give that foreign key another action, and check again.`)
+  return refuse(
+    'It has none now, and after the fix the application cannot write one. The fix reads the table without blocking writes.',
+    `alter table ${name} drop constraint if exists ${proof}, add constraint ${proof} check (${column} is not null) not valid`,
+    `alter table ${name} validate constraint ${proof}`,
+    `alter table ${name} alter ${column} set not null`,
+    `alter table ${name} drop constraint ${proof}`,
+  )
+}
+
+async function negativeFindings(db: Database, table: Sharded): Promise<Finding[]> {
+  if (table.keyType !== 'bigint') return []
+  const column = quoteName(table.tenant.name)
+  const negative = await value<string>(db, `select min(${column})::text from ${quoteTable(table)} where ${column} < 0`)
+  if (negative === undefined) return []
+  return [
+    refused(
+      'tenant-negative',
+      formatTable(table),
+      `has the tenant ${negative}. Keys begin at 0: give it another number.`,
+    ),
+  ]
 }

@@ -3,10 +3,9 @@ import type { Database } from '../connection.ts'
 import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { countStreams } from '../install/installation.ts'
 import { formatTable, quoteTable } from '../quoting.ts'
-import type { Relation } from './catalog.ts'
+import type { Relation, Sharded } from './catalog.ts'
 import { refused } from './finding.ts'
 import type { Finding } from './finding.ts'
-import type { Sharded } from './table-findings.ts'
 
 const ADVICE =
   'Logical replication does not copy such rows. Remove all standbys with `meridian range standbys`, run install, and add them again.'
@@ -30,7 +29,7 @@ export async function uncopiedFindings(db: Database, sharded: readonly Sharded[]
         )
       continue
     }
-    for (const part of table.partitions.filter((each) => each.owned && !isFenced(each))) {
+    for (const part of table.partitions.filter((each) => each.isReadable && !isFenced(each))) {
       if (await wasAttachedWithRows(db, part))
         found.push(refused('uncopied', formatTable(part), `was attached, and has rows that may be older. ${ADVICE}`))
     }

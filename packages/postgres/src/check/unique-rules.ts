@@ -1,7 +1,8 @@
 import { rows } from '../connection.ts'
 import type { Database } from '../connection.ts'
-import { quoteName, quoteTable } from '../quoting.ts'
+import { quoteName } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
+import { WITH_PARTITIONS } from './catalog.ts'
 import type { Relation } from './catalog.ts'
 
 /** A unique index or an exclusion constraint. Two rows conflict if the operators of all its parts hold. */
@@ -45,8 +46,8 @@ export function readUniqueRules(db: Database, table: QualifiedName): Promise<Uni
              (select amopopr from pg_opclass p join pg_amop on amopfamily = opcfamily and amoplefttype = opcintype
               where p.oid = indclass[k] and amoprighttype = opcintype and amopstrategy = 3))) parts
      where indisready and (indisunique or indisexclusion)
-       and indrelid in (select $1::regclass union select relid from pg_partition_tree($1::regclass)) order by 1`,
-    [quoteTable(table)],
+       and indrelid in ${WITH_PARTITIONS} order by 1`,
+    [table.schema, table.name],
   )
 }
 

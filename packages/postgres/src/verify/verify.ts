@@ -3,6 +3,8 @@ import { isMeridianError, MeridianError } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import { isSame, readRelations } from '../check/catalog.ts'
 import type { Relation } from '../check/catalog.ts'
+import { findDuplicates } from '../check/duplicates.ts'
+import type { Duplicate } from '../check/duplicates.ts'
 import { rows } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fencedShards } from '../fence/fence.ts'
@@ -37,6 +39,8 @@ export interface Verified {
   readonly withoutStandby: readonly ShardId[]
   /** What should have been compared and was not, with the reason. */
   readonly unchecked: readonly string[]
+  /** Rows of one database that break a deferrable constraint. All databases may have them, and so be equal. */
+  readonly duplicates: readonly (Duplicate & { readonly database: string; readonly table: string })[]
 }
 
 interface Member {
@@ -110,7 +114,19 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
         unchecked.push(`${name} has shard ${id}, and none of these databases takes its writes now`)
     }
   }
-  return { comparisons, withoutStandby, unchecked }
+  const duplicates = []
+  for (const member of members) duplicates.push(...(await duplicatesIn(member, differentMax)))
+  return { comparisons, withoutStandby, unchecked, duplicates }
+}
+
+async function duplicatesIn({ name, db, relations }: Member, limit: number): Promise<Verified['duplicates']> {
+  const found = []
+  for (const listed of (await readInstallation(db)).tables) {
+    const table = relations.find((each) => isSame(each, listed))
+    for (const each of table ? await findDuplicates(db, table, listed.column, Math.max(1, limit)) : [])
+      found.push({ database: name, table: formatTable(listed), ...each })
+  }
+  return found
 }
 
 /** The state of each shard that the agent has rows of. */

@@ -31,10 +31,11 @@ export async function runVerify(
       onProgress: (text) => terminal.progress(text),
     }),
   )
-  const { comparisons, unchecked } = verified
+  const { comparisons, unchecked, duplicates } = verified
   const ok =
     comparisons.some(({ shard }) => shard !== undefined) &&
     unchecked.length === 0 &&
+    duplicates.length === 0 &&
     comparisons.every(({ different }) => different.length === 0)
   terminal.show(
     () => ({ ok, ...verified }),
@@ -43,7 +44,7 @@ export async function runVerify(
   if (!ok) context.exitWith(EXIT_CODES.findings)
 }
 
-function verifiedLines({ comparisons, withoutStandby, unchecked }: Verified): string[] {
+function verifiedLines({ comparisons, withoutStandby, unchecked, duplicates }: Verified): string[] {
   const pairs = Map.groupBy(
     comparisons,
     ({ shard, owner, standby }) =>
@@ -64,6 +65,10 @@ function verifiedLines({ comparisons, withoutStandby, unchecked }: Verified): st
         ...rows,
       ]
     }),
+    ...duplicates.map(
+      ({ database, table, constraint, keys }) =>
+        `${database}: the rows ${keys.join(' and ')} of ${table} break ${constraint}. Change or delete one, at its owner`,
+    ),
     ...withoutStandby.map((shard) => `shard ${shard} has no standby among these databases`),
     ...unchecked.map((text) => `not checked: ${text}`),
     ...(comparisons.some(({ shard }) => shard !== undefined) ? [] : ['No shard was compared.']),
