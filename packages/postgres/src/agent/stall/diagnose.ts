@@ -6,6 +6,7 @@ import { formatTable } from '../../quoting.ts'
 import type { QualifiedName } from '../../quoting.ts'
 import { processText } from '../schema/progress.ts'
 import type { DatabaseState, StreamCopy } from '../state.ts'
+import { originProgressSql } from '../steps/subscriptions.ts'
 import { pendingChanges, pendingRows } from './pending.ts'
 import { explain, NO_RIGHT } from './remedy.ts'
 import { firstRefusal } from './trial.ts'
@@ -28,7 +29,7 @@ const tablesIn = (states: string): string => `array(
   where srsubid = s.oid and srsubstate in (${states}) and nspname <> 'meridian' order by a.backend_start desc)`
 
 async function progressOf(db: Database, subscription: number): Promise<Progress | undefined> {
-  const sql = `select subslotname as slot, subpublications as publications, pg_replication_origin_progress('pg_' || s.oid, false) as lsn,
+  const sql = `select subslotname as slot, subpublications as publications, ${await originProgressSql(db, 's.oid')} as lsn,
     ${tablesIn(`'r', 's'`)} as streamed, ${tablesIn(`'d'`)} as copying from pg_subscription s where s.oid = $1`
   return (await rows<Progress>(db, sql, [subscription]))[0]
 }
