@@ -18,6 +18,9 @@ const LIKE_A_VERSION = /^[VU]?_?\d/i
 const PROGRAM = /\.(java|kt|class|go|py|rb|[cm]?[jt]s|sh|ps1|psql|pgsql|ddl)$/i
 const WAY_BACK = /[._-](down|undo|rollback|revert)\.sql$/i
 
+/** Whether the name of a plain file says that it takes a migration back. */
+export const soundsLikeWayBack = (path: string): boolean => WAY_BACK.test(path)
+
 const words = (text = ''): string => text.replaceAll('_', ' ').trim()
 
 /**
@@ -58,10 +61,6 @@ export function readName(path: string): NamedFile | undefined {
     return { kind, form: 'golang-migrate', label: paired[1] ?? '', description: words(paired[2]) }
   }
   const plain = PLAIN.exec(name)
-  if (plain !== null && WAY_BACK.test(name)) {
-    const message = 'By its name this takes a migration back. Name such pairs 1_name.up.sql and 1_name.down.sql.'
-    return { kind: 'refused', code: 'file-name', message }
-  }
   if (plain !== null)
     return { kind: 'up', form: 'plain', label: (plain[1] ?? '').replaceAll(/[_-]/g, '.'), description: words(plain[2]) }
   const message =

@@ -31,6 +31,7 @@ it.each<[string, Files, string[]]>([
     ['18446744073709551615_b.up.sql', '18446744073709551614_a.up.sql', '18446744073709551614_a.down.sql'],
     ['18446744073709551614 and down', '18446744073709551615'],
   ],
+  ['dbmate', { '1_add_can_undo.sql': '-- migrate:up\n-- migrate:down\n' }, ['1 and down']],
   ['dbmate', { '20240101000000_a.sql': '-- migrate:up\n-- migrate:down\n' }, ['20240101000000 and down']],
   [
     'prisma',

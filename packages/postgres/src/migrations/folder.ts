@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { compareLabels, MeridianError, messageOf } from '@meridian/topology'
-import { readName } from './file-names.ts'
+import { readName, soundsLikeWayBack } from './file-names.ts'
 import type { Form, NamedFile } from './file-names.ts'
 import { checksumOf, readText } from './file-text.ts'
 import type { AppliedFile } from './planned-version.ts'
@@ -56,6 +56,13 @@ export function readFolder(folder: string): Folder {
   const entries = files.flatMap((file): Entry[] => {
     const named = readName(file)
     if (named === undefined) return []
+    // A file of dbmate has both directions, whatever it is called.
+    const hasSections = (): boolean => isDbmate(readScript(folder, file, false, [])?.text ?? '')
+    if ('form' in named && named.form === 'plain' && soundsLikeWayBack(file) && !hasSections()) {
+      const message = 'By its name this takes a migration back. Name such pairs 1_name.up.sql and 1_name.down.sql.'
+      refuse(file, 'file-name', message)
+      return []
+    }
     if ('form' in named) return [{ ...named, file }]
     problems.push({ severity: named.kind, code: named.code, file, line: null, message: named.message })
     return []
