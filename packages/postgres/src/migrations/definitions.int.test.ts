@@ -8,6 +8,7 @@ import type { PostgresServer } from '../testing/index.ts'
 import { migrationOf, SHOP_SQL } from '../testing/migrations.ts'
 import { planVersion } from './plan-version.ts'
 import type { SqlStep } from './planned-version.ts'
+import { isRefused } from './problem.ts'
 import { readSchema } from './read-schema.ts'
 import { definitionOf } from './schema.ts'
 import type { Schema } from './schema.ts'
@@ -50,6 +51,53 @@ const loosely = (schema: Schema): string[] =>
     )
     .map((sql) => sql.replaceAll(/::(character varying|\w+)|[()" ]/g, '').toLowerCase())
     .toSorted()
+
+it.each([
+  `create index on accounts (tenant_id, balance?)`,
+  `create index on accounts (id) include (note?)`,
+  `create index on accounts (lower(note?))`,
+  `create index on accounts (id) where accounts.balance? > 0`,
+  `alter table accounts add unique (tenant_id, note?)`,
+  `alter table accounts add check (balance? > 0)`,
+  `alter table accounts add exclude (tenant_id with =, note? with =)`,
+  `alter table accounts add foreign key (note?) references countries`,
+  `alter table accounts add a text references countries (code?)`,
+  `alter table accounts add a int generated always as (id? * 2) stored`,
+  `alter table accounts alter note type text using upper(note?)`,
+  `alter table accounts alter note? set statistics 10`,
+  `alter table accounts cluster on accounts_note?`,
+  `alter table payments validate constraint payments_amount_check?`,
+  `alter table payments rename constraint payments_amount_check? to positive`,
+  `alter table log detach partition log_old?`,
+  `create table t (tenant_id int, id int, primary key (tenant_id, id?))`,
+  `create table t (tenant_id int primary key) partition by hash (tenant_id?)`,
+  `create table t (tenant_id int primary key, ax int, a? int)`,
+  `create table t (tenant_id int primary key, tenant_idx int, foreign key (tenant_id) references t (tenant_id?))`,
+  `create trigger t before update of note? on accounts for each row execute function touch()`,
+  `create trigger t before update on accounts for each row when (old.* <> new.* and new.id? > 0) execute function touch()`,
+  `create policy p on accounts using (exists (select from countries c where c.code = country?))`,
+  `create statistics s on id, note? from accounts`,
+  `create sequence s owned by accounts.id?`,
+  `create view v as select count(a), max(a.balance?) as top from accounts a order by top, count`,
+  `comment on column accounts.note? is 'a'`,
+  `grant select (note?) on accounts to app`,
+  `insert into countries (code, rank, name?) values ('fr', 1, 'a')`,
+  `insert into countries values ('fr', 'a', 1) on conflict (code?) do update set name = excluded.name`,
+  `update countries set name? = 'a'`,
+  `update countries set name = 'a' where code? = 'fr'`,
+])('refuses a misspelt name as PostgreSQL does: %s', async (pattern) => {
+  const { schema } = await readSchema(db)
+  for (const typo of ['', 'x']) {
+    const sql = pattern.replace('?', typo)
+    const fails = await db.query(`begin; set local role meridian; set local search_path = public; ${sql}`).then(
+      () => false,
+      () => true,
+    )
+    await db.query('rollback')
+    const { problems } = planVersion(schema, migrationOf(sql), new Map())
+    expect([fails, isRefused(problems)], sql).toEqual([typo !== '', typo !== ''])
+  }
+})
 
 const long = 'a_name_that_is_long_enough_to_be_cut_in_the_names_of_its_parts'
 

@@ -54,6 +54,8 @@ export function judgeScript(script: Script, options: ScriptOptions): Judged[] {
 
   const judgeOne = (statement: Statement, { line, directives }: Located): void => {
     const { tenantColumn, freeze } = readDirectives(directives)
+    // Those of a statement that was refused.
+    schema.takeChanges()
     const given = judge({ schema, statement, tenantColumn, running })
     const changes = schema.takeChanges()
     const gone = changes.find(({ after }) => after === undefined)?.before
@@ -106,7 +108,8 @@ function isOwnSetting({ node }: Statement): boolean {
   const isPublic =
     name === 'search_path' && values.every((each) => ['public', 'pg_catalog', '$user'].includes(each ?? ''))
   if (OWN_SETTINGS.test(name) || isPublic || kind === 'VAR_RESET_ALL') return true
-  const instead = name === 'search_path' ? 'Write the schema before each name.' : 'Set it for the role of the agent.'
+  const instead =
+    name === 'search_path' ? 'Write the schema before each name.' : 'Write statements that do not need it.'
   throw new Refusal('setting', `Steps run one by one, so ${name} would not hold for the next. ${instead}`)
 }
 

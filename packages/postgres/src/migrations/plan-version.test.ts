@@ -76,6 +76,19 @@ it.each([
   ['drop table log_old', 'contract freeze ACCESS EXCLUSIVE loses-data'],
   [`update countries set name = 'France' where code = 'fr'`, 'contract ROW EXCLUSIVE'],
   [`insert into countries values ('fr', upper('France'), 1)`, 'contract ROW EXCLUSIVE'],
+  [`alter table accounts alter balance set default 1`, 'contract ACCESS EXCLUSIVE'],
+  [`create table log_new partition of log default`, 'contract freeze ACCESS EXCLUSIVE'],
+  [`alter table accounts add a timestamptz default '2030-01-01'`, 'expand ACCESS EXCLUSIVE time-constant'],
+  [`alter table accounts add a timestamptz default '2030-01-01 00:00-05'`, 'expand ACCESS EXCLUSIVE'],
+  [`alter table accounts add a date default '01/02/2030'`, 'expand ACCESS EXCLUSIVE time-constant'],
+  [`alter table accounts add a moood`, 'expand ACCESS EXCLUSIVE unknown-name'],
+  [
+    `create trigger t before update on accounts for each row execute function tuch()`,
+    'contract SHARE ROW EXCLUSIVE unknown-name',
+  ],
+  [`create view v as select id from acounts`, 'expand unknown-name'],
+  [`drop view nothing`, 'contract unknown-name'],
+  [`create type mood as enum ()`, 'contract exists'],
 ])('%s: %s', (sql, verdict) => expect(verdicts(sql)).toEqual([verdict]))
 
 it.each([
@@ -98,6 +111,11 @@ it.each([
   ['delete from meridian.shard', 'fence'],
   ['alter table accounts force row level security', 'stops-replication'],
   ['alter sequence payments_id_seq restart', 'sequence'],
+  [`alter sequence payments_id_seq set unlogged`, 'sequence'],
+  [`create unlogged sequence s`, 'sequence'],
+  [`create sequence s maxvalue 1000 cycle`, 'sequence'],
+  [`create table t (tenant_id int primary key, n int generated always as identity (increment -1))`, 'sequence'],
+  [`truncate countries restart identity`, 'sequence'],
   ['create table t (id int primary key)', 'sharded-or-shared'],
   ['create table t (id serial primary key, tenant_id int not null)', 'replica-identity'],
   ['create table t (tenant_id int, primary key (tenant_id) deferrable)', 'replica-identity'],
@@ -189,6 +207,36 @@ describe('stages', () => {
         ['DROP INDEX CONCURRENTLY IF EXISTS accounts_a_idx1'],
       ],
     ])
+  })
+
+  it(`adds Django's field before the gate, and drops its default in a freeze`, () => {
+    const { steps } = plan(`begin; alter table accounts add a int default 0 not null;
+      alter table accounts alter a drop default; create index on accounts (a); commit`).version
+    expect(steps).toMatchObject([
+      { stage: 'expand', freeze: false, sql: { length: 2 } },
+      { stage: 'contract', freeze: true, sql: ['alter table accounts alter a drop default'] },
+    ])
+  })
+
+  it('keeps the default of an added column until a freeze, also in later versions', () => {
+    let { schema } = shop
+    const freezes = ['add a int', 'add b int', 'alter a set default 1', 'alter b set default 1'].map((command) => {
+      const next = planVersion(schema, migrationOf(`alter table accounts ${command}`), new Map())
+      schema = next.schema
+      return next.statements[0]?.freeze
+    })
+    expect(freezes).toEqual([false, false, true, false])
+  })
+
+  it.each([
+    ['alter table accounts add check (id > 0) not valid', true],
+    ['alter table accounts alter note set not null', true],
+    ['create unique index on accounts (tenant_id, note)', true],
+    ['create index on accounts (id)', false],
+    ['alter table countries add check (rank > 0)', false],
+    ['create table t (tenant_id int primary key); alter table t add check (tenant_id > 0)', false],
+  ])('after the gate, %s needs a freeze: %s', (sql, freeze) => {
+    expect(plan(`begin; drop index accounts_note; ${sql}; commit`).version.steps).toMatchObject([{ freeze }])
   })
 
   it('takes a new name for no new table', () => {

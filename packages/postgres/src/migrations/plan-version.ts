@@ -1,5 +1,6 @@
 import { formatTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
+import { addedSinceFreeze } from './added-columns.ts'
 import type { Migration } from './folder.ts'
 import { judgeScript } from './judge-script.ts'
 import type { Judged } from './judge-script.ts'
@@ -8,9 +9,9 @@ import { isRefused } from './problem.ts'
 import type { Problem } from './problem.ts'
 import { keyTypeOfTable, replicationFindings } from './rules/replication.ts'
 import type { Lock } from './rules/verdict.ts'
-import { definitionOf, isSharded } from './schema.ts'
-import type { Schema, Table } from './schema.ts'
-import { staged } from './stages.ts'
+import { definitionOf, isSharded, Schema } from './schema.ts'
+import type { Table } from './schema.ts'
+import { staged, withFreezes } from './stages.ts'
 import type { Staged } from './stages.ts'
 
 /** A statement of the plan, for people. */
@@ -55,7 +56,9 @@ export function planVersion(before: Schema, migration: Migration, placeholders: 
   const judged = judgeScript(migration.up, { schema, before, placeholders, isUp: true, problems })
   const down = isRefused(problems) ? undefined : downStep(migration, judged, before, schema, placeholders, problems)
   const inStages =
-    down === undefined ? staged(judged) : judged.map((each) => ({ ...each, contract: undefined, isHeldBack: false }))
+    down === undefined
+      ? withFreezes(staged(judged))
+      : judged.map((each) => ({ ...each, contract: undefined, isHeldBack: false }))
   const runs = inStages.map((each): Run => {
     const { concurrent, sql = [each.statement.text] } = each.verdict
     const isFree = each.block === undefined && each.contract === undefined
@@ -90,7 +93,7 @@ export function planVersion(before: Schema, migration: Migration, placeholders: 
     statements,
     wayBack: expand.length === 0 ? 'none' : down === undefined ? 'derived' : 'down-file',
     problems: problems.toSorted((a, b) => (a.line ?? 0) - (b.line ?? 0)),
-    schema,
+    schema: new Schema(schema.tables(), schema.objects, addedSinceFreeze(steps, before.added)),
   }
 }
 

@@ -47,7 +47,7 @@ const OBJECTS = `
         and coalesce(pg_partition_root(oid), oid) not in (select relation from meridian.listed_table)
         and not exists (select from pg_depend where classid = 'pg_class'::regclass and objid = c.oid and deptype in ('a', 'i'))
     union select 'type', typnamespace, typname from pg_type
-      where typtype in ('e', 'd', 'r') or typrelid in (select oid from pg_class where relkind = 'c')
+      where typtype in ('e', 'd', 'r') or typtype = 'b' and typarray <> 0 or typrelid in (select oid from pg_class where relkind = 'c')
     union select 'function', pronamespace, proname from pg_proc
   ) found join pg_namespace on oid = place where nspname !~ '^pg_' and nspname not in ('information_schema', 'meridian')
   union all select 'schema', 'public', nspname from pg_namespace where nspname !~ '^pg_'

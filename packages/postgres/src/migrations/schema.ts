@@ -22,15 +22,18 @@ export const objectKey = (kind: ObjectKind, object: QualifiedName): string => `$
 export class Schema {
   readonly #tables: Map<string, Table>
   readonly objects: Set<string>
+  /** See `added-columns.ts`. */
+  readonly added: Set<string>
   #changes = new Map<string, Change>()
 
-  constructor(tables: Iterable<Table> = [], objects: Iterable<string> = []) {
+  constructor(tables: Iterable<Table> = [], objects: Iterable<string> = [], added: Iterable<string> = []) {
     this.#tables = new Map(Array.from(tables, (table) => [tableKey(table), table]))
     this.objects = new Set(objects)
+    this.added = new Set(added)
   }
 
   copy(): Schema {
-    return new Schema(this.tables(), this.objects)
+    return new Schema(this.tables(), this.objects, this.added)
   }
 
   tables(): MapIterator<Table> {

@@ -1,4 +1,6 @@
+import { tableKey } from '@meridian/topology'
 import type { Judged } from './judge-script.ts'
+import { isSharded } from './schema.ts'
 import type { Change } from './schema.ts'
 import { all, as, Statement } from './statement.ts'
 
@@ -14,21 +16,47 @@ export interface Staged extends Judged {
  * if it mentions nothing that they change.
  */
 export function staged(judged: readonly Judged[]): Staged[] {
-  const waiting: { readonly line: number; readonly names: readonly string[] }[] = []
+  const waiting: { readonly by: Judged; readonly names: readonly string[] }[] = []
   return judged.map((each) => {
-    const { verdict, line, block } = each
+    const { verdict, block } = each
     const mentions = waiting.length === 0 ? new Set<string>() : mentionsOf(each)
-    const needed = waiting.find(({ names }) => names.every((name) => mentions.has(name)))
-    const sibling = judged.find((other) => block !== undefined && other.block === block && reasonOf(other))
+    const isSibling = (other: Judged): boolean => block !== undefined && other.block === block
+    const needed = waiting.find(
+      ({ by, names }) => !(isSibling(by) && by.verdict.trails) && names.every((name) => mentions.has(name)),
+    )?.by
+    const sibling = judged.find((other) => isSibling(other) && !other.verdict.trails && reasonOf(other))
     const held =
       (needed && `it depends on line ${needed.line}`) ??
       (sibling && `it is in one transaction with line ${sibling.line}`)
     const contract = reasonOf(each) ?? held
     if (contract !== undefined) {
       const names = [...(verdict.names ?? []).map((name) => [name]), ...each.changes.flatMap(namesOf)]
-      waiting.push(...names.map((group) => ({ line, names: group })))
+      waiting.push(...names.map((group) => ({ by: each, names: group })))
     }
     return { ...each, contract, isHeldBack: reasonOf(each) === undefined && held !== undefined }
+  })
+}
+
+/**
+ * After the gate, a standby may be ahead of its owner, and nothing is taken back. So there a statement needs a freeze if the
+ * standby would refuse a row that the owner still takes, or would store other values.
+ */
+export function withFreezes(statements: readonly Staged[]): Staged[] {
+  /** Tables of this version, and whether they join the streams at the gate. The others join at its end. */
+  const joinsAtGate = new Map<string, boolean>()
+  return statements.map((each) => {
+    const { verdict, changes, contract, statement } = each
+    if (as(statement.node, 'CreateStmt') !== undefined)
+      for (const { before, after } of changes)
+        if (after && !before) joinsAtGate.set(tableKey(after), contract === undefined)
+    const isHarmful = ({ before, after }: Change): boolean => {
+      if (!before || !after || !isSharded(after)) return false
+      const joins = joinsAtGate.get(tableKey(after))
+      const isReshaped = JSON.stringify(before.columns) !== JSON.stringify(after.columns)
+      return joins !== false && (verdict.tightens === true || (joins === true && isReshaped))
+    }
+    const freeze = contract !== undefined && verdict.concurrent?.isRequired !== true && changes.some(isHarmful)
+    return freeze ? { ...each, verdict: { ...verdict, freeze } } : each
   })
 }
 

@@ -1,6 +1,7 @@
 /** What a schema version consists of: its plan, the names of other objects, and the pages of its tables. */
 import { makeVersion, NO_VERSION, pagesOf, schemaSubject, tablePages, tablesIn } from '@meridian/topology'
 import type { MadeVersion, Version, Versions } from '@meridian/topology'
+import { addedSinceFreeze } from './added-columns.ts'
 import { parsePlannedVersion, PLAN_TEXT } from './planned-version.ts'
 import type { AppliedFile, PlannedVersion } from './planned-version.ts'
 import { definitionOf, Schema } from './schema.ts'
@@ -74,5 +75,6 @@ export async function readState(versions: Versions, version: Version, signal: Ab
       plans.findLastIndex(({ baseline }) => baseline !== undefined),
     ),
   )
-  return { version, schema: new Schema(tables, objects), files: since.flatMap(({ files }) => files) }
+  const added = addedSinceFreeze(plans.flatMap(({ steps }) => steps))
+  return { version, schema: new Schema(tables, objects, added), files: since.flatMap(({ files }) => files) }
 }

@@ -139,6 +139,8 @@ export function withConstraint(schema: Schema, statement: Statement, table: Tabl
   const name = constraint.conname ?? index?.name ?? defaultName(table, inName, suffix)
   if (table.constraints.some((each) => each.name === name))
     throw new Refusal('exists', `${formatTable(table)} has a constraint ${name} already.`)
+  if (kind === 'primary' && table.constraints.some((each) => each.kind === kind))
+    throw new Refusal('exists', `${formatTable(table)} has a primary key already.`)
   const joined = (head: string, rest: number): string => `${head} ${statement.slice(rest, to)}`.trim()
   let added: ConstraintDefinition = { name, kind, columns, definition: statement.slice(from, to) }
   if (kind === 'foreign') {
@@ -188,6 +190,8 @@ export function readTable(schema: Schema, statement: Statement, create: CreateSt
     if (constraint !== undefined) clauses.push(clauseOf(statement, constraint))
     if (definition === undefined) continue
     const read = readColumn(statement, table, definition)
+    if (table.columns.some(({ name }) => name === read.column.name))
+      throw new Refusal('exists', `${formatTable(table)} has a column ${read.column.name} already.`)
     table = { ...table, columns: [...table.columns, read.column] }
     clauses.push(...read.clauses)
   }

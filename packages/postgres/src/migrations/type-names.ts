@@ -30,6 +30,15 @@ const SERIALS = new Map([
   ['serial8', 'bigint'],
 ])
 
+/** Those that the parser does not put into `pg_catalog` by itself. */
+const BUILT_IN =
+  /^(text|name|char|bytea|date|interval|uuid|jsonb|jsonpath|xml|money|inet|cidr|macaddr8?|tsvector|tsquery|point|line|lseg|box|path|polygon|circle|[cot]id|xid8?|reg(class|config|dictionary|namespace|proc|procedure|role|type)|(int[48]|num|ts|tstz|date)(multi)?range)$/
+
+export function isBuiltIn({ names }: TypeName): boolean {
+  const name = strings(names).join('.')
+  return SPELLINGS.has(name) || SERIALS.has(name) || BUILT_IN.test(name)
+}
+
 export const isSerial = (type: TypeName | undefined): boolean => SERIALS.has(strings(type?.names).join('.'))
 
 /** @param written the type as the statement has it */

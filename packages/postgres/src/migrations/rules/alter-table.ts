@@ -1,6 +1,7 @@
 import type { AlterTableCmd, AlterTableStmt, ColumnDef, Constraint } from 'libpg-query'
 import { isSame } from '../../check/catalog.ts'
 import { formatTable } from '../../quoting.ts'
+import { columnKey } from '../added-columns.ts'
 import { Refusal } from '../problem.ts'
 import { isSharded, objectKey } from '../schema.ts'
 import type { Table } from '../schema.ts'
@@ -8,6 +9,7 @@ import { all, as, ident, nameOf, Statement, tableIdent } from '../statement.ts'
 import { dropColumn, dropPart } from '../table-edits.ts'
 import { clauseOf, columnOf, readColumn, withChanged, withConstraint } from '../table-parts.ts'
 import { isSerial, isTime, keepsRows, typeText } from '../type-names.ts'
+import { checkSequenceOptions, sameValues } from './sequences.ts'
 import { varyingIn } from './varying.ts'
 import { CHANGES, NO_EFFECT, REMOVES } from './verdict.ts'
 import type { Context, Verdict, Warning } from './verdict.ts'
@@ -44,7 +46,14 @@ export function commandsOf(statement: Statement): Statement[] {
 export function alterTable(context: Context, body: AlterTableStmt): Verdict {
   const { schema, statement } = context
   const name = nameOf(body.relation)
-  if (body.objtype !== 'OBJECT_TABLE') return { contract: CHANGES, names: [name.name] }
+  if (
+    body.objtype === 'OBJECT_SEQUENCE' &&
+    all(body, 'AlterTableCmd').some((each) => each.subtype === 'AT_SetUnLogged')
+  )
+    throw sameValues('An unlogged sequence begins again after a crash.')
+  // Streams carry a composite value as text, which must have the fields that the standby's type has.
+  if (body.objtype !== 'OBJECT_TABLE')
+    return { contract: CHANGES, freeze: body.objtype === 'OBJECT_TYPE', names: [name.name] }
   if (body.missing_ok === true && !schema.find(name) && !schema.rootOf(name)) return NO_EFFECT
   const table = schema.table(name)
   const command = as(body.cmds?.[0], 'AlterTableCmd') ?? {}
@@ -54,7 +63,7 @@ export function alterTable(context: Context, body: AlterTableStmt): Verdict {
 }
 
 function judge(altering: Altering): Verdict {
-  const { schema, statement, table, command, alter, start, isOld } = altering
+  const { schema, table, command, alter, isOld } = altering
   const { name = '', def, subtype = '' } = command
   const column = `${alter} ALTER COLUMN ${ident(name)}`
   const afterGate = (why: string): Verdict => (isOld ? { contract: why } : NO_EFFECT)
@@ -71,24 +80,20 @@ function judge(altering: Altering): Verdict {
       dropColumn(schema, table, name)
       return { contract: REMOVES, freeze: isSharded(table), warnings: [losesData(`${formatTable(table)}.${name}`)] }
     case 'AT_DropConstraint':
-      if (!table.constraints.some((each) => each.name === name)) {
-        if (command.missing_ok === true) return NO_EFFECT
-        throw new Refusal('no-constraint', `${formatTable(table)} has no constraint ${name}.`)
-      }
+      if (command.missing_ok === true && !table.constraints.some((each) => each.name === name)) return NO_EFFECT
+      checkConstraint(table, name)
       dropPart(schema, table, name, command.behavior === 'DROP_CASCADE')
       return { contract: REMOVES }
     case 'AT_ValidateConstraint': {
+      checkConstraint(table, name)
       const valid = table.constraints.map((each) =>
         each.name === name ? { ...each, definition: each.definition.replace(/\s+not\s+valid$/i, '') } : each,
       )
       schema.put({ ...table, constraints: valid })
       return { undo: [], lock: 'SHARE UPDATE EXCLUSIVE', work: 'scan', isAlone: true }
     }
-    case 'AT_ColumnDefault': {
-      const text = def === undefined ? '' : statement.slice(statement.find(start, 'default') + 1)
-      schema.put(withChanged(table, name, { default: /^null$/i.test(text) ? '' : text }))
-      return isOld ? { contract: CHANGES } : { undo: [`${column} DROP DEFAULT`] }
-    }
+    case 'AT_ColumnDefault':
+      return changeDefault(altering, name, column)
     case 'AT_DropNotNull':
       keepTenantColumn(table, name)
       schema.put(withChanged(table, name, { notNull: false }))
@@ -97,14 +102,15 @@ function judge(altering: Altering): Verdict {
       return setNotNull(altering, name, column)
     case 'AT_ReplicaIdentity': {
       const { identity_type: type = 'd', name: identityIndex = '' } = as(def, 'ReplicaIdentityStmt') ?? {}
-      if (type === 'i' && ![...table.indexes, ...table.constraints].some((each) => each.name === identityIndex))
-        throw new Refusal('no-index', `${formatTable(table)} has no index ${identityIndex}.`)
+      if (type === 'i') checkIndex(table, identityIndex)
       schema.put({ ...table, replicaIdentity: IDENTITIES[type as keyof typeof IDENTITIES], identityIndex })
       return afterGate(CHANGES)
     }
     case 'AT_DetachPartition': {
       const { name: partition, concurrent } = as(def, 'PartitionCmd') ?? {}
       if (concurrent === true) throw new Refusal('unsupported', 'Leave out CONCURRENTLY: writes are frozen meanwhile.')
+      if (schema.rootOf(nameOf(partition)) !== table)
+        throw new Refusal('no-table', `${formatTable(table)} has no partition ${formatTable(nameOf(partition))}.`)
       schema.put({ ...table, partitions: table.partitions.filter((each) => !isSame(each, nameOf(partition))) })
       schema.objects.add(objectKey('relation', nameOf(partition)))
       return { contract: REMOVES, freeze: isSharded(table), names: [nameOf(partition).name] }
@@ -113,7 +119,7 @@ function judge(altering: Altering): Verdict {
       throw new Refusal('attach', 'Standbys would not get its rows. Write CREATE TABLE ... PARTITION OF instead.')
     case 'AT_AddIdentity':
     case 'AT_SetIdentity':
-      throw new Refusal('sequence', 'Regions would draw the same values. Declare an identity in CREATE TABLE.')
+      throw sameValues('Declare an identity in CREATE TABLE.')
     case 'AT_DropIdentity':
     case 'AT_DropExpression':
       schema.put(withChanged(table, name, { generated: '' }))
@@ -129,6 +135,7 @@ function judge(altering: Altering): Verdict {
     case 'AT_ResetRelOptions':
     case 'AT_ClusterOn':
     case 'AT_DropCluster':
+      if (subtype === 'AT_ClusterOn') checkIndex(table, name)
       return { lock: 'SHARE UPDATE EXCLUSIVE', ...(isOld ? {} : NO_EFFECT) }
     case 'AT_SetStorage':
     case 'AT_SetCompression':
@@ -158,6 +165,16 @@ export const losesData = (what: string): Warning => ({
   code: 'loses-data',
   message: `The data of ${what} is deleted. Deploy an application that does not use it first.`,
 })
+
+export function checkConstraint(table: Table, name: string): void {
+  if (!table.constraints.some((each) => each.name === name))
+    throw new Refusal('no-constraint', `${formatTable(table)} has no constraint ${name}.`)
+}
+
+function checkIndex(table: Table, name: string): void {
+  if (![...table.indexes, ...table.constraints].some((each) => each.name === name))
+    throw new Refusal('no-index', `${formatTable(table)} has no index ${name}.`)
+}
 
 export function keepFence(trigger: string): void {
   if (/^_*meridian_/.test(trigger)) throw new Refusal('fence', `The trigger ${trigger} belongs to the fence.`)
@@ -192,14 +209,32 @@ function addColumn(altering: Altering, definition: ColumnDef): Verdict {
     const message = `Old rows and inserts of the running version have no value for ${column.name}. Give it a constant DEFAULT. Or allow NULL, fill it, and SET NOT NULL in a later version.`
     throw new Refusal('required-column', message)
   }
+  checkSequenceOptions(definition)
   schema.put(next)
+  schema.added.add(columnKey(table, column.name))
   if (isOld && isSharded(table) && table.replicaIdentity === 'full')
     return { contract: 'with REPLICA IDENTITY FULL, streams carry every column at once', freeze: true }
-  if (/stored$/i.test(column.generated)) return { undo, work: 'rewrite' }
+  if (/stored$/i.test(column.generated)) return { undo, work: 'rewrite', tightens: true }
   const reads = clauses.some(({ constraint }) => constraint.contype !== 'CONSTR_FOREIGN' || column.default !== '')
   if (!isOld || !reads) return { undo }
   const message = 'Its constraint reads the whole table while that is locked. Add the constraint by itself.'
-  return { undo, work: 'scan', warnings: [{ code: 'blocking-constraint', message }] }
+  const tightens = clauses.some(({ constraint }) => constraint.contype !== 'CONSTR_FOREIGN')
+  return { undo, tightens, work: 'scan', warnings: [{ code: 'blocking-constraint', message }] }
+}
+
+function changeDefault(altering: Altering, name: string, alterColumn: string): Verdict {
+  const { schema, statement, table, command, start, running } = altering
+  const given = command.def === undefined ? '' : statement.slice(statement.find(start, 'default') + 1)
+  const [old, next] = [columnOf(table, name).default, /^null$/i.test(given) ? '' : given]
+  schema.put(withChanged(table, name, { default: next }))
+  const isNew = running(table)?.columns.every((each) => each.name !== name)
+  if (isNew === undefined) return { undo: [`${alterColumn} DROP DEFAULT`] }
+  if (!isSharded(table) || next === old) return { contract: CHANGES }
+  const message = `The sequence must begin above the values of ${name} in all regions. A duplicate may stop a stream.`
+  const warnings = !isNew && statement.mentions().has('nextval') ? [{ code: 'sequence', message }] : []
+  if (!schema.added.has(columnKey(table, name))) return { contract: CHANGES, warnings }
+  const contract = `rows on their way to a standby may lack ${name}, and need its first default`
+  return { contract, freeze: true, trails: isNew && old !== '', warnings }
 }
 
 function addConstraint({ schema, statement, table, alter, isOld, running }: Altering, constraint: Constraint): Verdict {
@@ -211,6 +246,8 @@ function addConstraint({ schema, statement, table, alter, isOld, running }: Alte
     sql: [constraint.conname ? statement.text : statement.inserted(clause.from, `CONSTRAINT ${ident(name)}`)],
     lock: kind === 'foreign' ? 'SHARE ROW EXCLUSIVE' : 'ACCESS EXCLUSIVE',
     names: kind === 'primary' ? [table.name] : [],
+    // Streams do not check foreign keys.
+    tightens: kind === 'primary' || (kind !== 'foreign' && constraint.indexname === undefined),
   }
   const undo = [`${alter} DROP CONSTRAINT ${ident(name)}`]
   if (!isOld) return { ...verdict, undo }
@@ -243,7 +280,7 @@ function setNotNull({ schema, table, running, isOld }: Altering, name: string, a
   const proof = `CHECK (${ident(name)} IS NOT NULL)`
   if (table.constraints.some(({ definition }) => bare(definition) === bare(proof))) return { undo }
   const message = `Reads and writes wait while it reads the whole table. First add ${proof} NOT VALID, and validate that.`
-  return { undo, work: 'scan', warnings: [TIGHTENS, { code: 'blocking-constraint', message }] }
+  return { undo, tightens: true, work: 'scan', warnings: [TIGHTENS, { code: 'blocking-constraint', message }] }
 }
 
 function changeType({ schema, statement, table, command }: Altering, definition: ColumnDef): Verdict {

@@ -6,6 +6,7 @@ import type { Table } from '../schema.ts'
 import { all, as, nameOf, Statement } from '../statement.ts'
 import { isTime } from '../type-names.ts'
 import { checkReferencedRows } from './referenced-rows.ts'
+import { sameValues } from './sequences.ts'
 import { varyingIn } from './varying.ts'
 import type { Context, Verdict } from './verdict.ts'
 
@@ -29,6 +30,7 @@ export function changeRows(context: Context): Verdict {
     .find(isSharded)
   if (read !== undefined)
     throw new Refusal('sharded-data', `Each region has other rows of ${formatTable(read)}. Write the values out.`)
+  if (as(node, 'TruncateStmt')?.restart_seqs === true) throw sameValues('Leave out RESTART IDENTITY.')
   checkReferencedRows(context, tableOf)
   const hasTimes = targets.some(({ columns }) => columns.some(({ type }) => isTime(type)))
   const varying = varyingIn(node, hasTimes)

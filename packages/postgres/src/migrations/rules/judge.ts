@@ -2,12 +2,15 @@
 import type { DropStmt, Node, RangeVar } from 'libpg-query'
 import type { QualifiedName } from '../../quoting.ts'
 import { Refusal } from '../problem.ts'
-import { objectKey } from '../schema.ts'
+import { isSharded, objectKey } from '../schema.ts'
 import type { ObjectKind } from '../schema.ts'
 import { all, as, ident, nameOf, qualified, strings, tableIdent } from '../statement.ts'
 import type { Body, Kind } from '../statement.ts'
 import { alterTable, BY_HAND, keepFence } from './alter-table.ts'
+import { checkColumns } from './columns.ts'
 import { changeRows } from './data.ts'
+import { doubtsOf, unknownName } from './doubts.ts'
+import { checkSequenceOptions, sameValues } from './sequences.ts'
 import { createIndex, createTable, dropIndexes, dropTables, rename } from './tables.ts'
 import { CHANGES, NO_EFFECT, REMOVES } from './verdict.ts'
 import type { Context, Verdict } from './verdict.ts'
@@ -59,8 +62,8 @@ const RULES: { readonly [K in Kind]?: (context: Context, body: Body<K>) => Verdi
       if (kind !== 'function') schema.objects.delete(objectKey(kind, old))
       schema.objects.add(objectKey(kind, { ...old, name: newname }))
     }
-    if (kind === 'type') renameTypeOfColumns(context, old, newname)
-    return { contract: CHANGES, names: [old.name, newname] }
+    const freeze = kind === 'type' && renameTypeOfColumns(context, old, newname)
+    return { contract: CHANGES, freeze, names: [old.name, newname] }
   },
   CreateEnumStmt: (context, body) => creates(context, 'type', 'TYPE', qualified(strings(body.typeName))),
   CreateRangeStmt: (context, body) => creates(context, 'type', 'TYPE', qualified(strings(body.typeName))),
@@ -70,7 +73,11 @@ const RULES: { readonly [K in Kind]?: (context: Context, body: Body<K>) => Verdi
       throw new Refusal('varying-default', 'A default in a domain cannot be checked. Give it to the columns.')
     return creates(context, 'type', 'DOMAIN', qualified(strings(body.domainname)))
   },
-  CreateSeqStmt: (context, body) => creates(context, 'relation', 'SEQUENCE', nameOf(body.sequence), body.if_not_exists),
+  CreateSeqStmt(context, { sequence, options, if_not_exists: mayExist }) {
+    if (sequence?.relpersistence !== 'p') throw sameValues('Leave out UNLOGGED and TEMPORARY.')
+    checkSequenceOptions(options)
+    return creates(context, 'relation', 'SEQUENCE', nameOf(sequence), mayExist)
+  },
   ViewStmt: (context, body) => creates(context, 'relation', 'VIEW', nameOf(body.view)),
   CreateFunctionStmt: (context, body) => creates(context, 'function', 'ROUTINE', qualified(strings(body.funcname))),
   CreateExtensionStmt: (context, body) =>
@@ -93,7 +100,7 @@ const RULES: { readonly [K in Kind]?: (context: Context, body: Body<K>) => Verdi
   },
   AlterSeqStmt(_, { options, sequence }) {
     if (all(options, 'DefElem').some(({ defname = '' }) => ['restart', 'increment', 'cycle'].includes(defname)))
-      throw new Refusal('sequence', 'Regions could draw the same values. Each has its own offset and step: leave them.')
+      throw sameValues('Each has its own offset and step: leave them.')
     return { names: [nameOf(sequence).name] }
   },
   CreateTrigStmt(context, { trigname = '', relation }) {
@@ -104,6 +111,7 @@ const RULES: { readonly [K in Kind]?: (context: Context, body: Body<K>) => Verdi
   AlterPolicyStmt: () => ({ contract: CHANGES, lock: 'ACCESS EXCLUSIVE' }),
   AlterFunctionStmt: (_, { func }) => ({ contract: CHANGES, names: strings(func?.objname).slice(-1) }),
   CreateStatsStmt: () => ({ lock: 'SHARE UPDATE EXCLUSIVE' }),
+  ConstraintsSetStmt: () => NO_EFFECT,
   AlterDefaultPrivilegesStmt: () => ({}),
   CommentStmt(context, { objtype, object }) {
     const parts = wordsIn(object)
@@ -141,13 +149,29 @@ export function judge(context: Context): Verdict {
   if (/"schemaname":"meridian"/.test(JSON.stringify(body)))
     throw new Refusal('fence', 'The schema meridian belongs to the agent.')
   const rule = RULES[kind as Kind] as ((context: Context, body: unknown) => Verdict) | undefined
-  return (rule ?? unsupported)(context, body)
+  const verdict = (rule ?? unsupported)(context, body)
+  // PostgreSQL does not read the rest of a statement that it skips.
+  if (verdict.undo === NO_EFFECT.undo && /"(if_not_exists|missing_ok)":true/.test(JSON.stringify(body))) return verdict
+  checkColumns(context)
+  return { ...verdict, warnings: [...(verdict.warnings ?? []), ...doubtsOf(context)] }
 }
 
 /** Only what did not exist can be dropped again. */
-function creates({ schema }: Context, kind: ObjectKind, word: string, name: QualifiedName, mayExist = false): Verdict {
+function creates(
+  { schema, statement }: Context,
+  kind: ObjectKind,
+  word: string,
+  name: QualifiedName,
+  mayExist = false,
+): Verdict {
   const [key, names] = [objectKey(kind, name), [name.name]]
-  if (schema.objects.has(key)) return mayExist ? NO_EFFECT : { contract: CHANGES, names }
+  if (!mayExist && (kind === 'relation' || kind === 'type') && schema.find(name) !== undefined)
+    throw new Refusal('exists', `A table has the name ${tableIdent(name)} already.`)
+  if (schema.objects.has(key)) {
+    const message = `The plan knows ${tableIdent(name)} already. \`schema apply --check\` asks the databases.`
+    const warnings = kind === 'function' || statement.word(2) === 'replace' ? [] : [{ code: 'exists', message }]
+    return mayExist ? NO_EFFECT : { contract: CHANGES, names, warnings }
+  }
   schema.objects.add(key)
   return { undo: [`DROP ${word} IF EXISTS ${tableIdent(name)}`], names }
 }
@@ -160,19 +184,21 @@ function onTable({ schema, running }: Context, word: string, name: string, relat
   return { ...verdict, undo: [`DROP ${word} ${ident(name)} ON ${tableIdent(target)}`] }
 }
 
-function renameTypeOfColumns({ schema }: Context, old: QualifiedName, name: string): void {
+/** @returns whether a sharded table has such a column */
+function renameTypeOfColumns({ schema }: Context, old: QualifiedName, name: string): boolean {
   const [from, to] = [tableIdent(old), tableIdent({ ...old, name })]
   const types = new Map([
     [from, to],
     [`${from}[]`, `${to}[]`],
   ])
-  for (const table of schema.tables().toArray()) {
-    if (!table.columns.some(({ type }) => types.has(type))) continue
+  const users = [...schema.tables()].filter(({ columns }) => columns.some(({ type }) => types.has(type)))
+  for (const table of users) {
     schema.put({
       ...table,
       columns: table.columns.map((each) => ({ ...each, type: types.get(each.type) ?? each.type })),
     })
   }
+  return users.some(isSharded)
 }
 
 function drop(context: Context, body: DropStmt): Verdict {
@@ -194,5 +220,6 @@ function drop(context: Context, body: DropStmt): Verdict {
   if (known.length === 0 && body.missing_ok === true) return NO_EFFECT
   // Another function may have the same name.
   if (kind !== 'function') for (const path of known) context.schema.objects.delete(objectKey(kind, qualified(path)))
-  return { contract: REMOVES, names }
+  const unknown = body.missing_ok === true ? [] : paths.filter((path) => !known.includes(path))
+  return { contract: REMOVES, names, warnings: unknown.map((path) => unknownName(kind, qualified(path))) }
 }

@@ -32,14 +32,14 @@ export function replicationFindings(schema: Schema, table: Table, keyType: KeyTy
     ...table.indexes.filter((index) => index.unique),
   ]
   const distinct = table.columns.filter(
-    (each) =>
-      each === tenant ||
-      each.type === 'uuid' ||
-      each.default.startsWith('nextval(') ||
-      each.generated.endsWith('IDENTITY'),
+    (each) => each === tenant || each.default.startsWith('nextval(') || each.generated.endsWith('IDENTITY'),
   )
+  const drawn = table.columns.filter((each) => each.type === 'uuid' && each.default.includes('('))
   const regional = unique
     .filter(({ columns }) => !distinct.some((each) => columns.includes(each.name)))
+    .filter(
+      (key) => !('kind' in key && key.kind === 'primary' && drawn.some(({ name: id }) => key.columns.includes(id))),
+    )
     .map((key) =>
       warning(
         'unique-across-tenants',
@@ -70,6 +70,14 @@ function foreignKeyFindings(schema: Schema, table: Table): Finding[] {
     const [target, to] = [schema.find(references) ?? schema.rootOf(references), formatTable(references)]
     if (target === undefined)
       return [refused('foreign-key', `${name} points to ${to}, which is no table of the keyspace.`)]
+    const keys = [
+      ...target.constraints.filter(({ kind }) => kind === 'primary' || kind === 'unique'),
+      ...target.indexes.filter(({ unique }) => unique),
+    ]
+    const fits = (key: (typeof keys)[number]): boolean =>
+      key.columns.length === columns.length && key.columns.toSorted().join() === references.columns.toSorted().join()
+    if (schema.find(references) !== undefined && !keys.some(fits))
+      return [refused('foreign-key', `${name} needs a primary key or a unique index of ${to} with just its columns.`)]
     if (!isSharded(target)) return []
     if (!isSharded(table))
       return [refused('foreign-key', `${name} points to ${to}, whose rows move away. Shard ${formatTable(table)} too.`)]

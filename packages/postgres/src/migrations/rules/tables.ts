@@ -9,7 +9,8 @@ import type { Schema, Table } from '../schema.ts'
 import { all, as, ident, nameOf, qualified, strings, tableIdent } from '../statement.ts'
 import { dropPart, dropTable, renameColumn, renamePart, renameTable } from '../table-edits.ts'
 import { readIndex, readTable } from '../table-parts.ts'
-import { BY_HAND, keepTenantColumn, losesData } from './alter-table.ts'
+import { BY_HAND, checkConstraint, keepTenantColumn, losesData } from './alter-table.ts'
+import { checkSequenceOptions } from './sequences.ts'
 import { CHANGES, NO_EFFECT, REMOVES } from './verdict.ts'
 import type { Context, Verdict } from './verdict.ts'
 
@@ -36,6 +37,7 @@ export function createTable(context: Context, create: CreateStmt): Verdict {
       'Write out the columns instead of LIKE, INHERITS or OF. `schema show` prints them.',
     )
   const table = readTable(schema, statement, create)
+  checkSequenceOptions(create.tableElts)
   schema.put({ ...table, tenantColumn: context.tenantColumn ?? usualTenantColumn(schema, table) })
   return { undo: [`DROP TABLE ${tableIdent(table)}`] }
 }
@@ -54,15 +56,17 @@ function usualTenantColumn(schema: Schema, table: Table): string {
 function createPartition({ schema, statement, running }: Context, create: CreateStmt): Verdict {
   const [name, parent] = [nameOf(create.relation), nameOf(as(create.inhRelations?.[0], 'RangeVar'))]
   const root = schema.rootOf(parent) ?? schema.table(parent)
+  if (root.partitionBy === '') throw new Refusal('partition', `${formatTable(root)} is not partitioned.`)
   if (isSharded(root) && root.replicaIdentity === 'index')
     throw new Refusal('replica-identity', `Give ${formatTable(root)} REPLICA IDENTITY DEFAULT or FULL first.`)
   schema.put({ ...root, partitions: [...root.partitions, name] })
   // A partition does not inherit it.
   const full = root.replicaIdentity === 'full' ? [`ALTER TABLE ${tableIdent(name)} REPLICA IDENTITY FULL`] : []
   const verdict: Verdict = { sql: [statement.text, ...full], lock: 'ACCESS EXCLUSIVE', names: [name.name] }
+  // A late standby would put its rows into a default partition, and then could never create it.
   return running(root) === undefined
     ? { ...verdict, undo: [`DROP TABLE ${tableIdent(name)}`] }
-    : { ...verdict, contract: 'it takes rows at once, so it could not be taken back' }
+    : { ...verdict, contract: 'it takes rows at once, so it could not be taken back', freeze: isSharded(root) }
 }
 
 export function dropTables({ schema }: Context, drop: DropStmt): Verdict {
@@ -95,7 +99,13 @@ export function createIndex({ schema, statement, running }: Context, create: Ind
   schema.put({ ...table, indexes: [...table.indexes, index] })
   const sql = (how: string): string =>
     `CREATE ${index.unique ? 'UNIQUE ' : ''}INDEX ${how}${ident(index.name)} ${statement.slice(statement.find(0, 'on'))}`
-  const verdict: Verdict = { sql: [sql('')], undo: [`DROP INDEX ${tableIdent(name)}`], lock: 'SHARE', work: 'scan' }
+  const verdict: Verdict = {
+    sql: [sql('')],
+    undo: [`DROP INDEX ${tableIdent(name)}`],
+    lock: 'SHARE',
+    work: 'scan',
+    tightens: index.unique,
+  }
   if (running(table) === undefined || table.partitionBy !== '') return verdict
   const concurrent = {
     sql: sql('CONCURRENTLY '),
@@ -128,6 +138,7 @@ export function rename({ schema }: Context, body: RenameStmt): Verdict | undefin
     const table = schema.withIndex(name)
     if (table === undefined && body.missing_ok === true) return NO_EFFECT
     if (table === undefined) throw new Refusal('no-index', `No table of the keyspace has the index ${name.name}.`)
+    if (schema.withIndex({ ...name, name: newname }) !== undefined) throw exists(`The index ${newname}`)
     renamePart(schema, table, name.name, newname)
     return { contract: CHANGES, lock: 'SHARE UPDATE EXCLUSIVE' }
   }
@@ -138,6 +149,8 @@ export function rename({ schema }: Context, body: RenameStmt): Verdict | undefin
   const table = schema.table(name)
   const verdict: Verdict = { contract: CHANGES, lock: 'ACCESS EXCLUSIVE' }
   if (renameType === 'OBJECT_TABCONSTRAINT') {
+    // From PostgreSQL 18 on, NOT NULL is a constraint with a name.
+    if (!subname.endsWith('_not_null')) checkConstraint(table, subname)
     renamePart(schema, table, subname, newname)
     return verdict
   }

@@ -16,6 +16,10 @@ export interface Verdict {
   /** Why it must wait for the gate. */
   readonly contract?: string
   readonly freeze?: boolean
+  /** Afterwards the table refuses rows that it took before, also from a stream. */
+  readonly tightens?: boolean
+  /** It leaves its transaction and runs behind it, so that the others need not wait for the gate. */
+  readonly trails?: boolean
   /** What takes it back. Absent: that is not certain. */
   readonly undo?: readonly string[]
   readonly lock?: Lock
