@@ -23,6 +23,14 @@ const DDL_LOG = `create schema audit; create table audit.ddl (query text);
   create event trigger note on ddl_command_end execute function audit.note();
   grant usage on schema audit to public; grant all on audit.ddl to public`
 
+/** Steps from the number in `audit.hold` on find a lock taken. */
+const HOLD = `create table audit.hold (step int); grant all on audit.hold to public;
+  create function audit.hold() returns trigger language plpgsql as $$ begin
+    if new.step >= (select min(step) from audit.hold) then raise lock_not_available; end if;
+    return new;
+  end $$;
+  create trigger hold before insert on meridian.schema_step for each row execute function audit.hold()`
+
 /** Three regions under writes, with a baseline. `us` owns tenant 1 and `eu` tenant 11, and each region follows both. */
 export async function startSchemaRegions(options: RegionsOptions) {
   await using stack = new AsyncDisposableStack()
@@ -35,7 +43,8 @@ export async function startSchemaRegions(options: RegionsOptions) {
   await regions.settled()
   await until('the transfer', () => regions.command(`range transfer ${at(10)} --to eu`))
   await regions.settled()
-  for (const { database } of sites) await withDatabase(database.address('postgres'), (db) => db.query(DDL_LOG))
+  for (const { database } of sites)
+    await withDatabase(database.address('postgres'), (db) => db.query(`${DDL_LOG}; ${HOLD}`))
 
   const client = clientOf(RolloutServiceDefinition, stack.use(new ChannelPool({})).channel(regions.serverOf('ap')))
   const { schema } = await withDatabase(us.address, readSchema)
@@ -67,6 +76,11 @@ export async function startSchemaRegions(options: RegionsOptions) {
 
   const ran = async (site: Site): Promise<string[]> =>
     (await site.sql<{ query: string }>('select query from audit.ddl')).map(({ query }) => query)
+  const planned = (sql: string): ReturnType<typeof planVersion> => {
+    const plan = planVersion(active.schema, migrationOf(sql), new Map())
+    expect(plan.problems.filter(({ severity }) => severity === 'refused')).toEqual([])
+    return plan
+  }
   const owned = stack.move()
   return {
     regions,
@@ -76,10 +90,40 @@ export async function startSchemaRegions(options: RegionsOptions) {
     /** The statements of migrations that have committed there since the last {@link sound}. */
     ran,
     /** Starts the rollout of a migration. */
-    async migrate(sql: string, patience?: string): Promise<void> {
-      const plan = planVersion(active.schema, migrationOf(sql), new Map())
-      expect(plan.problems.filter(({ severity }) => severity === 'refused')).toEqual([])
-      await start(plan, patience)
+    migrate: (sql: string, patience?: string): Promise<void> => start(planned(sql), patience),
+    /**
+     * Rolls a migration out, and calls `write` at each step that `us` has and `eu` lacks. So the owner of tenant 11 is late,
+     * and the standby of tenant 1. With `rows`, the rows of tenant 1 from before the gate also reach `eu` as late as they can.
+     */
+    async migrateLate(sql: string, late: 'tables' | 'rows', write: (stage: string) => Promise<void>): Promise<void> {
+      const plan = planned(sql)
+      const { steps } = plan.version
+      const held = [...steps.entries()].filter(([, { freeze }]) => !freeze)
+      const holdAt = (step: number | undefined): Promise<unknown> =>
+        eu.sql(`delete from audit.hold; insert into audit.hold values (${step ?? null})`)
+      const has = async (site: Site, rows: string): Promise<boolean> =>
+        (await site.sql(`select from ${rows}`)).length > 0
+      const brake = await eu.database.session('postgres')
+      let begun = 0
+      eu.onStep = (step) => void (/^schema (expand|contract)$/.test(step) && (begun += 1))
+      await holdAt(held[0]?.[0])
+      await start(plan)
+      const { number } = wanted.version
+      for (const [place, [step, { stage }]] of held.entries()) {
+        const done = `meridian.schema_step where version = ${number} and step = ${step} and done`
+        await until(`only us has step ${step}`, () => begun > place && has(us, done))
+        if (late === 'rows' && stage === 'expand' && steps[step + 1]?.stage !== 'expand') {
+          await brake.query('begin; select from accounts where tenant = 1 and id = 1 for no key update')
+          await us.sql('update accounts set balance = balance where tenant = 1 and id = 1')
+        }
+        await write(stage)
+        await holdAt(held[place + 1]?.[0])
+      }
+      eu.onStep = undefined
+      const isWaiting = (): boolean =>
+        eu.agent.status().notes.some((note) => /waits for (the freeze|process)/.test(note))
+      await until('eu goes no further', () => isWaiting() || has(eu, `meridian.schema where completed = ${number}`))
+      await brake.end()
     },
     async writes(): Promise<void> {
       await bank.wrote(us, 3, [1])

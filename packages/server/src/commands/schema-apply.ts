@@ -1,4 +1,14 @@
-import { confirm, connect, DRY_RUN_NOTE, followRollout, isUnderWay, policyOf, printable } from '@meridian/cli'
+import {
+  confirm,
+  connect,
+  DRY_RUN_NOTE,
+  followRollout,
+  isUnderWay,
+  persistently,
+  policyOf,
+  printable,
+  rolloutCalls,
+} from '@meridian/cli'
 import type { CommandContext, MutationOptions, PolicyOptions } from '@meridian/cli'
 import { planFolder, readFolder, readPlans } from '@meridian/postgres/migrations'
 import type { Folder, FolderPlan } from '@meridian/postgres/migrations'
@@ -107,9 +117,11 @@ export async function runApply(
       rollout = await rollOut(context, present, plan.plans, { ...options, policy: policyOf(options), checkOnly: check })
     }
   }
+  const unchecked =
+    check && rollout !== undefined && !isUnderWay(rollout) ? await uncheckedBy(context, present) : undefined
   terminal.show(
-    () => ({ ...document, dryRun, rollout: rollout ?? null }),
-    () => (rollout === undefined ? [] : [printable(outcomeOf(keyspace, rollout, check))]),
+    () => ({ ...document, dryRun, rollout: rollout ?? null, ...(unchecked && { unchecked }) }),
+    () => (rollout === undefined ? [] : [...(unchecked ?? []), outcomeOf(keyspace, rollout, unchecked)].map(printable)),
   )
   if (!plan.ok) context.exitWith(EXIT_CODES.findings)
   else if (dryRun) terminal.note(DRY_RUN_NOTE)
@@ -140,8 +152,23 @@ async function checkSame(
   )
 }
 
-function outcomeOf(keyspace: KeyspaceName, rollout: Rollout, checkOnly: boolean): string {
+/** What the databases could not check. */
+async function uncheckedBy(context: CommandContext, { client, keyspace }: Present): Promise<string[]> {
+  const request = { kind: 'schema', name: keyspace, state: '', pageSize: 1000, pageToken: '' }
+  const { targets, unreachable } = await persistently(context, () =>
+    rolloutCalls(context, client).listRolloutTargets(request),
+  )
+  const left = targets.flatMap(({ target, state, details }) => {
+    const why = state === 'absent' ? 'it is down' : details['unchecked']
+    return why === undefined ? [] : [`${target}: ${why}`]
+  })
+  return [...left, ...unreachable.map((region) => `${region}: it does not answer`)]
+}
+
+function outcomeOf(keyspace: KeyspaceName, rollout: Rollout, unchecked: readonly string[] | undefined): string {
   if (isUnderWay(rollout)) return `the rollout has begun: meridian schema status ${keyspace}`
-  if (checkOnly) return 'each database has checked the next migration; nothing was changed'
+  if (unchecked?.length)
+    return 'not known whether the next migration would succeed: a part was not checked; nothing was changed'
+  if (unchecked) return 'each database has checked the next migration; nothing was changed'
   return `${keyspace} has ${rollout.active === undefined ? 'no version' : versionText(rollout.active)} now`
 }

@@ -42,6 +42,7 @@ describe('meridian schema', () => {
     expect(await schema('wait shop 1.10 --timeout 100ms', 4)).toMatchObject({ error: { code: 'SCHEMA_BEHIND' } })
     const holder = await eu.database.session()
     await holder.query('begin; lock accounts in access share mode')
+    expect((await schema(`${apply} --check`)).unchecked).toContainEqual(expect.stringContaining('eu-pg: not tried'))
     await schema(`${apply} --to 1.10 --no-wait`)
     await regions.until('the status names the wait', async () =>
       /process \d+ holds a lock on accounts/.test(await regions.command('schema status shop')),

@@ -101,6 +101,22 @@ describe('a schema in three regions', () => {
     expect([killed !== undefined, await hasColumn(eu, 'rank')]).toEqual([true, false])
   })
 
+  it(`gets Django's new field while an owner is late, and rows without it are on their way`, async () => {
+    const { us, eu, sites } = shop.regions
+    await shop.migrate('create table tasks (tenant bigint primary key)')
+    await shop.comesTo('done')
+    await shop.sound()
+    const sql =
+      'BEGIN; ALTER TABLE tasks ADD rank int DEFAULT 7 NOT NULL; ALTER TABLE tasks ALTER rank DROP DEFAULT; COMMIT;'
+    await shop.migrateLate(sql, 'rows', async () => {
+      await eu.sql('insert into tasks values (11)')
+      await us.sql('insert into tasks values (1)')
+    })
+    await shop.comesTo('done')
+    await shop.sound()
+    for (const site of sites) expect(await site.sql('select rank from tasks')).toEqual([{ rank: 7 }, { rank: 7 }])
+  })
+
   it('has lost no write and copied nothing again', async () => {
     expect(await shop.bank.missing()).toEqual([])
     expect(copiesNow()).toEqual(copies)

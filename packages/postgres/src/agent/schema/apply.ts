@@ -18,7 +18,7 @@ export async function applyStep(context: SchemaContext, step: NumberedStep): Pro
   log.debug(fields, 'step begun')
   await at(step.source, async () => {
     if (!step.transactional) return applyAlone(context, step)
-    const before = await readBefore(db, [step])
+    const before = await readBefore(context, [step])
     await patiently(context, step.tables, () =>
       briefly(db, step.tables, async () => {
         await recordStep(db, step, true)
@@ -101,7 +101,7 @@ async function undoStep(context: SchemaContext, step: SqlStep, record: () => Pro
     await runAlone(context, step, true)
     return durably(db, record)
   }
-  const before = await readBefore(db, [step])
+  const before = await readBefore(context, [step])
   const names = new Set(step.tables.map(quoteTable))
   const widened = (await readHidden(db)).filter((table) => !table.isNew && names.has(quoteTable(table)))
   await patiently(context, step.tables, () =>

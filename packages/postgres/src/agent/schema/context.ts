@@ -4,6 +4,7 @@ import type { Client } from 'pg'
 import type { Database } from '../../connection.ts'
 import type { PlannedVersion } from '../../migrations/planned-version.ts'
 import type { AgentLimits } from '../plan/step.ts'
+import type { TableDigests } from './drift.ts'
 
 export interface Version {
   readonly number: number
@@ -26,6 +27,8 @@ export interface SchemaContext {
   readonly signal: AbortSignal
   /** A new connection, which ends with the signal. */
   readonly connectTo: (peer: NodeId, signal: AbortSignal) => Promise<Client>
+  /** The tables that were changed by hand since the last version, for people. */
+  readonly drift: (now: TableDigests) => Promise<string | undefined>
   /** The database has changed: the agent reads it again. */
   readonly changed: () => Promise<void>
   /** Tells people what the work does or waits for. */

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
-import { rows } from '../../connection.ts'
+import type { DatabaseAddress } from '../../address.ts'
+import { rows, value, withDatabase } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { formatTable } from '../../quoting.ts'
 import type { QualifiedName } from '../../quoting.ts'
@@ -31,6 +32,16 @@ export async function tableDigests(db: Database): Promise<TableDigests> {
   return Object.fromEntries(
     tables.map((table) => [formatTable(table), sha256(JSON.stringify(table.parts.toSorted())).slice(0, 16)]),
   )
+}
+
+/** The tables that were changed by hand since the last version. */
+export async function driftOf(db: Database, address: DatabaseAddress, now: TableDigests): Promise<string | undefined> {
+  const recorded = await value<TableDigests>(db, 'select tables from meridian.schema')
+  if (recorded === undefined || differing(recorded, now) === undefined) return undefined
+  // Release 0.4.0 recorded constants as the settings of the database print them, such as its time zone.
+  const plain = await withDatabase(address, tableDigests, { plain: true })
+  const same = Object.entries(plain).filter(([name, digest]) => recorded[name] === digest)
+  return differing(recorded, { ...now, ...Object.fromEntries(same) })
 }
 
 export const digestOfTables = (tables: TableDigests): string =>

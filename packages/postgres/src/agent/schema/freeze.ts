@@ -51,7 +51,7 @@ const willingSql = (ms: number): string => `select setval('meridian.willing_unti
 export async function applyFrozen(context: SchemaContext, steps: readonly NumberedStep[]): Promise<void> {
   const { db, clock, log, signal } = context
   await using party = new Party(context)
-  const before = await readBefore(db, steps)
+  const before = await readBefore(context, steps)
   for (let attempts = 0; ; await clock.sleep(REST_MS, signal)) {
     let pausedMs = Infinity
     try {

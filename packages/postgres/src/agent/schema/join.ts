@@ -3,18 +3,17 @@ import { readRelations } from '../../check/catalog.ts'
 import { refused } from '../../check/finding.ts'
 import type { Finding } from '../../check/finding.ts'
 import { foreignKeyFindings } from '../../check/foreign-key-findings.ts'
-import { SEQUENCE_STEP } from '../../check/sequence-findings.ts'
 import { findSharded, tableFindings } from '../../check/table-findings.ts'
 import { value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { fenceSteps } from '../../install/install.ts'
 import { readInstallation } from '../../install/installation.ts'
-import { formatTable, quoteTable, quoteText } from '../../quoting.ts'
-import type { QualifiedName } from '../../quoting.ts'
+import { formatTable, quoteText } from '../../quoting.ts'
 import type { SchemaContext } from './context.ts'
 import { dropGuardsSql, readHidden, republishSql } from './hidden.ts'
 import type { Hidden } from './hidden.ts'
 import { briefly, patiently } from './locks.ts'
+import { interleave, offsetOf, sequenceOids } from './sequences.ts'
 
 /** @throws MeridianError INVALID_ARGUMENT if `postgres check` would refuse one of the new tables */
 export async function assertJoinable(db: Database): Promise<void> {
@@ -55,6 +54,7 @@ export async function reveal(context: SchemaContext): Promise<void> {
     await patiently(context, tables, () =>
       briefly(db, tables, async () => {
         for (const table of tables) await db.query((await revealSql(context, table)).join(';\n'))
+        if (tables === added) await interleave(db, offsetOf(context), await sequenceOids(db))
       }),
     )
   }
@@ -69,24 +69,10 @@ async function revealSql(context: SchemaContext, table: Hidden): Promise<string[
   if (!isNew) return [forget, republishSql(oid), ...dropGuardsSql(table)]
   const opened = [forget, ...dropGuardsSql(table)]
   if (column === null) return [...opened, `insert into meridian.listed_table values (${oid}, null)`]
-  await interleave(context, [table])
   const fence = await fenceSteps(db, (await readInstallation(db)).keyType, { ...table, column })
   return [
     ...opened,
     ...fence.map(({ sql }) => sql),
     `insert into meridian.listed_table values (${oid}, ${quoteText(column)})`,
   ]
-}
-
-/** Lets each sequence of these sharded tables that is new draw every 16th value, from this database's own offset. */
-export async function interleave({ db, self, peers }: SchemaContext, tables: readonly QualifiedName[]): Promise<void> {
-  if (tables.length === 0) return
-  const offset = [self, ...peers].toSorted().indexOf(self)
-  const sequences = (await readRelations(db, tables)).flatMap(({ columns }) => columns.flatMap((c) => c.sequence ?? []))
-  for (const name of new Set(sequences.map(quoteTable))) {
-    const isDone = `select seqincrement % ${SEQUENCE_STEP} = 0 and is_called from ${name}, pg_sequence where seqrelid = $1::regclass`
-    if ((await value(db, isDone, [name])) === true) continue
-    await db.query(`alter sequence ${name} increment by ${SEQUENCE_STEP};
-      select setval(${quoteText(name)}, (last_value / ${SEQUENCE_STEP} + 1) * ${SEQUENCE_STEP} + ${offset}) from ${name}`)
-  }
 }

@@ -1,6 +1,7 @@
 import { LinkedAbort } from '@meridian/loop'
 import type { NodeId } from '@meridian/topology'
 import type { Client } from 'pg'
+import type { Database } from '../../connection.ts'
 import { GATE_LOCKS } from '../../fence/fence-sql.ts'
 import { AGENT_LOCK } from '../session.ts'
 import type { Mark } from '../state.ts'
@@ -9,16 +10,18 @@ import type { SchemaContext } from './context.ts'
 /** The transaction of a freeze takes this advisory lock when only its commit is left. */
 export const READY_LOCK = GATE_LOCKS + 4
 
-/** Where another database stands in a freeze. */
+/** Where a database stands in a change of the schema. */
 export interface Stand {
   readonly hasAgent: boolean
   readonly freezes: number
+  readonly completed: number
   readonly isWilling: boolean
   readonly isReady: boolean
   readonly pauseLeftMs: number
   readonly marks: readonly Pick<Mark, 'term' | 'n' | 'barrier' | 'frozenAt'>[]
   /** Terms whose streams it follows. */
   readonly follows: readonly string[]
+  readonly leads: readonly string[]
 }
 
 const STAND = `
@@ -26,12 +29,19 @@ with held as (
   select classid::int8 from pg_locks where locktype = 'advisory' and granted and objsubid = 2
     and database = (select oid from pg_database where datname = current_database())
 )
-select ${AGENT_LOCK} in (table held) as "hasAgent", ${READY_LOCK} in (table held) as "isReady", freezes,
+select ${AGENT_LOCK} in (table held) as "hasAgent", ${READY_LOCK} in (table held) as "isReady", freezes, completed,
   coalesce(pg_sequence_last_value('meridian.willing_until'), 0) > meridian.now_ms() as "isWilling",
   (coalesce(pg_sequence_last_value('meridian.paused_until'), 0) - meridian.now_ms())::float8 as "pauseLeftMs",
   (select coalesce(json_agg(each), '[]') from (select term, n, barrier, frozen_at as "frozenAt" from meridian.mark) each) as marks,
-  array(select document -> 'position' ->> 'term' from meridian.copy where document ->> 'state' = 'following') as follows
+  array(select document -> 'position' ->> 'term' from meridian.copy where document ->> 'state' in ('following', 'copying')) as follows,
+  array(select document -> 'position' ->> 'term' from meridian.copy where document ->> 'state' = 'leading') as leads
 from meridian.schema`
+
+export async function readStand(db: Database): Promise<Stand> {
+  const [stand] = (await db.query<Stand>({ name: 'meridian stand', text: STAND })).rows
+  if (stand === undefined) throw new Error('assertion: meridian.schema has no row')
+  return stand
+}
 
 const AGAIN_MS = 500
 
@@ -73,8 +83,7 @@ export class Party implements AsyncDisposable {
       let client: Client | undefined
       try {
         client = await connectTo(peer, signal)
-        for (; ; await clock.sleep(this.everyMs, signal))
-          this.#stands.set(peer, (await client.query<Stand>({ name: 'meridian stand', text: STAND })).rows[0] ?? null)
+        for (; ; await clock.sleep(this.everyMs, signal)) this.#stands.set(peer, await readStand(client))
       } catch {
         client?.connection.stream.destroy()
         this.#stands.set(peer, null)

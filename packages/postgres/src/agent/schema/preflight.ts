@@ -7,7 +7,6 @@ import { formatTable, quoteName, quoteTable } from '../../quoting.ts'
 import type { QualifiedName } from '../../quoting.ts'
 import type { SchemaContext, Version } from './context.ts'
 import { differing, tableDigests } from './drift.ts'
-import type { TableDigests } from './drift.ts'
 import { readJournal, stepsLeft } from './journal.ts'
 import type { NumberedStep } from './journal.ts'
 import { isLockFailure, LOCK_TIMEOUT } from './locks.ts'
@@ -45,12 +44,6 @@ export async function preflight(context: SchemaContext, version: Version): Promi
   return unknown
 }
 
-/** The tables that were changed by hand since the last version. */
-export async function driftOf(db: Database, now: TableDigests): Promise<string | undefined> {
-  const recorded = await value<TableDigests>(db, 'select tables from meridian.schema')
-  return recorded && differing(recorded, now)
-}
-
 export interface PeerSchema {
   readonly node: NodeId
   readonly db: Database
@@ -82,7 +75,7 @@ export async function visitPeers(
 
 async function assertNoDrift(context: SchemaContext, { plan }: Version, completed: number): Promise<string[]> {
   const own = await tableDigests(context.db)
-  const drift = plan.baseline === undefined ? await driftOf(context.db, own) : undefined
+  const drift = plan.baseline === undefined ? await context.drift(own) : undefined
   if (drift !== undefined)
     throw refusal(
       `drift: changed by hand since the active version: ${drift}. Undo that, or make it in every region and run \`meridian schema baseline\``,

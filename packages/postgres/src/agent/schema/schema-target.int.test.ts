@@ -4,7 +4,7 @@ import { waitFor } from '@meridian/testkit'
 import { digestOf, makeVersion, NO_VERSION, nodeId, Versions } from '@meridian/topology'
 import type { Version } from '@meridian/topology'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { value } from '../../connection.ts'
+import { value, withDatabase } from '../../connection.ts'
 import { install } from '../../install/install.ts'
 import { uninstall } from '../../install/uninstall.ts'
 import type { PlannedStep, SqlStep } from '../../migrations/planned-version.ts'
@@ -14,6 +14,7 @@ import type { PostgresServer, TestDatabase } from '../../testing/index.ts'
 import { AGENT_LIMITS } from '../plan/step.ts'
 import { Session } from '../session.ts'
 import { publish } from '../steps/publications.ts'
+import { tableDigests } from './drift.ts'
 import { SchemaTarget } from './schema-target.ts'
 
 // One database, with plans that are written by hand: the agent must be safe whatever a plan says.
@@ -86,7 +87,15 @@ async function start({ schema = SCHEMA, peer = undefined as TestDatabase | undef
   const changed = async () => void (await session.observe())
   const target = new SchemaTarget({ config, limits: { ...AGENT_LIMITS, idleMs: 1 }, session, changed })
   const order = (stage: Order['stage'], version: Version, active: Version) =>
-    ({ subject: 'schema/shop', stage, version, active, versions, progress: () => {} }) as unknown as Order
+    ({
+      subject: 'schema/shop',
+      stage,
+      version,
+      active,
+      versions,
+      running: true,
+      progress: () => {},
+    }) as unknown as Order
   const app = await database.session()
   return {
     database,
@@ -224,6 +233,40 @@ describe('a database', () => {
     await shop.check(again)
     await shop.finish(again)
     expect((await shop.observe()).details).not.toHaveProperty('drift')
+  })
+
+  it('reads and prints times in UTC, and sees no drift in what was recorded in its own zone', async () => {
+    using shop = await start({ schema: `${SCHEMA}; alter table notes add since timestamptz default '2020-01-01Z'` })
+    await shop.admin.query(`alter database ${shop.database.name} set timezone = 'America/New_York'`)
+    await shop.finish(BASELINE)
+    const recorded = await withDatabase(shop.database.address(), tableDigests, { plain: true })
+    expect(recorded).not.toEqual(await tableDigests(shop.admin))
+    await shop.admin.query('update meridian.schema set tables = $1', [JSON.stringify(recorded)])
+    const next = versionOf(BASELINE, [step(`alter table notes add due timestamptz default '2030-01-01'`)])
+    await shop.check(next)
+    await shop.finish(next)
+    expect(await value(shop.app, 'select due from notes')).toEqual(new Date('2030-01-01T00:00Z'))
+  })
+
+  it('gives its offset to each sequence that a version brings into use, and moves no other', async () => {
+    const own = (first: number): string =>
+      `${SCHEMA}; create sequence spare; delete from notes;
+       alter table notes add n int generated always as identity (start ${first} increment 16)`
+    using other = await start({ schema: own(1) })
+    using shop = await start({ schema: own(2), peer: other.database })
+    await other.app.query('insert into notes values (1, 1)')
+    const next = versionOf(BASELINE, [
+      addTable('tenant bigint primary key, id int generated always as identity (increment 16)'),
+      step('create sequence alone; create sequence pooled increment 50'),
+      step(`alter table notes alter id set default nextval('spare')`, undefined, { stage: 'contract' }),
+    ])
+    await other.finish(next)
+    await shop.finish(next)
+    const drawn = `select array_agg(nextval(name)::int) from unnest('{notes_n_seq,tags_id_seq,alone,spare,pooled}'::text[]) name`
+    expect(await value(other.app, drawn)).toEqual([17, 32, 32, 32, 1632])
+    expect(await value(shop.app, drawn)).toEqual([2, 33, 33, 33, 1683])
+    await shop.app.query(`select setval('spare', 64)`)
+    await expect(shop.finish(next)).rejects.toThrow('"spare" has the offset 0 in a too')
   })
 
   it('that is new takes the version of another with the same tables, without its steps', async () => {

@@ -10,14 +10,15 @@ import { connectUntil } from '../connections.ts'
 import type { AgentLimits } from '../plan/step.ts'
 import type { Session } from '../session.ts'
 import { revertVersion } from './apply.ts'
+import { awaitRows } from './await-rows.ts'
 import { BrokenStreams } from './broken-streams.ts'
 import type { SchemaContext, Version } from './context.ts'
-import { digestOfTables, tableDigests } from './drift.ts'
+import { digestOfTables, driftOf, tableDigests } from './drift.ts'
 import { readJournal } from './journal.ts'
 import { END_PAUSE } from './pause.ts'
-import { driftOf, preflight } from './preflight.ts'
+import { preflight } from './preflight.ts'
 import { Progress } from './progress.ts'
-import { activate, adopt, awaitStandbys, awaitStreams, contract, expand, forgetVersions } from './stages.ts'
+import { activate, adopt, assertSound, awaitStreams, contract, expand, forgetVersions } from './stages.ts'
 
 /** The advisory lock of the one connection that changes the schema. */
 const WORK_LOCK = GATE_LOCKS + 5
@@ -61,7 +62,7 @@ export class SchemaTarget implements SubjectHandler {
   }
 
   async observe(_subject: string, signal: AbortSignal): Promise<Observation> {
-    const { session } = this.#options
+    const { session, config } = this.#options
     const broken = this.#streams?.look(await session.observe())
     if (broken !== undefined) {
       await this.#work(undefined, signal, (context) => takeBack(context, () => true))
@@ -73,7 +74,7 @@ export class SchemaTarget implements SubjectHandler {
         'select version as number, digest, label from meridian.schema join meridian.schema_version on version = expanded',
       )
       const tables = (await readJournal(db)).pending.length === 0 ? await tableDigests(db) : undefined
-      const drift = tables && (await driftOf(db, tables))
+      const drift = tables && (await driftOf(db, config.database, tables))
       const details = {
         ...(tables && { tables: digestOfTables(tables) }),
         ...(drift !== undefined && { drift }),
@@ -106,7 +107,7 @@ export class SchemaTarget implements SubjectHandler {
       if (isPending) {
         if (version.plan.steps.length === 0) break
         this.#streams = new BrokenStreams()
-        return awaitStandbys(context)
+        return awaitRows(context)
       }
       await activate(context, version)
       if (stored === way.at(-1) && stage === 'active') return
@@ -114,10 +115,14 @@ export class SchemaTarget implements SubjectHandler {
       hasNewTables ||= version.plan.steps.some(({ creates, drops }) => creates.length + drops.length > 0)
     }
     if (hasNewTables) await awaitStreams(context)
-    if (stage === 'contract' || stage === 'revert') this.#unchecked = []
+    // After a check alone, it stays to be read.
+    if ((stage === 'contract' && way.length > 0) || stage === 'revert') this.#unchecked = []
     // An earlier agent may have left a pause behind, and committed its change.
     await db.query(END_PAUSE)
     await context.changed()
+    // The last order stands after its rollout. A stream that stops then is no failure of the version.
+    if (stage === 'contract' && order.running && active.number > 0)
+      await assertSound(context, await planned(order, await versions.version(active.digest, signal), signal))
   }
 
   /** Gives `work` a connection of its own. Statements of work that was stopped are ended first. */
@@ -169,6 +174,7 @@ export class SchemaTarget implements SubjectHandler {
           if (address === undefined) throw new Error(`assertion: ${peer} is no peer`)
           return connectUntil(address, { applicationName: 'meridian peer', ...times }, until)
         },
+        drift: (now) => driftOf(db, database, now),
         changed,
         note: (text) => progress.note(text),
         blocker: () => progress.blocker,

@@ -11,6 +11,8 @@ export interface ColumnShape {
   /** What a row gets that does not name the column. */
   readonly fallback: string
   readonly isConstant: boolean
+  /** Of its own, not of its type. */
+  readonly hasDefault: boolean
   readonly isGenerated: boolean
   readonly isHidden: boolean
 }
@@ -40,7 +42,7 @@ select t.relation::oid::int8::float8 as oid, n.nspname as schema, c.relname as n
        attidentity = '' and tree !~ 'SQLVALUEFUNCTION' and not exists (
          select from regexp_matches(tree, ':(?:op)?funcid (\\d+)', 'g') id
          where (select provolatile from pg_proc where oid = id[1]::oid) <> 'i') as "isConstant",
-       attgenerated <> '' as "isGenerated",
+       atthasdef as "hasDefault", attgenerated <> '' as "isGenerated",
        exists (select from meridian.hidden where relation = attrelid and number = attnum) as "isHidden"
      from pg_attribute join pg_type y on y.oid = atttypid left join pg_attrdef on adrelid = attrelid and adnum = attnum,
        coalesce(adbin::text, typdefaultbin::text, '') tree
@@ -99,7 +101,8 @@ function harmOf(old: TableShape, table: TableShape, moment: Moment): string | un
   if (!table.hasTenantIdentity)
     return 'would lack its tenant column in the replica identity, so updates would fail. Keep a key that has it'
   const added = addedColumns([old], table).filter(({ isGenerated }) => !isGenerated)
-  const varying = added.find(({ isConstant }) => !isConstant)
+  // In a freeze, a later statement may have replaced the default that the old rows got. The planner has judged that one.
+  const varying = added.find(({ isConstant, hasDefault }) => !isConstant && !(moment === 'frozen' && hasDefault))
   if (varying !== undefined)
     return `would get other values of ${varying.name} in each region. Add the column with a constant default, or none`
   if (moment !== 'expand') return undefined

@@ -1,18 +1,19 @@
-import { formatMs, MeridianError } from '@meridian/topology'
+import { MeridianError } from '@meridian/topology'
 import { rows, value } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
 import { quoteTable } from '../../quoting.ts'
 import { observe } from '../observe.ts'
-import { hasStream, ledTerms, markOf } from '../state.ts'
+import { hasStream } from '../state.ts'
 import { durably } from '../steps/context.ts'
 import { applyStep } from './apply.ts'
+import { awaitRows } from './await-rows.ts'
 import type { SchemaContext, Version } from './context.ts'
 import { differing, tableDigests } from './drift.ts'
 import { applyFrozen } from './freeze.ts'
-import { assertJoinable, interleave, reveal } from './join.ts'
+import { assertJoinable, reveal } from './join.ts'
 import { readJournal, recordVersion, stepsLeft } from './journal.ts'
-import { Party } from './party.ts'
 import { visitPeers } from './preflight.ts'
+import { readOffsets } from './sequences.ts'
 
 const LOOK_EVERY_MS = 100
 
@@ -51,49 +52,32 @@ export async function contract(context: SchemaContext, version: Version): Promis
   }
   await assertJoinable(db)
   await reveal(context)
-  const touched = new Set(version.plan.steps.flatMap(({ tables }) => tables.map(quoteTable)))
-  const { tables } = await readInstallation(db)
-  const sharded = tables.filter((table) => touched.has(quoteTable(table)))
   await durably(db, async () => {
-    await interleave(context, sharded)
     const digests = JSON.stringify(await tableDigests(db))
     await db.query('update meridian.schema set completed = $1, tables = $2', [version.number, digests])
   })
   await context.changed()
 }
 
-/**
- * Waits until each standby that answers has all rows from before the steps. One of them may break a constraint that
- * the standby has already, and that must show before the gate.
- */
-export async function awaitStandbys(context: SchemaContext): Promise<void> {
-  const { db, clock, signal, limits, note } = context
-  const local = await observe(db)
-  const marks = ledTerms(local).flatMap(({ id }) => markOf(local, id) ?? [])
-  if (marks.length === 0) return
-  await using party = new Party(context)
-  let last = { progress: '', sinceMs: clock.nowMs() }
-  for (; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
-    const behind = [...party.stands].flatMap(([node, stand]) =>
-      stand.marks
-        .filter(({ term, n, barrier }) =>
-          marks.some((own) => own.term === term && n <= own.n && (barrier === null || barrier !== own.barrier)),
-        )
-        .filter(({ term }) => stand.follows.includes(term))
-        .map(({ n }) => ({ node, n })),
-    )
-    const [first] = behind
-    if (first === undefined && party.isKnown) return
-    const progress = JSON.stringify(behind)
-    if (progress !== last.progress) last = { progress, sinceMs: clock.nowMs() }
-    if (first === undefined) continue
-    note(`waits until ${first.node} has its rows`)
-    if (clock.nowMs() - last.sinceMs > 3 * limits.idleMs)
+/** @throws MeridianError if the completed version has left a stream standing still, or two databases with the same ids */
+export async function assertSound(context: SchemaContext, { number, plan }: Version): Promise<void> {
+  const { db } = context
+  if (plan.steps.length === 0) return
+  const touched = new Set(plan.steps.flatMap(({ tables }) => tables.map(quoteTable)))
+  const sharded = (await readInstallation(db)).tables.filter((table) => touched.has(quoteTable(table)))
+  const own = await readOffsets(db, sharded)
+  if (own.size > 0)
+    await visitPeers(context, async (peer) => {
+      if (peer.completed !== number) return
+      const [same] = own.intersection(await readOffsets(peer.db, sharded))
+      if (same === undefined) return
+      const advice = 'Run the fix that `meridian postgres check` prints, and retry'
       throw new MeridianError(
-        'UNAVAILABLE',
-        `its stream to ${first.node} has stood still for ${formatMs(3 * limits.idleMs)}. The agent there says why`,
+        'INVALID_ARGUMENT',
+        `${same} in ${peer.node} too, so both draw the same values. ${advice}`,
       )
-  }
+    })
+  await awaitRows(context, number)
 }
 
 /** Waits, for a limited time, until the streams to this database carry its new tables. */

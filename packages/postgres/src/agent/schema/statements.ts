@@ -4,8 +4,10 @@ import type { Database } from '../../connection.ts'
 import { truncateTriggerSql } from '../../fence/fence-sql.ts'
 import type { NewTable, SqlStep } from '../../migrations/planned-version.ts'
 import { quoteName, quoteTable } from '../../quoting.ts'
+import type { SchemaContext } from './context.ts'
 import { FORGET_DROPPED, hideColumnsSql, hideTableSql, republishSql } from './hidden.ts'
 import { isLockFailure } from './locks.ts'
+import { interleave, offsetOf, sequenceOids } from './sequences.ts'
 import { addedColumns, assertHarmless, readShapes } from './shape.ts'
 import type { Moment, TableShape } from './shape.ts'
 
@@ -51,11 +53,14 @@ export async function runAs(db: Database, role: string, statements: readonly str
 export interface Before {
   readonly role: string
   readonly shapes: readonly TableShape[]
+  readonly sequences: readonly number[]
+  readonly offset: number
   /** Those that do not exist yet. */
   readonly creates: readonly NewTable[]
 }
 
-export async function readBefore(db: Database, steps: readonly SqlStep[]): Promise<Before> {
+export async function readBefore(context: SchemaContext, steps: readonly SqlStep[]): Promise<Before> {
+  const { db } = context
   const creates = steps.flatMap((step) => step.creates)
   const drops = new Set(steps.flatMap((step) => step.drops.map(quoteTable)))
   const missing = await missingOf(db, creates)
@@ -64,6 +69,8 @@ export async function readBefore(db: Database, steps: readonly SqlStep[]): Promi
   return {
     role: await tableOwner(db),
     shapes: await readShapes(db),
+    sequences: await sequenceOids(db),
+    offset: offsetOf(context),
     creates: creates.filter((table) => missing.has(quoteTable(table)) || drops.has(quoteTable(table))),
   }
 }
@@ -74,7 +81,7 @@ async function missingOf(db: Database, tables: readonly NewTable[]): Promise<Set
   return new Set((await rows<{ name: string }>(db, sql, [tables.map(quoteTable)])).map(({ name }) => name))
 }
 
-/** Judges what the statements of this transaction have done, and hides or fences what is new. */
+/** Judges what the statements of this transaction have done, and hides, fences or interleaves what is new. */
 export async function settle(db: Database, before: Before, moment: Moment): Promise<void> {
   const after = await readShapes(db)
   assertHarmless(before.shapes, after, moment)
@@ -88,6 +95,7 @@ export async function settle(db: Database, before: Before, moment: Moment): Prom
     ...(moment === 'expand' ? after.flatMap((table) => hideColumnsSql(table, addedColumns(before.shapes, table))) : []),
   ]
   await db.query(sql.join(';\n'))
+  await interleave(db, before.offset, before.sequences)
 }
 
 /** Names the place in the migration. Only the message is kept: the details of an error may hold the application's rows. */

@@ -1,0 +1,52 @@
+import { formatMs, MeridianError } from '@meridian/topology'
+import type { SchemaContext } from './context.ts'
+import { Party, readStand } from './party.ts'
+import type { Stand } from './party.ts'
+
+const LOOK_EVERY_MS = 100
+
+/**
+ * Waits until streams have delivered all rows that were written so far. One of them may not fit the tables of its standby.
+ * Databases that do not answer are left out.
+ *
+ * @param completed Without it, the streams from this database. With it, those from and to the databases that have
+ *   completed this version: of two databases, the later one looks at both directions.
+ * @throws MeridianError UNAVAILABLE if a stream stands still
+ */
+export async function awaitRows(context: SchemaContext, completed?: number): Promise<void> {
+  const { db, self, clock, signal, limits, note } = context
+  await using party = new Party(context)
+  const goals = new Map<string, Stand['marks'][number]>()
+  /** Where the streams are that have not passed the first mark that was seen at their owner. */
+  const placesOf = (owner: Stand, standby: Stand): number[] =>
+    owner.marks
+      .filter(({ term }) => owner.hasAgent && owner.leads.includes(term) && standby.follows.includes(term))
+      .flatMap((mark) => {
+        const goal = goals.get(mark.term) ?? mark
+        goals.set(mark.term, goal)
+        return standby.marks
+          .filter(({ term, n, barrier }) => term === goal.term && n <= goal.n && (!barrier || barrier !== goal.barrier))
+          .map(({ n }) => n)
+      })
+  let last = { progress: '', sinceMs: clock.nowMs() }
+  for (; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
+    const own = await readStand(db)
+    const behind = [...party.stands]
+      .filter(([, stand]) => stand.completed >= (completed ?? 0))
+      .flatMap(([node, stand]) => [
+        ...placesOf(own, stand).map((n) => ({ from: self, to: node, n })),
+        ...(completed === undefined ? [] : placesOf(stand, own)).map((n) => ({ from: node, to: self, n })),
+      ])
+    const [first] = behind
+    if (first === undefined && (party.isKnown || (completed === undefined && own.leads.length === 0))) return
+    const progress = JSON.stringify(behind)
+    if (progress !== last.progress) last = { progress, sinceMs: clock.nowMs() }
+    if (first === undefined) continue
+    note(`waits until ${first.to} has the rows of ${first.from}`)
+    if (clock.nowMs() - last.sinceMs > 3 * limits.idleMs)
+      throw new MeridianError(
+        'UNAVAILABLE',
+        `the stream from ${first.from} to ${first.to} has stood still for ${formatMs(3 * limits.idleMs)}. The agent ${first.to} says why`,
+      )
+  }
+}
