@@ -26,7 +26,7 @@ export function debtOf(position: ShardPosition, ranges: RangeMap): string | unde
   // After a restore, nobody may have the keys.
   if (losses?.unchecked === true && rangesOf(position, ranges).length > 0)
     return 'has not asked the new owner which writes were sent again'
-  return undefined
+  return losses?.debt
 }
 
 function rangesOf({ shardId, role, promised, lastToken, losses }: ShardPosition, ranges: RangeMap): RangeDescriptor[] {

@@ -2,6 +2,7 @@ import { EventEmitter } from 'node:events'
 import { addClientCommands, createProgram, runProgram } from '@meridian/cli'
 import { addBackupCommand } from '../../cli/src/commands/backup.ts'
 import { addRegionCommands } from '../../cli/src/commands/region-machine.ts'
+import { addPostgresCommands } from '../src/commands/postgres.ts'
 import { addSchemaCommands } from '../src/commands/schema.ts'
 
 /**
@@ -29,6 +30,7 @@ export async function run(
   addClientCommands(program)
   addRegionCommands(program)
   addBackupCommand(program)
+  addPostgresCommands(program)
   addSchemaCommands(program)
   const exit = await runProgram(program, ['--server', address, ...args.split(' ')])
   return { exit, ...streams }

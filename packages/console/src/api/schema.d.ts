@@ -4248,6 +4248,8 @@ export interface components {
             compared: boolean;
             /** @description The quarantine may have writes that clients sent again and that were applied after the takeover. */
             unchecked: boolean;
+            /** @description Why the quarantine may still change, although no takeover is unaccounted for. It follows the name of the node in a sentence. */
+            debt?: string;
         };
         /** @description The answer of PredictRegionLoss, summed over the ranges. */
         LossSummary: {

@@ -18,6 +18,8 @@ import { watchPartitions } from './new-partitions.ts'
 import { AGENT_LIMITS } from './plan/step.ts'
 import type { Duty } from './plan/step.ts'
 import type { Reported } from './positions.ts'
+import { takeRejoin } from './proof/boots.ts'
+import { Comparer } from './proof/comparer.ts'
 import { Reconciler } from './reconciler.ts'
 import { SchemaTarget } from './schema/schema-target.ts'
 import type { Session } from './session.ts'
@@ -49,6 +51,9 @@ export class AgentRun {
   readonly session: Session
   readonly reconciler: Reconciler
   readonly schema: SchemaTarget
+  readonly comparer: Comparer
+  /** The region has seen a later state of this database. */
+  isRefused = false
   readonly nodeLease = new LeaseClock()
   readonly #parts: RunParts
   readonly #membership: Membership
@@ -101,6 +106,7 @@ export class AgentRun {
     this.#stalls = new Stalls({ connections: session.forSteps, peers: this.reconciler.peers, clock, log, signal })
     this.#membership = this.#join()
     this.schema = new SchemaTarget({ config, limits, session, changed: () => this.#schemaChanged() })
+    this.comparer = new Comparer({ session, peers: this.reconciler.peers, idleMs: limits.idleMs, clock, log })
     const { pool, database } = config
     this.#parameters = new ParameterHandler({ pool, database, connections: session.connections, clock, log })
     this.#target = new RolloutTarget({
@@ -134,6 +140,7 @@ export class AgentRun {
       database: (signal) => this.session.watch(clock, signal),
       membership: (signal) => this.#membership.run(signal),
       reconciler: (signal) => this.reconciler.run(signal),
+      comparisons: (signal) => this.comparer.run(signal),
       rollouts: (signal) => this.#target.run(signal),
       parameters: (signal) => this.#parameters.run((subject) => this.#target.changed(subject), signal),
       leases: async (signal) => {
@@ -208,7 +215,7 @@ export class AgentRun {
   #leaseLeft(of: Duty | Term): number {
     const { guard, config } = this.#parts
     guard.look()
-    if (!this.#leads(of)) return 0
+    if (!this.#leads(of) || this.session.state.standing !== 'resumed') return 0
     return Math.max(0, this.#leases.validUntil(pairOf(of)) - config.clock.nowMs())
   }
 
@@ -270,6 +277,12 @@ export class AgentRun {
         this.#duties = new Duties(config.nodeId, epoch)
       },
       onLifeLost: () => void (this.#duties = undefined),
+      onOldDisk: async (nodeEpoch) => {
+        this.isRefused = true
+        if (!(await session.connections.use(takeRejoin))) return
+        await session.storeIdentity({ nodeEpoch, attempt: '' })
+        throw new MeridianError('UNAVAILABLE', 'it registers again as a restored database')
+      },
       onAssignments: (message) => this.#assign(message),
     })
   }

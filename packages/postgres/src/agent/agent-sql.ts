@@ -1,4 +1,5 @@
 import { REPLAY_SQL } from './lost/replay-sql.ts'
+import { PROOF_SQL } from './proof/proof-sql.ts'
 import { SCHEMA_SQL } from './schema/schema-sql.ts'
 
 /** Has every sharded table without a row filter. The list of lost transactions is decoded with it. */
@@ -62,16 +63,10 @@ create or replace function meridian.durable() returns text language sql volatile
 -- A barrier is on disk before anybody sees it. The last mark of a term stops its subscription: what follows in the
 -- stream belongs to another term, or deletes leftovers.
 create or replace function meridian.at_barrier() returns trigger language plpgsql as $$
-declare
-  subscription name;
 begin
   perform meridian.durable();
   new.timeline := meridian.timeline();
-  for subscription in select subname from pg_catalog.pg_subscription
-      where new.ended and starts_with(subname, 'meridian_' || new.term || '_')
-        and subdbid = (select oid from pg_catalog.pg_database where datname = current_database()) loop
-    execute format('alter subscription %I disable', subscription);
-  end loop;
+  if new.ended then perform meridian.end_stream(new.term); end if;
   return new;
 end $$;
 create or replace trigger at_barrier before insert or update on meridian.mark
@@ -86,7 +81,7 @@ exception when others or query_canceled then
   raise exception using errcode = sqlstate, message = sqlerrm;
 end $$;
 revoke all on function meridian.secretly from public;
-${REPLAY_SQL}${SCHEMA_SQL}`
+${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}`
 
 /**
  * Makes the fence's unlogged sequences again if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was

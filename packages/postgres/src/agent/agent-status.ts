@@ -2,6 +2,7 @@ import type { ShardPosition } from '@meridian/protocol'
 import { counted, formatKeyRange } from '@meridian/topology'
 import type { AgentRun } from './agent-run.ts'
 import { parseStreamName } from './names.ts'
+import { heldDuties } from './plan/restored.ts'
 import { canSynchronize } from './plan/synchronous.ts'
 import { positionsOf } from './positions.ts'
 import { ledTerms } from './state.ts'
@@ -40,7 +41,10 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
   const led = duties.filter(({ role }) => role === 'leader')
   const lacking = led.filter(({ leased }) => !leased).length
   const notes = [
-    run.life === undefined && 'the agent has not received its node epoch from the region yet',
+    run.life === undefined &&
+      (run.isRefused
+        ? 'the region refuses this database as an old copy. If it replaces the former one, run `meridian postgres rejoin URL`'
+        : 'the agent has not received its node epoch from the region yet'),
     run.life !== undefined && nodeLeaseMs === 0 && 'the node lease has ended: the region did not renew it',
     lacking > 0 && `${lacking} of ${counted(led.length, 'shard')} led here: no valid region lease`,
     ...run.foreignKeyspaces.map(
@@ -64,7 +68,11 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
       `commits of ${counted(asynchronous.length, 'shard')} do not wait for ${synchronousStandby}`,
   ].filter((note) => note !== false)
   return {
-    isReady: run.life !== undefined && nodeLeaseMs > 0 && (lacking === 0 || lacking < led.length),
+    isReady:
+      run.life !== undefined &&
+      nodeLeaseMs > 0 &&
+      heldDuties(reported).length === 0 &&
+      (lacking === 0 || lacking < led.length),
     notes,
     nodeLeaseMs,
     positions,

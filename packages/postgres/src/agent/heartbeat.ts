@@ -60,7 +60,7 @@ export async function writeMarks(
     await clock.sleep(MARK_EVERY_MS, signal)
     const { state } = session
     const terms = ledTerms(state).map(({ id }) => id)
-    if (terms.length === 0) continue
+    if (terms.length === 0 || state.standing !== 'resumed') continue
     const isAwaited = (term: string): boolean =>
       synchronousStandby !== undefined && state.synchronousNames.includes(streamName(term, tagOf(synchronousStandby)))
     await session.connections.use((db) =>

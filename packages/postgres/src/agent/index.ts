@@ -1,3 +1,6 @@
 export type { PostgresAgentConfig } from './agent-config.ts'
 export type { AgentStatus } from './agent-status.ts'
 export { PostgresAgent } from './postgres-agent.ts'
+export { rejoin } from './proof/boots.ts'
+export { recopy, standbyCopies } from './proof/recopy.ts'
+export type { StandbyCopy } from './proof/recopy.ts'

@@ -4,6 +4,7 @@ import type { Database } from '../connection.ts'
 import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { ALL_ROWS } from './agent-sql.ts'
 import { SPARE_SQL } from './names.ts'
+import { BOOT_ID_SQL } from './proof/proof-sql.ts'
 import { UNFENCED } from './state.ts'
 import type { DatabaseState } from './state.ts'
 
@@ -48,14 +49,21 @@ select json_build_object(
   'maySynchronize', has_parameter_privilege('synchronous_standby_names', 'alter system')
                     and has_function_privilege('pg_reload_conf()', 'execute')
                     and current_setting('allow_alter_system', true) is distinct from 'off',
+  'standing', coalesce((select standing from meridian.boot where id = ${BOOT_ID_SQL}), 'unrecorded'),
+  'boots', ${all('select id, ended_ms as "endedMs", ended_lsn as "endedLsn" from meridian.boot')},
+  'saved', ${all('select distinct shard, saved_at as at from meridian.lost where saved_at is not null')},
   'copies', (select coalesce(json_agg(document order by start_key), '[]') from meridian.copy),
   'terms', (select coalesce(json_agg(document), '[]') from meridian.term),
-  'marks', ${all('select term, epoch, n, wall_ms as "wallMs", barrier, ended, tables, columns, synchronous, timeline, level, freezes, frozen_at as "frozenAt" from meridian.mark')},
+  'marks', ${all(`
+    select term, epoch, n, wall_ms as "wallMs", barrier, ended, tables, columns, synchronous, timeline, level, freezes,
+      frozen_at as "frozenAt", boot, has_hole as "hasHole", compared, difference
+    from meridian.mark left join meridian.proof using (term)`)},
   'slots', ${all(`select * from slots where name <> ${SPARE_SQL}`)},
   'spare', (select to_json(slots) from slots where name = ${SPARE_SQL}),
   'subscriptions', ${all(`
     select subname as name, s.oid::bigint, subenabled as enabled, subsynccommit <> 'off' as flushes,
       exists (select from pg_stat_get_subscription(null) where subid = s.oid and relid is null) as running,
+      (select min(pid) from pg_stat_get_subscription(null) where subid = s.oid and relid is null) as worker,
       (select count(*) from streamed where oid not in (select srrelid from pg_subscription_rel where srsubid = s.oid)) as missing,
       (select count(*) from pg_subscription_rel where srsubid = s.oid and srsubstate <> 'r') as unready,
       (select apply_error_count + sync_error_count from pg_stat_get_subscription_stats(s.oid)) as errors,
@@ -64,7 +72,8 @@ select json_build_object(
        where w.subid = s.oid and w.relid is not null) as copying
     from pg_subscription s where subdbid = (select oid from pg_database where datname = current_database())`)},
   'publications', ${all(`
-    select pubname as name, current, coalesce(current and horizon < pg_snapshot_xmin(pg_current_snapshot()), false) as settled
+    select pubname as name, current, coalesce(current and horizon < pg_snapshot_xmin(pg_current_snapshot()), false) as settled,
+      concat(p.xmin, ' ', (select sum(oid::bigint) from pg_publication_rel where prpubid = p.oid)) as version
     from pg_publication p left join meridian.publication on name = pubname, lateral (
       select horizon is not null and array(select prrelid from pg_publication_rel where prpubid = p.oid order by 1)
         = array(select oid from streamed where pubname <> '${ALL_ROWS}' or oid <> 'meridian.mark'::regclass order by 1) as current) c

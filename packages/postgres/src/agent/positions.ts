@@ -1,13 +1,16 @@
 import type { Barrier, ReplicaSync, ShardPosition } from '@meridian/protocol'
 import { keyBytes, rangesOverlap } from '@meridian/topology'
 import type { KeyRange, NodeId, OperationId, ShardId } from '@meridian/topology'
+import { debtOf } from './plan/last-copy.ts'
 import { isDutyOf, isFrozenFor, isOpenFor, isToFreeze } from './plan/owner.ts'
+import { furthestAhead } from './plan/restored.ts'
 import { peerState } from './plan/step.ts'
 import type { Duty, Facts } from './plan/step.ts'
 import type { Obstacle } from './reconciler.ts'
 import {
   covers,
   hasStream,
+  isAheadOf,
   isDoubted,
   ledTerms,
   markOf,
@@ -37,8 +40,14 @@ function markOfDuty(local: DatabaseState, duty: Duty): Mark | undefined {
   return term && markOf(local, term.id)
 }
 
-export function barriersOf({ local, duties }: Facts, operation: OperationId): Barrier[] {
+export function barriersOf(facts: Facts, operation: OperationId): Barrier[] {
+  const { local, duties } = facts
   return duties.flatMap((duty) => {
+    if (local.standing !== 'resumed') {
+      // It takes no writes, and its last ones are at a standby.
+      const last = local.standing === 'behind' && duty.freeze === operation && furthestAhead(facts, duty)?.position
+      return last ? [{ shardId: duty.shard, token: tokenOf(last), index: BigInt(last.n) }] : []
+    }
     const mark = markOfDuty(local, duty)
     if (duty.role !== 'leader' || duty.freeze !== operation || mark === undefined || !isFrozenFor(mark, duty)) return []
     return [{ shardId: duty.shard, token: tokenOf(duty), index: BigInt(mark.n) }]
@@ -63,7 +72,8 @@ const tokenOf = (of: Pick<Duty, 'generation' | 'epoch'>): { generation: bigint; 
   epoch: BigInt(of.epoch),
 })
 
-function blank({ local, lost, obstacles }: Reported, shardId: ShardId, keys?: KeyRange): ShardPosition {
+function blank(reported: Reported, shardId: ShardId, keys?: KeyRange): ShardPosition {
+  const { local, lost, obstacles } = reported
   const none = tokenOf({ generation: 0, epoch: 0 })
   return {
     shardId,
@@ -81,6 +91,7 @@ function blank({ local, lost, obstacles }: Reported, shardId: ShardId, keys?: Ke
       end: Buffer.from(keys === undefined ? [] : keyBytes(keys.end)),
       compared: keys === undefined || !overlapping(local.copies, keys).some(owesList),
       unchecked: false,
+      debt: debtOf(reported, shardId, keys),
     },
     obstacle: keys && obstacles.find(({ on }) => typeof on !== 'string' && rangesOverlap(on, keys))?.obstacle,
   }
@@ -116,11 +127,14 @@ function assigned(reported: Reported, duty: Duty): ShardPosition {
   }
 }
 
-function following({ local, self, limits }: Reported, copy: FilledCopy, position: ShardPosition): ShardPosition {
+function following(reported: Reported, copy: FilledCopy, position: ShardPosition): ShardPosition {
+  const { local, self, limits, peers } = reported
   const behindMs = Math.max(0, local.nowMs - positionOf(local, copy).wallMs)
-  if (!hasStream(copy)) return { ...position, behindMs }
+  if (!hasStream(copy)) return copy.position.doubted ? { ...position, installing: true } : { ...position, behindMs }
   const mark = markOf(local, copy.position.term)
-  if (isDoubted(local, copy)) return { ...position, installing: true }
+  if (isDoubted(local, copy)) return { ...position, installing: true, obstacle: mark?.difference ?? position.obstacle }
+  // The owner tells why this stream stands still. A transfer to this copy is the remedy.
+  if (isAheadOf(local, copy, peers.get(copy.source))) return { ...position, behindMs, obstacle: undefined }
   const isUnfenced = mark?.columns === UNFENCED || local.columns === UNFENCED
   if (mark !== undefined && (isUnfenced || mark.columns !== local.columns)) {
     const obstacle = isUnfenced
@@ -128,7 +142,13 @@ function following({ local, self, limits }: Reported, copy: FilledCopy, position
       : 'the tables have other columns than at the owner. Make the same change in every region'
     // So a transfer that is frozen already does not commit.
     const lastIndex = position.lastIndex - (mark.barrier === null ? 0n : 1n)
-    return { ...position, behindMs, obstacle, lastIndex, commitIndex: lastIndex }
+    return {
+      ...position,
+      behindMs,
+      obstacle: (isUnfenced && position.obstacle) || obstacle,
+      lastIndex,
+      commitIndex: lastIndex,
+    }
   }
   return {
     ...position,
@@ -143,7 +163,9 @@ function troubleOf(local: DatabaseState, copy: StreamCopy): string | undefined {
   const subscription = subscriptionOf(local, copy)
   if (subscription?.enabled !== true) return undefined
   const { name, errors, running } = subscription
-  if (errors > 0) return `the subscription ${name} has failed ${errors} times. The log of PostgreSQL says why`
+  // The count of errors never falls.
+  const works = running && (copy.state === 'following' || subscription.copying !== null)
+  if (errors > 0 && !works) return `the subscription ${name} has failed ${errors} times. The log of PostgreSQL says why`
   if (running || local.nowMs - positionOf(local, copy).wallMs <= STALLED_MS || copy.state !== 'following')
     return undefined
   return `the subscription ${name} has no worker: it cannot reach the owner, or no logical replication worker is free`
@@ -151,7 +173,9 @@ function troubleOf(local: DatabaseState, copy: StreamCopy): string | undefined {
 
 function syncOf(facts: Facts, nodeId: NodeId, own: Mark): ReplicaSync {
   const state = peerState(facts, nodeId)
-  const isComplete = state?.copies.some((copy) => copy.state === 'following' && copy.position.term === own.term)
+  const isComplete = state?.copies.some(
+    (copy) => copy.state === 'following' && copy.position.term === own.term && !isDoubted(state, copy),
+  )
   const theirs = state && isComplete ? markOf(state, own.term) : undefined
   // Its state is a moment old, so it is judged by its own time.
   const isClose = state && theirs && (theirs.n === own.n || state.nowMs - theirs.wallMs <= IN_SYNC_MS)

@@ -16,6 +16,7 @@ const LONG: ReadonlySet<Step['kind']> = new Set([
   'release',
   'forget',
   'list',
+  'save',
   'create-spare',
   'advance-spare',
 ])

@@ -11,6 +11,7 @@ import { REPAIR_SEQUENCES } from './agent-sql.ts'
 import { Connections, connectUntil, shared } from './connections.ts'
 import { digestOf } from './names.ts'
 import { observe } from './observe.ts'
+import { recordBoot } from './proof/boots.ts'
 import { resumePauseSql } from './schema/pause.ts'
 import type { DatabaseState } from './state.ts'
 import { durably } from './steps/context.ts'
@@ -83,6 +84,7 @@ export class Session {
       where application_name = $1 and datname = current_database() and pid <> pg_backend_pid()`
     while ((await value(control, earlier, [APPLICATION])) !== 0) await control.query('select pg_sleep(0.01)')
     await control.query(REPAIR_SEQUENCES)
+    await recordBoot(control)
     await control.query(resumePauseSql(RESUMED_PAUSE_MS))
     const open = async (until?: AbortSignal): Promise<Client> => {
       const client = await connectUntil(address, options, until ? AbortSignal.any([signal, until]) : signal)

@@ -29,14 +29,15 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
     }
   }
   return implement(ShardServiceDefinition, {
-    getPositions: ({ shardIds, holdings, awaited }, { signal }) =>
+    getPositions: ({ shardIds, holdings, awaited, compareFor }, { signal }) =>
       answer(async (run) => {
         if (holdings === true) return { positions: [], withheld: [], holdings: { items: await holdingsOf(run) } }
         const isAsked = among(shardIds)
         const isWhole = shardIds.length === 0
         const look = async () => positionsOf(await run.read(isWhole)).filter(isAsked)
         const isDone = (seen: ShardPosition[]) => (awaited?.ends ?? []).every((end) => hasReached(seen, end))
-        const positions = await held(look, isDone, awaited?.waitMs ?? 0, signal)
+        const told = await held(look, isDone, awaited?.waitMs ?? 0, signal)
+        const positions = compareFor ? told.map((each) => run.comparer.forTransfer(each, compareFor)) : told
         return {
           positions: isWhole ? positions : positions.map((each) => ({ ...each, losses: undefined })),
           withheld: [],

@@ -21,6 +21,10 @@ export interface Position {
   readonly lsn?: number | undefined
   /** The copy may lack earlier commits. */
   readonly doubted?: boolean | undefined
+  /** Its rows were found to differ from the owner's. */
+  readonly differs?: boolean | undefined
+  /** Of the owner's database when it wrote the mark. Absent in positions that 0.4.0 stored. */
+  readonly boot?: string | undefined
 }
 
 /** For each former owner, how much of its writes the rows contain. */
@@ -39,6 +43,8 @@ export interface Term extends KeyRange {
   /** Its commits come after this LSN, and all earlier changes of its keys before. */
   readonly lsn: number
   readonly beganMs: number
+  /** Of its database when it began. */
+  readonly boot?: string | undefined
   /** Its publication can decode everything after `lsn`, so a standby that is at `base` needs no copy. */
   readonly continuable: boolean
   readonly tables: string
@@ -57,6 +63,10 @@ export type Copy = VoidCopy | StreamCopy | StillCopy
 export interface VoidCopy extends KeyRange {
   readonly state: 'void'
   readonly shard: ShardId
+  /** How far they had come. They are deleted only when these writes are known to be elsewhere, or were saved. */
+  readonly was?: Position | undefined
+  /** They may be the last copy of some writes, and stay until a person drops the quarantine of `shard`. */
+  readonly isKept?: boolean
 }
 
 interface Filled extends KeyRange {
@@ -116,7 +126,33 @@ export interface Mark {
   readonly freezes: number
   /** The barrier at which the last of these changes ran. */
   readonly frozenAt: string | null
+  readonly boot?: string
+  /** The next three are a standby's own. Its stream has skipped something after this mark. */
+  readonly hasHole?: boolean | null
+  /** Stands for the worker and the publication under which its rows were last compared with the owner's. */
+  readonly compared?: string | null
+  /** What that has found, for people. */
+  readonly difference?: string | null
 }
+
+/** The time from one start of the server to the next, as far as the database has it. A restore cuts it short. */
+export interface Boot {
+  readonly id: string
+  /** No mark of it is later. Null for the present one. */
+  readonly endedMs: number | null
+  /** Nor is any commit. Known only after a recovery. */
+  readonly endedLsn: number | null
+}
+
+/**
+ * A database leads nothing until its present boot is `resumed`.
+ *
+ * - `unrecorded`: no agent has seen this start of the server.
+ * - `started`: it may have been put back from a copy of its disk.
+ * - `restored`: it has lost its slots, so it probably was.
+ * - `behind`: another database has writes that this one made and has no more.
+ */
+export type Standing = 'unrecorded' | 'started' | 'restored' | 'behind' | 'resumed'
 
 export interface Slot {
   readonly name: string
@@ -133,6 +169,8 @@ export interface Subscription {
   readonly oid: number
   readonly enabled: boolean
   readonly running: boolean
+  /** The process that applies its changes. */
+  readonly worker?: number | null
   /** It flushes each commit at once. */
   readonly flushes: boolean
   /** Tables that it does not know, and those whose first copy has not ended. */
@@ -149,6 +187,8 @@ export interface Publication {
   readonly current: boolean
   /** No transaction runs that is older than its tables. PostgreSQL would decode such a one with an old catalog. */
   readonly settled: boolean
+  /** Each change of it gives another. */
+  readonly version?: string
 }
 
 /** In place of the digest of the columns: a table was dropped, or has a partition that `install` has not seen. Streams may lack rows. */
@@ -187,6 +227,10 @@ export interface DatabaseState {
   readonly failoverSlots: boolean
   readonly synchronousNames: string
   readonly maySynchronize: boolean
+  readonly standing: Standing
+  readonly boots: readonly Boot[]
+  /** Rows in quarantine that wait for the database that wrote them. `at` is the JSON of their position. */
+  readonly saved: readonly { readonly shard: ShardId; readonly at: string }[]
   readonly copies: readonly Copy[]
   readonly terms: readonly Term[]
   readonly marks: readonly Mark[]
@@ -207,6 +251,9 @@ export const hasStream = (copy: Copy): copy is StreamCopy => 'stream' in copy
 export const standsStill = (copy: Copy): copy is StillCopy =>
   copy.state === 'sealed' || copy.state === 'retired' || copy.state === 'kept'
 
+/** Whether its rows stay until a person drops the quarantine. */
+export const isKept = (copy: Copy): boolean => copy.state === 'kept' || (copy.state === 'void' && copy.isKept === true)
+
 export const markOf = (state: DatabaseState, term: string): Mark | undefined =>
   state.marks.find((mark) => mark.term === term)
 
@@ -226,8 +273,21 @@ export const spareReaches = ({ spare }: DatabaseState, lsn: number): boolean =>
 export function positionOf(state: DatabaseState, copy: FilledCopy): Position {
   const mark = markOf(state, copy.position.term)
   if (mark === undefined || standsStill(copy) || copy.state === 'fetching') return copy.position
-  return { ...copy.position, epoch: mark.epoch, n: mark.n, wallMs: mark.wallMs, barrier: mark.barrier ?? undefined }
+  const { epoch, n, wallMs, boot } = mark
+  return { ...copy.position, epoch, n, wallMs, boot, barrier: mark.barrier ?? undefined }
 }
+
+/** Whether a position is in the past of the database that wrote it. False after a restore. Undefined: this state cannot tell. */
+export function stillKnows(writer: DatabaseState, { boot, wallMs, lsn = 0 }: Position): boolean | undefined {
+  if (boot === undefined) return true
+  const known = writer.boots.find(({ id }) => id === boot)
+  if (writer.standing === 'unrecorded' || (known === undefined && writer.nowMs < wallMs)) return undefined
+  return known !== undefined && wallMs <= (known.endedMs ?? Infinity) && lsn <= (known.endedLsn ?? Infinity)
+}
+
+/** Whether the owner stays closed after a restore, and this copy has writes that it has lost. */
+export const isAheadOf = (local: DatabaseState, copy: StreamCopy, owner: DatabaseState | string | undefined): boolean =>
+  typeof owner === 'object' && owner.standing === 'behind' && stillKnows(owner, positionOf(local, copy)) === false
 
 /** Of the owner, as far as the stream has come. */
 export const freezesOf = (state: DatabaseState, copy: StreamCopy): number =>
@@ -240,7 +300,7 @@ export const freezesOf = (state: DatabaseState, copy: StreamCopy): number =>
  */
 export function isDoubted(state: DatabaseState, copy: StreamCopy): boolean {
   const mark = markOf(state, copy.position.term)
-  if (mark !== undefined && mark.tables !== copy.tables) return true
+  if (mark !== undefined && (mark.hasHole || mark.difference || mark.tables !== copy.tables)) return true
   if (freezesOf(state, copy) < state.schema.freezes && !mark?.barrier) return true
   return copy.timeline !== state.timeline && !(mark?.barrier && mark.timeline === copy.timeline)
 }

@@ -6,7 +6,7 @@ import type { KeyType } from '../keys.ts'
 import type { Tables } from '../tables-file.ts'
 
 /** Version of the schema `meridian`. `install` upgrades earlier ones. */
-export const SCHEMA_VERSION = 2
+export const SCHEMA_VERSION = 3
 
 export const OUTDATED =
   'has the fence of an earlier Meridian. Run `meridian postgres install` for the databases of all regions'

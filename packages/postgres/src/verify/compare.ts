@@ -1,7 +1,7 @@
 import { isLockTimeout } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { BUCKETS } from './table-rows.ts'
-import type { Digest, TableRows } from './table-rows.ts'
+import type { Digest, RowValues, TableRows } from './table-rows.ts'
 
 export interface DifferentRow {
   /** `missing` and `extra` are said of the standby. `unsettled`: a transaction kept the row locked, so it is not known. */
@@ -25,6 +25,8 @@ export interface Pair {
   readonly standby: Database
   /** Resolves when the standby has all that the owner has committed before the call. */
   readonly caughtUp: () => Promise<void>
+  /** A value that the owner changes meanwhile counts as equal, because the stream brings it. So no busy row is locked. */
+  readonly trustsUpdates?: boolean
 }
 
 const BATCH_KEYS = 1_000
@@ -35,26 +37,51 @@ const ROUNDS = 3
  * looks different is read again; at last it is locked at the owner until the standby has caught up, which decides it.
  */
 export async function compare(table: TableRows, pair: Pair, differentMax: number): Promise<Compared> {
-  const { owner, standby, caughtUp } = pair
-  const ours = await table.checksums(owner)
-  await caughtUp()
-  const theirs = await table.checksums(standby)
+  const { count, buckets } = await unequalBuckets(table, pair)
+  const different: DifferentRow[] = []
+  for await (const row of differences(table, pair, buckets)) {
+    if (different.length === differentMax) return { rows: count, different, hasMore: true }
+    different.push(row)
+  }
+  return { rows: count, different, hasMore: false }
+}
+
+/** As {@link compare}, but it stops at the first row. */
+export async function firstDifference(table: TableRows, pair: Pair): Promise<DifferentRow | undefined> {
+  for await (const row of differences(table, pair, (await unequalBuckets(table, pair)).buckets)) return row
+  return undefined
+}
+
+/** The rows of a database that stands still which the owner lacks, or has with other values. In batches. */
+export async function* ownRows(table: TableRows, standby: Database, owner: Database): AsyncGenerator<RowValues[]> {
+  const { buckets } = await unequalBuckets(table, { owner, standby, caughtUp: () => Promise.resolve() })
+  if (buckets.length === 0) return
+  for await (const keys of suspects(table.digests(owner, buckets), table.digests(standby, buckets))) {
+    const found = await table.valuesOf(standby, keys)
+    if (found.length > 0) yield found
+  }
+}
+
+/** `count` is that of the owner's rows. */
+async function unequalBuckets(table: TableRows, pair: Pair): Promise<{ count: number; buckets: number[] }> {
+  const ours = await table.checksums(pair.owner)
+  await pair.caughtUp()
+  const theirs = await table.checksums(pair.standby)
   const buckets = Array.from({ length: BUCKETS }, (_, bucket) => bucket).filter(
     (bucket) => ours.buckets.get(bucket) !== theirs.buckets.get(bucket),
   )
-  const different: DifferentRow[] = []
-  if (buckets.length > 0) {
-    for await (let keys of suspects(table.digests(owner, buckets), table.digests(standby, buckets))) {
-      for (let round = 0; round < ROUNDS && keys.length > 0; round++) keys = await stillDifferent(table, pair, keys)
-      for (const key of keys) {
-        const row = await decide(table, pair, key)
-        if (row === undefined) continue
-        if (different.length === differentMax) return { rows: ours.count, different, hasMore: true }
-        different.push(row)
-      }
+  return { count: ours.count, buckets }
+}
+
+async function* differences(table: TableRows, pair: Pair, buckets: readonly number[]): AsyncGenerator<DifferentRow> {
+  if (buckets.length === 0) return
+  for await (let keys of suspects(table.digests(pair.owner, buckets), table.digests(pair.standby, buckets))) {
+    for (let round = 0; round < ROUNDS && keys.length > 0; round++) keys = await stillDifferent(table, pair, keys)
+    for (const key of keys) {
+      const row = await decide(table, pair, key)
+      if (row !== undefined) yield row
     }
   }
-  return { rows: ours.count, different, hasMore: false }
 }
 
 /** The keys whose digests differ in two sorted lists, in batches. */
@@ -88,12 +115,18 @@ async function* suspects(
   }
 }
 
-async function stillDifferent(table: TableRows, { owner, standby, caughtUp }: Pair, keys: string[]): Promise<string[]> {
+async function stillDifferent(table: TableRows, pair: Pair, keys: string[]): Promise<string[]> {
+  const { owner, standby, caughtUp, trustsUpdates = false } = pair
   const before = await table.digestsOf(owner, keys)
   await caughtUp()
   const theirs = await table.digestsOf(standby, keys)
   const after = await table.digestsOf(owner, keys)
-  return keys.filter((key) => theirs.get(key) !== before.get(key) && theirs.get(key) !== after.get(key))
+  return keys.filter((key) => {
+    const [first, held, last] = [before.get(key), theirs.get(key), after.get(key)]
+    if (String(held) === String(first) || String(held) === String(last)) return false
+    if (!trustsUpdates || !first || !held || !last) return true
+    return held.some((digest, at) => digest !== first[at] && first[at] === last[at])
+  })
 }
 
 async function decide(table: TableRows, pair: Pair, key: string): Promise<DifferentRow | undefined> {

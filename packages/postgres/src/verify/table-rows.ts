@@ -9,6 +9,9 @@ export interface Digest {
   readonly digest: string
 }
 
+/** Values as PostgreSQL prints them, by column. */
+export type RowValues = Readonly<Record<string, string | null>>
+
 export const BUCKETS = 1_024
 const FETCH_ROWS = 5_000
 /** The key of a row in a table without a unique key. */
@@ -17,6 +20,8 @@ const WHOLE_ROW = 'md5 of the row'
 /** With these, equal values have equal text in every database. */
 export const SAME_TEXT = `set timezone = 'GMT'; set datestyle = 'ISO, YMD'; set intervalstyle = 'postgres';
   set extra_float_digits = 3; set bytea_output = 'hex'; set lc_monetary = 'C'`
+
+const sumOf = (md5: string): string => `sum(('x' || left(${md5}, 15))::bit(60)::bigint)::text`
 
 /** Reads the rows of a table that meet a condition, in the same way from any database. */
 export class TableRows {
@@ -40,7 +45,12 @@ export class TableRows {
       : [{ name: WHOLE_ROW, type: 'text', sql: md5 }]
     const named = this.#key.map(({ name, sql }) => `${sql} as ${quoteName(name)}`)
     this.#keyText = `(select to_jsonb(k.*)::text from (select ${named.join(', ')}) k)`
-    this.#digest = `sum(('x' || left(${md5}, 15))::bit(60)::bigint)::text`
+    this.#digest = sumOf(md5)
+  }
+
+  /** Gives one checksum of all rows, as `total`. */
+  get totalSql(): string {
+    return `select ${this.#digest} as total ${this.#from}`
   }
 
   /** The number of rows, and a checksum for each bucket of keys that has any. */
@@ -70,10 +80,17 @@ export class TableRows {
     }
   }
 
-  /** The digests of these keys, of those that exist. */
-  async digestsOf(db: Database, keys: readonly string[]): Promise<Map<string, string>> {
-    const sql = `select ${this.#keyText} as key, ${this.#digest} as digest ${this.#withKeys()} group by 1`
-    return new Map((await rows<Digest>(db, sql, [`[${keys.join()}]`])).map(({ key, digest }) => [key, digest]))
+  /** A digest of each column, for those of these keys that exist. */
+  async digestsOf(db: Database, keys: readonly string[]): Promise<Map<string, string[]>> {
+    const sums = this.#columns.map((column) => sumOf(`md5(row(${column})::text)`))
+    const sql = `select ${this.#keyText} as key, array[${sums.join(', ')}] as digests ${this.#withKeys()} group by 1`
+    const found = await rows<{ key: string; digests: string[] }>(db, sql, [`[${keys.join()}]`])
+    return new Map(found.map(({ key, digests }) => [key, digests]))
+  }
+
+  valuesOf(db: Database, keys: readonly string[]): Promise<RowValues[]> {
+    const texts = this.#columns.map((column) => `${column}::text`)
+    return rows(db, `select ${texts.join(', ')} ${this.#withKeys()}`, [`[${keys.join()}]`])
   }
 
   /** Runs `work` while nobody can change the row. @throws an error of `isLockTimeout` if it stays locked. */

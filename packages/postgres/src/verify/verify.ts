@@ -1,4 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises'
 import { isMeridianError, MeridianError } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import { isSame, readRelations } from '../check/catalog.ts'
@@ -14,6 +13,7 @@ import { formatTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import { compare } from './compare.ts'
 import type { Compared, Pair } from './compare.ts'
+import { reachMark } from './reach-mark.ts'
 import { SAME_TEXT, TableRows } from './table-rows.ts'
 
 export interface VerifyOptions {
@@ -48,8 +48,6 @@ interface Member {
   readonly db: Database
   readonly relations: readonly Relation[]
 }
-
-const POLL_MS = 25
 
 /** Compares each shard's rows at its owner and its standbys, while they take writes. @param databases by a name for people */
 export async function verify(databases: ReadonlyMap<string, Database>, options: VerifyOptions = {}): Promise<Verified> {
@@ -93,7 +91,11 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
         isFollowed ||= copy === 'copying' || copy === 'following'
         if (copy === 'copying') unchecked.push(`${standby.name} still makes its first copy of shard ${id}`)
         if (copy !== 'following') continue
-        const caughtUp = (): Promise<void> => reachMark(owner, standby, id, lagMsMax)
+        const caughtUp = async (): Promise<void> => {
+          if (await reachMark(owner.db, standby.db, id, lagMsMax)) return
+          const what = `${standby.name} did not reach the mark of shard ${id} in ${lagMsMax} ms`
+          throw new MeridianError('TOO_STALE', `${what}. See: meridian replication show`)
+        }
         try {
           for (const table of tables)
             await compareTable([owner, standby], id, table, rangeCondition(keyType, table.column, range), caughtUp)
@@ -133,22 +135,4 @@ async function duplicatesIn({ name, db, relations }: Member, limit: number): Pro
 async function copiesIn(db: Database): Promise<Map<ShardId, string>> {
   const found = await rows<{ document: { shard: ShardId; state: string } }>(db, 'select document from meridian.copy')
   return new Map(found.map(({ document }) => [document.shard, document.state]))
-}
-
-/** Waits until the standby has a mark that the owner writes after this call, or its barrier. */
-async function reachMark(owner: Member, standby: Member, shard: ShardId, lagMsMax: number): Promise<void> {
-  const deadline = performance.now() + lagMsMax
-  const [mark] = await rows<{ term: string; n: string; barrier: string | null }>(
-    owner.db,
-    'select term, n, barrier from meridian.mark where shard = $1 order by generation desc, epoch desc limit 1',
-    [shard],
-  )
-  const sql = 'select from meridian.mark where shard = $1 and term = $2 and (n > $3 or barrier = $4)'
-  while (mark === undefined || (await rows(standby.db, sql, [shard, mark.term, mark.n, mark.barrier])).length === 0) {
-    if (performance.now() >= deadline) {
-      const what = `${standby.name} did not reach the mark of shard ${shard} in ${lagMsMax} ms`
-      throw new MeridianError('TOO_STALE', `${what}. See: meridian replication show`)
-    }
-    await delay(POLL_MS)
-  }
 }

@@ -23,7 +23,7 @@ interface Plan {
   readonly steps: readonly Step[]
 }
 
-const DRY_RUN = '-- dry run: nothing was changed'
+export const DRY_RUN = '-- dry run: nothing was changed'
 
 export async function runCheck(
   context: CommandContext,

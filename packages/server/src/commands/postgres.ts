@@ -1,9 +1,10 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import { contextOf, wholeNumber, withExamples } from '@meridian/cli'
-import { durationMs } from '@meridian/topology'
+import { durationMs, parseShardId } from '@meridian/topology'
 import { addPostgresAgentCommand } from './postgres-agent.ts'
 import { addPostgresProxyCommand } from './postgres-proxy.ts'
+import type { RecopyOptions, RejoinOptions } from './postgres-repair.ts'
 import type { SetupOptions } from './postgres-setup.ts'
 import type { VerifyOptions } from './postgres-verify.ts'
 
@@ -24,6 +25,7 @@ export function addPostgresCommands(program: Command): void {
     )
   addSetupCommands(postgres)
   addVerifyCommand(postgres)
+  addRepairCommands(postgres)
   addPostgresAgentCommand(postgres)
   addPostgresProxyCommand(postgres)
   withExamples(postgres, 'meridian postgres check postgres://agent@db/shop --tables shop.yaml')
@@ -110,4 +112,37 @@ function addVerifyCommand(postgres: Command): void {
       (await import('./postgres-verify.ts')).runVerify(contextOf(self), named, options),
     )
   withExamples(verify, 'meridian postgres verify shop')
+}
+
+function addRepairCommands(postgres: Command): void {
+  const rejoin = onDatabases(
+    postgres,
+    'rejoin',
+    'Let a restored database take the place of the former one.',
+    'Run it after a restore, when the former database is stopped for good. The agent then registers again. If a standby has ' +
+      'later writes, the ranges of the database stay closed until you transfer them there. docs/postgres/restore.md has the steps.',
+  )
+  rejoin
+    .option('--accept-loss', 'open its ranges with the rows that it has; standbys keep their later rows')
+    .option('--yes', 'do not ask')
+    .option('--dry-run', 'only say what it would do')
+    .action(async (named: string[], options: RejoinOptions, self: Command) =>
+      (await import('./postgres-repair.ts')).runRejoin(contextOf(self), named, options),
+    )
+  withExamples(rejoin, 'meridian postgres rejoin postgres://agent@db.eu-west/shop')
+
+  const recopy = onDatabases(
+    postgres,
+    'recopy',
+    "Replace a standby's rows by those of the owner.",
+    'Each standby copy that its agent has found to differ is deleted and copied again. It cannot take over meanwhile.',
+  )
+  recopy
+    .option('--shard <id>', 'the standby copies of this shard instead, whether they differ or not', parseShardId)
+    .option('--yes', 'do not ask')
+    .option('--dry-run', 'only name the copies')
+    .action(async (named: string[], options: RecopyOptions, self: Command) =>
+      (await import('./postgres-repair.ts')).runRecopy(contextOf(self), named, options),
+    )
+  withExamples(recopy, 'meridian postgres recopy postgres://agent@db.eu-west/shop --shard 1.0')
 }

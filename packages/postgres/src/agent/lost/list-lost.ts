@@ -1,12 +1,12 @@
 import { isMeridianError, rangeContains } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
-import { rows } from '../../connection.ts'
+import { rows, value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
 import { keyOfTenant } from '../../keys.ts'
 import type { KeyType } from '../../keys.ts'
 import { ALL_ROWS } from '../agent-sql.ts'
-import { newId } from '../names.ts'
+import { newId, publicationName } from '../names.ts'
 import type { Action, LostFrom } from '../plan/step.ts'
 import { keysOf } from '../state.ts'
 import type { Copy } from '../state.ts'
@@ -30,6 +30,10 @@ interface Entry {
 /** The id of the entry that says that the list is not complete. */
 export const UNLISTED = 'unlisted'
 
+export const unlistedText = (why: string): string => `Transactions may be missing from this list: ${why}.`
+const PASSED =
+  "the new owner's slot has passed some that it lacks. It was restored, or something else has read the slot"
+
 /** An entry ends after this many characters. A character has up to three bytes. */
 const ENTRY_CHARS_MAX = 256 * 1024
 const MESSAGES_PER_FETCH = 500
@@ -45,13 +49,14 @@ export const OUTPUT = {
 /** Stores the transactions that the successor lacks. In the same commit, the copy stops owing them. */
 export async function listLost(context: StepContext, action: Extract<Action, { kind: 'list' }>): Promise<void> {
   const { db, local, log } = context
-  const { copy, successor, from, unchanged, gap } = action
+  const { copy, successor, from, unchanged } = action
   const { shard } = successor
   // The slot itself may be in use.
   const slot = `meridian_list_${newId()}`
   if (from?.slot !== undefined)
     await db.query('select pg_copy_logical_replication_slot($1, $2, true)', [from.slot, slot])
   else if (from !== undefined) await copySpare(db, slot, from.lsn)
+  const gap = action.gap ?? (from?.marks && !(await hasMarks(db, slot, from.marks)) ? PASSED : undefined)
   const store = ({ id, committedMs, document, statements }: Entry): Promise<unknown> =>
     db.query(
       `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, document, statements)
@@ -66,7 +71,7 @@ export async function listLost(context: StepContext, action: Extract<Action, { k
     }
     let next: Copy = { ...keysOf(copy), state: 'void', shard }
     if (gap !== undefined) {
-      const document = JSON.stringify({ unlisted: `Transactions may be missing from this list: ${gap}.` })
+      const document = JSON.stringify({ unlisted: unlistedText(gap) })
       await store({ id: UNLISTED, committedMs: local.nowMs, document, statements: '' })
       next = { ...copy, state: 'kept', shard }
     } else if (entries === 0 && unchanged !== undefined) next = { ...copy, state: 'sealed', position: unchanged }
@@ -75,6 +80,18 @@ export async function listLost(context: StepContext, action: Extract<Action, { k
   await durably(db, list, OUTPUT)
   await dropSlot(db, slot)
   if (entries > 0 || gap !== undefined) log.warn({ shard, entries, gap }, 'lost transactions put into quarantine')
+}
+
+/** A message of an insert or an update begins with its letter and the oid of its table. */
+async function hasMarks(db: Database, slot: string, { term, count }: Required<LostFrom>['marks']): Promise<boolean> {
+  const found = await value<number>(
+    db,
+    `select count(*)::int from pg_logical_slot_peek_binary_changes($1, null, null, 'proto_version', '1', 'publication_names', $2)
+     where substr(data, 1, 1) in ('I', 'U') and substr(data, 2, 4) = oidsend('meridian.mark'::regclass)
+       and position(convert_to($3, 'UTF8') in data) > 0`,
+    [slot, publicationName(term), term.id],
+  )
+  return (found ?? 0) >= count
 }
 
 /** The transactions after `from` that changed rows of these keys, in the order of their commits. It needs a transaction. */

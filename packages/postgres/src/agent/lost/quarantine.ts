@@ -3,7 +3,7 @@ import { parseShardId } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import { rows } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
-import { keysOf } from '../state.ts'
+import { isKept, keysOf } from '../state.ts'
 import type { Copy } from '../state.ts'
 import { durably, storeCopy } from '../steps/context.ts'
 import { tableFacts } from './changes.ts'
@@ -66,11 +66,15 @@ export async function listQuarantine(db: Database, request: ListQuarantineReques
 export function dropQuarantine(db: Database, shard: ShardId): Promise<number> {
   return durably(db, async () => {
     const { rowCount } = await db.query('delete from meridian.lost where shard = $1', [shard])
-    await db.query('lock table meridian.copy in exclusive mode')
-    for (const { document: copy } of await rows<{ document: Copy }>(db, 'select document from meridian.copy')) {
-      if (copy.state === 'kept' && copy.shard === shard)
-        await storeCopy(db, copy, { ...keysOf(copy), state: 'void', shard })
-    }
+    await releaseKept(db, shard)
     return rowCount ?? 0
   })
+}
+
+/** Call it last in a transaction. */
+export async function releaseKept(db: Database, shard: ShardId): Promise<void> {
+  await db.query('lock table meridian.copy in exclusive mode')
+  for (const { document: copy } of await rows<{ document: Copy }>(db, 'select document from meridian.copy')) {
+    if (isKept(copy) && copy.shard === shard) await storeCopy(db, copy, { ...keysOf(copy), state: 'void', shard })
+  }
 }

@@ -1,6 +1,17 @@
-import { isPauseBarrier } from '../schema/pause.ts'
-import { chainOf, intersection, isBefore, ledTerms, overlapping, spareReaches, usableSlot } from '../state.ts'
+import {
+  chainOf,
+  intersection,
+  isBefore,
+  keysOf,
+  ledTerms,
+  markOf,
+  overlapping,
+  spareReaches,
+  stillKnows,
+  usableSlot,
+} from '../state.ts'
 import type { DatabaseState, Position, StillCopy, Term } from '../state.ts'
+import { isOpenEnded, RESTORED } from './last-copy.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Action, Facts, Planned } from './step.ts'
 
@@ -20,7 +31,16 @@ export function planList(facts: Facts, copy: StillCopy): Planned[] {
   }
   return successors.map((successor) => {
     const part = { ...copy, ...intersection(copy, successor) }
-    return { kind: 'list', on: part, copy: part, successor, ...lossOf(facts.local, part, successor) }
+    const list = { kind: 'list', on: part, copy: part, successor } as const
+    const taken = successor.history[copy.position.node]
+    if (taken === undefined || stillKnows(facts.local, taken) !== false)
+      return { ...list, ...lossOf(facts.local, part, successor) }
+    // This is a backup. Unless it has taken writes since, the successor has all its rows.
+    const isOlder = copy.position.wallMs <= taken.wallMs && !taken.doubted
+    if (!isOlder || !isOpenEnded(taken))
+      return { ...list, from: undefined, unchanged: undefined, gap: isOlder ? undefined : RESTORED }
+    const voided = { ...keysOf(part), state: 'void', shard: successor.shard, was: taken } as const
+    return { kind: 'unlisted', on: part, copy: voided, successor, why: RESTORED, keeps: false }
   })
 }
 
@@ -31,13 +51,13 @@ function lossOf(local: DatabaseState, copy: StillCopy, successor: Term): Loss {
   const at = chain.findIndex(({ id }) => id === taken?.term)
   const [last, next] = [chain[at], chain[at + 1]]
   const doubt = taken?.doubted
-    ? 'the copy of the new owner may lack earlier transactions: its database was promoted, or lacked a table'
+    ? 'the copy of the new owner may lack earlier transactions: its stream had a hole, it lacked a table, or its database was promoted'
     : undefined
-  const isOpenEnded = taken?.barrier === undefined || isPauseBarrier(taken.barrier)
-  if (taken !== undefined && last !== undefined && (isOpenEnded || taken.epoch < last.openedEpoch)) {
+  if (taken !== undefined && last !== undefined && (isOpenEnded(taken) || taken.epoch < last.openedEpoch)) {
     const isThere = taken.slot === undefined ? false : usableSlot(local, taken.slot) !== undefined
     if (!isThere) return { from: undefined, unchanged: undefined, gap: NO_SLOT }
-    return { from: { slot: taken.slot, lsn: taken.lsn ?? last.lsn }, unchanged: taken, gap: doubt }
+    const marks = { term: last, count: (markOf(local, last.id)?.n ?? 0) - taken.n }
+    return { from: { slot: taken.slot, lsn: taken.lsn ?? last.lsn, marks }, unchanged: taken, gap: doubt }
   }
   if (next === undefined) {
     // An agent that restarts does not change a barrier. A promoted database may, and then its rows may differ.
@@ -50,7 +70,8 @@ function lossOf(local: DatabaseState, copy: StillCopy, successor: Term): Loss {
   return { from: { slot: undefined, lsn: next.lsn }, unchanged: next.base, gap: doubt ?? gap }
 }
 
-const NO_SLOT = 'the replication slot that had them is gone: it reached the limit of WAL, or this database was promoted'
+const NO_SLOT =
+  'the replication slot that had them is gone: it reached the limit of WAL, or this database was promoted or restored'
 
 function lacks({ history }: Term, had: Position): boolean {
   const has = history[had.node]

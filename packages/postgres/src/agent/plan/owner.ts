@@ -3,6 +3,7 @@ import { isPauseBarrier } from '../schema/pause.ts'
 import {
   covers,
   isBefore,
+  isKept,
   isSamePosition,
   markOf,
   overlapping,
@@ -12,6 +13,7 @@ import {
   usableSlot,
 } from '../state.ts'
 import type { DatabaseState, Mark, StillCopy, StreamCopy, Term } from '../state.ts'
+import { planLastCopy } from './last-copy.ts'
 import { peerState, reachable, waitForPeers } from './step.ts'
 import type { Duty, Facts, Planned } from './step.ts'
 import { canSynchronize } from './synchronous.ts'
@@ -70,7 +72,10 @@ export function planLead(facts: Facts, duty: Duty): Planned[] {
   // An incomplete copy is never opened: the former owner would delete the rows that it lacks.
   const useless = copies.find((each) => each.state === 'copying' || each.state === 'fetching')
   if (useless !== undefined) return [{ kind: 'abandon', on: useless, copy: useless, why: 'it is not complete' }]
-  if (copies.every(({ state }) => state === 'void')) return planFetch(facts, duty)
+  if (copies.every((each) => each.state === 'void')) {
+    const first = copies.flatMap((each) => planLastCopy(facts, each, undefined))
+    return first.length > 0 || copies.some(isKept) ? first : planFetch(facts, duty)
+  }
   return [{ kind: 'wait', on: duty, obstacle: 'this database has only a part of the shard' }]
 }
 

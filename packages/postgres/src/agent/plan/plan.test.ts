@@ -113,6 +113,9 @@ const database = (more: Partial<DatabaseState> = {}): DatabaseState => ({
   failoverSlots: false,
   synchronousNames: '',
   maySynchronize: true,
+  standing: 'resumed',
+  boots: [],
+  saved: [],
   copies: [],
   terms: [],
   marks: [],
@@ -469,5 +472,48 @@ describe('the synchronous mode', () => {
       synchronousStandby: EU,
     })
     expect(steps.filter(({ kind }) => kind !== 'advance-spare' && kind !== 'unpublish')).toMatchObject(expected)
+  })
+})
+
+describe('after a start of the server', () => {
+  const LATE = { ...AT_MARK, boot: 'first', wallMs: 2_000 }
+  const booted = (endedMs: number, standing: DatabaseState['standing'] = 'resumed', endedLsn: number | null = null) =>
+    leading([term()], { standing, boots: [{ id: 'first', endedMs, endedLsn }], slots: [] })
+  const standby = following('following', { marks: [mark({ boot: 'first', wallMs: 2_000 })] })
+
+  it.each<[string, DatabaseState, Peer, string, string | undefined]>([
+    ['goes on if no standby has more', booted(2_000, 'restored'), standby, '', 'resumed'],
+    ['finds that one has', booted(1_999, 'started'), standby, '', 'behind'],
+    ['also of a boot that it never saw', { ...booted(9_000, 'started'), boots: [] }, standby, '', 'behind'],
+    ['asks the others first', booted(2_000, 'started'), undefined, 'wait', undefined],
+    ['needs no answer after a restart', booted(2_000, 'started'), 'down', '', 'resumed'],
+    ['needs it after a restore', booted(2_000, 'restored'), 'down', 'obstacle', undefined],
+    ['stays behind when the standby falls silent', booted(1_999, 'behind'), 'down', 'obstacle', undefined],
+  ])('an owner %s', (_, local, peer, expected, standing) => {
+    const steps = planned(US, [duty('leader', 1)], local, peer)
+    expect([onKeys(steps), steps.find((step) => step.kind === 'stand')?.standing]).toEqual([expected, standing])
+  })
+
+  const givenUp = (more: object = {}) => database({ copies: [{ ...VOID, was: LATE, ...more }] })
+  it.each<[string, DatabaseState, Peer, string]>([
+    ['keeps its copy while the owner is behind', standby, booted(1_999, 'behind'), ''],
+    ['and while no agent has looked at it', standby, booted(1_999, 'unrecorded'), ''],
+    [
+      'keeps a copy with a hole while the owner is away',
+      { ...standby, marks: [mark({ hasHole: true })] },
+      'down',
+      'obstacle',
+    ],
+    ['deletes rows that the owner has', givenUp(), booted(2_000, 'resumed', 500), 'copy'],
+    ['keeps those of a later mark', givenUp(), booted(1_999), 'unlisted'],
+    ['and those of a later commit', givenUp(), booted(2_000, 'resumed', 499), 'unlisted'],
+    ['saves rows that differed', givenUp({ was: { ...LATE, differs: true } }), booted(2_000), 'save'],
+    ['copies nothing over kept rows', givenUp({ was: undefined, isKept: true }), booted(1_999), 'obstacle'],
+  ])('a standby %s', (_, local, peer, expected) => {
+    expect(onKeys(planned(EU, [duty('standby', 1)], local, peer))).toBe(expected)
+  })
+
+  it('a removed standby keeps rows that the owner has lost', () => {
+    expect([1_999, 2_000].map((ms) => onKeys(planned(EU, [], givenUp(), booted(ms))))).toEqual(['unlisted', 'forget'])
   })
 })

@@ -1,24 +1,30 @@
 import { ALL_ROWS } from '../agent-sql.ts'
 import { parseStreamName, publicationName } from '../names.ts'
-import { chainOf, hasStream, overlapping, termOf } from '../state.ts'
+import { chainOf, hasStream, isKept, ledTerms, overlapping, termOf } from '../state.ts'
 import type { Copy } from '../state.ts'
 import { planList } from './former-owner.ts'
+import { planLastCopy, planSaved } from './last-copy.ts'
 import { planLead, planTerm } from './owner.ts'
+import { heldDuties, planBoot } from './restored.ts'
 import { planSlots } from './slots.ts'
 import { planFollow } from './standby.ts'
+import { reachable } from './step.ts'
 import type { Facts, Planned, Step } from './step.ts'
 import { planSynchronous } from './synchronous.ts'
 
 /** What is to be done next, the most urgent first. Pure. Of two steps on the same keys, the first one counts. */
 export function plan(facts: Facts): Planned[] {
   const { duties, local } = facts
+  const held = heldDuties(facts)
   return [
-    ...duties.flatMap((duty) => (duty.role === 'leader' ? planLead(facts, duty) : [])),
-    ...local.copies.flatMap((copy) => planCopy(facts, copy)),
+    ...planBoot(facts),
+    ...duties.flatMap((duty) => (duty.role === 'leader' && held.length === 0 ? planLead(facts, duty) : [])),
+    ...local.copies.flatMap((copy) => (overlapping(held, copy).length === 0 ? planCopy(facts, copy) : [])),
     ...planSynchronous(facts),
     // An installation that runs may have only a part of its tables.
     ...(local.installed ? planPublications(facts) : []),
     ...duties.flatMap((duty) => (duty.role === 'standby' && local.installed ? planFollow(facts, duty) : [])),
+    ...planSaved(facts),
     ...planSlots(facts),
     ...planTidy(facts),
   ]
@@ -30,14 +36,18 @@ function planCopy(facts: Facts, copy: Copy): Planned[] {
     return term === undefined ? [] : planTerm(facts, copy, term)
   }
   if (copy.state === 'retired') return planList(facts, copy)
-  if (copy.state === 'kept') {
+  if (isKept(copy)) {
     const obstacle =
       'not all lost transactions can be listed, so the old rows are kept. Save what you need, ' +
       `then run \`meridian quarantine drop ${copy.shard}\``
     return [{ kind: 'wait', on: copy, obstacle }]
   }
   if (overlapping(facts.duties, copy).length > 0) return []
-  if (copy.state === 'void') return [{ kind: 'forget', on: copy, copy }]
+  if (copy.state === 'void') {
+    const terms = overlapping(reachable(facts).flatMap(ledTerms), copy).toSorted((a, b) => b.generation - a.generation)
+    const first = planLastCopy(facts, copy, terms[0])
+    return first.length > 0 ? first : [{ kind: 'forget', on: copy, copy }]
+  }
   const { deleteAfterMs, idleMs } = facts.limits
   const release = { kind: 'release', on: copy, copy, afterMs: deleteAfterMs } as const
   return hasStream(copy) ? [{ kind: 'unfollow', on: copy, copy, afterMs: idleMs }, release] : [release]

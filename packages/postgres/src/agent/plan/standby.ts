@@ -6,6 +6,7 @@ import {
   freezesOf,
   hasStream,
   intersection,
+  isKept,
   isSamePosition,
   keysOf,
   ledTerms,
@@ -13,11 +14,13 @@ import {
   overlapping,
   positionOf,
   spareReaches,
+  stillKnows,
   subscriptionOf,
   usableSlot,
   without,
 } from '../state.ts'
 import type { Copy, DatabaseState, Mark, StillCopy, StreamCopy, Subscription, Term } from '../state.ts'
+import { planLastCopy } from './last-copy.ts'
 import { claim } from './owner.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Duty, Facts, Planned } from './step.ts'
@@ -42,7 +45,9 @@ const isPublished = ({ publications }: DatabaseState, term: Term): boolean =>
  */
 export function planFollow(facts: Facts, duty: Duty): Planned[] {
   const { local } = facts
-  const [owner] = reachable(facts).flatMap((state) =>
+  // A database that may be a backup decides nothing about the rows here.
+  const resumed = reachable(facts).filter(({ standing }) => standing === 'resumed')
+  const [owner] = resumed.flatMap((state) =>
     ledTerms(state)
       .filter(({ shard, generation }) => shard === duty.shard && generation === duty.generation)
       .map((term) => ({ state, term })),
@@ -52,7 +57,7 @@ export function planFollow(facts: Facts, duty: Duty): Planned[] {
   if (copies.some((copy) => overlapping(facts.duties, copy).some(({ role }) => role === 'leader'))) return []
   const streamed = copies.find(hasStream)
   if (streamed !== undefined) return planStream(facts, duty, streamed, owner)
-  if (copies.some(({ state }) => state === 'leading' || state === 'retired' || state === 'kept')) return []
+  if (copies.some((copy) => copy.state === 'leading' || copy.state === 'retired' || isKept(copy))) return []
   if (owner === undefined) return [waitForPeers(facts, duty, 'the owner is not known')]
   if (owner.state.schema.freezes !== local.schema.freezes && !mayCatchUp(local, copies, owner))
     return [otherSchema(duty)]
@@ -64,6 +69,8 @@ export function planFollow(facts: Facts, duty: Duty): Planned[] {
     [keysOf(duty)],
   )
   if (unknown !== undefined) return claim(facts, duty, unknown)
+  const first = copies.flatMap((copy) => (copy.state === 'void' ? planLastCopy(facts, copy, owner.term) : []))
+  if (first.length > 0) return first
   // Adopted keys take writes without a lease or a barrier until their shard is opened.
   const isFenced = overlapping(owner.state.unclaimed, duty).length === 0
   if (!isFenced || !isPublished(owner.state, owner.term)) return [{ kind: 'wait', on: duty }]
@@ -135,6 +142,10 @@ function planStream(facts: Facts, duty: Duty, copy: StreamCopy, owner: Owner | u
   if (copy.state === 'fetching') return abandon(copy, 'this node does not lead it any more')
   const isFollowing = copy.state === 'following'
   const seal = { kind: 'seal', on: copy, copy } as const
+  if (mark?.hasHole) {
+    const obstacle = 'its stream has skipped transactions. It copies again when the owner answers'
+    return owner === undefined ? [{ kind: 'wait', on: copy, obstacle }] : abandon(copy, 'its stream has a hole')
+  }
   if (mark?.ended === true) return isFollowing ? [seal] : abandon(copy, 'its term ended during the first copy')
   if (!subscription.enabled) return [{ kind: 'start', on: copy, copy }]
   const isCopied = subscription.missing + subscription.unready === 0 && mark?.tables === copy.tables
@@ -150,7 +161,12 @@ function planStream(facts: Facts, duty: Duty, copy: StreamCopy, owner: Owner | u
   }
   const planned: Planned[] = []
   if (owner !== undefined) {
-    if (usableSlot(owner.state, copy.stream) === undefined) return abandon(copy, 'its slot at the owner is gone')
+    const slot = usableSlot(owner.state, copy.stream)
+    if (slot === undefined) return abandon(copy, 'its slot at the owner is gone')
+    if (stillKnows(owner.state, positionOf(local, copy)) === false) return abandon(copy, 'the owner was restored')
+    // PostgreSQL skips the updates of a mark whose first row fell into a hole.
+    if (isFollowing && mark === undefined && subscription.running && (slot.confirmed ?? 0) > owner.term.lsn)
+      planned.push({ kind: 'abandon', on: copy, copy, why: 'its stream has a hole', afterMs: limits.idleMs })
     if (copy.timeline !== local.timeline) return abandon(copy, 'this database was promoted, and may lack changes')
     if (hasMissedFreeze(local, copy, owner)) return abandon(copy, 'it has missed a change of the schema')
     if (mark !== undefined && isOutdated(local, mark, subscription, owner)) {

@@ -1,5 +1,5 @@
 import type { KeyRange, NodeId, OperationId, RangeId, ShardId } from '@meridian/topology'
-import type { Copy, DatabaseState, Position, StillCopy, StreamCopy, Term } from '../state.ts'
+import type { Copy, DatabaseState, Position, Standing, StillCopy, StreamCopy, Term, VoidCopy } from '../state.ts'
 
 /** What the region wants of this node for one shard. */
 export interface Duty extends KeyRange {
@@ -58,6 +58,8 @@ export interface Facts {
 export interface LostFrom {
   readonly slot: string | undefined
   readonly lsn: number
+  /** The slot of a standby has them all only if it still has so many marks of this term. */
+  readonly marks?: { readonly term: Term; readonly count: number }
 }
 
 export type Action =
@@ -80,6 +82,23 @@ export type Action =
   | { readonly kind: 'start' | 'refresh' | 'complete' | 'seal' | 'unfollow'; readonly copy: StreamCopy }
   | { readonly kind: 'abandon'; readonly copy: Copy; readonly why: string }
   | { readonly kind: 'release' | 'forget'; readonly copy: Copy }
+  // Rows that may be the last copy
+  | {
+      readonly kind: 'unlisted'
+      readonly copy: VoidCopy
+      readonly successor: Term | undefined
+      readonly why: string
+      readonly keeps: boolean
+    }
+  | {
+      readonly kind: 'save'
+      readonly copy: VoidCopy
+      readonly term: Term
+      readonly peer: NodeId
+      /** Set if they are saved only until the database that wrote them is back. */
+      readonly at: Position | undefined
+    }
+  | { readonly kind: 'settle'; readonly shard: ShardId; readonly at: string; readonly isKnown: boolean }
   // A former owner
   | {
       readonly kind: 'list'
@@ -94,6 +113,7 @@ export type Action =
       readonly gap: string | undefined
     }
   // The database as a whole
+  | { readonly kind: 'stand'; readonly standing: Standing }
   | { readonly kind: 'publish'; readonly name: string; readonly duty?: Duty }
   | { readonly kind: 'unpublish'; readonly name: string }
   | { readonly kind: 'create-spare' }

@@ -1,7 +1,9 @@
 import { closeShard } from '../../fence/fence.ts'
 import { quoteName } from '../../quoting.ts'
+import { noteUnlisted, saveRows, settleSaved } from '../lost/last-rows.ts'
 import { listLost } from '../lost/list-lost.ts'
 import type { Action } from '../plan/step.ts'
+import { setStanding } from '../proof/boots.ts'
 import { changeTerm, durably, storeCopy } from './context.ts'
 import type { StepContext } from './context.ts'
 import { publish, unpublish } from './publications.ts'
@@ -66,6 +68,14 @@ export async function runStep(context: StepContext, step: Action): Promise<unkno
       return forget(context, step.copy)
     case 'list':
       return listLost(context, step)
+    case 'unlisted':
+      return noteUnlisted(context, step)
+    case 'save':
+      return saveRows(context, step)
+    case 'settle':
+      return settleSaved(db, step.shard, step.at, step.isKnown)
+    case 'stand':
+      return setStanding(db, step.standing)
     case 'publish':
       return publish(db, step.name, step.duty)
     case 'unpublish':
@@ -77,6 +87,7 @@ export async function runStep(context: StepContext, step: Action): Promise<unkno
     case 'drop-slot':
       return dropSlot(db, step.name)
     case 'tidy':
+      await db.query('delete from meridian.proof where term = any($1)', [step.marks])
       await db.query('delete from meridian.mark where term = any($1)', [step.marks])
       return db.query('delete from meridian.term where id = any($1)', [step.terms])
     case 'set-synchronous':

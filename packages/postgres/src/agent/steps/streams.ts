@@ -6,7 +6,7 @@ import { newId, publicationName, streamName, tagOf } from '../names.ts'
 import { observe } from '../observe.ts'
 import { stillHas } from '../plan/owner.ts'
 import type { Action } from '../plan/step.ts'
-import { hasStream, isDoubted, keysOf, positionOf, subscriptionOf } from '../state.ts'
+import { hasStream, isDoubted, keysOf, markOf, positionOf, subscriptionOf } from '../state.ts'
 import type { Copy, Position, StreamCopy } from '../state.ts'
 import { pinStreamSettings } from '../stream-settings.ts'
 import { durably, storeCopy } from './context.ts'
@@ -48,8 +48,8 @@ export async function follow(
   if (copies) for (const end of [db, owner]) await pinStreamSettings(end)
   if (copies) await createSlot(owner, stream)
   else await createSlotAt(owner, stream, term.lsn)
-  const { node, id, generation, base, lsn, history, shard } = term
-  const position = { node, term: id, generation, epoch: 0, n: base?.n ?? 0, wallMs: term.beganMs, slot: stream, lsn }
+  const { node, id, generation, base, lsn, history, shard, boot, beganMs } = term
+  const position = { node, term: id, generation, epoch: 0, n: base?.n ?? 0, wallMs: beganMs, slot: stream, lsn, boot }
   const { tables, timeline } = local
   const state = copies ? 'copying' : 'following'
   await attach(context, {
@@ -104,6 +104,10 @@ async function attach(context: StepContext, copy: StreamCopy): Promise<void> {
       copies,
       twin: context.twin,
     })
+    await db.query(
+      'delete from meridian.proof where term in (select term from meridian.mark where shard = $1) or term = $2',
+      [copy.shard, copy.position.term],
+    )
     if (copies) await db.query('delete from meridian.mark where shard = $1', [copy.shard])
     await storeCopy(db, copy, copy)
   })
@@ -129,8 +133,11 @@ export async function refresh(context: StepContext, copy: StreamCopy): Promise<v
   await durably(db, () => storeCopy(db, copy, { ...copying, tables: local.tables }))
 }
 
-/** Stops the stream of a complete copy, and commits how far it came. That also flushes what was applied. */
-export async function seal({ db }: StepContext, copy: StreamCopy): Promise<void> {
+export const seal = (context: StepContext, copy: StreamCopy): Promise<void> =>
+  endStream(context, copy, (position) => sealed(copy, position))
+
+/** Stops a stream, and commits how far it came. That also flushes what was applied. */
+async function endStream({ db }: StepContext, copy: StreamCopy, next: (position: Position) => Copy): Promise<void> {
   const oid = await stopSubscription(db, copy.stream)
   const state = await observe(db)
   await durably(db, async () => {
@@ -148,9 +155,10 @@ export async function seal({ db }: StepContext, copy: StreamCopy): Promise<void>
       ...positionOf(state, copy),
       ...(applied !== undefined && { lsn: Number(applied) }),
       ...((oid === undefined || isDoubted(state, copy)) && { doubted: true }),
+      ...(markOf(state, copy.position.term)?.difference && { differs: true }),
     }
     if (oid !== undefined) await dropSubscription(db, copy.stream)
-    await storeCopy(db, copy, sealed(copy, position))
+    await storeCopy(db, copy, next(position))
   })
 }
 
@@ -163,19 +171,15 @@ function sealed(
 
 export async function fetched(context: StepContext, copy: StreamCopy): Promise<void> {
   const isValid = stillHas(await observe(await context.connectTo(copy.source)), copy)
-  await replace(context, copy, isValid ? sealed(copy, copy.position) : voided(copy))
+  await endStream(context, copy, () => (isValid ? sealed(copy, copy.position) : voided(copy)))
 }
 
-const voided = (copy: Copy): Copy => ({ ...keysOf(copy), state: 'void', shard: copy.shard })
+const voided = (copy: Copy, was?: Position): Copy => ({ ...keysOf(copy), state: 'void', shard: copy.shard, was })
 
-export const abandon = (context: StepContext, copy: Copy): Promise<void> => replace(context, copy, voided(copy))
-
-async function replace({ db }: StepContext, copy: Copy, next: Copy): Promise<void> {
-  const subscribed = hasStream(copy) && (await stopSubscription(db, copy.stream)) !== undefined
-  await durably(db, async () => {
-    if (subscribed) await dropSubscription(db, copy.stream)
-    await storeCopy(db, copy, next)
-  })
+export async function abandon(context: StepContext, copy: Copy): Promise<void> {
+  const { db } = context
+  if (hasStream(copy)) await endStream(context, copy, (at) => voided(copy, copy.state === 'fetching' ? undefined : at))
+  else if (copy.state !== 'void') await durably(db, () => storeCopy(db, copy, voided(copy, copy.position)))
 }
 
 /** Ends the stream of rows that this region does not follow any more. Its slot goes first: only the stream names it. */

@@ -36,6 +36,7 @@ export async function begin(
       history,
       lsn,
       beganMs: nowMs,
+      boot: local.boots.find(({ endedMs }) => endedMs === null)?.id,
       continuable,
       tables,
       freezes,
@@ -87,10 +88,10 @@ export async function retire(context: StepContext, copy: StillCopy): Promise<voi
   await drain(context, copy)
   await removeShard(db, copy.shard)
   await durably(db, async () => {
-    const [mark] = await rows<Pick<Position, 'epoch' | 'n' | 'wallMs' | 'barrier'>>(
+    const [mark] = await rows<Pick<Position, 'epoch' | 'n' | 'wallMs' | 'barrier' | 'boot'>>(
       db,
       `update meridian.mark set n = n + 1, barrier = coalesce(barrier, $2), ended = true where term = $1
-       returning epoch::float8, n::float8, wall_ms::float8 as "wallMs", barrier`,
+       returning epoch::float8, n::float8, wall_ms::float8 as "wallMs", barrier, boot`,
       [copy.position.term, newId()],
     )
     const position = { ...copy.position, ...mark }

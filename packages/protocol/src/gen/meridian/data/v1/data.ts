@@ -447,6 +447,8 @@ export interface LossReport {
   compared: boolean;
   /** The quarantine may have writes that clients sent again and that were applied after the takeover. */
   unchecked: boolean;
+  /** Why the quarantine may still change, although no takeover is unaccounted for. It follows the name of the node in a sentence. */
+  debt?: string | undefined;
 }
 
 export interface ReplicaSync {
@@ -4111,7 +4113,14 @@ export const ShardPosition: MessageFns<ShardPosition> = {
 };
 
 function createBaseLossReport(): LossReport {
-  return { keyspace: "", start: Buffer.alloc(0), end: Buffer.alloc(0), compared: false, unchecked: false };
+  return {
+    keyspace: "",
+    start: Buffer.alloc(0),
+    end: Buffer.alloc(0),
+    compared: false,
+    unchecked: false,
+    debt: undefined,
+  };
 }
 
 export const LossReport: MessageFns<LossReport> = {
@@ -4130,6 +4139,9 @@ export const LossReport: MessageFns<LossReport> = {
     }
     if (message.unchecked !== false) {
       writer.uint32(40).bool(message.unchecked);
+    }
+    if (message.debt !== undefined) {
+      writer.uint32(50).string(message.debt);
     }
     return writer;
   },
@@ -4185,6 +4197,14 @@ export const LossReport: MessageFns<LossReport> = {
             }
 
             message.unchecked = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.debt = reader.string();
             continue;
           }
         }

@@ -1,0 +1,84 @@
+import type { ShardId } from '@meridian/topology'
+import type { Database } from '../../connection.ts'
+import { ownRows } from '../../verify/compare.ts'
+import type { Action } from '../plan/step.ts'
+import { tablesOf } from '../proof/compare-copy.ts'
+import { keysOf } from '../state.ts'
+import type { Position, Term, VoidCopy } from '../state.ts'
+import { durably, storeCopy } from '../steps/context.ts'
+import type { StepContext } from '../steps/context.ts'
+import { UNLISTED, unlistedText } from './list-lost.ts'
+import { releaseKept } from './quarantine.ts'
+
+/** More rows than this stay in their tables instead, characters. */
+const SAVED_CHARS_MAX = 32 * 2 ** 20
+
+interface Kept {
+  readonly copy: VoidCopy
+  readonly successor: Term | undefined
+  readonly documents: readonly string[]
+  /** The rows stay in their tables. */
+  readonly keeps: boolean
+  readonly at?: Position | undefined
+}
+
+async function store({ db, local, log }: StepContext, { copy, successor, documents, keeps, at }: Kept): Promise<void> {
+  const { shard, was } = copy
+  const generation = was?.generation ?? 0
+  await durably(db, async () => {
+    await db.query(
+      `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, statements, saved_at, document)
+       select $1, $2, $3, $4, $5, '', $6, unnest($7::text[])`,
+      [shard, generation, successor?.generation ?? generation, UNLISTED, local.nowMs, JSON.stringify(at), documents],
+    )
+    await storeCopy(db, copy, { ...keysOf(copy), state: 'void', shard, ...(keeps && { isKept: true }) })
+  })
+  if (documents.length > 0) log.warn({ shard, keeps }, 'writes that the owner may lack put into quarantine')
+}
+
+/** Says in the quarantine that writes are lost which no database can list. */
+export function noteUnlisted(context: StepContext, action: Extract<Action, { kind: 'unlisted' }>): Promise<void> {
+  const where = action.keeps ? ` The database of ${context.self} keeps its rows, which have them.` : ''
+  return store(context, { ...action, documents: [JSON.stringify({ unlisted: unlistedText(action.why) + where })] })
+}
+
+/** Puts the rows that the owner lacks, or has with other values, into the quarantine. Then the copy may be deleted. */
+export async function saveRows(context: StepContext, action: Extract<Action, { kind: 'save' }>): Promise<void> {
+  const { copy, term, at } = action
+  const { db, self } = context
+  const why = unlistedText(
+    at === undefined
+      ? `the copy of ${self} differed from the owner's`
+      : `${at.node} does not answer, and ${self} had more of its writes than the new owner`,
+  )
+  const owner = await context.connectTo(term.node)
+  const collect = async (): Promise<string[] | undefined> => {
+    const documents: string[] = []
+    let chars = 0
+    for (const { table, column = '', rows } of await tablesOf(db, copy, false)) {
+      for await (const found of ownRows(rows, db, owner)) {
+        const { schema, name } = table
+        const changes = found.map((row) => ({ operation: 'keep', schema, table: name, tenant: row[column], new: row }))
+        const unlisted = `${why} These are its rows that the owner lacks, or has with other values.`
+        const document = JSON.stringify({ unlisted, changes })
+        documents.push(document)
+        chars += document.length
+        if (chars > SAVED_CHARS_MAX) return undefined
+      }
+    }
+    return documents
+  }
+  const saved = await collect()
+  const documents = saved ?? [JSON.stringify({ unlisted: `${why} It keeps its rows.` })]
+  await store(context, { copy, successor: term, documents, keeps: saved === undefined, at })
+}
+
+/** Drops saved rows whose writer has them too. Others stay until a person drops them. */
+export function settleSaved(db: Database, shard: ShardId, at: string, isKnown: boolean): Promise<void> {
+  const change = isKnown ? 'delete from meridian.lost' : 'update meridian.lost set saved_at = null'
+  return durably(db, async () => {
+    await db.query(`${change} where shard = $1 and saved_at = $2`, [shard, at])
+    const left = await db.query('select from meridian.lost where shard = $1 and id = $2 limit 1', [shard, UNLISTED])
+    if (left.rowCount === 0) await releaseKept(db, shard)
+  })
+}

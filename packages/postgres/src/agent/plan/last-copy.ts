@@ -1,0 +1,77 @@
+import type { KeyRange, ShardId } from '@meridian/topology'
+import { isPauseBarrier } from '../schema/pause.ts'
+import { intersection, isBefore, isSamePosition, ledTerms, overlapping, positionOf, stillKnows } from '../state.ts'
+import type { Copy, Position, Term, VoidCopy } from '../state.ts'
+import { heldDuties } from './restored.ts'
+import { peerState, reachable } from './step.ts'
+import type { Facts, Planned, Step } from './step.ts'
+
+export const RESTORED = 'the database that made them was restored to an earlier state, or lost commits in a promotion'
+
+/** Whether its owner may have written more under the same epoch. */
+export const isOpenEnded = ({ barrier }: Position): boolean => barrier === undefined || isPauseBarrier(barrier)
+
+/** Whether the database that wrote up to here still has these writes, or their list. Undefined: it does not tell. */
+function isKnownToWriter(facts: Facts, position: Position): boolean | undefined {
+  const writer = position.node === facts.self ? facts.local : peerState(facts, position.node)
+  return writer && stillKnows(writer, position)
+}
+
+/** Whether the term began with every write up to the position. */
+function includes({ history }: Term, position: Position): boolean {
+  const taken = history[position.node]
+  if (taken === undefined || taken.doubted) return false
+  return !isBefore(taken, position) || isSamePosition(taken, { ...position, doubted: false })
+}
+
+/**
+ * What must happen before rows that were given up are deleted. Nothing, if another database is seen to have their writes.
+ *
+ * @param term that of the present owner, if it is known
+ */
+export function planLastCopy(facts: Facts, whole: VoidCopy, term: Term | undefined): Planned[] {
+  const copy = term === undefined ? whole : { ...whole, ...intersection(whole, term), shard: term.shard }
+  const { was } = copy
+  if (was === undefined) return []
+  const isKnown = isKnownToWriter(facts, was)
+  const isIncluded = term !== undefined && includes(term, was)
+  // A restored database counts its marks a second time, so only those of one boot can be compared.
+  if (isKnown === false && !(isIncluded && term.history[was.node]?.boot === was.boot))
+    return [{ kind: 'unlisted', on: copy, copy, successor: term, why: RESTORED, keeps: true }]
+  if (term === undefined) return []
+  if (was.differs) return [{ kind: 'save', on: copy, copy, term, peer: term.node, at: undefined }]
+  if (isKnown === undefined && !isIncluded) {
+    if (typeof facts.peers.get(was.node) !== 'string' && facts.peers.has(was.node)) return [{ kind: 'wait', on: copy }]
+    return [{ kind: 'save', on: copy, copy, term, peer: term.node, at: was }]
+  }
+  // Its backup is from before a term of its own that ended in a takeover.
+  const taken = term.history[facts.self]
+  if (taken && taken.generation > was.generation && isOpenEnded(taken) && stillKnows(facts.local, taken) === false)
+    return [{ kind: 'unlisted', on: copy, copy, successor: term, why: RESTORED, keeps: false }]
+  return []
+}
+
+/** Rows that were saved while their writer was away are dropped when it is back with them: its list is exact. */
+export function planSaved(facts: Facts): Step[] {
+  return facts.local.saved.flatMap(({ shard, at }): Step[] => {
+    const isKnown = isKnownToWriter(facts, JSON.parse(at) as Position)
+    return isKnown === undefined ? [] : [{ kind: 'settle', on: `saved rows of ${shard}`, shard, at, isKnown }]
+  })
+}
+
+/** See `LossReport.debt`. */
+export function debtOf(facts: Facts, shard: ShardId, keys: KeyRange | undefined): string | undefined {
+  const { local, self } = facts
+  if (local.saved.some((each) => each.shard === shard)) return 'has saved rows until the former owner lists its writes'
+  if (keys === undefined) return undefined
+  const positionsOf = (copy: Copy): (Position | undefined)[] => {
+    if (copy.state === 'void') return [copy.was]
+    if (copy.state !== 'retired') return copy.state === 'kept' ? [] : [positionOf(local, copy)]
+    return overlapping(reachable(facts).flatMap(ledTerms), copy).map(({ history }) => history[self])
+  }
+  const positions = overlapping(local.copies, keys).flatMap(positionsOf)
+  const isUnsettled =
+    overlapping(heldDuties(facts), keys).length > 0 ||
+    positions.some((at) => at && isKnownToWriter(facts, at) === false)
+  return isUnsettled ? 'does not know yet what a restore has lost' : undefined
+}

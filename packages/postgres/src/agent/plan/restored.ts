@@ -1,0 +1,57 @@
+import type { KeyRange, NodeId } from '@meridian/topology'
+import { isBefore, overlapping, positionOf, stillKnows } from '../state.ts'
+import type { Position } from '../state.ts'
+import { reachable, waitForPeers } from './step.ts'
+import type { Duty, Facts, Planned } from './step.ts'
+
+interface Ahead {
+  readonly node: NodeId | null
+  readonly position: Position
+}
+
+const ACCEPT = 'run `meridian postgres rejoin URL --accept-loss`'
+
+/** The database with the most writes to these keys that this one once made, and has no more. */
+export function furthestAhead(facts: Facts, keys: KeyRange): Ahead | undefined {
+  return reachable(facts)
+    .flatMap((state) =>
+      overlapping(state.copies, keys).flatMap((copy) =>
+        copy.state === 'void' ? [] : [{ node: state.node, position: positionOf(state, copy) }],
+      ),
+    )
+    .filter(({ position }) => position.node === facts.self && stillKnows(facts.local, position) === false)
+    .reduce<Ahead | undefined>((a, b) => (a === undefined || isBefore(a.position, b.position) ? b : a), undefined)
+}
+
+/** The shards of its region that a database leaves alone until its boot is resumed. */
+export const heldDuties = ({ local, duties }: Facts): Duty[] =>
+  local.standing === 'resumed' ? [] : duties.filter(({ role }) => role !== 'standby')
+
+/** Any start of a server may be that of a backup. Only the other databases can tell. */
+export function planBoot(facts: Facts): Planned[] {
+  const { local, peers } = facts
+  if (local.standing === 'resumed') return []
+  const held = heldDuties(facts)
+  if (local.standing === 'behind' && held.length > 0)
+    return held.map((duty) => ({ kind: 'wait', on: duty, obstacle: whyClosed(furthestAhead(facts, duty)) }))
+  if (held.some((duty) => furthestAhead(facts, duty))) return [{ kind: 'stand', on: 'boot', standing: 'behind' }]
+  const states = [...peers.values()]
+  if (held.length > 0 && states.includes(undefined)) return held.map((duty) => ({ kind: 'wait', on: duty }))
+  // A plain restart must not depend on another region.
+  if (held.length > 0 && local.standing === 'restored' && reachable(facts).length < peers.size) {
+    const what = `this database was restored, and stays closed while another may have later rows. To open it as it is, ${ACCEPT}`
+    return held.map((duty) => waitForPeers(facts, duty, what))
+  }
+  // A term that has gone to another region ends before it gets a new mark.
+  const isEnding = local.copies.some((copy) => copy.state === 'leading' && overlapping(held, copy).length === 0)
+  return isEnding ? [] : [{ kind: 'stand', on: 'boot', standing: 'resumed' }]
+}
+
+function whyClosed(ahead: Ahead | undefined): string {
+  const what = 'this database was restored to an earlier state, and stays closed'
+  if (ahead === undefined) return `${what}. No standby that answers has later rows of this range. To open it, ${ACCEPT}`
+  return (
+    `${what}. ${ahead.node} has its writes up to ${new Date(ahead.position.wallMs).toISOString()}. ` +
+    `To keep them, run \`meridian range transfer\` to that region. To go on without them, ${ACCEPT}`
+  )
+}
