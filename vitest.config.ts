@@ -15,7 +15,7 @@ const ALONE = [
 const NO_WORLDS = [
   'packages/server/src/{connect-limit,full-store,region,upgrade}.int.test.ts',
   'packages/server/src/commands/postgres.int.test.ts',
-  'packages/server/src/postgres/{holes,kills,moves,parameters,patroni,pgbench,promotion,rebuilt,residency,restore,schema,stalls,streams,synchronous,takeover}.int.test.ts',
+  'packages/server/src/postgres/{holes,kills,moves,parameters,patroni,pgbench,promotion,rebuilt,residency,restore,schema,services,stalls,streams,synchronous,takeover}.int.test.ts',
 ]
 /** They would take the suite beyond half an hour. Those with hosts need root. */
 const LONG = [

@@ -37,7 +37,6 @@ describe.skipIf(missing !== '')(`two versions side by side${missing}`, { timeout
   beforeAll(async () => {
     const folder = opened.use(await tempDir('versions'))
     const home = await previousRelease()
-    // 0.3.0 does not run on Node 24.
     OLD = { home, main: sourceMainOf(home), node: await pinnedNode('node') }
     const hosts = HOST_NAMES.map(thisMachine)
     const basePort = await freeBasePort()

@@ -43,6 +43,8 @@ export interface RegionsOptions {
   readonly adopt?: Name
   /** Gives the empty databases their tables and the fence, in place of the four options above. */
   readonly prepare?: (databases: readonly TestDatabase[]) => Promise<void>
+  /** Starts the first agent of each site, such as one of another release. */
+  readonly firstAgent?: Pick<typeof PostgresAgent, 'start'>
   readonly agent?: (name: Name) => Partial<PostgresAgentConfig>
 }
 
@@ -182,7 +184,7 @@ export async function startPostgresRegions(options: RegionsOptions): Promise<Pos
         name,
         database,
         address: own,
-        agent: await PostgresAgent.start(config),
+        agent: await (options.firstAgent ?? PostgresAgent).start(config),
         sql: sessions.sql,
         connectApp: () => connectDirectly({ ...own, user: 'app' }),
         startAgent: async () => void (site.agent = await PostgresAgent.start(config)),

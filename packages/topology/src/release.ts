@@ -25,7 +25,7 @@ export interface Release {
  * - Format 4: a keyspace may have a tombstone; nodes and ranges may name a pool; a range may limit the lag of its successor,
  *   and name the regions that may hold it.
  */
-export const RELEASE: Release = { version: '0.4.0', format: 4, oldestFormat: 1 }
+export const RELEASE: Release = { version: '0.5.0', format: 4, oldestFormat: 1 }
 
 /** The cluster version from which on a shard can be cut in two, and two can be merged. */
 export const CUT_SHARDS_VERSION = 3
