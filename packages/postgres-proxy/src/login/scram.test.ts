@@ -62,6 +62,16 @@ test.each([
   expect(read).not.toThrow(/hunter2/)
 })
 
+test('the users file may have further fields, and roles without a password, which cannot log in', async () => {
+  const users = new Users('"a" "x""y" ""\r\n"b" "" ""\n"c" ""\n"d" "z" ; a comment', 'users')
+  const accepts = async (name: string, password: string): Promise<boolean> => {
+    const secret = await users.find(name).secret()
+    return secret.storedKey.equals((await deriveKeys(password, secret)).storedKey)
+  }
+  expect([await accepts('a', 'x"y'), await accepts('d', 'z')]).toEqual([true, true])
+  expect([await accepts('b', ''), await accepts('c', '')]).toEqual([false, false])
+})
+
 test('an unknown user has the same salt at each login', async () => {
   const users = new Users('', 'users')
   expect((await users.find('a').secret()).salt).toEqual((await users.find('a').secret()).salt)

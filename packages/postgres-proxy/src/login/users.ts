@@ -8,7 +8,8 @@ import type { Keys, Salting, Secret } from './scram.ts'
 const ITERATIONS = 4096
 /** Keys kept for one password: one for the proxy, and one for each database. */
 const SALTINGS_MAX = 64
-const LINE = /^\s*"((?:[^"]|"")+)"\s+"((?:[^"]|"")+)"\s*$/
+/** PgBouncer ignores what follows the second field. */
+const LINE = /^\s*"((?:[^"]|"")+)"\s+"((?:[^"]|"")*)"(?:[\s;#]|$)/
 const SALT_KEY = randomBytes(32)
 
 export interface User {
@@ -37,6 +38,8 @@ export class Users {
       const refuse = (why: string) => new MeridianError('CONFIG_INVALID', `${file}, line ${index + 1}: ${why}`)
       const [name, value] = (LINE.exec(line) ?? []).slice(1).map((part) => part.replaceAll('""', '"'))
       if (name === undefined || value === undefined) throw refuse('write "name" "secret", both in double quotes')
+      // A role without a password cannot log in.
+      if (value === '') continue
       if (this.#users.has(name)) throw refuse('an earlier line has the same user; remove one of them')
       if (/^md5[\da-f]{32}$/.test(value))
         throw refuse('this is an MD5 hash; set the password again with password_encryption = scram-sha-256')
