@@ -1,23 +1,12 @@
-import { systemClock } from '@meridian/loop'
-import { keyOfTenant, tenantsIn } from '@meridian/postgres'
-import type { KeyType } from '@meridian/postgres'
+import { keyOfTenant } from '@meridian/postgres'
 import type { NoRouteReason, Route } from '@meridian/router'
-import { compareTokens, messageOf, token } from '@meridian/topology'
-import type { Key, KeyspaceName, Token } from '@meridian/topology'
-import { PauseListeners } from './pause-listeners.ts'
-import type { Routes } from './routes.ts'
-import { statement } from './server-connection.ts'
+import { compareTokens, messageOf } from '@meridian/topology'
+import type { Key } from '@meridian/topology'
+import { FenceWatch, isValid } from './fence-watch.ts'
+import type { ReadLease } from './fence-watch.ts'
+import type { Routes, ServedKeyspace } from './routes.ts'
 import type { ServerConnection, ServerLogin } from './server-connection.ts'
 import { SqlError, SQLSTATE } from './wire/sql-error.ts'
-
-/** Between two looks at a closed fence, ms. */
-export const FENCE_EVERY_MS = 10
-/** Far more than the shards of all keyspaces. What is forgotten is asked again. */
-const FENCES_MAX = 100_000
-const READ_FENCE = `select keyspace, key_type,
-  meridian.open_token(pg_catalog.convert_from(pg_catalog.decode($1, 'hex'), 'UTF8')) from meridian.installation`
-/** `meridian` or its table does not exist. */
-const NOT_INSTALLED = ['3F000', '42P01']
 
 const WHY: Readonly<Record<NoRouteReason, string>> = {
   'keyspace-unknown': 'the map has no range of this keyspace',
@@ -26,29 +15,27 @@ const WHY: Readonly<Record<NoRouteReason, string>> = {
   leaderless: 'its shard has no leader',
 }
 
-export interface ServedKeyspace {
-  readonly name: KeyspaceName
-  /** The name of its database, in every region. */
-  readonly database: string
-  readonly keyType: KeyType
+/** A running transaction. */
+export interface Running {
+  readonly server: ServerConnection
+  /** The map or a read lease may have changed. */
+  review(): void
+  lose(why: string): void
 }
 
 export type Destination = Route & { readonly clientAddress: string }
 
-/** Where the tenants of one keyspace are, and which fences were seen open. Shared by its sessions. */
+/** Where the tenants of one keyspace are, and the read leases there. Shared by its sessions. */
 export class Destinations implements Disposable {
   readonly keyspace: ServedKeyspace
-  /** Rises whenever a destination or a fence may have changed. */
+  /** Rises whenever the map changes. */
   version = 0
-  readonly listeners = new PauseListeners((address) => this.#forget(address))
+  readonly running = new Set<Running>()
   readonly #routes: Routes
   readonly #unsubscribe: () => void
   readonly #waiting = new Set<() => void>()
-  /** By `fenceId`. */
-  readonly #opened = new Map<string, Token>()
-  /** When the latest look that has no answer yet began. */
-  readonly #askedAtMs = new Map<string, number>()
-  #pauses = 0
+  /** By address. */
+  readonly #watches = new Map<string, FenceWatch>()
 
   constructor(keyspace: ServedKeyspace, routes: Routes) {
     this.keyspace = keyspace
@@ -70,9 +57,13 @@ export class Destinations implements Disposable {
 
   /** @param key undefined: the session has no tenant @returns a string says why there is none */
   find(key: Key | undefined): Destination | string {
-    const found = this.#routes.route(this.keyspace.name, key ?? this.#routes.homeKey(this.keyspace.name))
+    const found = this.#routes.route(this.keyspace.name, this.routedKey(key))
     if (!found.ok) return WHY[found.reason]
     return hasDatabase(found.route) ? found.route : 'its leader is no agent of a PostgreSQL database'
+  }
+
+  routedKey(key: Key | undefined): Key {
+    return key ?? this.#routes.homeKey(this.keyspace.name)
   }
 
   /** The addresses to which a transfer can lead. */
@@ -81,42 +72,36 @@ export class Destinations implements Disposable {
     return replicas.map((replica) => replica.clientAddress).filter((address) => address !== clientAddress)
   }
 
-  /** True if the fence there has shown this token, or a higher one. The map is ahead of the agent. */
-  isOpen(destination: Destination): boolean {
-    const seen = this.#opened.get(fenceId(destination))
-    return seen !== undefined && compareTokens(seen, destination.token) >= 0
+  /** The lease under which a transaction may begin there. Its token must be that of the map, or higher: the map is ahead of the agent. */
+  openLease({ clientAddress, token }: Destination, key: Key): ReadLease | undefined {
+    const lease = this.#watches.get(clientAddress)?.leaseOf(key)
+    return lease?.isOpen === true && isValid(lease) && compareTokens(lease.token, token) >= 0 ? lease : undefined
   }
 
-  /**
-   * Reads the fence, unless another session has just begun to. An older look does not count: it may be a round trip behind,
-   * or hang.
-   *
-   * @throws as `ask`; SqlError if the database has another keyspace
-   */
-  async lookAtFence(
-    destination: Destination,
-    server: ServerConnection,
-    login: ServerLogin,
-    signal: AbortSignal,
-  ): Promise<void> {
-    this.listeners.listen(destination.clientAddress, login)
-    const [id, pauses] = [fenceId(destination), this.#pauses]
-    const nowMs = systemClock.nowMs()
-    if (nowMs - (this.#askedAtMs.get(id) ?? -Infinity) < FENCE_EVERY_MS) return
-    this.#askedAtMs.set(id, nowMs)
-    const seen = await this.#readFence(destination, server, signal).finally(() => {
-      if (this.#askedAtMs.get(id) === nowMs) this.#askedAtMs.delete(id)
+  /** Begins to watch that database, if it does not yet. @param login of any session */
+  watch(address: string, login: ServerLogin): FenceWatch {
+    const known = this.#watches.get(address)
+    if (known?.isSpent === false) return known
+    const watch = new FenceWatch(address, login, this.keyspace, {
+      onChange: () => this.#wake(),
+      onAbort: (processId) =>
+        this.running
+          .values()
+          .find(({ server }) => server.address === address && server.processId === processId)
+          ?.lose('the transaction has held up a freeze of its range'),
     })
-    if (seen === undefined || pauses !== this.#pauses) return
-    if (this.#opened.size >= FENCES_MAX) this.#opened.clear()
-    this.#opened.set(id, seen)
-    if (this.isOpen(destination)) this.#wake()
+    this.#watches.set(address, watch)
+    return watch
   }
 
-  /** The fence has refused a write. All sessions of the shard wait until it is seen open again. */
-  doubt(key: Key | undefined): void {
-    const found = this.find(key)
-    if (typeof found !== 'string' && this.#opened.delete(fenceId(found))) this.version++
+  finished(transaction: Running, lease: ReadLease): void {
+    this.running.delete(transaction)
+    if (lease.isLeaving && lease.users === 0) this.#watches.get(transaction.server.address)?.release(lease)
+  }
+
+  closeWatches(): void {
+    for (const watch of this.#watches.values()) watch.close()
+    this.#watches.clear()
   }
 
   /** Resolves when the map changes, a fence opens, `ms` have passed, or `signal` aborts. */
@@ -136,50 +121,20 @@ export class Destinations implements Disposable {
 
   [Symbol.dispose](): void {
     this.#unsubscribe()
-    this.listeners.close()
-  }
-
-  /** All sessions of that database wait until their fence is seen open again. */
-  #forget(address: string): void {
-    for (const id of this.#opened.keys()) if (id.startsWith(`${address} `)) this.#opened.delete(id)
-    this.#pauses++
-    this.version++
-  }
-
-  async #readFence(
-    destination: Destination,
-    server: ServerConnection,
-    signal: AbortSignal,
-  ): Promise<Token | undefined> {
-    const { name, keyType, database } = this.keyspace
-    const tenant = tenantsIn(keyType, destination)?.low
-    // A shard between two neighbouring values has no rows to protect.
-    if (tenant === undefined) return destination.token
-    const wrong = (what: string, hint: string) =>
-      new SqlError(SQLSTATE.unknownDatabase, `database ${database} at ${server.address} ${what}`, hint)
-    const installed = statement('select keyspace, key_type from meridian.installation', [])
-    const fence = statement(READ_FENCE, [Buffer.from(tenant).toString('hex')])
-    const [row] = await server.ask([fence], signal).catch(async (error: unknown) => {
-      if (!(error instanceof SqlError)) throw error
-      if (NOT_INSTALLED.includes(error.code)) throw wrong('has no fence', 'Run: meridian postgres install')
-      // With another type of keys, the tenant is no value of it.
-      if (error.code.startsWith('22')) return server.ask([installed], signal)
-      throw error
-    })
-    if (row?.[0] !== name || row[1] !== keyType)
-      throw wrong(
-        `holds keyspace ${row?.[0]} with ${row?.[1]} keys, not ${name} with ${keyType} keys`,
-        'Install the same tables file in all regions. After a new installation, restart the proxy.',
-      )
-    const [, generation, epoch] = /^g(\d+)\.e(\d+)$/.exec(row[2] ?? '') ?? []
-    return generation === undefined || epoch === undefined ? undefined : token(BigInt(generation), BigInt(epoch))
+    this.closeWatches()
   }
 
   #wake(): void {
+    for (const transaction of this.running) transaction.review()
+    // A lease that is released early spares the freeze a round trip to this proxy.
+    for (const [address, watch] of this.#watches)
+      for (const lease of watch.leases.values()) {
+        const found = this.find(lease.start)
+        lease.isLeaving = typeof found !== 'string' && (found.frozen === true || found.clientAddress !== address)
+        if (lease.isLeaving && lease.users === 0) watch.release(lease)
+      }
     for (const wake of this.#waiting) wake()
   }
 }
 
 const hasDatabase = (route: Route): route is Destination => route.clientAddress !== undefined
-
-const fenceId = ({ clientAddress, shardId }: Destination): string => `${clientAddress} ${shardId}`

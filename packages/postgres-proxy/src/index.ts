@@ -1,7 +1,6 @@
-export type { ServedKeyspace } from './destinations.ts'
 export type { Way } from './dial.ts'
 export { Users } from './login/users.ts'
 export { DEFAULT_LIMITS, PostgresProxy } from './proxy.ts'
 export type { ProxyLimits, ProxyObserver, ProxyOptions } from './proxy.ts'
 export { routesOf } from './routes.ts'
-export type { Routes } from './routes.ts'
+export type { Routes, ServedKeyspace } from './routes.ts'

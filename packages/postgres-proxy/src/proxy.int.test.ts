@@ -16,8 +16,8 @@ import { closeStatement, parseStatement, SYNC } from './server-connection.ts'
 import { STATEMENT_BYTES_MAX } from './session/statement-watch.ts'
 import { answers, bind, copyData, execute, isReady, NEVER, query, rawSession } from './testing/raw-client.ts'
 import { one, TwoRegions } from './testing/two-regions.ts'
-import type { RegionName, RunningProxy } from './testing/two-regions.ts'
-import { CLIENT, message, OPENING, packet } from './wire/messages.ts'
+import type { RunningProxy } from './testing/two-regions.ts'
+import { CLIENT, FLUSH, message, OPENING, packet } from './wire/messages.ts'
 import { Peer } from './wire/peer.ts'
 
 let regions: TwoRegions
@@ -42,13 +42,7 @@ const cancelOf = (client: Client): Buffer => {
   return packet(OPENING.cancel, processID, secretKey)
 }
 
-/** Waits until a session with this application name fits the condition. */
-async function activity(name: RegionName, application: string, condition = 'true'): Promise<void> {
-  const admin = await regions[name].database.connect('postgres')
-  const sql = `select 1 from pg_stat_activity where application_name = $1 and ${condition}`
-  await waitFor(`${application} in ${name}: ${condition}`, () => value(admin, sql, [application]))
-  await admin.end()
-}
+const activity: TwoRegions['activity'] = (...args) => regions.activity(...args)
 
 describe('routing', () => {
   it.each([
@@ -118,6 +112,51 @@ describe('routing', () => {
     expect(await answers(peer)).toEqual([`E ${code}`, 'closed'])
   })
 
+  it.each([
+    [['begin', 'reset all', 'rollback'], 'west100'],
+    [['begin', 'reset all', 'commit'], 'east1'],
+    [['begin; reset meridian.key; rollback'], 'west100'],
+    [['begin', 'savepoint a', 'reset all', 'rollback to a', 'commit'], 'west100'],
+    [['begin', 'discard all', 'commit'], 'west100'],
+    [['reset all; select 1/0'], 'west100'],
+    [['set meridian.key = 2; select 1/0'], 'west100'],
+  ])('keeps the route with the setting after %j', async (statements, wanted) => {
+    const client = await running.connect()
+    for (const text of ['set meridian.key = 100', ...statements]) await client.query(text).catch(() => {})
+    expect(await one(client, `select here() || current_setting('meridian.key')`)).toBe(wanted)
+    await client.end()
+  })
+
+  it.each(['', 'named'])(
+    'changes the tenant, and moves, between the Flush and the Bind of statement "%s"',
+    async (name) => {
+      const peer = await rawSession(running.port)
+      const run = async (text: string, between?: () => Promise<void>): Promise<string[]> => {
+        const description = message(CLIENT.describe, `S${name}`)
+        peer.socket.write(Buffer.concat([closeStatement(name), parseStatement(name, text), description, FLUSH]))
+        await answers(peer, (answer) => answer === 'T')
+        await between?.()
+        peer.socket.write(Buffer.concat([bind(name), execute(), SYNC]))
+        return answers(peer, isReady)
+      }
+      for (const [tenant, region] of [
+        [100, 'west'],
+        [1, 'east'],
+        [2, 'east'],
+      ]) {
+        expect(await run(`select set_config('meridian.key', '${tenant}', false)`)).toEqual([
+          '2',
+          `D ${tenant}`,
+          'C',
+          'Z I',
+        ])
+        expect(await run('select here()')).toContain(`D ${region}`)
+      }
+      expect(await run('select here()', () => regions.moveTo('west'))).toEqual(['2', 'D west', 'C', 'Z I'])
+      peer.end()
+    },
+  )
+
   it('refuses a database that has another keyspace or other keys', async () => {
     for (const keyspace of [
       { name: keyspaceName('other'), keyType: 'bigint' },
@@ -146,7 +185,7 @@ describe('a move', () => {
     await begun.query('commit')
     await regions.closeFence()
     regions.announceOwner('west')
-    await activity('west', 'held', `query like '%open_token%'`)
+    await regions.holding('west')
     await regions.openFence()
     expect([await written, await write(begun)]).toEqual(['west', 'west'])
     await Promise.all([held, begun, neighbour].map((client) => client.end()))
@@ -158,13 +197,14 @@ describe('a move', () => {
     await write(client)
     const agent = await regions.east.database.connect('postgres')
     await agent.query(`select setval('meridian.paused_until', meridian.now_ms() + 600000)`)
-    // The proxy may not listen yet, and a statement may overtake the notification.
+    const since = new Date()
+    // A statement may overtake the notification.
     let answer: Promise<unknown> | undefined
     await waitFor('a transaction is held', async () => {
       await agent.query(`notify ${PAUSE_CHANNEL}`)
       answer ??= here(client).finally(() => (answer = undefined))
-      const sql = `select 1 from pg_stat_activity where application_name = 'paused' and query like '%open_token%'`
-      return answer !== undefined && (await value(agent, sql))
+      const sql = `select 1 from pg_stat_activity where application_name = 'meridian proxy' and query like '%advisory%' and query_start > $1`
+      return (await value(agent, sql, [since])) && answer !== undefined
     })
     const held = answer
     await agent.query(`select setval('meridian.paused_until', 0)`)
@@ -211,9 +251,9 @@ describe('a move', () => {
     await client.query({ name: 'late', text })
     for (const statement of [{ text }, { name: 'late', text }, { text: text.replace('1', '$1'), values: [1] }]) {
       await here(client)
-      await regions.closeFence()
+      await regions.closeFence({ keepsReaders: true })
       const written = client.query(statement)
-      await activity(regions.owner, 'late', `query like '%open_token%'`)
+      await regions.holding(regions.owner)
       await regions.moveTo()
       expect((await written).rows).toEqual([{ here: regions.owner }])
     }
@@ -309,7 +349,7 @@ describe('a move', () => {
     await client.end()
   })
 
-  it('ends what waits too long, and what stays in a transaction at the former owner', async () => {
+  it('ends what waits too long, and aborts a transaction that stays at the former owner', async () => {
     await using short = await regions.startProxy({ limits: { holdMs: 1500 } })
     const connected = () => waitFor('a login in time', () => short.connect())
     const [waiting, staying] = [await connected(), await connected()]
@@ -318,7 +358,7 @@ describe('a move', () => {
     regions.announceFreeze()
     await expect(write(waiting)).rejects.toMatchObject({ code: '57P03', message: expect.stringContaining('frozen') })
     await regions.moveTo('west')
-    expect(await ended).toMatchObject({ code: '57P01' })
+    expect(await Promise.race([ended, here(staying).catch((error: unknown) => error)])).toMatchObject({ code: '40001' })
   })
 
   it('ends a session whose former database is silent, and lets a login wait for the new owner', async () => {
@@ -385,14 +425,24 @@ describe('a move', () => {
         ...(await answers(peer, (each) => each === 'D end')),
         ...(await answers(peer, isReady)),
       ])
+    // It waits for running transactions, which would else get 40001.
+    let moving: Promise<void> | undefined
+    const move = async (): Promise<void> => {
+      regions.announceFreeze()
+      await regions.drained()
+      await regions.moveTo()
+      moving = undefined
+    }
     for (let round = 0; round < Number(process.env['MERIDIAN_PROXY_ROUNDS'] ?? 40); round++) {
       const script = Array.from({ length: 25 }, () => random.pick(steps)()).flat()
       const bytes = Buffer.concat([query(`set a.b = '0'`), ...script, SYNC, query('rollback'), query(`select 'end'`)])
       direct.socket.write(bytes)
       for (let at = 0; at < bytes.length;) {
         proxied.socket.write(bytes.subarray(at, (at += 1 + random.int(200))))
-        await (random.int(5) === 0 ? regions.moveTo() : new Promise(setImmediate))
+        if (random.int(5) === 0) moving ??= move()
+        await new Promise((resolve) => setTimeout(resolve, random.int(5)))
       }
+      await moving
       const what = `seed ${seed}, round ${round}: ${script.map((each) => each.toString('latin1', 0, 1) + each.toString('latin1', 5).replaceAll('\0', ' ').trim()).join('|')}`
       const wanted = await finish(direct, `directly, ${what}`)
       // A Query inside an extended batch can confuse PostgreSQL itself.

@@ -7,14 +7,13 @@ import type { Logger } from '@meridian/loop'
 import { formatMs, quoted } from '@meridian/topology'
 import { Cancels } from './cancels.ts'
 import { Destinations } from './destinations.ts'
-import type { ServedKeyspace } from './destinations.ts'
 import type { Way } from './dial.ts'
 import { checkLogin } from './login/client-login.ts'
 import type { KeysFor } from './login/client-login.ts'
 import { KEY_SETTING, readOpening } from './login/opening.ts'
 import type { Startup } from './login/opening.ts'
 import type { Users } from './login/users.ts'
-import type { Routes } from './routes.ts'
+import type { Routes, ServedKeyspace } from './routes.ts'
 import { Placement } from './session/placement.ts'
 import { Session } from './session/session.ts'
 import { asBytes, fatal } from './wire/messages.ts'
@@ -221,13 +220,14 @@ export class PostgresProxy implements AsyncDisposable {
   }
 
   async #review(): Promise<void> {
-    if (this.#sessions.size === 0) return this.#destinations.listeners.close()
+    if (this.#sessions.size + this.#opening === 0) return this.#destinations.closeWatches()
+    for (const transaction of this.#destinations.running) transaction.review()
     if (this.#isReviewing) return
     this.#isReviewing = true
     const sessions = this.#sessions.values()
     const work = async (): Promise<void> => {
       for (const session of sessions) {
-        const moving = session.review(this.#limits.holdMs)
+        const moving = session.review()
         if (moving !== undefined) await moving
       }
     }

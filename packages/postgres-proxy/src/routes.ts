@@ -1,6 +1,14 @@
+import type { KeyType } from '@meridian/postgres'
 import type { Router } from '@meridian/router'
 import { EMPTY_KEY } from '@meridian/topology'
 import type { Key, KeyspaceName, RegionId } from '@meridian/topology'
+
+export interface ServedKeyspace {
+  readonly name: KeyspaceName
+  /** The name of its database, in every region. */
+  readonly database: string
+  readonly keyType: KeyType
+}
 
 /** What the proxy needs of the map. */
 export interface Routes extends Pick<Router, 'route' | 'replicas' | 'subscribe'> {

@@ -2,7 +2,18 @@ import { dial, sendCancel } from './dial.ts'
 import type { Way } from './dial.ts'
 import type { KeysFor } from './login/client-login.ts'
 import { attempt, SCRAM } from './login/scram.ts'
-import { AUTHENTICATION, CLIENT, errorOf, Fields, int16, message, OPENING, packet, SERVER } from './wire/messages.ts'
+import {
+  AUTHENTICATION,
+  CLIENT,
+  errorOf,
+  Fields,
+  IDLE,
+  int16,
+  message,
+  OPENING,
+  packet,
+  SERVER,
+} from './wire/messages.ts'
 import type { Peer } from './wire/peer.ts'
 import { SqlError, SQLSTATE, violation } from './wire/sql-error.ts'
 
@@ -13,6 +24,12 @@ export const OWN_STATEMENT = 'meridian proxy'
 export const SYNC = message(CLIENT.sync)
 
 export type Row = readonly (string | undefined)[]
+
+/** Of a whole DataRow. */
+export function rowOf(whole: Buffer): Row {
+  const fields = new Fields(whole)
+  return Array.from({ length: fields.int16() }, () => fields.value())
+}
 
 export interface ServerLogin {
   /** Of the startup message. */
@@ -47,6 +64,8 @@ export class ServerConnection {
   readonly parameters = new Map<string, string>()
   /** While true, the messages of the database are for the proxy. */
   isAsking = false
+  /** Of the ReadyForQuery after the messages of the last `ask`, before its optional one. */
+  askedStatus = IDLE
   onNotification: ((whole: Buffer) => void) | undefined
   readonly #way: Way
   #cancelKey: Buffer | undefined
@@ -82,7 +101,9 @@ export class ServerConnection {
     this.peer.socket.write(Buffer.concat([...messages, SYNC, ...(optional ? [optional, SYNC] : [])]))
     try {
       const answer = await this.#answer(signal)
+      const { askedStatus } = this
       if (optional) await this.#answer(signal)
+      this.askedStatus = askedStatus
       this.isAsking = false
       if (answer instanceof SqlError) throw answer
       return answer
@@ -91,6 +112,10 @@ export class ServerConnection {
       if (this.isAsking) this.peer.socket.destroy()
       else this.peer.listener?.onInput()
     }
+  }
+
+  get processId(): number | undefined {
+    return this.#cancelKey?.readInt32BE()
   }
 
   /** Of a whole ParameterStatus. */
@@ -117,8 +142,11 @@ export class ServerConnection {
       left -= whole.length
       const [type] = whole
       const fields = new Fields(whole)
-      if (type === SERVER.ready) return error ?? rows
-      if (type === SERVER.dataRow) rows.push(Array.from({ length: fields.int16() }, () => fields.value()))
+      if (type === SERVER.ready) {
+        this.askedStatus = fields.bytes(1).readUInt8()
+        return error ?? rows
+      }
+      if (type === SERVER.dataRow) rows.push(rowOf(whole))
       else if (type === SERVER.parameter) this.noteParameter(whole)
       else if (type === SERVER.notification) this.onNotification?.(whole)
       else if (type === SERVER.backendKey) this.#cancelKey = Buffer.from(fields.rest())

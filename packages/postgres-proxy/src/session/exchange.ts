@@ -1,7 +1,25 @@
-import { CLIENT, IDLE, SERVER } from '../wire/messages.ts'
+import type { MessageReader } from '../wire/message-reader.ts'
+import { CLIENT, errorOf, Fields, IDLE, SERVER } from '../wire/messages.ts'
 
 /** Far more than a server answers before it has to empty its send buffer. */
 const OPEN_MAX = 16_384
+
+const DETAIL_BYTES_MAX = 64 * 1024
+
+/**
+ * Of the current message of a database: the status of ReadyForQuery, the tag of CommandComplete, or the code of an error.
+ * Undefined until it is here.
+ */
+export function detailOf(reader: MessageReader): string | undefined {
+  const { type, size } = reader
+  if (type === SERVER.ready) {
+    const status = reader.firstByte()
+    return status === undefined ? undefined : String.fromCharCode(status)
+  }
+  if ((type !== SERVER.commandComplete && type !== SERVER.error) || size > DETAIL_BYTES_MAX) return ''
+  const whole = reader.peek(size)
+  return whole && (type === SERVER.error ? errorOf(whole).code : new Fields(whole).string())
+}
 
 const endsBatch = (type: number | undefined): boolean =>
   type === CLIENT.sync || type === CLIENT.query || type === CLIENT.functionCall
@@ -15,9 +33,13 @@ const endsBatch = (type: number | undefined): boolean =>
 export class Exchange {
   /** Of the last ReadyForQuery. */
   status = IDLE
+  /** The last answer is that of a COMMIT, in a batch that is still open. */
+  hasJustCommitted = false
   /** Types of messages, oldest first. CopyDone stands for CopyFail too. */
   #open: number[] = []
   #isInBatch = false
+  /** The open batch has done more than to prepare, describe and close. */
+  #hasRun = false
   #isSkipping = false
   #isCopying = false
   /** The oldest message is a Query or a call that has a result. */
@@ -33,9 +55,32 @@ export class Exchange {
     return this.#open.length === 0
   }
 
+  /** An open batch that has only prepared does not count: some drivers wait for a description before they bind. */
+  get isRunningBatch(): boolean {
+    return (this.#isInBatch && (this.#hasRun || this.#isSkipping)) || this.#isLost
+  }
+
   /** No transaction runs, and nothing is on its way. */
   get isIdle(): boolean {
-    return this.isAnswered && !this.isInBatch && this.status === IDLE
+    return this.isAnswered && !this.isRunningBatch && this.status === IDLE
+  }
+
+  get isSkipping(): boolean {
+    return this.#isSkipping
+  }
+
+  get isCopying(): boolean {
+    return this.#isCopying
+  }
+
+  get isLost(): boolean {
+    return this.#isLost
+  }
+
+  /** All is answered, and the proxy has sent a Sync of its own. */
+  restart(status: number): void {
+    this.status = status
+    this.#isInBatch = this.#isSkipping = this.hasJustCommitted = false
   }
 
   get isFull(): boolean {
@@ -51,16 +96,18 @@ export class Exchange {
     }
     if (type === CLIENT.sync ? this.#isCopying : this.#isSkipping) return
     this.#isSkipping = false
+    this.#hasRun = (this.#isInBatch && this.#hasRun) || type === CLIENT.bind || type === CLIENT.execute
     this.#isInBatch = !endsBatch(type)
     this.#open.push(type)
   }
 
-  /** @param status of ReadyForQuery */
-  received(type: number, status: number): void {
+  /** @param detail see `detailOf` */
+  received(type: number, detail: string): void {
+    this.hasJustCommitted = detail === 'COMMIT'
     const oldest = this.#open[0]
     switch (type) {
       case SERVER.ready:
-        return this.#ready(oldest, status)
+        return this.#ready(oldest, detail.charCodeAt(0))
       case SERVER.parseComplete:
         return this.#answer(oldest === CLIENT.parse)
       case SERVER.bindComplete:
@@ -105,6 +152,7 @@ export class Exchange {
   #copyIn(): void {
     const done = this.#open.indexOf(CLIENT.copyDone)
     this.#isCopying = done < 0
+    this.#hasRun = true
     this.#open = this.#open.filter((type, at) => at !== done && (type !== CLIENT.sync || (done >= 0 && at > done)))
     this.#isInBatch = !endsBatch(this.#open.findLast((type) => type !== CLIENT.copyDone))
   }

@@ -1,26 +1,27 @@
 import { systemClock, withTimeLimit } from '@meridian/loop'
 import { formatMs, messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
-import { FENCE_EVERY_MS } from '../destinations.ts'
-import type { Destination, Destinations } from '../destinations.ts'
+import type { Destination } from '../destinations.ts'
+import { doubt, FENCE_EVERY_MS, isValid } from '../fence-watch.ts'
+import type { ReadLease } from '../fence-watch.ts'
 import { ServerConnection } from '../server-connection.ts'
-import type { ServerLogin } from '../server-connection.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { Permit } from './permit.ts'
+import type { PermitEvents, PermitOptions } from './permit.ts'
 import { readState, restoreState } from './session-state.ts'
 import type { SessionState } from './session-state.ts'
 import type { StatementWatch } from './statement-watch.ts'
 
 /** Pause between two attempts to connect, ms. */
 const CONNECT_EVERY_MS = 200
+/** Pause between two looks at a fence whose lease has ended, ms. */
+const EXPIRED_EVERY_MS = 50
 /** One step, such as a login, may take this share of the time for which a session is held. */
 const STEP_SHARE = 1 / 3
 
-export interface PlacementOptions {
-  readonly destinations: Destinations
-  readonly login: ServerLogin
+export interface PlacementOptions extends PermitOptions {
   /** Undefined: no tenant. */
   readonly key: Key | undefined
-  readonly holdMs: number
 }
 
 /** A connection that is not in use, and the state in which it was left. */
@@ -38,8 +39,12 @@ export class Placement {
   #placedKey: Key | undefined
   /** The version of the map for which nothing is to do. */
   #settledAt = -1
+  /** What was found for that version. */
+  #settled: { readonly key: Key; readonly lease: ReadLease } | undefined
   /** By address. Undefined if the login failed. */
   readonly #spares = new Map<string, Promise<Spare | undefined>>()
+  /** The spares that were opened for a freeze. */
+  readonly #warmed = new Set<string>()
 
   private constructor(server: ServerConnection, options: PlacementOptions) {
     this.server = server
@@ -50,7 +55,7 @@ export class Placement {
   /** Logs in at the owner, also while it is frozen. @throws SqlError for the client; the reason of `signal` */
   static async open(options: PlacementOptions, signal: AbortSignal): Promise<Placement> {
     const server = await hold(options, options.key, signal, ({ clientAddress }, step) =>
-      step((limited) => ServerConnection.open(clientAddress, options.login, limited)),
+      logIn(options, clientAddress, step),
     )
     return new Placement(server, options)
   }
@@ -67,13 +72,48 @@ export class Placement {
   /** True if a transaction may begin in `server`. */
   get isSettled(): boolean {
     const { destinations } = this.#options
-    if (this.#settledAt === destinations.version) return true
-    const found = destinations.find(this.#key)
-    if (typeof found === 'string' || found.frozen === true) return false
-    if (found.clientAddress !== this.server.address || !destinations.isOpen(found)) return false
+    const last = this.#settled?.lease
+    if (this.#settledAt === destinations.version && last?.isOpen === true && isValid(last)) return true
+    const key = destinations.routedKey(this.#key)
+    const found = destinations.find(key)
+    if (typeof found === 'string' || found.frozen === true || found.clientAddress !== this.server.address) return false
+    const lease = destinations.openLease(found, key)
+    if (lease === undefined) return false
+    this.#settled = { key, lease }
     this.#settledAt = destinations.version
     this.#placedKey = this.#key
     return true
+  }
+
+  /** For a transaction that begins after `isSettled`. */
+  permit(events: PermitEvents): Permit {
+    if (this.#settled === undefined) throw new Error('the session has no place yet')
+    return new Permit(this.server, this.#settled.key, this.#settled.lease, this.#options, events)
+  }
+
+  /** The fence has refused a write. All sessions of the shard wait until it is seen open again. */
+  doubt(): void {
+    if (this.#settled !== undefined) doubt(this.#settled.lease)
+  }
+
+  /** Runs exchanges with the database, each under its time limit. */
+  steps(signal: AbortSignal): Step {
+    return stepsOf(this.#options, signal)
+  }
+
+  /** Logs in to the standbys while a running transaction waits in a freeze. Its session will need one of them. */
+  prepare(signal: AbortSignal): void {
+    const found = this.#options.destinations.find(this.#key)
+    if (typeof found === 'string' || found.frozen !== true) return
+    for (const address of this.#coldStandbys(found)) {
+      this.#spares.set(address, this.#take(address, this.steps(signal)).catch(ignore))
+      this.#warmed.add(address)
+    }
+  }
+
+  /** Closes the connections that were opened for a freeze and not needed. */
+  cool(): void {
+    for (const address of this.#warmed) this.#drop(address)
   }
 
   /** True if the tenant has left the database of `server`. */
@@ -93,20 +133,23 @@ export class Placement {
     const { destinations } = this.#options
     // A session that changes its tenant often comes back.
     const mayReturn = this.#key !== this.#placedKey
-    const warmed: string[] = []
     let state: SessionState | undefined
+    let failure: Error | undefined
     await hold(this.#options, this.#key, signal, async (destination, step) => {
       if (destination.frozen === true) {
         // A login and the state take several round trips over the WAN. The freeze has time for them.
-        const cold = destinations.standbys(destination).filter((address) => !this.#isConnectedTo(address))
+        const cold = this.#coldStandbys(destination)
         if (cold.length > 0) {
           const reading = state ?? this.#readState(watch, step).catch(ignore)
           for (const address of cold) this.#spares.set(address, this.#warm(address, reading, watch, step).catch(ignore))
-          warmed.push(...cold)
+          for (const address of cold) this.#warmed.add(address)
           state = await reading
         }
         return { why: 'its range is frozen', pauseMs: this.#options.holdMs }
       }
+      const key = destinations.routedKey(this.#key)
+      const fence = destinations.watch(destination.clientAddress, this.#options.login)
+      if (destinations.openLease(destination, key) === undefined) fence.look(key, destination.shardId)
       if (destination.clientAddress !== this.server.address) {
         const opening = this.#take(destination.clientAddress, step)
         // Only waited for if the state can move.
@@ -128,11 +171,14 @@ export class Placement {
           SQLSTATE.connectionFailure,
           `the connection to the database at ${this.server.address} was lost`,
         )
-      if (!destinations.isOpen(destination))
-        await step((limited) => destinations.lookAtFence(destination, this.server, this.#options.login, limited))
-      return this.isSettled ? this.server : { why: 'its owner has not opened the fence', pauseMs: FENCE_EVERY_MS }
+      if (this.isSettled) return this.server
+      if (fence.failure instanceof SqlError) throw fence.failure
+      if (fence.leaseOf(key)?.state === 'expired')
+        return { why: 'the lease of its owner has ended', pauseMs: EXPIRED_EVERY_MS }
+      failure = fence.failure ?? (fence.leases.size > 0 ? undefined : failure)
+      return { why: failure?.message ?? 'its owner has not opened the fence', pauseMs: FENCE_EVERY_MS }
     })
-    for (const address of warmed) this.#drop(address)
+    this.cool()
   }
 
   /** @param isInMessage see `ServerConnection.close` */
@@ -149,8 +195,9 @@ export class Placement {
     return state
   }
 
-  #isConnectedTo(address: string): boolean {
-    return this.#spares.has(address) || address === this.server.address
+  #coldStandbys(destination: Destination): string[] {
+    const standbys = this.#options.destinations.standbys(destination)
+    return standbys.filter((address) => !this.#spares.has(address) && address !== this.server.address)
   }
 
   /** A connection that can take the session over as it is. Without a state, it is only logged in. */
@@ -160,7 +207,7 @@ export class Placement {
     watch: StatementWatch,
     step: Step,
   ): Promise<Spare> {
-    const server = await step((limited) => ServerConnection.open(address, this.#options.login, limited))
+    const server = await logIn(this.#options, address, step)
     const had = await reading
     return had === undefined ? { server } : { server: await restored({ server }, had, watch, step), had }
   }
@@ -170,7 +217,7 @@ export class Placement {
     this.#spares.delete(address)
     const spare = await kept
     if (spare?.server.peer.isClosed === false) return spare
-    return { server: await step((limited) => ServerConnection.open(address, this.#options.login, limited)) }
+    return { server: await logIn(this.#options, address, step) }
   }
 
   #keep(spare: Spare): void {
@@ -180,11 +227,23 @@ export class Placement {
   #drop(address: string): void {
     void this.#spares.get(address)?.then((spare) => spare?.server.close())
     this.#spares.delete(address)
+    this.#warmed.delete(address)
   }
 }
 
 /** Runs one exchange with a database under a time limit, so that a silent one does not use up the hold. */
 type Step = <T>(call: (signal: AbortSignal) => Promise<T>) => Promise<T>
+
+const stepsOf =
+  ({ holdMs }: PlacementOptions, signal: AbortSignal): Step =>
+  (call) =>
+    withTimeLimit(systemClock, holdMs * STEP_SHARE, call, signal)
+
+/** The watch logs in at the same time, so the first statement does not wait for that. */
+function logIn({ destinations, login }: PlacementOptions, address: string, step: Step): Promise<ServerConnection> {
+  destinations.watch(address, login)
+  return step((limited) => ServerConnection.open(address, login, limited))
+}
 
 interface NotYet {
   readonly why: string
@@ -193,13 +252,14 @@ interface NotYet {
 
 /** Repeats `attempt` with the present destination until it returns a connection, for at most `holdMs`. */
 async function hold(
-  { destinations, holdMs }: PlacementOptions,
+  options: PlacementOptions,
   key: Key | undefined,
   signal: AbortSignal,
   attempt: (destination: Destination, step: Step) => Promise<NotYet | ServerConnection>,
 ): Promise<ServerConnection> {
+  const { destinations, holdMs } = options
   const endMs = systemClock.nowMs() + holdMs
-  const step: Step = (call) => withTimeLimit(systemClock, holdMs * STEP_SHARE, call, signal)
+  const step = stepsOf(options, signal)
   for (;;) {
     const { version } = destinations
     const found = destinations.find(key)

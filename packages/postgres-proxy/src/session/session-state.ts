@@ -1,3 +1,4 @@
+import { KEY_SETTING } from '../login/opening.ts'
 import { closeStatement, OWN_STATEMENT, parseStatement, statement } from '../server-connection.ts'
 import type { ServerConnection } from '../server-connection.ts'
 import type { StatementWatch } from './statement-watch.ts'
@@ -58,6 +59,12 @@ export async function readState(
     }
   }
   return { settings, prepared, obstacles }
+}
+
+/** The tenant that the session has set; empty if none. @throws as `ask` */
+export async function readTenant(server: ServerConnection, signal: AbortSignal): Promise<string> {
+  const [row] = await server.ask([statement(READ_ONE, [KEY_SETTING])], signal)
+  return Buffer.from(row?.[2] ?? '', 'hex').toString()
 }
 
 /**

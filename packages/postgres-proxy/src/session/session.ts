@@ -1,16 +1,20 @@
 import { systemClock } from '@meridian/loop'
+import { messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import { KEY_SETTING } from '../login/opening.ts'
 import type { ServerConnection } from '../server-connection.ts'
-import { CLIENT, fatal, IDLE, message, SERVER } from '../wire/messages.ts'
+import { CLIENT, FAILED, fatal, FLUSH, IDLE, message, ready, SERVER } from '../wire/messages.ts'
 import { Outbox } from '../wire/outbox.ts'
 import { READ_AHEAD_BYTES } from '../wire/peer.ts'
 import type { Peer } from '../wire/peer.ts'
 import { SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
-import { Exchange } from './exchange.ts'
+import { AbortedTransaction, BEGIN_AND_FAIL, unlessRefused } from './aborted-transaction.ts'
+import { detailOf, Exchange } from './exchange.ts'
 import { isFenceRefusal } from './lone-statement.ts'
+import type { Permit, PermitEvents } from './permit.ts'
 import type { Placement } from './placement.ts'
+import { readTenant } from './session-state.ts'
 import { KEY_HINT, StatementWatch } from './statement-watch.ts'
 
 const PARAMETER_BYTES_MAX = 1024 * 1024
@@ -31,7 +35,7 @@ export interface SessionEvents {
   onEnd(error: unknown): void
 }
 
-/** Passes messages between a client and the database of its tenant, and lets no transaction begin anywhere else. */
+/** Passes messages between a client and the database of its tenant, while that database owns the tenant. */
 export class Session {
   readonly #client: Peer
   readonly #destinations: Destinations
@@ -48,13 +52,27 @@ export class Session {
   #preludeBytes = 0
   /** The next message of the client waits for answers, or for the placement. */
   #isBlocked = false
+  /** The proxy itself works with the database. */
   #isSettling = false
   #hasEnded = false
   /** The last message of the database is an error. If it closes now, that is the reason. */
   #hasError = false
   /** The fence has refused the batch. Its answer is kept back until it is known whether the batch is repeated. */
   #isRefused = false
-  #leftBehindAtMs: number | undefined
+  /** From the first message of a transaction to its last answer. */
+  #permit: Permit | undefined
+  readonly #permitEvents: PermitEvents = {
+    onResume: () => {
+      this.#placement.cool()
+      this.#fromServer()
+    },
+    onLoss: (why) => void this.#aside(() => this.#abort(why)),
+  }
+  /** The next answer waits for a read lease. */
+  #isWithheld = false
+  #aborted: AbortedTransaction | undefined
+  /** What the running transaction has done to the tenant. `undone`: a rollback may have taken that back. */
+  #tenantChange: 'set' | 'reset' | 'undone' | undefined
   /** Ends the session after its transaction. */
   #stop: SqlError | undefined
 
@@ -70,7 +88,7 @@ export class Session {
   /** Ends the login. @param cancelKey process id and secret for the client */
   start(cancelKey: Buffer): void {
     const parameters = [...this.#server.parameters].map((pair) => message(SERVER.parameter, ...pair))
-    const rest = [message(SERVER.backendKey, cancelKey), message(SERVER.ready, Buffer.of(IDLE))]
+    const rest = [message(SERVER.backendKey, cancelKey), ready(IDLE)]
     this.#client.socket.write(Buffer.concat([...parameters, ...rest]))
     this.#client.listener = {
       onInput: () => (this.#isBlocked ? this.#regulate() : this.#fromClient()),
@@ -84,19 +102,13 @@ export class Session {
 
   /**
    * Follows the tenant without waiting for the next statement: nobody may go on listening, or hold a lock, at a former
-   * owner. A transaction there is ended after `graceMs`, because a lost region never answers.
+   * owner.
    *
    * @returns the move, if one has begun
    */
-  review(graceMs: number): Promise<void> | undefined {
-    if (this.#hasEnded || this.#isSettling) return undefined
-    const nowMs = systemClock.nowMs()
-    this.#leftBehindAtMs = this.#placement.isLeftBehind ? (this.#leftBehindAtMs ?? nowMs) : undefined
-    if (this.#leftBehindAtMs === undefined) return undefined
-    if (this.#isIdle) return this.#settle()
-    if (nowMs - this.#leftBehindAtMs > graceMs)
-      this.end(new SqlError(SQLSTATE.ended, 'the tenant has left this database during a transaction', 'Connect again.'))
-    return undefined
+  review(): Promise<void> | undefined {
+    if (this.#hasEnded || this.#isSettling || !this.#isIdle || !this.#placement.isLeftBehind) return undefined
+    return this.#aside(() => this.#settle())
   }
 
   async cancel(signal: AbortSignal): Promise<void> {
@@ -114,6 +126,7 @@ export class Session {
   end(error?: unknown): void {
     if (this.#hasEnded) return
     this.#hasEnded = true
+    this.#permit?.end()
     this.#ended.abort(new Error('the session has ended'))
     this.#toServer.flush(this.#server.peer.socket)
     this.#toClient.flush(this.#client.socket)
@@ -133,6 +146,7 @@ export class Session {
     const onClose = (): void => {
       // Whoever asks learns of it, and knows better what to tell.
       if (server.isAsking) return
+      if (this.#aborted !== undefined) return this.end(this.#aborted.lastError(this.#exchange))
       const lost = `the connection to the database at ${server.address} was lost`
       this.end(this.#hasError ? undefined : new SqlError(SQLSTATE.connectionFailure, lost))
     }
@@ -168,26 +182,95 @@ export class Session {
     if (this.#isSettling || exchange.isFull) return this.#block()
     const meaning = this.#watch.read(reader)
     if (meaning === 'incomplete') return false
+    if (this.#aborted !== undefined) return this.#answerAborted(this.#aborted)
+    if (this.#permit?.maySend() === false && !this.#isRollback()) {
+      this.#placement.prepare(this.#ended.signal)
+      return this.#block()
+    }
     if (typeof meaning === 'object' && !this.#setTenant(meaning.tenant)) return this.#block()
-    if (!exchange.isInBatch && (NEEDS_OWNER[type] === 1 || this.#preludeBytes > 0)) {
+    if ((!exchange.isInBatch || this.#permit === undefined) && (NEEDS_OWNER[type] === 1 || this.#preludeBytes > 0)) {
       if (meaning === 'prelude' && this.#preludeBytes < PRELUDE_BYTES_MAX) return this.#postpone()
       if (!this.#mayBegin()) return this.#block()
+      this.#permit ??= this.#placement.permit(this.#permitEvents)
       if (this.#preludeBytes === 0 && exchange.isIdle) this.#watch.lone.begin()
     }
     // Also inside a batch: an error can show that the last one has not ended.
     if (this.#preludeBytes > 0) this.#sendPrelude()
-    if (meaning === 'reset') this.#placement.key = this.#loginKey
+    if (typeof meaning === 'object') this.#tenantChange ??= 'set'
+    else if (meaning === 'reset' && this.#placement.key !== this.#loginKey) {
+      this.#placement.key = this.#loginKey
+      if (this.#tenantChange !== 'undone') this.#tenantChange = 'reset'
+    }
     this.#watch.lone.sent(reader)
     exchange.sent(type)
     reader.pass(this.#toServer)
     return true
   }
 
+  /** Whether the current message is a plain ROLLBACK, which needs no owner. */
+  #isRollback(): boolean {
+    const { reader } = this.#client
+    return reader.type === CLIENT.query && this.#watch.ending(reader) === 'rollback'
+  }
+
+  /** As `#admit`, for a client that has not yet ended a transaction that the proxy has rolled back. */
+  #answerAborted(aborted: AbortedTransaction): boolean {
+    const { reader } = this.#client
+    const ending = this.#watch.ending(reader)
+    if (ending === 'incomplete') return false
+    const close = reader.type === CLIENT.close ? reader.peek(reader.size) : undefined
+    if (aborted.isListening && close !== undefined) {
+      reader.pass(undefined)
+      this.#toClient.add(message(SERVER.closeComplete))
+      void this.#aside(() => this.#step((signal) => this.#server.ask([close], signal)))
+      return true
+    }
+    if (aborted.isListening && ending?.startsWith('rollback') === true && !this.#isRollback()) {
+      void this.#aside(() => this.#abortAtOwner())
+      return this.#block()
+    }
+    for (const whole of aborted.answer(reader.type, ending)) this.#toClient.add(whole)
+    reader.pass(undefined)
+    this.#toClient.flush(this.#client.socket)
+    if (aborted.isOver) this.#aborted = undefined
+    return true
+  }
+
+  async #abort(why: string): Promise<void> {
+    const aborted = (this.#aborted = new AbortedTransaction(why))
+    const server = this.#server
+    const before = new Map(server.parameters)
+    this.#sendPrelude()
+    this.#toServer.flush(server.peer.socket)
+    this.#fromServer()
+    const isWriting = (): boolean => this.#client.reader.isInMessage
+    const owed = await this.#step((signal) => aborted.rollBack(server, this.#exchange, isWriting, signal))
+    this.#permit = undefined
+    this.#isRefused = false
+    this.#tellParameters(before)
+    for (const whole of owed) this.#toClient.add(whole)
+    this.#tenantChange &&= 'undone'
+    if (aborted.isOver) this.#aborted = undefined
+  }
+
+  /** Lets the owner end the aborted transaction: what comes with this ROLLBACK needs a database. */
+  async #abortAtOwner(): Promise<void> {
+    await this.#settle()
+    await this.#step((signal) => this.#server.ask(BEGIN_AND_FAIL, signal)).catch(unlessRefused)
+    this.#ended.signal.throwIfAborted()
+    this.#exchange.restart(FAILED)
+    this.#aborted = undefined
+    this.#permit = this.#placement.permit(this.#permitEvents)
+  }
+
   /** False until it is known whether a transaction runs. */
   #setTenant(tenant: string): boolean {
     const key = this.#destinations.keyOf(tenant)
     if (key === this.#placement.key) return true
-    if (!this.#exchange.isInBatch && !this.#exchange.isAnswered) return false
+    if (!this.#exchange.isRunningBatch && !this.#exchange.isAnswered) {
+      if (this.#exchange.isInBatch) this.#toServer.add(FLUSH)
+      return false
+    }
     if (!this.#exchange.isIdle)
       throw new SqlError(SQLSTATE.inTransaction, `${KEY_SETTING} cannot change inside a transaction`, KEY_HINT)
     this.#placement.key = key
@@ -196,13 +279,14 @@ export class Session {
 
   /** Whether a batch may go to the present database. If not, it starts what will let it go. */
   #mayBegin(): boolean {
-    if (this.#stop === undefined && this.#placement.isSettled) return true
+    const isTenantKnown = this.#tenantChange === undefined || this.#tenantChange === 'set'
+    if (this.#stop === undefined && isTenantKnown && this.#placement.isSettled) return true
     if (!this.#exchange.isAnswered) return false
     if (this.#exchange.status !== IDLE) return true
     if (this.#stop !== undefined) throw this.#stop
     if (this.#isIdle) {
       const startMs = systemClock.nowMs()
-      void this.#settle().then(() => this.#events.onHeld(systemClock.nowMs() - startMs))
+      void this.#aside(() => this.#settle()).then(() => this.#events.onHeld(systemClock.nowMs() - startMs))
     }
     return false
   }
@@ -232,17 +316,46 @@ export class Session {
     return false
   }
 
-  async #settle(): Promise<void> {
+  /** The client waits meanwhile. A failure ends the session. */
+  async #aside(work: () => Promise<unknown>): Promise<void> {
     this.#isSettling = true
     this.#toServer.flush(this.#server.peer.socket)
     try {
-      await this.#placement.settle(this.#watch, () => this.#moved(), this.#ended.signal)
+      await work()
     } catch (error) {
-      this.end(error)
+      this.end(this.#aborted?.lastError(this.#exchange) ?? error)
     }
     this.#isSettling = false
-    this.#leftBehindAtMs = undefined
-    this.#fromClient()
+    this.#isBlocked = true
+    this.#fromServer()
+  }
+
+  #step<T>(call: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    return this.#placement.steps(this.#ended.signal)(call)
+  }
+
+  #settle(): Promise<void> {
+    return this.#placement.settle(this.#watch, () => this.#moved(), this.#ended.signal)
+  }
+
+  /** No transaction runs any more. */
+  #finish(): void {
+    this.#permit?.end()
+    this.#permit = undefined
+    if (this.#tenantChange === 'undone') void this.#aside(() => this.#readTenant())
+    this.#tenantChange = undefined
+  }
+
+  async #readTenant(): Promise<void> {
+    const tenant = await this.#step((signal) => readTenant(this.#server, signal)).catch((error: unknown) => {
+      throw new SqlError(SQLSTATE.connectionFailure, `the database did not tell the tenant: ${messageOf(error)}`)
+    })
+    this.#placement.key = tenant === '' ? this.#loginKey : this.#destinations.keyOf(tenant)
+  }
+
+  #tellParameters(told: ReadonlyMap<string, string>): void {
+    for (const [name, value] of this.#server.parameters)
+      if (told.get(name) !== value) this.#toClient.add(message(SERVER.parameter, name, value))
   }
 
   #moved(): void {
@@ -250,32 +363,39 @@ export class Session {
     left.peer.listener = left.onNotification = undefined
     this.#server = this.#placement.server
     if (this.#hasEnded) return this.#server.close()
-    for (const [name, value] of this.#server.parameters)
-      if (left.parameters.get(name) !== value) this.#toClient.add(message(SERVER.parameter, name, value))
+    this.#tellParameters(left.parameters)
     this.#events.onMove(left.address, this.#server.address)
     this.#listen()
   }
 
   #fromServer(): void {
+    if (this.#hasEnded) return
     const server = this.#server
     const { reader } = server.peer
+    const aborting = this.#aborted?.isRolledBack === false ? this.#aborted : undefined
+    // All that is here has arrived before this look at the clock.
+    const isCovered = this.#permit?.mayAnswer() !== false
+    this.#isWithheld = !isCovered && aborting === undefined
     try {
-      while (reader.advance(this.#toClient) && !server.isAsking) {
+      while (reader.advance(this.#toClient) && !server.isAsking && !this.#isWithheld) {
         const { type } = reader
-        const status = type === SERVER.ready ? reader.firstByte() : IDLE
-        if (status === undefined) break
+        const detail = detailOf(reader)
+        if (detail === undefined) break
         if (type === SERVER.parameter) {
           const whole = reader.whole(PARAMETER_BYTES_MAX)
           if (whole === undefined) break
           server.noteParameter(whole)
         }
         this.#hasError = type === SERVER.error
+        if (this.#hasError || detail === 'ROLLBACK') this.#tenantChange &&= 'undone'
+        const passes = aborting?.passes(type, detail, isCovered) !== false
+        if (!passes) this.#watch.lone.forget()
         if (this.#hasError && isFenceRefusal(reader)) {
           this.#isRefused = true
-          this.#destinations.doubt(this.#placement.key)
+          this.#placement.doubt()
         } else if (type === SERVER.notification) this.#watch.lone.forget()
-        this.#exchange.received(type, status)
-        reader.pass(this.#toClient)
+        this.#exchange.received(type, detail)
+        reader.pass(passes ? this.#toClient : undefined)
         if (type === SERVER.ready && this.#isRefused) this.#repeat()
       }
     } catch (error) {
@@ -287,6 +407,7 @@ export class Session {
       this.#watch.lone.forget()
       this.#toClient.flush(this.#client.socket)
     }
+    if (!this.#isSettling && this.#isIdle) this.#finish()
     if (this.#stop !== undefined && this.#isIdle) this.end(this.#stop)
     else if (this.#isBlocked && !this.#isSettling) this.#fromClient()
     else this.#regulate()
@@ -307,7 +428,10 @@ export class Session {
   #regulate(): void {
     const client = this.#client
     const { peer: server, isAsking } = this.#server
-    server.flow(isAsking || !client.socket.writableNeedDrain)
-    client.flow(!server.socket.writableNeedDrain && !(this.#isBlocked && client.reader.unread > READ_AHEAD_BYTES))
+    const isDropped = this.#aborted !== undefined && this.#permit?.mayAnswer() === false
+    const isFull = client.socket.writableNeedDrain || (this.#isWithheld && server.reader.unread > READ_AHEAD_BYTES)
+    server.flow(isAsking || isDropped || !isFull)
+    const taker = this.#aborted?.isRolledBack === true ? client : server
+    client.flow(!taker.socket.writableNeedDrain && !(this.#isBlocked && client.reader.unread > READ_AHEAD_BYTES))
   }
 }

@@ -70,6 +70,19 @@ export function sqlEffects(sql: string, hasBackslashes: () => boolean): SqlEffec
   return effects
 }
 
+/** How the first statement ends a transaction. `rollback and more`: another statement or a chained transaction follows. */
+export type Ending = 'commit' | 'rollback' | 'rollback and more'
+
+export function endingOf(sql: string): Ending | undefined {
+  const [first, next] = sqlTokens(sql, false).filter(
+    (token) => ![';', 'work', 'transaction'].some((text) => is(token, text)),
+  )
+  if (is(first, 'commit') || is(first, 'end')) return 'commit'
+  if (!is(first, 'rollback') && !is(first, 'abort')) return undefined
+  if (is(next, 'to') || is(next, 'prepared')) return undefined
+  return next === undefined ? 'rollback' : 'rollback and more'
+}
+
 function keyEffect(head: readonly SqlToken[], setsKey: boolean): KeyEffect | undefined {
   const form = head
     .map(({ kind, text }) => (kind === 'name' || kind === 'sign' ? text : kind === 'opaque' ? "'" : '?'))

@@ -3,8 +3,8 @@ import type { MessageReader } from '../wire/message-reader.ts'
 import { asText, CLIENT, Fields } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { LoneStatement, NAME_BYTES } from './lone-statement.ts'
-import { SETTINGS_MAX, sqlEffects } from './sql-effects.ts'
-import type { KeyEffect } from './sql-effects.ts'
+import { endingOf, SETTINGS_MAX, sqlEffects } from './sql-effects.ts'
+import type { Ending, KeyEffect } from './sql-effects.ts'
 
 /** The text of a statement is read as a whole. Parameters, rows and COPY data are not, and have no limit here. */
 export const STATEMENT_BYTES_MAX = 16 * 1024 * 1024
@@ -34,6 +34,8 @@ export class StatementWatch {
   readonly lone = new LoneStatement()
   /** Prepared statements that set the tenant, by name. */
   readonly #keyStatements = new Map<string, KeyEffect>()
+  /** Named statements that end a transaction. */
+  readonly #endings = new Map<string, Ending>()
   readonly #backslashes: () => boolean
 
   /** @param backslashes see `sqlTokens` */
@@ -53,7 +55,8 @@ export class StatementWatch {
       const whole = reader.whole(SHORT_BYTES_MAX)
       if (whole === undefined) return 'incomplete'
       const target = new Fields(whole).string()
-      if (target.startsWith('S')) this.#keyStatements.delete(target.slice(1, 1 + NAME_BYTES))
+      if (target.startsWith('S'))
+        for (const known of [this.#keyStatements, this.#endings]) known.delete(target.slice(1, 1 + NAME_BYTES))
       return 'prelude'
     }
     if (this.#keyStatements.size === 0) return 'none'
@@ -61,6 +64,18 @@ export class StatementWatch {
     if (type !== CLIENT.bind) return 'none'
     const start = reader.peek(Math.min(reader.size, SHORT_BYTES_MAX))
     return start === undefined ? 'incomplete' : this.#bind(new Fields(start))
+  }
+
+  /** Of the current message of `reader`, after `read`. */
+  ending(reader: MessageReader): Ending | 'incomplete' | undefined {
+    const { type, size } = reader
+    if (type !== CLIENT.query && type !== CLIENT.parse && type !== CLIENT.bind) return undefined
+    const start = reader.peek(type === CLIENT.bind ? Math.min(size, SHORT_BYTES_MAX) : size)
+    if (start === undefined) return 'incomplete'
+    if (type === CLIENT.query) return endingOf(new Fields(start).string())
+    if (type === CLIENT.parse) return endingOf(secondString(start))
+    const name = secondString(start).slice(0, NAME_BYTES)
+    return name === '' ? this.unnamed && endingOf(secondString(this.unnamed)) : this.#endings.get(name)
   }
 
   #query(whole: Buffer): Meaning {
@@ -74,7 +89,12 @@ export class StatementWatch {
     const name = fields.string().slice(0, NAME_BYTES)
     const sql = fields.string()
     if (name === '') this.unnamed = whole.length <= UNNAMED_BYTES_MAX ? whole : undefined
-    else this.lone.prepared(name, sql)
+    else {
+      this.lone.prepared(name, sql)
+      const ending = endingOf(sql)
+      this.#endings.delete(name)
+      if (ending !== undefined && this.#endings.size < KEY_STATEMENTS_MAX) this.#endings.set(name, ending)
+    }
     const effect = this.#keyEffect(sql)
     this.#keyStatements.delete(name)
     if (effect === undefined) return 'none'
@@ -111,6 +131,12 @@ export class StatementWatch {
     if (effects.key?.kind === 'value') meaningOf(effects.key)
     return effects.key
   }
+}
+
+function secondString(start: Buffer): string {
+  const fields = new Fields(start)
+  fields.string()
+  return fields.string()
 }
 
 function meaningOf(effect: KeyEffect | undefined): Meaning {

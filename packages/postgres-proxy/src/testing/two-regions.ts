@@ -2,12 +2,22 @@ import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { createSecureContext } from 'node:tls'
 import { silentLogger } from '@meridian/loop'
-import { findPostgres, freezeShard, install, keyOfTenant, openShard, tablesFile } from '@meridian/postgres'
-import type { Database } from '@meridian/postgres'
+import {
+  findPostgres,
+  freezeShard,
+  install,
+  keyOfTenant,
+  openShard,
+  READ_LEASE,
+  renewLease,
+  tablesFile,
+  value,
+} from '@meridian/postgres'
+import type { Database, DrainOptions } from '@meridian/postgres'
 import { selfSigned, startPostgres, TEST_PASSWORD } from '@meridian/postgres/testing'
 import type { PostgresServer, TestDatabase } from '@meridian/postgres/testing'
 import type { Route, RouteResult } from '@meridian/router'
-import { tempDir } from '@meridian/testkit'
+import { tempDir, waitFor } from '@meridian/testkit'
 import { EMPTY_KEY, keyspaceName, nodeId, parseShardId, rangeId, regionId, token } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import pg from 'pg'
@@ -124,8 +134,36 @@ export class TwoRegions implements Routes, AsyncDisposable {
     this.#changed()
   }
 
-  closeFence(): Promise<unknown> {
-    return freezeShard(this[this.owner].agent, this.#route(EMPTY_KEY).shardId)
+  closeFence(options?: DrainOptions): Promise<unknown> {
+    return freezeShard(this[this.owner].agent, this.#route(EMPTY_KEY).shardId, options)
+  }
+
+  /** As if the agent had renewed it for the last time. Resolves when it has ended. */
+  async letLeaseEnd(): Promise<void> {
+    const { agent } = this[this.owner]
+    await renewLease(agent, [this.#route(EMPTY_KEY).shardId], () => READ_LEASE.ms)
+    await waitFor('the lease ends', () => value(agent, `select meridian.open_token('1') is null`))
+  }
+
+  /** Waits until a session with this application name fits the condition. */
+  async activity(name: RegionName, application: string, condition = 'true'): Promise<void> {
+    const admin = await this[name].database.connect('postgres')
+    const sql = `select 1 from pg_stat_activity where application_name = $1 and ${condition}`
+    await waitFor(`${application} in ${name}: ${condition}`, () => value(admin, sql, [application]))
+    await admin.end()
+  }
+
+  /** Waits until a proxy looks at the fence there, as it does while it holds a statement. */
+  holding(name: RegionName): Promise<void> {
+    const since = new Date().toISOString()
+    return this.activity(name, 'meridian proxy', `query like '%advisory%' and query_start > '${since}'`)
+  }
+
+  /** Waits until no proxy has a read lease on the tenants that move. */
+  async drained(): Promise<void> {
+    const sql = `select not exists (select from pg_locks join meridian.shard on objid = opening::oid
+      where locktype = 'advisory' and start_key = '')`
+    await waitFor('no read lease is left', () => value(this[this.owner].agent, sql), { everyMs: 1 })
   }
 
   /** Only the map shows it. */

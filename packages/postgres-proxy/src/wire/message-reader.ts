@@ -20,6 +20,7 @@ export class MessageReader {
   #end = 0
   /** What has not arrived of the message that is being passed, bytes. */
   #owed = 0
+  #isDropping = false
 
   get unread(): number {
     return this.#end - this.#at
@@ -86,16 +87,17 @@ export class MessageReader {
     if (this.#at === this.#end) this.#use(NOTHING, 0)
   }
 
-  /** Moves the current message to `out`; `advance` moves what arrives later. */
-  pass(out: Outbox): void {
+  /** Moves the current message to `out`, or drops it; `advance` does the same with what arrives later. */
+  pass(out: Outbox | undefined): void {
     this.#owed = this.size
+    this.#isDropping = out === undefined
     this.#passOwed(out)
   }
 
-  #passOwed(out: Outbox): void {
+  #passOwed(out: Outbox | undefined): void {
     const count = Math.min(this.#owed, this.unread)
     if (count === 0) return
-    out.add(this.#buffer, this.#at, this.#at + count)
+    if (!this.#isDropping) out?.add(this.#buffer, this.#at, this.#at + count)
     this.#owed -= count
     this.take(count)
   }

@@ -36,8 +36,10 @@ export const SERVER = {
   error: byte('E'),
   negotiate: byte('v'),
   noData: byte('n'),
+  notice: byte('N'),
   notification: byte('A'),
   parameter: byte('S'),
+  parameterDescription: byte('t'),
   parseComplete: byte('1'),
   portalSuspended: byte('s'),
   ready: byte('Z'),
@@ -59,6 +61,8 @@ export const OPENING = {
 
 /** The status of ReadyForQuery outside a transaction. */
 export const IDLE = byte('I')
+/** The status in an aborted transaction. */
+export const FAILED = byte('E')
 
 /**
  * A number is an Int32, and a string ends with a zero. A string has one character for each byte (latin1), here and in
@@ -96,9 +100,15 @@ function encoded(field: Field): Uint8Array {
   return bytes
 }
 
+export const FLUSH = message(CLIENT.flush)
+
+export const ready = (status: number): Buffer => message(SERVER.ready, Buffer.of(status))
+
 /** The ErrorResponse that ends a session. */
-export function fatal({ code, message: text, hint }: SqlError): Buffer {
-  const fields = ['SFATAL', 'VFATAL', `C${code}`, `M${text}`, ...(hint === undefined ? [] : [`H${hint}`])]
+export const fatal = (error: SqlError): Buffer => errorResponse('FATAL', error)
+
+export function errorResponse(severity: 'ERROR' | 'FATAL', { code, message: text, hint }: SqlError): Buffer {
+  const fields = [`S${severity}`, `V${severity}`, `C${code}`, `M${text}`, ...(hint === undefined ? [] : [`H${hint}`])]
   return message(SERVER.error, ...fields.map((field) => asBytes(field.replaceAll('\0', ''))), '')
 }
 

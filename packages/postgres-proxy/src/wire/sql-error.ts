@@ -1,13 +1,15 @@
-/** The SQLSTATE codes with which the proxy ends a session. */
+/** The SQLSTATE codes of the proxy's own errors. */
 export const SQLSTATE = {
   notSupported: '0A000',
   connectionFailure: '08006',
+  outcomeUnknown: '08007',
   protocolViolation: '08P01',
   invalidValue: '22023',
   inTransaction: '25001',
   loginRefused: '28000',
   wrongPassword: '28P01',
   unknownDatabase: '3D000',
+  tryAgain: '40001',
   tooManyConnections: '53300',
   limitExceeded: '54000',
   canceled: '57014',
