@@ -187,9 +187,11 @@ export class FenceWatch {
     const [opening, , , , gate, leftMs, paused, locked] = row
     let lease = this.leases.get(Number(opening))
     const wasUsable = lease !== undefined && lease.isOpen && isValid(lease)
-    const hasExpired = Number(leftMs) <= 0
+    const hasExpired = Number(leftMs ?? 0) <= 0
     if (lease?.state === 'held') {
       if (locked === 't') this.#ask(READ_LEASE.releaseSql(lease.opening))
+      // A switchover: the agent has given its lease up, and recalls this one after the last commit.
+      if (leftMs === undefined && isValid(lease)) return doubt(lease)
     } else if (locked === 't') {
       lease = this.#add(row, 'held')
       // The freeze may have passed before the lock was taken.
@@ -198,7 +200,7 @@ export class FenceWatch {
       if (hasExpired && lease?.state !== 'expired') this.#add(row, 'expired')
       return
     }
-    lease.untilMs = sentAtMs + Math.min(READ_LEASE.ms, Number(leftMs)) * SAFE_SHARE
+    lease.untilMs = sentAtMs + Math.min(READ_LEASE.ms, Number(leftMs ?? 0)) * SAFE_SHARE
     lease.isOpen = gate === 'open' && paused !== 't' && sentAtMs > lease.doubtedAtMs
     if (hasExpired || gate === 'closed') this.release(lease, hasExpired ? 'expired' : 'none')
     if (lease.state !== 'held' || (lease.isOpen && !wasUsable)) this.#events.onChange()

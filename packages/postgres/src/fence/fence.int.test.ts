@@ -20,6 +20,7 @@ import {
   renewLease,
   unclaimedRanges,
 } from './fence.ts'
+import { READ_LEASE } from './read-lease.ts'
 
 const TEN = keyOfTenant('bigint', '10')
 const LOW = { id: parseShardId('1.0'), range: { start: EMPTY_KEY, end: TEN }, token: token(1, 1) }
@@ -200,6 +201,25 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     expect(await outcome(app, `insert into part values ('b')`)).toBe('NOT_LEADER')
     expect(await outcome(app, 'truncate part')).toBe('0A000')
   })
+
+  it.each(['a freeze', 'the end of the leases'])(
+    'recalls read leases at %s, waits for them, and grants no more',
+    async (what) => {
+      const { database, agent } = await fenced()
+      await openShard(agent, LOW, () => 3_600_000)
+      const proxy = await database.connect('app')
+      await proxy.query(`listen ${READ_LEASE.channel}`)
+      const take = async () => (await proxy.query(READ_LEASE.takeSql(LOW.range.start))).rows[0]
+      const { opening, locked } = await take()
+      expect(locked).toBe(true)
+      const recalled = new Promise((resolve) => proxy.once('notification', resolve))
+      const startMs = performance.now()
+      await (what === 'a freeze' ? freezeShard(agent, LOW.id) : endLeases(agent))
+      expect(performance.now() - startMs).toBeGreaterThan(READ_LEASE.ms)
+      expect(await recalled).toMatchObject({ payload: `release ${opening}` })
+      expect(await take()).toMatchObject({ locked: null })
+    },
+  )
 
   it('is closed after a promotion and after a crash', async () => {
     const { database, agent } = await fenced({ column: 'uuid', keyType: 'uuid' })

@@ -4,7 +4,7 @@ import { READ_LOCKS } from './fence-sql.ts'
 
 const FIELDS = `opening, token, encode(start_key, 'hex'), encode(end_key, 'hex'),
   case meridian.gauge('meridian.open_', gate) when opening then 'open' when -opening then 'frozen' else 'closed' end,
-  meridian.gauge('meridian.until_', gate) - meridian.now_ms(),
+  nullif(meridian.gauge('meridian.until_', gate), 0) - meridian.now_ms(),
   pg_sequence_last_value('meridian.paused_until') > meridian.now_ms()`
 
 /**
@@ -16,8 +16,9 @@ const FIELDS = `opening, token, encode(start_key, 'hex'), encode(end_key, 'hex')
  * sent after this notification is answered after it, so it extends nothing. `abort PID` asks a proxy to roll back the
  * transaction of that process, which holds up a freeze.
  *
- * Rows have: opening, token, both keys in hex, state, the rest of the shard's lease in ms, whether a change of the
- * schema pauses it, and whether the statement took the lock. A session must release a lock as often as it took it.
+ * Rows have: opening, token, both keys in hex, state, the rest of the shard's lease in ms (NULL if it was given up),
+ * whether a change of the schema pauses it, and whether the statement took the lock.
+ * A session must release a lock as often as it took it.
  */
 export const READ_LEASE = {
   ms: 2000,
