@@ -257,6 +257,6 @@ export class TwoRegions implements Routes, AsyncDisposable {
 }
 
 /** The first column of the first row. */
-export async function one(client: Client, text: string, values: unknown[] = []): Promise<unknown> {
+export async function one(client: Pick<Client, 'query'>, text: string, values: unknown[] = []): Promise<unknown> {
   return (await client.query({ text, values, rowMode: 'array' })).rows[0]?.[0]
 }

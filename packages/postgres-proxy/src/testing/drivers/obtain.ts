@@ -7,17 +7,19 @@ import { promisify } from 'node:util'
 
 const CACHE = fileURLToPath(new URL('../../../../../.cache/drivers', import.meta.url))
 const PSYCOPG = '3.2.10'
+const ASYNCPG = '0.32.0'
 const JDBC = '42.7.8'
 
-/** A folder for PYTHONPATH. The first call installs psycopg with pip. */
-export const obtainPsycopg = (): Promise<string> =>
-  cached(`psycopg-${PSYCOPG}`, (to) => [
+/** A folder for PYTHONPATH. The first call installs psycopg and asyncpg with pip. */
+export const obtainPythonDrivers = (): Promise<string> =>
+  cached(`psycopg-${PSYCOPG}-asyncpg-${ASYNCPG}`, (to) => [
     'python3',
     '-m',
     'pip',
     'install',
     `--target=${to}`,
     `psycopg[binary]==${PSYCOPG}`,
+    `asyncpg==${ASYNCPG}`,
   ])
 
 /** A folder with the JAR. The first call gets it with Maven. */
@@ -29,6 +31,28 @@ export const obtainJdbc = (): Promise<string> =>
     `-Dartifact=org.postgresql:postgresql:${JDBC}`,
     `-DoutputDirectory=${to}`,
   ])
+
+/** The module. The first call installs it with npm. */
+export async function obtainPostgresJs(version: string): Promise<string> {
+  const folder = await cached(`postgres-js-${version}`, (to) => [
+    'npm',
+    'install',
+    '--ignore-scripts',
+    '--no-audit',
+    `--prefix=${to}`,
+    `postgres@${version}`,
+  ])
+  return join(folder, 'node_modules/postgres/src/index.js')
+}
+
+/** The program. Go downloads pgx, and keeps what it has compiled. */
+export async function obtainPgxShell(): Promise<string> {
+  const program = join(CACHE, 'pgx-shell')
+  await promisify(execFile)('go', ['build', '-buildvcs=false', '-o', program], {
+    cwd: join(import.meta.dirname, 'pgx'),
+  })
+  return program
+}
 
 async function cached(name: string, command: (to: string) => [string, ...string[]]): Promise<string> {
   const folder = join(CACHE, name)
