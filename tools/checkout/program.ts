@@ -29,17 +29,18 @@ function addLabCommands(program: Program): void {
   addBenchCommands(program)
   addSimCommand(program)
   addIssuerCommand(program)
-  program.addHelpText(
-    'after',
-    [
-      '',
-      'The launcher ./meridian has more commands:',
-      '  test     run all checks that must pass before a commit',
-      '  model    run the Spin models and their mutants',
-      '  bundle   make the archive and the Debian package for servers without internet',
-      '  pack     make the packages for npm: the command and the client library',
-      '  doctor   list the required tools with version and origin; --fix installs missing ones',
-      '  cache    show where tools are stored; cache clear deletes them',
-    ].join('\n'),
+  program.addHelpText('after', () =>
+    !program.listsAll
+      ? ''
+      : [
+          '',
+          'The launcher ./meridian has more commands:',
+          '  test     run all checks that must pass before a commit',
+          '  model    run the Spin models and their mutants',
+          '  bundle   make the archive and the Debian package for servers without internet',
+          '  pack     make the packages for npm: the command and the client library',
+          '  doctor   list the required tools with version and origin; --fix installs missing ones',
+          '  cache    show where tools are stored; cache clear deletes them',
+        ].join('\n'),
   )
 }

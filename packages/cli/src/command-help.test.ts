@@ -178,6 +178,15 @@ test('help prints the help of a command at any depth, and refuses a word that is
   })
 })
 
+test('the help lists the everyday commands, and with --all every one', async () => {
+  const listed = async (...args: string[]) => (await recordedRun(args)).stdout.match(/(?<=^ {2})[a-z][a-z-]*/gm)
+  expect(await listed('--help')).toEqual(expect.arrayContaining(['status', 'range', 'quarantine']))
+  expect(await listed('--help')).not.toContain('scan')
+  // Only shells call `complete`.
+  const all = paths.flatMap((path) => path.slice(0, 1)).filter((name) => name !== 'complete')
+  expect(await listed('help', '--all')).toEqual(expect.arrayContaining(all))
+})
+
 test('version needs no cluster', async () => {
   expect((await recordedRun(['version'])).stdout).toMatch(/^meridian 1\.2\.3 \(format \d+, Node \d/)
   const { stdout } = await recordedRun(['version', '--json'])

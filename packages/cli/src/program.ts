@@ -1,7 +1,9 @@
 import { Command } from 'commander'
+import type { HelpContext } from 'commander'
 import { systemClock } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { withContext } from './advice.ts'
+import { everydayHelp } from './everyday-help.ts'
 import { addGlobalOptions, globalOptions, optionsInContext } from './global-options.ts'
 import type { Environment, GlobalOptions } from './global-options.ts'
 import { Interrupts } from './interrupts.ts'
@@ -44,6 +46,8 @@ export class Program extends Command {
   readonly env: Environment
   readonly interrupts: Interrupts
   exitCode = 0
+  /** Its help lists every command. */
+  listsAll = false
   readonly #stdin: ByteSource
   readonly #clock: Clock
   readonly #now: () => Date
@@ -73,6 +77,10 @@ export class Program extends Command {
     }
   }
 
+  override helpInformation(context?: HelpContext): string {
+    return this.listsAll ? super.helpInformation(context) : everydayHelp(this)
+  }
+
   globalOptions(): GlobalOptions {
     return optionsInContext(this.opts(), this.env)
   }
@@ -94,7 +102,7 @@ export function createProgram(options: ProgramOptions): Program {
       '',
       'Examples:',
       '  meridian status',
-      '  meridian get cities/FR/2988507 --region eu-west',
+      '  meridian range transfer shop/42 --to eu-west',
       '',
       'Keys are written KEYSPACE/KEY; \\xNN is any byte, \\\\ is a backslash.',
       'Exit codes: 0 done, 1 failure, 2 usage, 3 not found, 4 conflict, 5 outcome',

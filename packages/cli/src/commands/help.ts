@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { MeridianError } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
+import { programOf } from '../program.ts'
 
 /** Replaces the `help` of commander, which reads only one word. */
 export function addHelp(program: Command): void {
@@ -9,7 +10,9 @@ export function addHelp(program: Command): void {
     .command('help')
     .description('Print the help of a command.')
     .argument('[command...]', 'the words of the command')
-    .action((words: readonly string[]) => {
+    .option('--all', 'list every command of the program')
+    .action((words: readonly string[], { all = false }: { readonly all?: boolean }) => {
+      programOf(program).listsAll = all
       let found = program
       for (const [at, word] of words.entries()) {
         const next = found.commands.find((each) => each.name() === word || each.aliases().includes(word))
