@@ -1,3 +1,4 @@
+import { findPostgres } from '@meridian/postgres'
 import { describe, expect, it } from 'vitest'
 import { backUp, login, runBeside, upgrade } from '../../test/postgres-backups.ts'
 import { at } from '../../test/postgres-bank.ts'
@@ -98,9 +99,10 @@ describe('a restored database', () => {
 })
 
 describe('pg_upgrade', () => {
-  const servers = sharedServers(2)
+  const [latest, oldest] = [sharedServers(1), sharedServers(1, { programs: findPostgres().at(-1) })]
 
   it('runs in one region after the other, while the range takes writes', async () => {
+    const servers = [...latest, ...oldest]
     await using regions = await startNotes(servers)
     for (const [place, site] of regions.sites.entries()) {
       const other = regions.sites[1 - place]
