@@ -59,10 +59,10 @@ it('every link in a page leads to an existing file and heading', () => {
   expect(broken.map(({ page, link }) => `${page}: ${link}`)).toEqual([])
 })
 
-it('the table in the README lists every page of the manual', () => {
-  const listed = proseOf('README.md').match(/(?<=^\|.*\]\()[^()#]+/gm)
+it('the index lists every page of the manual', () => {
+  const listed = ['README.md', ...(proseOf('docs/README.md').match(/(?<=^\|.*\]\()[^()#]+/gm) ?? [])]
   const manual = pages.filter((page) => page.startsWith('docs/') && !/\/decisions\/\d/.test(page))
-  expect(listed).toEqual(expect.arrayContaining(manual))
+  expect(listed.map((page) => `docs/${page}`)).toEqual(expect.arrayContaining(manual))
 })
 
 it('every path in CONTRIBUTING.md exists', () => {
