@@ -75,7 +75,7 @@ describe('the agent', () => {
     await eu.sql('set local session_replication_role = replica; insert into people values (2, 1)')
     await until('a write', () => us.sql(`insert into people values (2, 1, 'ann')`))
     const obstacle = await told(regions, eu, 'in people_pkey with the row (tenant, id)=(2, 1) that the standby has')
-    await eu.sql(/`(.*)`/.exec(obstacle)?.[1] ?? 'no statement')
+    await regions.command(`${/`meridian (.*)`/.exec(obstacle)?.[1]?.replace('URL', eu.database.url())} --yes`)
     await until('it copies again', () => eu.count('copy') === 2)
     await expectRunning(regions)
 

@@ -21,9 +21,11 @@ export async function explain(db: Database, local: DatabaseState, copy: StreamCo
     columns.map((name) => change.row.get(name) ?? change.key.get(name)),
   )
   const head = `the ${copy.state === 'following' ? 'stream' : 'first copy'} stands still at the row ${row} of ${formatTable(table)}`
-  const [name, code = ''] = [copy.stream, error.code]
-  const again = `copy again: run \`alter subscription ${name} disable; alter subscription ${name} set (slot_name = none); drop subscription ${name}\` at the standby`
-  const align = `Make the table at the standby as it is at the owner. If it is so already, ${again}`
+  const { code = '' } = error
+  const again = `run \`meridian postgres recopy URL --shard ${copy.shard}\` for the standby's database`
+  // A first copy reads the present row at each attempt. A stream keeps the old one.
+  const otherwise = copy.state === 'following' ? again : 'correct the row at the owner'
+  const align = `Make the table at the standby as it is at the owner. If it is so already, ${otherwise}`
 
   if (CONFLICTS.has(code)) {
     const other = await conflictingRow(db, refusal, columns)
