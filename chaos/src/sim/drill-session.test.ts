@@ -206,3 +206,19 @@ test('healing ends the drain of its own drill only', async () => {
   await expect(cluster.begin({ id: taken })).rejects.toThrow('which this drill would delete')
   expect(sim.failures).toEqual([])
 }, 120_000)
+
+test.each(['failed', 'void'] as const)(
+  'a drill with the verdict %s is a failed operation',
+  async (verdict) => {
+    using _ = forgettableSignals()
+    const cluster = await startCluster(3)
+    await cluster.allow()
+    await cluster.pass(3000)
+    const session = await cluster.begin({})
+    await cluster.answer(session.end({ verdict, recoveryMs: null, rehearsed: false }))
+    // The cluster is healed, so this is no failure of the cleanup.
+    await cluster.answer(abandonDrills(cluster.context, cluster.places))
+    expect(await cluster.ended()).toMatchObject({ phase: 'failed', note: verdict })
+  },
+  120_000,
+)

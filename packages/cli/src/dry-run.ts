@@ -1,4 +1,13 @@
-import { decideOwnership, MeridianError, operationId, RangeMap } from '@meridian/topology'
+import type { MeridianClient } from '@meridian/client'
+import {
+  decideOwnership,
+  inability,
+  MeridianError,
+  operationId,
+  poolCan,
+  poolObjection,
+  RangeMap,
+} from '@meridian/topology'
 import type { OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { RouteMap } from './map-view.ts'
 
@@ -14,7 +23,11 @@ export type Change = Extract<OwnershipCommand, { kind: 'assign' | 'set-replicati
  *
  * @throws MeridianError with which it would refuse
  */
-export function foreseen(ranges: readonly RangeDescriptor[], command: Change): readonly RangeDescriptor[] {
+export function foreseen(
+  router: MeridianClient['router'],
+  ranges: readonly RangeDescriptor[],
+  command: Change,
+): readonly RangeDescriptor[] {
   const [first] = ranges
   if (first === undefined) return []
   // Neither kind of command takes a new range id.
@@ -23,9 +36,33 @@ export function foreseen(ranges: readonly RangeDescriptor[], command: Change): r
   const decision = decideOwnership(before, command, context)
   if (!decision.ok) throw decision.error
   return decision.puts.map((put) => {
-    const { operation, stamp } = before.get(put.keyspace, put.start) ?? put
+    const old = before.get(put.keyspace, put.start) ?? put
+    checkPool(router, old, put, command)
+    const { operation, stamp } = old
     return { ...put, operation, stamp }
   })
+}
+
+/** What the servers ask of the nodes of a range. */
+function checkPool(
+  router: MeridianClient['router'],
+  old: RangeDescriptor,
+  range: RangeDescriptor,
+  command: Change,
+): void {
+  const regions = [range.owner, ...range.standbys]
+  const nodesOf = (region: RegionId) => router.knownMap(region)?.nodes.values()
+  for (const region of regions) {
+    const isNew = region !== old.owner && (region === range.owner || !old.standbys.includes(region))
+    const objection = isNew ? poolObjection(nodesOf(region), range) : undefined
+    if (objection !== undefined) throw new MeridianError('NOT_ENOUGH_NODES', `${region} ${objection}`)
+  }
+  if (command.kind === 'assign' || range.pool === undefined) return
+  const { replicas = 1, splitBytes, splitRequests, mergeBytes } = command.policy
+  const needs = { replicas: replicas > 1, split: splitBytes || splitRequests, merge: mergeBytes }
+  const nodes = regions.flatMap((region) => nodesOf(region) ?? [])
+  for (const ability of ['replicas', 'split', 'merge'] as const)
+    if (needs[ability] && !poolCan(nodes, range, ability)) throw inability(range, ability)
 }
 
 /** @throws MeridianError REGION_UNKNOWN */

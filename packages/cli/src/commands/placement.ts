@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { NodeOperationServiceDefinition } from '@meridian/protocol'
-import { isMeridianError, keyspaceName } from '@meridian/topology'
+import { isMeridianError, keyspaceName, nodeCan } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
@@ -46,6 +46,11 @@ export function addPlacement(program: Command): void {
         () => ({ ranges: ranges.map(demandJson), silent }),
         () => demandLines(ranges, terminal.layout),
       )
+      const pools = new Set(router.map.global.ranges.list(keyspace).map(({ pool }) => pool))
+      const nodes = [...owners].flatMap((region) => router.knownMap(region)?.nodes.values() ?? [])
+      for (const pool of pools)
+        if (nodes.some((node) => node.pool === pool && !nodeCan(node, 'load')))
+          terminal.note(`the load of pool ${pool} is not known: its nodes do not tell it`)
     })
   withExamples(command, 'meridian placement explain', 'meridian placement explain cities --json')
 }

@@ -68,7 +68,7 @@ async function dryRun(context: CommandContext, { keyspace, key }: KeyPath, optio
   const range = await control.lookup(keyspace, key, false, callOptions(context))
   const { assignment, expected } = requestFor(range, options)
   checkRegionsKnown(router.map, [assignment.owner, ...assignment.standbys])
-  const [after] = foreseen([range], { kind: 'assign', keyspace, assignments: [assignment], expected })
+  const [after] = foreseen(router, [range], { kind: 'assign', keyspace, assignments: [assignment], expected })
   terminal.show(
     () => ({ dryRun: true, ranges: [rangeJson(after ?? range)], already: after === undefined }),
     () => [

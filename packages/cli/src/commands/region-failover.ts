@@ -105,7 +105,7 @@ async function failover(
     () => operationPage(seen, context.now().getTime(), terminal.layout),
   )
   for (const { range, lagMs, target } of plan)
-    if (lagMs !== undefined) terminal.note(`range ${range.rangeId}: ${target} was ${formatMs(lagMs)} behind`)
+    if (lagMs !== undefined) terminal.note(`range ${range.rangeId}: ${target} was up to ${formatMs(lagMs)} behind`)
   terminal.note(`writes that the standbys lacked stay in ${region}. When it is back: meridian quarantine list`)
   terminal.note(`${region} may own no ranges, even when it comes back, until: meridian region return ${region}`)
   if (seen.phase !== 'done' || seen.left > 0) context.exitWith(EXIT_CODES.findings)

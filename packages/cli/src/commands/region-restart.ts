@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { InvalidArgumentError, Option } from 'commander'
-import { JobServiceDefinition } from '@meridian/protocol'
+import { EXIT_CODES, JobServiceDefinition } from '@meridian/protocol'
 import { counted, MeridianError, operationId, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
@@ -35,7 +35,7 @@ export function addRegionRestart(group: Command): void {
         'interrupt the command, it says how to go on. With --job, the servers do it, and it goes on without the command.',
     )
     .argument('<region>', 'the region', regionId)
-    .option('--dry-run', 'only show what would be restarted, and in which order')
+    .option('--dry-run', 'only show what would be restarted, and in which order; exits with 6 if it would have to wait')
     .addOption(
       new Option('--before <time>', 'only processes that started before this time, as 2026-12-23T12:00:00Z').argParser(
         time,
@@ -64,6 +64,7 @@ export function addRegionRestart(group: Command): void {
               )
             : [`${counted(restarted.length, 'process', 'processes')} of ${region} restarted`],
       )
+      if (dryRun && lacks.length > 0) context.exitWith(EXIT_CODES.findings)
     })
   withExamples(
     command,
@@ -98,6 +99,7 @@ async function restartByJob(context: CommandContext, region: RegionId, options: 
         ? planLines(plan.processes, plan.lacks)
         : [printable(job.ended ? job.note : `begun: meridian ops wait ${job.operation}`)],
   )
+  if (dryRun && plan.lacks.length > 0) context.exitWith(EXIT_CODES.findings)
 }
 
 function time(text: string): Date {

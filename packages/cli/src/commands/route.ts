@@ -7,6 +7,7 @@ import { parseKeyPath } from '../key-path.ts'
 import type { KeyPath } from '../key-path.ts'
 import { routeJson, routeLines } from '../print/route.ts'
 import { contextOf } from '../program.ts'
+import { silentRegions, silentText } from '../silent-regions.ts'
 
 /** Number of lookups for the mean time. */
 const LOOKUPS = 1000
@@ -36,6 +37,8 @@ export function addRoute(program: Command): void {
         () => routeJson(path, result.route, time),
         () => routeLines(path, result.route, time),
       )
+      const { region } = result.route
+      if ((await silentRegions(context, connection.client)).includes(region)) terminal.note(silentText(region))
     })
   withExamples(command, 'meridian route cities/FR/2988507', 'meridian route cities/FR/2988507 --region ap-southeast')
 }

@@ -80,7 +80,10 @@ export function regionLossLines(region: RegionId, loss: PredictRegionLossRespons
         String(gets),
         String(shardsBefore),
         String(shardsAfter),
-        { text: `${nodesUp} of ${nodes}`, tone: nodesUp === nodes && nodes > 0 ? 'plain' : 'bad' },
+        {
+          text: nodes === 0 ? 'none known' : `${nodesUp} of ${nodes}`,
+          tone: nodesUp === nodes && nodes > 0 ? 'plain' : 'bad',
+        },
         String(capacity),
         hasRoom === undefined ? '-' : { text: hasRoom ? 'yes' : 'no', tone: hasRoom ? 'good' : 'bad' },
       ]),

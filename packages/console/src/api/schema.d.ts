@@ -6339,7 +6339,7 @@ export interface operations {
     decommissionNode: {
         parameters: {
             query?: {
-                /** @description Only tell what would move. Whether enough other nodes are left is checked by the call itself. */
+                /** @description Only check the request, and tell what would move. */
                 validate_only?: boolean;
                 /** @description A dry run: checks the call, and changes nothing. */
                 validateOnly?: components["parameters"]["validateOnly"];

@@ -6,6 +6,7 @@ import { whyNoDrill } from '../faults/session.ts'
 import type { Drill } from '../file/drill-file.ts'
 import { isFault, isWhole, mayLoseWrites, needsLab, stepText } from '../file/step-kinds.ts'
 import type { PredictedEvent } from '../history/drill-event.ts'
+import { findProxies, PROXIES_ADVICE } from '../workload/postgres/proxies.ts'
 import type { Cluster } from './cluster.ts'
 
 const CRASHING: readonly unknown[] = [undefined, 'server', 'controller', 'node', 'leader']
@@ -86,6 +87,10 @@ export async function obstaclesTo(
   if (from !== 'all' && from.every((each) => lost.some((id) => id === (each === '$region' ? region : each))))
     obstacles.push('only clients outside a lost region can measure an outage: add one to workload.from')
   if (isOwnLab) return obstacles
+  if (drill.workload.kind === 'postgres' && (await findProxies(context.options)).all.length === 0)
+    obstacles.push(
+      `no PostgreSQL proxy is known; ${isLab ? 'start the lab with: meridian up --postgres' : PROXIES_ADVICE}`,
+    )
   const running = await cluster.ask(signal, ({ operations }, call) => operations.list(false, call))
   for (const { kind, operation } of running)
     if (!['drill', 'delete-keyspace'].includes(kind)) obstacles.push(`${kind} ${operation} is running: wait for it`)

@@ -91,6 +91,7 @@ export function takeoverHandlers(
       ])
       const forecast = authority.forecast(region)
       if (forecast === undefined) throw new MeridianError('REGION_UNKNOWN', `region ${region} never had a lease`)
+      const silent = authority.regions().filter(({ provenVerdict }) => provenVerdict !== 'renewing')
       return regionLoss(region, {
         forecast,
         // A voter is named after its region.
@@ -99,7 +100,8 @@ export function takeoverHandlers(
         shardsOf: (range) => shardsIn(copies.ownerPage(range)),
         load: (range) => copies.load(range),
         standbyFacts: (range, standby) => copies.standbyFacts(range, standby),
-        nodesOf,
+        // In the last map of a lost region, every node is up.
+        nodesOf: (heir) => (silent.some((sight) => sight.region === heir) ? undefined : nodesOf(heir)),
         commitMs: copies.commitFloorMs() ?? 0,
       })
     },

@@ -21,8 +21,8 @@ export const troubleText = (region: RegionId, { state, why }: CopyTrouble): stri
   `the copy in ${region} ${state === 'stopped' ? 'has stopped' : 'is not known to work'}: ${why}`
 
 /** The lag for a report. A takeover may count on what a silent node had, but its lag is not known any more. */
-export const shownLagMs = ({ lagMs, trouble }: StandbyFacts): number | undefined =>
-  trouble?.state === 'unknown' ? undefined : lagMs
+export const shownLagMs = ({ lagMsMax, trouble }: StandbyFacts): number | undefined =>
+  trouble?.state === 'unknown' ? undefined : lagMsMax
 
 /** What this server knows of a standby region's copy of a range. */
 export interface StandbyFacts {
@@ -32,6 +32,8 @@ export interface StandbyFacts {
   readonly unfit?: string
   /** It has every write that the owner acknowledged until so long before its last sign of life, ms. Undefined: not known. */
   readonly lagMs?: number
+  /** `lagMs` for a report: the owner may have written after its last sign of life, until its lease ended. */
+  readonly lagMsMax?: number
   /** The owner's commits wait for it. */
   readonly synchronous?: boolean
   /** It was far behind when it last reported. Undefined: not known. */

@@ -11,7 +11,7 @@ import type { Inventory } from './inventory.ts'
 export interface ClusterParts {
   readonly region: RegionId
   readonly globalView: Pick<GlobalView, 'ranges' | 'regions' | 'clusterVersion'>
-  readonly regionView: Pick<RegionView, 'moves' | 'expected' | 'waitFor'>
+  readonly regionView: Pick<RegionView, 'moves' | 'pages' | 'expected' | 'waitFor'>
   readonly regionWriter: Pick<StampedWriter, 'commit'>
   readonly inventory: Inventory
 }

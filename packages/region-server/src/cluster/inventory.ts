@@ -2,7 +2,14 @@ import type { GlobalView } from '@meridian/global'
 import { ShardCounts } from '@meridian/region'
 import type { NodeHoldings, RegionView } from '@meridian/region'
 import type { Router } from '@meridian/router'
-import { EXPECTED_PREFIX, expectedNodeCodec, packedOf, regionStream, shardIdParts } from '@meridian/topology'
+import {
+  EXPECTED_PREFIX,
+  expectedNodeCodec,
+  MeridianError,
+  packedOf,
+  regionStream,
+  shardIdParts,
+} from '@meridian/topology'
 import type {
   ExpectedNode,
   NodeId,
@@ -21,7 +28,7 @@ export interface InventorySources {
   readonly region: RegionId
   readonly globalView: Pick<GlobalView, 'range' | 'ranges' | 'regions'>
   readonly regionView: Pick<RegionView, 'pages' | 'nodeRecords' | 'counts' | 'expected' | 'ageMs'>
-  readonly router: Pick<Router, 'map' | 'follower'>
+  readonly router: Pick<Router, 'map' | 'follower' | 'knownMap'>
 }
 
 export interface OwnedShard {
@@ -48,6 +55,14 @@ export class Inventory {
   isSilent(of: RegionId): boolean {
     const { region, regionView, router } = this.#sources
     return (of === region ? regionView.ageMs() : (router.follower(regionStream(of))?.ageMs() ?? Infinity)) > SILENT_MS
+  }
+
+  /** Call it before saying that something does not exist. @throws MeridianError UNAVAILABLE while the map of a region is missing */
+  checkComplete(what: string): void {
+    const { region, router } = this.#sources
+    const missing = this.regions().filter((of) => of !== region && router.knownMap(of) === undefined)
+    if (missing.length > 0)
+      throw new MeridianError('UNAVAILABLE', `${what} is not known: the map of ${missing.join(', ')} has not arrived`)
   }
 
   nodes(of: RegionId): readonly NodeRecord[] {

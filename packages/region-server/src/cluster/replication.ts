@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { checkRangeCan } from '@meridian/global'
 import type { OwnershipServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
@@ -62,6 +63,9 @@ export function replicationHandlers(
         )
       const spreadsAnew = (range: RangeDescriptor): boolean => label !== undefined && strategyOf(range) !== strategy
       const changing = ranges.filter((range) => replicasOf(range) !== replicas || spreadsAnew(range))
+      if (replicas > 1)
+        for (const range of changing)
+          checkRangeCan((region) => server.inventory.nodes(region), range, 'replicas', 'replication_factor')
       const facts = { rangesChanged: changing.length, warnings: warningsOf(server, ranges, replicas, label) }
       if (request.validateOnly) return { ...validated(`${counted(changing.length, 'range')} would change`), ...facts }
       for (const group of Map.groupBy(changing, (range) => `${range.keyspace} ${spreadsAnew(range)}`).values()) {
@@ -91,6 +95,7 @@ function warningsOf(
 ): string[] {
   const regions = new Set(ranges.flatMap(({ owner, standbys }) => [owner, ...standbys]))
   return [...regions].toSorted().flatMap((region) => {
+    if (inventory.isSilent(region)) return `${region} is silent: its nodes are not known`
     const nodes = nodesIn(inventory.nodes(region), ranges[0]).filter(canGetReplicas)
     const unlabelled = nodes.filter((node) => domainOf(node, label) === '').length
     return [

@@ -86,6 +86,7 @@ export function shardHandlers(
 function ownShard(server: ClusterParts, text: string): OwnedShard {
   const id = field('shard_id', text, parseShardId)
   const found = server.inventory.findShard(id)
+  if (found === undefined) server.inventory.checkComplete(`shard ${id}`)
   if (found === undefined) throw new MeridianError('SHARD_UNKNOWN', `no shard ${id} is known; GET /shards lists all`)
   requireHere(server, `shard ${found.shard.shardId}`, found.range.owner)
   return found

@@ -8,6 +8,9 @@ export type Trouble = NonNullable<StandbyFacts['trouble']>
 /** `works` needs an answer of every node, so a missing entry never means it. */
 export type Condition = Trouble | 'works'
 
+/** An obstacle may end with SQL, which must stay whole. */
+const CHARS_MAX = 2000
+
 export const NOT_ASKED: Trouble = { state: 'unknown', why: 'its node has not been asked yet' }
 const SILENT: Trouble = { state: 'unknown', why: 'its node gives no answer' }
 
@@ -16,7 +19,7 @@ export function conditionsOf(owner: RegionId, { shards }: RangePlaces, heard: He
   const conditions = new Map<RegionId, Condition>()
   const note = (region: RegionId, shard: ShardId, address: string | undefined): void => {
     const told = address === undefined ? undefined : heard.get(address)?.get(shard)
-    if (told?.obstacle) conditions.set(region, { state: 'stopped', why: shownText(told.obstacle) })
+    if (told?.obstacle) conditions.set(region, { state: 'stopped', why: shownText(told.obstacle, CHARS_MAX) })
     else if ((conditions.get(region) ?? 'works') === 'works') conditions.set(region, told ? 'works' : SILENT)
   }
   for (const { shardId, leader, standbys } of shards) {

@@ -23,7 +23,11 @@ interface Owner {
   readonly downSinceS?: number
 }
 
-function lagS(rounds: readonly Round[], { renewedS, lives = false, downSinceS }: Owner): number | undefined {
+function lagS(
+  rounds: readonly Round[],
+  { renewedS, lives = false, downSinceS }: Owner,
+  field: 'lagMs' | 'lagMsMax' = 'lagMs',
+): number | undefined {
   const places = {
     generation: range.generation,
     shards: [{ shardId, leader: 'us', standbys: new Map([[EU, ['eu']]]) }],
@@ -52,7 +56,7 @@ function lagS(rounds: readonly Round[], { renewedS, lives = false, downSinceS }:
     ownerPage: () => page,
     nodesOf: () => [node as NodeRecord],
   })(range, EU)
-  return lag && lag.lagMs / 1000
+  return lag && lag[field] / 1000
 }
 
 test.each<[string, readonly Round[], Owner, number | undefined]>([
@@ -112,4 +116,9 @@ test.each<[string, readonly Round[], Owner, number | undefined]>([
   ['a lease without a time', [[110, 10]], {}, undefined],
 ])('lag: %s', (_, rounds, owner, expected) => {
   expect(lagS(rounds, owner)).toBe(expected)
+})
+
+test('a report counts what the owner may have written after its last renewal', () => {
+  expect(lagS([[102, 1]], { renewedS: 100, lives: true }, 'lagMsMax')).toBe(1)
+  expect(lagS([[160, 59]], { renewedS: 100 }, 'lagMsMax')).toBe(8)
 })

@@ -64,6 +64,7 @@ function slowestOfQuorum(replicas: readonly (LogPosition | undefined)[]): LogPos
 export interface StandbyLag {
   /** See `StandbyFacts.lagMs`. */
   readonly lagMs: number
+  readonly lagMsMax: number
   readonly synchronous?: boolean
 }
 
@@ -85,11 +86,18 @@ export function standbyLags(sources: LagSources): (range: RangeDescriptor, regio
     const stored = copy && sources.globalView.record(regionLeaseKey(range.owner))
     const lease = stored && new UnreadableRecords().read(stored.key, stored.value, decodeRegionLease)
     if (known === undefined || copy === undefined || lease?.renewedWallMs === undefined) return undefined
+    const stoppedMs = stoppedSinceMs(range, sources)
     // During a moratorium the owner writes without renewals.
-    const aliveMs = Math.max(known.wroteAfterMs, Math.min(lease.renewedWallMs, stoppedSinceMs(range, sources)))
+    const aliveMs = Math.max(known.wroteAfterMs, Math.min(lease.renewedWallMs, stoppedMs))
     // While the owner lives, the copy has gone on since it was asked. A takeover does not count on that.
     const untilMs = lease.status === 'live' ? Math.min(aliveMs, copy.toldMs) : aliveMs
-    return { lagMs: Math.max(0, Math.ceil(untilMs - copy.upToMs)), ...(copy.synchronous && { synchronous: true }) }
+    const endMs = Math.min(copy.toldMs, stoppedMs, aliveMs + Math.max(lease.leaseMs, range.budgetMs))
+    const behind = (atMs: number): number => Math.max(0, Math.ceil(atMs - copy.upToMs))
+    return {
+      lagMs: behind(untilMs),
+      lagMsMax: behind(Math.max(untilMs, endMs)),
+      ...(copy.synchronous && { synchronous: true }),
+    }
   }
 }
 

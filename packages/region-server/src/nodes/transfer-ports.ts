@@ -68,9 +68,9 @@ export function transferPorts({ region, regionView, router, others, pool }: Tran
 }
 
 /** A node's words go into the journal and to terminals. */
-export const shownText = (text: string): string =>
+export const shownText = (text: string, charsMax = OBSTACLE_CHARS_MAX): string =>
   text
-    .slice(0, OBSTACLE_CHARS_MAX)
+    .slice(0, charsMax)
     .toWellFormed()
     .replaceAll(/\p{C}+/gu, ' ')
 

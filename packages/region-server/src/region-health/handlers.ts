@@ -1,4 +1,4 @@
-import { lastDrillOf, shownLagMs, toWireResult } from '@meridian/global'
+import { lastDrillOf, toWireResult } from '@meridian/global'
 import type { Authority, Confinement, CopySights, GlobalView, Moratorium, RegionAgent } from '@meridian/global'
 import type { HybridClock } from '@meridian/hlc'
 import type { RegionServiceDefinition } from '@meridian/protocol'
@@ -84,7 +84,7 @@ export function factsFrom(server: HealthParts): (region: RegionId) => Omit<Regio
     store: globalView.regionStores.get(region),
     ranges,
     lagOf: (range) => copies.load(range)?.lagEntries.get(region),
-    lagMsOf: (range) => shownLagMs(copies.standbyFacts(range, region)),
+    lagMsOf: (range) => copies.standbyFacts(range, region).lagMs,
     troubleOf: (range) => copies.standbyFacts(range, region).trouble,
     mapAgeMs: region === server.region ? undefined : others.ageMs(region),
   })

@@ -79,7 +79,7 @@ function lossOf(
     },
     load: (range) => copies.load(range),
     standbyFacts: (range, standby) => copies.standbyFacts(range, standby),
-    nodesOf,
+    nodesOf: (heir) => (gone.has(heir) ? undefined : nodesOf(heir)),
     commitMs: copies.commitFloorMs() ?? 0,
     isSummed: true,
   })

@@ -9,6 +9,7 @@ import type { ShardLoad } from './shard-load.ts'
 import { NORMAL_AFTER } from './slow-nodes.ts'
 
 const UNMEASURED: Finding = { about: 'load', says: 'not measured yet' }
+const UNTOLD: Finding = { about: 'load', says: 'not known: its nodes do not tell it' }
 const VACANT: Finding = { about: 'load', says: 'none: it has no shards before meridian range open' }
 
 const loadOf = (requestsPerS: number, bytes: number): Finding => ({
@@ -68,9 +69,11 @@ function explainResidency(range: RangeDescriptor): Finding[] {
 /** @param held why nothing may change by itself now */
 export function explainRange(
   range: RangeDescriptor,
-  figures: RangeFigures | undefined,
+  sums: RangeFigures | undefined,
   held: string | undefined,
+  tellsLoad = true,
 ): Finding[] {
+  const figures = tellsLoad ? sums : undefined
   const { owner, status, generation, operation, standbys } = range
   const { splitBytes, splitRequests, demandRegions } = loadPolicyOf(range)
   const limits = [splitBytes > 0 && formatByteSize(splitBytes), splitRequests > 0 && rateText(splitRequests)].filter(
@@ -81,8 +84,17 @@ export function explainRange(
     { about: 'owner', says: `${owner}, ${status}, generation ${generation}; last changed by ${operation}` },
     { about: 'standbys', says: standbys.join(', ') || 'none' },
     ...explainResidency(range),
-    figures === undefined ? (status === 'vacant' ? VACANT : UNMEASURED) : loadOf(figures.requestsPerS, figures.bytes),
-    { about: 'split', says: limits.length === 0 ? 'never by itself' : `shards above ${limits.join(' or ')}` },
+    figures === undefined
+      ? status === 'vacant'
+        ? VACANT
+        : tellsLoad
+          ? UNMEASURED
+          : UNTOLD
+      : loadOf(figures.requestsPerS, figures.bytes),
+    {
+      about: 'split',
+      says: limits.length === 0 || !tellsLoad ? 'never by itself' : `shards above ${limits.join(' or ')}`,
+    },
     { about: 'merge', says: mergeRule(range) },
     {
       about: 'transfer',

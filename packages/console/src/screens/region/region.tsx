@@ -72,7 +72,7 @@ function Details({ region }: { readonly region: Region }): JSX.Element {
           <>
             {loss && state !== 'lost' && <Loss loss={loss} />}
             <div class={`columns ${isOld ? 'hue-none' : hueOf(id)}`}>
-              <Zones zones={zones} />
+              <Zones zones={zones} isOld={isOld} />
               <Nodes region={id} />
             </div>
           </>
@@ -84,7 +84,7 @@ function Details({ region }: { readonly region: Region }): JSX.Element {
 
 type Zone = Schemas['ZoneSummary']
 
-function Zones({ zones }: { readonly zones: readonly Zone[] }): JSX.Element {
+function Zones({ zones, isOld }: { readonly zones: readonly Zone[]; readonly isOld: boolean }): JSX.Element {
   const sum = (of: (zone: Zone) => number): number => zones.reduce((all, zone) => all + of(zone), 0)
   const most = (of: (zone: Zone) => number): number => Math.max(0, ...zones.map(of))
   const bar = (title: string, of: (zone: Zone) => number): Column<Zone> => ({
@@ -100,9 +100,12 @@ function Zones({ zones }: { readonly zones: readonly Zone[] }): JSX.Element {
     { title: 'Zone', cell: ({ zone }) => zone },
     {
       title: 'Nodes up',
-      cell: ({ nodes, nodesUp }) => (
-        <Badge tone={nodesUp < nodes ? 'warn' : undefined}>{`${count(nodesUp)} of ${count(nodes)}`}</Badge>
-      ),
+      cell: ({ nodes, nodesUp }) =>
+        isOld ? (
+          'not known'
+        ) : (
+          <Badge tone={nodesUp < nodes ? 'warn' : undefined}>{`${count(nodesUp)} of ${count(nodes)}`}</Badge>
+        ),
     },
     bar('Leaders', ({ shardsLed }) => shardsLed),
     { ...bar('Replicas', ({ shardsHeld }) => shardsHeld), class: 'number optional' },

@@ -61,7 +61,7 @@ export interface ClusterNode {
 
 export interface DecommissionNodeRequest {
   nodeId: string;
-  /** Only tell what would move. Whether enough other nodes are left is checked by the call itself. */
+  /** Only check the request, and tell what would move. */
   validateOnly: boolean;
 }
 
