@@ -438,7 +438,9 @@ describe('a region', () => {
       ...began.slice(0, nodes.length).flatMap((each) => (each ? [Number(each.startedWallMs)] : [])),
     )
     const restart = `region restart us-east --job --before ${new Date(oldestMs + 1).toISOString()}`
-    const { processes: due, job: none } = await told(`${restart} --dry-run`)
+    const { processes: due, job: none } = await waitFor('a whole region', () => told(`${restart} --dry-run`), {
+      timeoutMs: 60_000,
+    })
     expect({ none, first: due[0] }).toEqual({ none: null, first: expect.stringMatching(/-n\d$/) })
 
     const { job } = await told(`${restart} --no-wait`)
