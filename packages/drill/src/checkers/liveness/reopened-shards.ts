@@ -86,8 +86,12 @@ export function checkRegionFailover(history: readonly HistoryEvent[], bounds: Bo
       if (reopening.kind === 'late') findings.violation(`${what}: ${lateText(reopening.afterMs)}`)
       else slowestMs = Math.max(slowestMs, reopening.afterMs)
     }
-    if (tried > 0 && firstMs > bounds.firstOfRegionMs && backMs >= bounds.firstOfRegionMs)
-      findings.violation(`the first shard of the lost region ${region} accepted writes after ${seconds(firstMs)}`)
+    if (tried === 0 || firstMs <= bounds.firstOfRegionMs || backMs < bounds.firstOfRegionMs) continue
+    const first = `the first shard of the lost region ${region} accepted writes after ${seconds(firstMs)}`
+    const isLate = ({ shard, token }: CommittedShard): boolean =>
+      writability.reopened(shard, lastOfGeneration(token), start, bounds.firstOfRegionMs).kind === 'late'
+    if (own.some(isLate)) findings.violation(first)
+    else findings.gap(`${first}, but there were no earlier writes`)
   }
   if (losses === 0) findings.gap('no region was lost')
   else if (shards === 0) findings.gap('no lost region had a range with automatic failover')

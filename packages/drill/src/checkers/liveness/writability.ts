@@ -48,13 +48,12 @@ export class Writability {
     this.#parts = shardPartsOf(history)
   }
 
-  /** In order of time. A shard that a merge has ended accepts writes as the merged shard. */
+  /** In order of time. A shard accepts writes as its parts after a cut, and as the merged shard after a merge. */
   #successesOf(shard: string): readonly Success[] {
-    const own = this.#successes.get(shard) ?? []
-    const merge = this.#parts.merges.get(shard)
-    if (merge === undefined) return own
-    const later = this.#parts.withParts(merge.into).flatMap((part) => this.#successes.get(part) ?? [])
-    return [...own, ...later].toSorted((a, b) => a.at - b.at)
+    const { withParts, merges } = this.#parts
+    const heirs = new Set(withParts(shard))
+    for (const heir of heirs) for (const part of withParts(merges.get(heir)?.into ?? heir)) heirs.add(part)
+    return [...heirs].flatMap((heir) => this.#successes.get(heir) ?? []).toSorted((a, b) => a.at - b.at)
   }
 
   /** @returns when the shard first accepted a write under a token above `token`, if there was an attempt within `boundMs` of `from` */
@@ -68,7 +67,8 @@ export class Writability {
     if (this.#endOfRun < due) return { kind: 'untried', why: `the run ended before ${boundMs} ms had passed` }
     // A request that was sent just before may still have been on its way.
     const latest = due - ON_ITS_WAY_MS * NS_PER_MS
-    const tried = (this.#tries.get(shard) ?? []).some(
+    const tries = this.#parts.withParts(shard).flatMap((part) => this.#tries.get(part) ?? [])
+    const tried = tries.some(
       ({ calledAt, returnedAt, status }) =>
         calledAt <= latest && returnedAt >= from && (status !== 'ok' || returnedAt > due),
     )
