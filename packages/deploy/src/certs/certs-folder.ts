@@ -1,6 +1,5 @@
-import { globSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { readPems, TLS_FILES } from '@meridian/loop'
 import {
   certificatesIn,
@@ -17,6 +16,7 @@ import type { Topology } from '../topology.ts'
 import { readConfig } from '../topology-file.ts'
 import { authorityFor, DAY_MS, isUnderRoot, trustedRoots } from './authorities.ts'
 import { BACKDATED_MS, isHalfOver, readFacts } from './certificate-facts.ts'
+import { filesLike } from './certs-status.ts'
 import { invalid, writeTogether } from './credential-files.ts'
 import { accessNames } from './etcd-access.ts'
 import { newCertificate, newRoot } from './issuer.ts'
@@ -110,10 +110,6 @@ export async function spreadRoots(dir: string): Promise<readonly Issued[]> {
     return { folder: dirname(path), identity, untilMs, endsEarly: false }
   })
 }
-
-/** Relative to `dir`. The folder of a client may have a name like a file, and is left out. */
-export const filesLike = (dir: string, ...patterns: string[]): string[] =>
-  globSync(patterns, { cwd: dir }).filter((file) => !join(dir, file).endsWith(join(ISSUED, 'clients', basename(file))))
 
 /** The path of `tls.crt` in each folder that was issued, also where that file is lost. */
 export function issuedFiles(dir: string): readonly string[] {

@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto'
-import { constants } from 'node:fs'
+import { constants, globSync } from 'node:fs'
 import { access } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { readFileUpTo, TLS_FILES } from '@meridian/loop'
@@ -9,12 +9,15 @@ import { readFacts } from './certificate-facts.ts'
 import type { CertificateFacts } from './certificate-facts.ts'
 import { chainState, inspectFolder, inspectPems, unusable } from './certificate-state.ts'
 import type { CertificateState, Needs } from './certificate-state.ts'
-import { filesLike } from './certs-folder.ts'
 
 /** Of a file that cannot be read, the identity is empty and the times are 0. */
 export interface CertificateStatus extends CertificateFacts, CertificateState {
   readonly file: string
 }
+
+/** Relative to `dir`. The folder of a client may have a name like a file, and is left out. */
+export const filesLike = (dir: string, ...patterns: string[]): string[] =>
+  globSync(patterns, { cwd: dir }).filter((file) => !join(dir, file).endsWith(join('issued/clients', basename(file))))
 
 /** Every certificate below a folder, whoever issued it; the one that ends first comes first. */
 export async function certsStatus(dir: string, nowMs: number): Promise<readonly CertificateStatus[]> {
