@@ -6,7 +6,7 @@ import { readDrill } from '../file/read-drill.ts'
 import { stepText } from '../file/step-kinds.ts'
 import { Cluster } from '../run/cluster.ts'
 import { stepFor } from '../run/play-step.ts'
-import { obstaclesTo, predictionOf, refusalsOf, regionUnderTest, whatIf } from '../run/preflight.ts'
+import { obstaclesTo, predictionOf, refusalsOf, regionUnderTest, whatIf, whyNotInLab } from '../run/preflight.ts'
 import type { RunOptions } from './drill-run.ts'
 import { labelOf, venueOf } from './drill-venue.ts'
 
@@ -24,6 +24,8 @@ export async function check(context: CommandContext, named: string, options: Run
   const region = isKnown ? await regionUnderTest(drill, cluster, signal) : undefined
   const predicted = cluster && region && predictionOf(await whatIf(cluster, region, signal))
   if (cluster && region) obstacles.push(...(await obstaclesTo(context, cluster, drill, region, terms)))
+  const refusal = cluster && terms.isLab ? await whyNotInLab(cluster, signal) : undefined
+  if (refusal !== undefined) obstacles.push(refusal)
   const tested = region ?? (drill.region.startsWith('$') ? '$region' : drill.region)
   const steps = drill.steps.map((step) =>
     stepText(stepFor(step, terms.isLab), (id) => (id === '$region' ? tested : id)),

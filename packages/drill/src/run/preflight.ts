@@ -79,7 +79,7 @@ export async function obstaclesTo(
   { isLab, isOwnLab = false }: Terms,
 ): Promise<string[]> {
   const { signal } = context
-  const forbidden = await (isLab ? whyNotInLab(cluster, signal) : whyNoDrill(context, cluster.places))
+  const forbidden = isLab ? undefined : await whyNoDrill(context, cluster.places)
   const unwell = await Promise.all(cluster.regions.map((each) => troublesOf(context, cluster, each, region)))
   const obstacles = [...(forbidden === undefined ? [] : [forbidden]), ...unwell.flat()]
   const lost = regionsHit({ steps: drill.steps.filter(isWhole) }, cluster, region)
@@ -100,8 +100,8 @@ export async function obstaclesTo(
   return obstacles
 }
 
-/** The runner turns drills on in a lab. Until then the servers would only say that they are off. */
-async function whyNotInLab(cluster: Cluster, signal: AbortSignal): Promise<string | undefined> {
+/** Why the servers of a lab would refuse. Until the runner turns drills on, they would only say that these are off. */
+export async function whyNotInLab(cluster: Cluster, signal: AbortSignal): Promise<string | undefined> {
   const [{ takeoverPause }, running] = await cluster.ask(signal, ({ control, operations }, call) =>
     Promise.all([control.status(undefined, call), operations.list(false, call)]),
   )

@@ -2,6 +2,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { requester } from '@meridian/cli'
 import type { CommandContext } from '@meridian/cli'
+import { pollUntil } from '@meridian/loop'
 import { keyspaceName, MeridianError, messageOf, RELEASE } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
 import { deploymentFaults } from '../faults/deployment-faults.ts'
@@ -33,6 +34,8 @@ import type { Stage } from './stage.ts'
 
 /** Writes without a fault, to compare with, ms. */
 const BASELINE_MS = 3000
+/** A lab that has just started is still making its first copies, ms. */
+const SETTLE_MS_MAX = 20_000
 const FLUSH_EVERY_MS = 1000
 const RENEWAL_MS_MAX = 8000
 const WITNESS_END_MS_MAX = 30_000
@@ -64,11 +67,12 @@ export async function runDrill(context: CommandContext, order: DrillOrder): Prom
   const region = await regionUnderTest(drill, cluster, context.signal)
   cluster.avoid(region)
   const isLab = inLab !== undefined
-  const obstacles = await obstaclesTo(context, cluster, drill, region, {
-    isLab,
-    acceptLoss,
-    isOwnLab: order.stores !== undefined,
-  })
+  const terms = { isLab, acceptLoss, isOwnLab: order.stores !== undefined }
+  const obstacles = await pollUntil(
+    () => obstaclesTo(context, cluster, drill, region, terms),
+    (found) => found.length === 0 || !isLab || terms.isOwnLab,
+    { clock: context.clock, signal: context.signal, everyMs: 1000, limitMs: SETTLE_MS_MAX },
+  )
   if (obstacles.length > 0) throw new MeridianError('REGION_BUSY', `the drill cannot begin:\n${obstacles.join('\n')}`)
   if (isLab) await allowDrills(context, cluster.places[0])
   const id = keyspaceName(`drill-${randomBytes(4).toString('hex')}`)
