@@ -3,7 +3,7 @@ import { Option } from 'commander'
 import type { MeridianClient } from '@meridian/client'
 import { pollUntil } from '@meridian/loop'
 import { NodeOperationServiceDefinition } from '@meridian/protocol'
-import { counted, nodeId } from '@meridian/topology'
+import { counted, MeridianError, nodeId } from '@meridian/topology'
 import type { NodeId, RegionId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { confirm } from '../confirm.ts'
@@ -143,13 +143,16 @@ function nodeOperations(context: CommandContext, client: MeridianClient, node: N
   return client.calls.of(NodeOperationServiceDefinition, callOptions(context), regionOfNode(context, client, node))
 }
 
-/** The region of --region, else the one whose map has the node. If undefined, the server refuses the request. */
+/** The region of --region, else the one whose map has the node. If undefined, the server refuses the request. @throws MeridianError UNAVAILABLE */
 export function regionOfNode(
   { options }: CommandContext,
   { router }: MeridianClient,
   node: NodeId,
 ): RegionId | undefined {
   if (options.region !== undefined) return undefined
-  const { map } = router
-  return [...map.global.regions.keys()].find((region) => map.region(region).nodes.get(node) !== undefined)
+  const regions = [...router.map.global.regions.keys()]
+  const found = regions.find((region) => router.knownMap(region)?.nodes.get(node) !== undefined)
+  const missing = regions.filter((region) => router.knownMap(region) === undefined)
+  if (found !== undefined || missing.length === 0) return found
+  throw new MeridianError('UNAVAILABLE', `node ${node} is not known: the map of ${missing.join(', ')} has not arrived`)
 }
