@@ -7,6 +7,7 @@ import type { AskedRegion } from '../asked-regions.ts'
 import { withExamples } from '../command-help.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
+import { summaryLine } from '../print/status-summary.ts'
 import { statusJson, statusLines } from '../print/status.ts'
 import type { RegionStatus, WorldStatus } from '../print/status.ts'
 import { showing, WATCH_HELP } from '../watching.ts'
@@ -39,7 +40,9 @@ async function status(context: CommandContext, watch: boolean): Promise<void> {
       haltedRollouts(asked),
     ])
     world = { regions, operations, backups, halts }
-    return { json: statusJson(world), lines: statusLines(world, context.now().getTime(), terminal.layout) }
+    const [wallMs, { layout }] = [context.now().getTime(), terminal]
+    const lines = [summaryLine(world, wallMs, layout), '', ...statusLines(world, wallMs, layout)]
+    return { json: statusJson(world), lines }
   })
   if (world.regions.some(({ answer }) => answer.ok)) {
     const parts = {

@@ -1,0 +1,32 @@
+import { counted } from '@meridian/topology'
+import { printable } from '../printable.ts'
+import { overdueLines } from './backup-places.ts'
+import type { WorldStatus } from './status.ts'
+import type { Layout } from './table.ts'
+
+/** One line that says whether all is well. A part that gave no answer is never well. */
+export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout): string {
+  const { regions, operations, backups, halts } = world
+  const answers = regions.flatMap(({ region, answer }) => (answer.ok ? [{ region, ...answer }] : []))
+  const impaired = answers.filter(
+    ({ status, health }) =>
+      [health?.impaired ?? [], status.failingDuties, status.unreadable].some(({ length }) => length > 0) ||
+      [status.global, status.regional].some((tier) => tier?.error !== ''),
+  )
+  const named = (what: string, some: readonly { readonly region: string }[]): string | false =>
+    some.length > 0 && `${what} ${some.map(({ region }) => region).join(', ')}`
+  const problems = [
+    named(
+      'no answer from',
+      regions.filter(({ answer }) => !answer.ok),
+    ),
+    named('problems in', impaired),
+    answers.some(({ status }) => status.takeoverPause !== undefined) && 'takeovers are paused',
+    (halts ?? []).length > 0 && 'a rollout has halted',
+    overdueLines(backups ?? [], wallMs, layout).length > 0 && 'a backup is overdue',
+  ].filter((text) => text !== false)
+  if (problems.length > 0) return layout.paint('bad', printable(`Needs attention: ${problems.join('; ')}.`))
+  if (answers.length === 0 || [operations, backups, halts, ...answers.map(({ health }) => health)].includes(undefined))
+    return layout.paint('bad', 'Not known: a server has answered only in part.')
+  return layout.paint('good', `All is well in ${counted(regions.length, 'region')}.`)
+}
