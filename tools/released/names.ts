@@ -8,6 +8,9 @@ import type { ERROR_TABLE } from '../../packages/protocol/src/index.ts'
 /** These entry points serve the tests of this repository, and load only inside vitest. */
 const FOR_TESTS = /^@meridian\/testkit|\/(testing|conformance)$/
 
+/** Whether a release promises this name if it is new. Of all packages, applications can install only the client. */
+export const isPromised = (name: string): boolean => !/^export (?!@meridian\/client[ /])/.test(name)
+
 export async function namesOf(home: string): Promise<string[]> {
   const { checkoutProgram } = (await import(join(home, 'tools/checkout/program.ts'))) as {
     checkoutProgram: () => Program
@@ -33,7 +36,9 @@ async function exportsOf(home: string): Promise<string[]> {
       if (FOR_TESTS.test(entry) || path.includes('*')) continue
       const file = join(home, dirname(manifest), source)
       const values = Object.entries((await import(file)) as object).flatMap(([key, value]) => membersOf(key, value))
-      lines.push(...[...values, ...typesOf(file)].map((each) => `export ${entry} ${each}`))
+      const internal = internalsOf(file)
+      const offered = [...values, ...typesOf(file)].filter((each) => !internal.includes(each.replace(/[#.].*/, '')))
+      lines.push(...offered.map((each) => `export ${entry} ${each}`))
     }
   }
   return lines
@@ -55,14 +60,24 @@ function membersOf(name: string, value: unknown): string[] {
   return [name, ...members.map((key) => `${name}#${key}`), ...statics.map((key) => `${name}.${key}`)]
 }
 
+const matchesIn = (file: string, pattern: RegExp): string[] =>
+  [...readFileSync(file, 'utf8').matchAll(pattern)].map(([, part = '']) => part)
+const namesIn = (list: string): string[] => list.match(/\w+(?=\s*(,|$))/g) ?? []
+const includedBy = (file: string): string[] =>
+  matchesIn(file, /^export \* from '([^']*)'/gm).map((other) => createRequire(file).resolve(other))
+
+const internalsOf = (file: string): string[] => [
+  ...matchesIn(file, /@internal \*\/\nexport (?:type )?\{([^}]*)\}/g).flatMap(namesIn),
+  ...matchesIn(file, /@internal \*\/\nexport (?:async )?\w+ (\w+)/g),
+  ...includedBy(file).flatMap(internalsOf),
+]
+
 /** Types do not exist at run time, so they are read from the source. */
 function typesOf(file: string): string[] {
-  const text = readFileSync(file, 'utf8')
-  const found = (pattern: RegExp): string[] => [...text.matchAll(pattern)].map(([, part = '']) => part)
   return [
-    ...found(/^export (?:type|interface) (\w+)/gm),
-    ...found(/^export type \{([^}]*)\}/gm).flatMap((list) => list.match(/\w+(?=\s*(,|$))/g) ?? []),
-    ...found(/^export \* from '([^']*)'/gm).flatMap((other) => typesOf(createRequire(file).resolve(other))),
+    ...matchesIn(file, /^export (?:type|interface) (\w+)/gm),
+    ...matchesIn(file, /^export type \{([^}]*)\}/gm).flatMap(namesIn),
+    ...includedBy(file).flatMap(typesOf),
   ]
 }
 

@@ -9,7 +9,7 @@ import { join, resolve } from 'node:path'
 import { brotliCompressSync, constants } from 'node:zlib'
 import { tempDir, waitFor } from '../../packages/testkit/src/index.ts'
 import { commandFields, routeFields } from './json-fields.ts'
-import { namesOf } from './names.ts'
+import { isPromised, namesOf } from './names.ts'
 import { persistently } from './persistently.ts'
 import { BASE_PORT, writeSample } from './sample-data.ts'
 import { addToSnapshot, STORED } from './snapshots.ts'
@@ -48,7 +48,7 @@ if (!existsSync(archive)) {
   writeFileSync(archive, brotliCompressSync(tar, { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } }))
 }
 if (isRecent) {
-  addToSnapshot('names', await namesOf(home))
+  addToSnapshot('names', (await namesOf(home)).filter(isPromised))
   await whileUp(async () => {
     addToSnapshot('fields', [...(await routeFields(home, data)), ...(await commandFields(run, folder.path))])
   })

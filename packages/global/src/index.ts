@@ -67,6 +67,7 @@ export { endPauses } from './takeover-pause/end-pauses.ts'
 export { presentPause } from './takeover-pause/handlers.ts'
 export { pauseOf, pauseText, toWirePause } from './takeover-pause/pause-record.ts'
 export { TAKEOVER_TIMING } from './takeover/takeover-core.ts'
+/** @internal */
 export { shownLagMs } from './takeover/takeover-plan.ts'
 export type { StandbyFacts } from './takeover/takeover-plan.ts'
 export { planWorldOf } from './transfer/plan-request.ts'

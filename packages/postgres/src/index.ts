@@ -12,6 +12,7 @@ export {
   unclaimedRanges,
 } from './fence/fence.ts'
 export type { DrainOptions, FencedShard, LeaseLeft } from './fence/fence.ts'
+/** @internal */
 export { READ_LEASE } from './fence/read-lease.ts'
 export { agentGrants } from './install/agent-role.ts'
 export { install, installSteps } from './install/install.ts'

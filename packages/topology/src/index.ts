@@ -83,8 +83,6 @@ export {
 export { asIntegerKey, isShortNumber } from './keys/integer-key.ts'
 export type { Key, KeyRange } from './keys/key.ts'
 export {
-  clientName,
-  isClientName,
   keyspaceName,
   nodeId,
   operationId,
@@ -382,3 +380,5 @@ export { cutText, quoted } from './text/text.ts'
 export * from './schemas/index.ts'
 export { parseS3Url } from './text/s3-url.ts'
 export * from './rollouts/index.ts'
+/** @internal */
+export { clientName, isClientName } from './ids.ts'
