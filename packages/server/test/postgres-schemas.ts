@@ -23,10 +23,13 @@ const DDL_LOG = `create schema audit; create table audit.ddl (query text);
   create event trigger note on ddl_command_end execute function audit.note();
   grant usage on schema audit to public; grant all on audit.ddl to public`
 
-/** Steps from the number in `audit.hold` on find a lock taken. */
+/** Steps from the number in `audit.hold` on find a lock taken. Those without a transaction wait for it. */
 const HOLD = `create table audit.hold (step int); grant all on audit.hold to public;
   create function audit.hold() returns trigger language plpgsql as $$ begin
-    if new.step >= (select min(step) from audit.hold) then raise lock_not_available; end if;
+    while new.step >= (select min(step) from audit.hold) loop
+      if new.done then raise lock_not_available; end if;
+      perform pg_sleep(0.05);
+    end loop;
     return new;
   end $$;
   create trigger hold before insert on meridian.schema_step for each row execute function audit.hold()`

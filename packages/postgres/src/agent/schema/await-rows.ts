@@ -1,9 +1,17 @@
 import { formatMs, MeridianError } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
 import type { SchemaContext } from './context.ts'
 import { Party, readStand } from './party.ts'
 import type { Stand } from './party.ts'
 
 const LOOK_EVERY_MS = 100
+
+interface Late {
+  readonly from: NodeId
+  readonly to: NodeId
+  /** Of its last mark. */
+  readonly n: number
+}
 
 /**
  * Waits until streams have delivered all rows that were written so far. One of them may not fit the tables of its standby.
@@ -17,16 +25,23 @@ export async function awaitRows(context: SchemaContext, completed?: number): Pro
   const { db, self, clock, signal, limits, note } = context
   await using party = new Party(context)
   const goals = new Map<string, Stand['marks'][number]>()
-  /** Where the streams are that have not passed the first mark that was seen at their owner. */
-  const placesOf = (owner: Stand, standby: Stand): number[] =>
+  const followed = new Set<string>()
+  /** The streams that have not passed the first mark that was seen at their owner. */
+  const lateOf = (from: NodeId, owner: Stand, to: NodeId, standby: Stand): Late[] =>
     owner.marks
-      .filter(({ term }) => owner.hasAgent && owner.leads.includes(term) && standby.follows.includes(term))
+      .filter(({ term }) => owner.hasAgent && owner.leads.includes(term))
       .flatMap((mark) => {
-        const goal = goals.get(mark.term) ?? mark
+        const [goal, stream] = [goals.get(mark.term) ?? mark, `${mark.term} ${to}`]
         goals.set(mark.term, goal)
+        if (!standby.follows.includes(mark.term)) {
+          // A standby gives up a stream that it cannot apply, and its new copy may fail for the same reason.
+          const isInDoubt = followed.has(stream) || standby.failsToCopy.includes(mark.term)
+          return completed !== undefined && isInDoubt ? [{ from, to, n: 0 }] : []
+        }
+        followed.add(stream)
         return standby.marks
           .filter(({ term, n, barrier }) => term === goal.term && n <= goal.n && (!barrier || barrier !== goal.barrier))
-          .map(({ n }) => n)
+          .map(({ n }) => ({ from, to, n }))
       })
   let last = { progress: '', sinceMs: clock.nowMs() }
   for (; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
@@ -34,8 +49,8 @@ export async function awaitRows(context: SchemaContext, completed?: number): Pro
     const behind = [...party.stands]
       .filter(([, stand]) => stand.completed >= (completed ?? 0))
       .flatMap(([node, stand]) => [
-        ...placesOf(own, stand).map((n) => ({ from: self, to: node, n })),
-        ...(completed === undefined ? [] : placesOf(stand, own)).map((n) => ({ from: node, to: self, n })),
+        ...lateOf(self, own, node, stand),
+        ...(completed === undefined ? [] : lateOf(node, stand, self, own)),
       ])
     const [first] = behind
     if (first === undefined && (party.isKnown || (completed === undefined && own.leads.length === 0))) return

@@ -21,6 +21,8 @@ export interface Stand {
   readonly marks: readonly Pick<Mark, 'term' | 'n' | 'barrier' | 'frozenAt'>[]
   /** Terms whose streams it follows. */
   readonly follows: readonly string[]
+  /** Terms whose first copy has met an error, and is not complete. */
+  readonly failsToCopy: readonly string[]
   readonly leads: readonly string[]
 }
 
@@ -33,7 +35,9 @@ select ${AGENT_LOCK} in (table held) as "hasAgent", ${READY_LOCK} in (table held
   coalesce(pg_sequence_last_value('meridian.willing_until'), 0) > meridian.now_ms() as "isWilling",
   (coalesce(pg_sequence_last_value('meridian.paused_until'), 0) - meridian.now_ms())::float8 as "pauseLeftMs",
   (select coalesce(json_agg(each), '[]') from (select term, n, barrier, frozen_at as "frozenAt" from meridian.mark) each) as marks,
-  array(select document -> 'position' ->> 'term' from meridian.copy where document ->> 'state' in ('following', 'copying')) as follows,
+  array(select document -> 'position' ->> 'term' from meridian.copy where document ->> 'state' = 'following') as follows,
+  array(select document -> 'position' ->> 'term' from meridian.copy join pg_stat_subscription_stats on subname = document ->> 'stream'
+        where document ->> 'state' = 'copying' and apply_error_count + sync_error_count > 0) as "failsToCopy",
   array(select document -> 'position' ->> 'term' from meridian.copy where document ->> 'state' = 'leading') as leads
 from meridian.schema`
 

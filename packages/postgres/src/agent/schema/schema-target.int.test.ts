@@ -211,7 +211,9 @@ describe('a database', () => {
     expect(await stopped).toBe('stopped')
     await holder.query('rollback; begin; lock notes in access share mode')
 
-    await shop.admin.query(`alter database ${shop.database.name} set meridian.lock_wait_ms = 500`)
+    await (
+      await shop.database.connect('postgres')
+    ).query(`alter database ${shop.database.name} set meridian.lock_wait_ms = 500`)
     const failed = shop.expand(next).catch((error: Error) => error.message)
     await shop.app.query('insert into notes values (1, 3)')
     expect(await failed).toMatch(/process \d+ holds a lock on notes/)
@@ -283,7 +285,9 @@ describe('a database', () => {
 
   it('gives up a change that is longer than a pause, and ends the pause', async () => {
     using shop = await start()
-    await shop.admin.query(`alter database ${shop.database.name} set meridian.pause_ms = 300`)
+    await (
+      await shop.database.connect('postgres')
+    ).query(`alter database ${shop.database.name} set meridian.pause_ms = 300`)
     const slow = step('select pg_sleep(60)', undefined, { stage: 'contract', freeze: true })
     await expect(shop.finish(versionOf(BASELINE, [slow]))).rejects.toThrow('takes longer than')
     expect(await value(shop.admin, `select pg_sequence_last_value('meridian.paused_until')`)).toBe('0')
