@@ -63,7 +63,7 @@ export type Copy = VoidCopy | StreamCopy | StillCopy
 export interface VoidCopy extends KeyRange {
   readonly state: 'void'
   readonly shard: ShardId
-  /** How far they had come. They are deleted only when these writes are known to be elsewhere, or were saved. */
+  /** How far they had come, or see {@link startOf}. They are deleted only when these writes are known to be elsewhere, or were saved. */
   readonly was?: Position | undefined
   /** They may be the last copy of some writes, and stay until a person drops the quarantine of `shard`. */
   readonly isKept?: boolean
@@ -275,6 +275,11 @@ export function positionOf(state: DatabaseState, copy: FilledCopy): Position {
   if (mark === undefined || standsStill(copy) || copy.state === 'fetching') return copy.position
   const { epoch, n, wallMs, boot } = mark
   return { ...copy.position, epoch, n, wallMs, boot, barrier: mark.barrier ?? undefined }
+}
+
+/** Rows that were given up for a term get this position, so that they stay if its database loses the term. */
+export function startOf({ node, id, generation, base, beganMs, lsn, boot }: Term): Position {
+  return { node, term: id, generation, epoch: 0, n: base?.n ?? 0, wallMs: beganMs, lsn, boot }
 }
 
 /** Whether a position is in the past of the database that wrote it. False after a restore. Undefined: this state cannot tell. */

@@ -3,7 +3,7 @@ import type { Database } from '../../connection.ts'
 import { ownRows } from '../../verify/compare.ts'
 import type { Action } from '../plan/step.ts'
 import { tablesOf } from '../proof/compare-copy.ts'
-import { keysOf } from '../state.ts'
+import { keysOf, startOf } from '../state.ts'
 import type { Position, Term, VoidCopy } from '../state.ts'
 import { durably, storeCopy } from '../steps/context.ts'
 import type { StepContext } from '../steps/context.ts'
@@ -31,7 +31,8 @@ async function store({ db, local, log }: StepContext, { copy, successor, documen
        select $1, $2, $3, $4, $5, '', $6, unnest($7::text[])`,
       [shard, generation, successor?.generation ?? generation, UNLISTED, local.nowMs, JSON.stringify(at), documents],
     )
-    await storeCopy(db, copy, { ...keysOf(copy), state: 'void', shard, ...(keeps && { isKept: true }) })
+    const rest = keeps ? { isKept: true } : { was: successor && startOf(successor) }
+    await storeCopy(db, copy, { ...keysOf(copy), state: 'void', shard, ...rest })
   })
   if (documents.length > 0) log.warn({ shard, keeps }, 'writes that the owner may lack put into quarantine')
 }
@@ -51,7 +52,7 @@ export async function saveRows(context: StepContext, action: Extract<Action, { k
       ? `the copy of ${self} differed from the owner's`
       : `${at.node} does not answer, and ${self} had more of its writes than the new owner`,
   )
-  const owner = await context.connectTo(term.node)
+  const owner = await context.connectTo(action.peer)
   const collect = async (): Promise<string[] | undefined> => {
     const documents: string[] = []
     let chars = 0

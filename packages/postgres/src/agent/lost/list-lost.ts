@@ -8,7 +8,7 @@ import type { KeyType } from '../../keys.ts'
 import { ALL_ROWS } from '../agent-sql.ts'
 import { newId, publicationName } from '../names.ts'
 import type { Action, LostFrom } from '../plan/step.ts'
-import { keysOf } from '../state.ts'
+import { keysOf, startOf } from '../state.ts'
 import type { Copy } from '../state.ts'
 import { durably, storeCopy } from '../steps/context.ts'
 import type { StepContext } from '../steps/context.ts'
@@ -69,7 +69,7 @@ export async function listLost(context: StepContext, action: Extract<Action, { k
       await store(entry)
       entries += 1
     }
-    let next: Copy = { ...keysOf(copy), state: 'void', shard }
+    let next: Copy = { ...keysOf(copy), state: 'void', shard, was: startOf(successor) }
     if (gap !== undefined) {
       const document = JSON.stringify({ unlisted: unlistedText(gap) })
       await store({ id: UNLISTED, committedMs: local.nowMs, document, statements: '' })

@@ -1,7 +1,6 @@
 import {
   chainOf,
   intersection,
-  isBefore,
   keysOf,
   ledTerms,
   markOf,
@@ -10,8 +9,8 @@ import {
   stillKnows,
   usableSlot,
 } from '../state.ts'
-import type { DatabaseState, Position, StillCopy, Term } from '../state.ts'
-import { isOpenEnded, RESTORED } from './last-copy.ts'
+import type { Position, StillCopy, Term } from '../state.ts'
+import { fallsShort, isKnownToWriter, isOpenEnded, RESTORED } from './last-copy.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Action, Facts, Planned } from './step.ts'
 
@@ -34,7 +33,7 @@ export function planList(facts: Facts, copy: StillCopy): Planned[] {
     const list = { kind: 'list', on: part, copy: part, successor } as const
     const taken = successor.history[copy.position.node]
     if (taken === undefined || stillKnows(facts.local, taken) !== false)
-      return { ...list, ...lossOf(facts.local, part, successor) }
+      return { ...list, ...lossOf(facts, part, successor) }
     // This is a backup. Unless it has taken writes since, the successor has all its rows.
     const isOlder = copy.position.wallMs <= taken.wallMs && !taken.doubted
     if (!isOlder || !isOpenEnded(taken))
@@ -45,7 +44,8 @@ export function planList(facts: Facts, copy: StillCopy): Planned[] {
 }
 
 /** The list begins where the successor's history leaves this database. That may be before a split that it has missed. */
-function lossOf(local: DatabaseState, copy: StillCopy, successor: Term): Loss {
+function lossOf(facts: Facts, copy: StillCopy, successor: Term): Loss {
+  const { local } = facts
   const chain = chainOf(local, copy.position.term)
   const taken = successor.history[copy.position.node]
   const at = chain.findIndex(({ id }) => id === taken?.term)
@@ -65,7 +65,7 @@ function lossOf(local: DatabaseState, copy: StillCopy, successor: Term): Loss {
     return { from: undefined, unchanged: undefined, gap: NO_SLOT }
   }
   if (!spareReaches(local, next.lsn)) return { from: undefined, unchanged: undefined, gap: NO_SLOT }
-  const lacked = Object.values(next.history).find((had) => had !== undefined && lacks(successor, had))
+  const lacked = Object.values(next.history).find((had) => had !== undefined && lacks(facts, successor, had))
   const gap = lacked && `the new owner also lacks transactions that this database had received from ${lacked.node}`
   return { from: { slot: undefined, lsn: next.lsn }, unchanged: next.base, gap: doubt ?? gap }
 }
@@ -73,7 +73,9 @@ function lossOf(local: DatabaseState, copy: StillCopy, successor: Term): Loss {
 const NO_SLOT =
   'the replication slot that had them is gone: it reached the limit of WAL, or this database was promoted or restored'
 
-function lacks({ history }: Term, had: Position): boolean {
+function lacks(facts: Facts, { history }: Term, had: Position): boolean {
   const has = history[had.node]
-  return has === undefined || isBefore(has, had)
+  if (has === undefined || fallsShort(has, had)) return true
+  // A restored database counts its marks a second time.
+  return has.boot !== had.boot && isKnownToWriter(facts, had) === false
 }

@@ -1,4 +1,4 @@
-import type { KeyRange, ShardId } from '@meridian/topology'
+import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import { isPauseBarrier } from '../schema/pause.ts'
 import { intersection, isBefore, isSamePosition, ledTerms, overlapping, positionOf, stillKnows } from '../state.ts'
 import type { Copy, Position, Term, VoidCopy } from '../state.ts'
@@ -12,16 +12,28 @@ export const RESTORED = 'the database that made them was restored to an earlier 
 export const isOpenEnded = ({ barrier }: Position): boolean => barrier === undefined || isPauseBarrier(barrier)
 
 /** Whether the database that wrote up to here still has these writes, or their list. Undefined: it does not tell. */
-function isKnownToWriter(facts: Facts, position: Position): boolean | undefined {
+export function isKnownToWriter(facts: Facts, position: Position): boolean | undefined {
   const writer = position.node === facts.self ? facts.local : peerState(facts, position.node)
   return writer && stillKnows(writer, position)
 }
+
+/** Whether a former owner has given its rows up for those of a database that was restored since. */
+function hasLeftToRestored(facts: Facts, node: NodeId, keys: KeyRange): boolean {
+  return overlapping(peerState(facts, node)?.copies ?? [], keys).some((copy) => {
+    if (copy.state === 'void') return copy.isKept ?? (copy.was && isKnownToWriter(facts, copy.was) === false)
+    return copy.state === 'copying' && isKnownToWriter(facts, copy.position) === false
+  })
+}
+
+/** After a hole, a copy has commits beyond its mark. So the LSNs count too. */
+export const fallsShort = (a: Position, b: Position): boolean =>
+  isBefore(a, b) || (a.term === b.term && !isSamePosition(a, b) && (a.lsn ?? Infinity) < (b.lsn ?? 0))
 
 /** Whether the term began with every write up to the position. */
 function includes({ history }: Term, position: Position): boolean {
   const taken = history[position.node]
   if (taken === undefined || taken.doubted) return false
-  return !isBefore(taken, position) || isSamePosition(taken, { ...position, doubted: false })
+  return !fallsShort(taken, position) || isSamePosition(taken, { ...position, doubted: false })
 }
 
 /**
@@ -34,12 +46,16 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, term: Term | undefin
   const { was } = copy
   if (was === undefined) return []
   const isKnown = isKnownToWriter(facts, was)
-  const isIncluded = term !== undefined && includes(term, was)
   // A restored database counts its marks a second time, so only those of one boot can be compared.
-  if (isKnown === false && !(isIncluded && term.history[was.node]?.boot === was.boot))
+  const isIncluded = term !== undefined && includes(term, was) && (isKnown || term.history[was.node]?.boot === was.boot)
+  if (!isIncluded && (isKnown === false || hasLeftToRestored(facts, was.node, copy)))
     return [{ kind: 'unlisted', on: copy, copy, successor: term, why: RESTORED, keeps: true }]
   if (term === undefined) return []
-  if (was.differs) return [{ kind: 'save', on: copy, copy, term, peer: term.node, at: undefined }]
+  // A list was made for an owner that had these writes. A later one may have gone back behind them.
+  const skipsOwnTerm =
+    was.node === term.node && was.term !== term.id && (term.history[was.node]?.generation ?? 0) < was.generation
+  if (was.differs || skipsOwnTerm || (was.node === facts.self && !isIncluded))
+    return [{ kind: 'save', on: copy, copy, term, peer: term.node, at: undefined }]
   if (isKnown === undefined && !isIncluded) {
     if (typeof facts.peers.get(was.node) !== 'string' && facts.peers.has(was.node)) return [{ kind: 'wait', on: copy }]
     return [{ kind: 'save', on: copy, copy, term, peer: term.node, at: was }]

@@ -2,6 +2,7 @@ import { publicationName, streamName, tagOf } from '../names.ts'
 import { isPauseBarrier } from '../schema/pause.ts'
 import {
   covers,
+  intersection,
   isBefore,
   isKept,
   isSamePosition,
@@ -13,7 +14,7 @@ import {
   usableSlot,
 } from '../state.ts'
 import type { DatabaseState, Mark, StillCopy, StreamCopy, Term } from '../state.ts'
-import { planLastCopy } from './last-copy.ts'
+import { isKnownToWriter, planLastCopy } from './last-copy.ts'
 import { peerState, reachable, waitForPeers } from './step.ts'
 import type { Duty, Facts, Planned } from './step.ts'
 import { canSynchronize } from './synchronous.ts'
@@ -128,11 +129,21 @@ function planFetch(facts: Facts, duty: Duty): Planned[] {
     .toSorted(
       (a, b) => Number(isBefore(a.copy.position, b.copy.position)) - Number(isBefore(b.copy.position, a.copy.position)),
     )
-  const isMoving = held.some(({ copy }) => copy.state === 'leading' || copy.state === 'following')
+  const isMoving = held.some(
+    ({ copy }) =>
+      copy.state === 'leading' ||
+      (copy.state === 'following' && copy.position.generation >= (best?.copy.position.generation ?? 0)),
+  )
   const isNewest =
     best?.copy.position.generation === duty.generation - 1 || reachable(facts).length === facts.peers.size
-  if (best !== undefined && isNewest && !isMoving && best.schema.freezes === facts.local.schema.freezes)
-    return [{ kind: 'fetch', on: duty, duty, peer: best.node, from: best.copy }]
+  if (best !== undefined && isNewest && !isMoving && best.schema.freezes === facts.local.schema.freezes) {
+    const own = overlapping(facts.local.copies, duty)
+      .filter((copy) => copy.state === 'void')
+      .find(({ was }) => was && isKnownToWriter(facts, was) === undefined)
+    if (own === undefined) return [{ kind: 'fetch', on: duty, duty, peer: best.node, from: best.copy }]
+    const copy = { ...own, ...intersection(own, duty), shard: duty.shard }
+    return [{ kind: 'save', on: copy, copy, term: undefined, peer: best.node, at: own.was }]
+  }
   const what = 'the range stays closed: this database has no complete copy, and waits for one that has'
   return [{ obstacle: what, ...waitForPeers(facts, duty, what) }]
 }

@@ -517,3 +517,123 @@ describe('after a start of the server', () => {
     expect([1_999, 2_000].map((ms) => onKeys(planned(EU, [], givenUp(), booted(ms))))).toEqual(['unlisted', 'forget'])
   })
 })
+
+describe('rows that may be the last copy', () => {
+  const AP = nodeId('ap')
+  const WRITTEN = { ...AT_MARK, boot: 'first', wallMs: 2_000 }
+  const endedAt = (endedMs: number) => ({ boots: [{ id: 'first', endedMs, endedLsn: null }] })
+  const givenUp = (was: Position) => database({ copies: [{ ...VOID, was }], ...endedAt(2_000) })
+  const apFrom = (base: Position) => leading([after(base, { node: AP })])
+  const early = apFrom({ ...WRITTEN, n: 1, lsn: 400 })
+  const standby = [duty('standby', 2)]
+  const ahead = database({ copies: [still('sealed', AT_BARRIER)], marks: [mark({ term: NEW })] })
+
+  it.each<[string, Duty[], DatabaseState, Peer, Peer, string]>([
+    ['go if their writer has listed them', standby, givenUp(WRITTEN), database(endedAt(2_000)), early, 'copy'],
+    [
+      'stay if it relied on a database that was restored',
+      standby,
+      givenUp(WRITTEN),
+      givenUp({ ...WRITTEN, node: AP }),
+      early,
+      'unlisted',
+    ],
+    [
+      'are saved if they are its own, and the owner lacks them',
+      standby,
+      givenUp({ ...WRITTEN, node: EU }),
+      database(),
+      early,
+      'save',
+    ],
+    [
+      'are saved if the owner has only a mark of another boot',
+      standby,
+      givenUp(WRITTEN),
+      'down',
+      apFrom({ ...WRITTEN, n: 99, boot: 'second' }),
+      'save',
+    ],
+    [
+      'stay if they go beyond a hole and the new owner',
+      standby,
+      givenUp({ ...WRITTEN, lsn: 501, doubted: true }),
+      database(endedAt(1_999)),
+      apFrom({ ...WRITTEN, n: 99 }),
+      'unlisted',
+    ],
+    [
+      'are saved before a fetch while their writer is away',
+      [duty('leader', 2)],
+      givenUp(WRITTEN),
+      'down',
+      database({ copies: [still('sealed')] }),
+      'save',
+    ],
+    [
+      'are fetched although an older stream has not ended',
+      [duty('leader', 3)],
+      database({ copies: [VOID] }),
+      database({ copies: [still('retired', { ...AT_BARRIER, generation: 2 })] }),
+      following('following'),
+      'fetch',
+    ],
+    [
+      'are saved if their writer leads again without their term',
+      standby,
+      givenUp(WRITTEN),
+      leading([term({ id: NEW, generation: 2 })], endedAt(2_000)),
+      database(),
+      'save',
+    ],
+    ['stay at a removed standby until it has read the others', [], givenUp(WRITTEN), undefined, undefined, 'wait'],
+    [
+      'are sealed there when nobody leads, so that they can be fetched',
+      [],
+      following('following'),
+      database(),
+      database(),
+      'seal later',
+    ],
+    [
+      'do not continue a term that their stream has run into',
+      standby,
+      ahead,
+      database(),
+      apFrom(AT_BARRIER),
+      'abandon',
+    ],
+  ])('%s', (_, duties, local, us, ap, expected) => {
+    const peers = new Map([
+      [US, us],
+      [AP, ap],
+    ])
+    expect(onKeys(planned(EU, duties, local, us, { peers }))).toBe(expected)
+  })
+
+  it('stay at a former owner if a restored one has counted their marks again', () => {
+    const retired = still('retired', { ...AT_BARRIER, node: EU, term: NEW, generation: 2 })
+    const local = leading([after(WRITTEN, { node: EU })], { copies: [retired] })
+    const successor = after({ ...WRITTEN, n: 10, boot: 'second' }, { id: NEWER, generation: 3 })
+    const listOf = (ms: number) => planned(EU, [], local, leading([successor], endedAt(ms)))[0]
+    expect([2_000, 1_999].map(listOf)).toMatchObject([
+      { kind: 'list', gap: undefined },
+      { kind: 'list', gap: expect.stringContaining('also lacks') as string },
+    ])
+  })
+
+  it('are offered for a transfer only if one can use them', () => {
+    const local = leading([term()], { standing: 'behind', ...endedAt(1_999) })
+    const offers = (peer: DatabaseState) =>
+      planned(US, [duty('leader', 1)], local, peer).some(
+        (it) => it.kind === 'wait' && it.obstacle?.includes('range transfer'),
+      )
+    const marks = [mark({ boot: 'first', wallMs: 2_000 })]
+    const peers = [
+      following('following', { marks }),
+      following('copying', { marks }),
+      database({ copies: [still('sealed', WRITTEN)] }),
+    ]
+    expect(peers.map(offers)).toEqual([true, false, false])
+  })
+})

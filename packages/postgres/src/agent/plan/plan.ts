@@ -8,7 +8,7 @@ import { planLead, planTerm } from './owner.ts'
 import { heldDuties, planBoot } from './restored.ts'
 import { planSlots } from './slots.ts'
 import { planFollow } from './standby.ts'
-import { reachable } from './step.ts'
+import { peerState, reachable, waitForPeers } from './step.ts'
 import type { Facts, Planned, Step } from './step.ts'
 import { planSynchronous } from './synchronous.ts'
 
@@ -42,13 +42,21 @@ function planCopy(facts: Facts, copy: Copy): Planned[] {
       `then run \`meridian quarantine drop ${copy.shard}\``
     return [{ kind: 'wait', on: copy, obstacle }]
   }
-  if (overlapping(facts.duties, copy).length > 0) return []
+  const { deleteAfterMs, idleMs } = facts.limits
+  const terms = overlapping(reachable(facts).flatMap(ledTerms), copy).toSorted((a, b) => b.generation - a.generation)
+  const duties = overlapping(facts.duties, copy)
+  // Nothing more will come. An owner without rows waits until all copies stand still.
+  const isOver =
+    copy.state === 'following' && terms.length === 0 && peerState(facts, copy.source)?.standing === 'resumed'
+  if (isOver && duties.every(({ role }) => role === 'standby'))
+    return [{ kind: 'seal', on: copy, copy, afterMs: idleMs }]
+  if (duties.length > 0) return []
   if (copy.state === 'void') {
-    const terms = overlapping(reachable(facts).flatMap(ledTerms), copy).toSorted((a, b) => b.generation - a.generation)
+    if (copy.was && terms.length === 0 && reachable(facts).length < facts.peers.size)
+      return [waitForPeers(facts, copy, 'the rows stay until their owner is seen')]
     const first = planLastCopy(facts, copy, terms[0])
     return first.length > 0 ? first : [{ kind: 'forget', on: copy, copy }]
   }
-  const { deleteAfterMs, idleMs } = facts.limits
   const release = { kind: 'release', on: copy, copy, afterMs: deleteAfterMs } as const
   return hasStream(copy) ? [{ kind: 'unfollow', on: copy, copy, afterMs: idleMs }, release] : [release]
 }

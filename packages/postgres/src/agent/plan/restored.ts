@@ -1,5 +1,5 @@
-import type { KeyRange, NodeId } from '@meridian/topology'
-import { isBefore, overlapping, positionOf, stillKnows } from '../state.ts'
+import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
+import { isBefore, isDoubted, overlapping, positionOf, stillKnows } from '../state.ts'
 import type { Position } from '../state.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Duty, Facts, Planned } from './step.ts'
@@ -7,6 +7,8 @@ import type { Duty, Facts, Planned } from './step.ts'
 interface Ahead {
   readonly node: NodeId | null
   readonly position: Position
+  /** The shard that it follows with a complete copy. */
+  readonly follows: ShardId | undefined
 }
 
 const ACCEPT = 'run `meridian postgres rejoin URL --accept-loss`'
@@ -15,9 +17,11 @@ const ACCEPT = 'run `meridian postgres rejoin URL --accept-loss`'
 export function furthestAhead(facts: Facts, keys: KeyRange): Ahead | undefined {
   return reachable(facts)
     .flatMap((state) =>
-      overlapping(state.copies, keys).flatMap((copy) =>
-        copy.state === 'void' ? [] : [{ node: state.node, position: positionOf(state, copy) }],
-      ),
+      overlapping(state.copies, keys).flatMap((copy) => {
+        if (copy.state === 'void') return []
+        const follows = copy.state === 'following' && !isDoubted(state, copy) ? copy.shard : undefined
+        return [{ node: state.node, position: positionOf(state, copy), follows }]
+      }),
     )
     .filter(({ position }) => position.node === facts.self && stillKnows(facts.local, position) === false)
     .reduce<Ahead | undefined>((a, b) => (a === undefined || isBefore(a.position, b.position) ? b : a), undefined)
@@ -33,7 +37,7 @@ export function planBoot(facts: Facts): Planned[] {
   if (local.standing === 'resumed') return []
   const held = heldDuties(facts)
   if (local.standing === 'behind' && held.length > 0)
-    return held.map((duty) => ({ kind: 'wait', on: duty, obstacle: whyClosed(furthestAhead(facts, duty)) }))
+    return held.map((duty) => ({ kind: 'wait', on: duty, obstacle: whyClosed(duty, furthestAhead(facts, duty)) }))
   if (held.some((duty) => furthestAhead(facts, duty))) return [{ kind: 'stand', on: 'boot', standing: 'behind' }]
   const states = [...peers.values()]
   if (held.length > 0 && states.includes(undefined)) return held.map((duty) => ({ kind: 'wait', on: duty }))
@@ -47,11 +51,13 @@ export function planBoot(facts: Facts): Planned[] {
   return isEnding ? [] : [{ kind: 'stand', on: 'boot', standing: 'resumed' }]
 }
 
-function whyClosed(ahead: Ahead | undefined): string {
+function whyClosed(duty: Duty, ahead: Ahead | undefined): string {
   const what = 'this database was restored to an earlier state, and stays closed'
   if (ahead === undefined) return `${what}. No standby that answers has later rows of this range. To open it, ${ACCEPT}`
-  return (
-    `${what}. ${ahead.node} has its writes up to ${new Date(ahead.position.wallMs).toISOString()}. ` +
-    `To keep them, run \`meridian range transfer\` to that region. To go on without them, ${ACCEPT}`
-  )
+  const how =
+    ahead.follows === duty.shard
+      ? 'To keep them, run `meridian range transfer` to that region'
+      : 'No transfer can use that copy, so it keeps them until `meridian quarantine drop`'
+  const upTo = new Date(ahead.position.wallMs).toISOString()
+  return `${what}. ${ahead.node} has its writes up to ${upTo}. ${how}. To go on without them, ${ACCEPT}`
 }

@@ -123,6 +123,8 @@ function planSealed({ duties, local }: Facts, duty: Duty, copy: StillCopy, { sta
   const continues =
     next !== undefined &&
     next.continuable &&
+    // A stream that has skipped the end of its term has brought writes of the next one.
+    markOf(local, next.id) === undefined &&
     (next.freezes ?? 0) >= local.schema.freezes &&
     spareReaches(state, next.lsn) &&
     covers(copy, next) &&

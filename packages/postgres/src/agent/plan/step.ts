@@ -93,7 +93,8 @@ export type Action =
   | {
       readonly kind: 'save'
       readonly copy: VoidCopy
-      readonly term: Term
+      /** Undefined: this database is the owner, and will fetch the rows of `peer`. */
+      readonly term: Term | undefined
       readonly peer: NodeId
       /** Set if they are saved only until the database that wrote them is back. */
       readonly at: Position | undefined
