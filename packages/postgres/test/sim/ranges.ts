@@ -1,0 +1,67 @@
+import { EVERY_KEY, keyOfText, operationId, parseShardId, rangeId } from '@meridian/topology'
+import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
+import type { Duty } from '../../src/agent/plan/step.ts'
+import { isIn } from './database.ts'
+
+export const TENANTS = ['a', 'b', 'c']
+export const TRANSFER = operationId('transfer')
+
+/** A range with one shard. */
+export interface Range extends KeyRange {
+  readonly shard: ShardId
+  generation: number
+  epoch: number
+  owner: NodeId
+  standbys: readonly NodeId[]
+  isFrozen: boolean
+}
+
+/** What the control plane has committed. */
+export class Ranges {
+  all: Range[]
+  #shards = 1
+
+  constructor(owner: NodeId, standbys: readonly NodeId[]) {
+    this.all = [{ ...EVERY_KEY, shard: parseShardId('1.0'), generation: 1, epoch: 1, owner, standbys, isFrozen: false }]
+  }
+
+  of(tenant: string): Range {
+    const range = this.all.find((each) => isIn(each, tenant))
+    if (range === undefined) throw new Error(`no range has ${tenant}`)
+    return range
+  }
+
+  dutiesOf(node: NodeId): Duty[] {
+    return this.all.flatMap(({ start, end, shard, generation, epoch, owner, standbys, isFrozen }): Duty[] => {
+      if (owner !== node && !standbys.includes(node)) return []
+      const [role, learners] = owner === node ? (['leader', standbys] as const) : (['standby', []] as const)
+      const freeze = isFrozen && owner === node ? TRANSFER : undefined
+      return [{ start, end, shard, generation, epoch, rangeId: rangeId(1), role, learners, freeze, leased: true }]
+    })
+  }
+
+  registered(node: NodeId): void {
+    for (const range of this.all) if (range.owner === node) range.epoch += 1
+  }
+
+  freeze(range: Range, isFrozen: boolean): void {
+    if (range.isFrozen !== isFrozen) range.epoch += 1
+    range.isFrozen = isFrozen
+  }
+
+  toggleStandby(range: Range, node: NodeId): void {
+    range.standbys = [...new Set(range.standbys).symmetricDifference(new Set([node]))]
+  }
+
+  move(range: Range, owner: NodeId): void {
+    const standbys = [range.owner, ...range.standbys].filter((node) => node !== owner)
+    Object.assign(range, { owner, standbys, generation: range.generation + 1, epoch: 1, isFrozen: false })
+  }
+
+  split(tenant: string): void {
+    const [range, key] = [this.of(tenant), keyOfText(tenant)]
+    if (range.start === key || tenant === TENANTS[0]) return
+    const part = () => ({ ...range, shard: parseShardId(`${++this.#shards}.0`), generation: range.generation + 1 })
+    this.all = this.all.toSpliced(this.all.indexOf(range), 1, { ...part(), end: key }, { ...part(), start: key })
+  }
+}
