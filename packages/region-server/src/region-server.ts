@@ -134,8 +134,9 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
     api = started.use(await ports.openApi(apiSources(server.gate, pool, present)))
   }
   started.defer(() => closing.abort(new MeridianError('UNAVAILABLE', 'the server is shutting down')))
-  if (serversOfRegion(config).length > 1) started.defer(() => parts?.dismissNodes())
   const elections = started.use(new LoopScope(log, options.onFailure))
+  // The nodes leave before the controller changes. A new one renews no lease of a node that is between two streams.
+  if (serversOfRegion(config).length > 1) started.defer(() => parts?.dismissNodes())
   server.setServing(false)
   log.info({ address: server.address }, 'listening')
   scope.start('clock guard', (abort) => clocks.guard.run(abort))

@@ -45,21 +45,24 @@ it('a node whose stream breaks is reported to the controller', async () => {
   expect(probed).toEqual(['n1'])
 })
 
-it('a server that stops sends many nodes away one after the other, and reports none of them', async () => {
-  const { parts, open, probed, follow, pass } = server(500)
+it.each([
+  [100, 3200],
+  [500, 13_800],
+])('a server that stops sends %i nodes away one after the other, and reports none of them', async (nodes, tookMs) => {
+  const { parts, open, probed, follow, pass } = server(nodes)
   await pass(0)
   const dismissed = parts.dismissNodes()
-  await pass(2000)
-  expect(Math.abs(open.size - 250)).toBeLessThan(20)
+  await pass(tookMs / 2)
+  expect(Math.abs(open.size - nodes / 2)).toBeLessThan(20)
   await expect(follow('late')).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-  await pass(3100)
+  await pass(tookMs / 2 + 1100)
   await dismissed
   expect([open.size, probed]).toEqual([0, []])
 })
 
 it('a server with few nodes stops without a wait', async () => {
-  const { parts, open, pass } = server(50)
+  const { parts, open, pass } = server(20)
   await pass(0)
   await parts.dismissNodes()
-  expect(open.size).toBe(50)
+  expect(open.size).toBe(20)
 })

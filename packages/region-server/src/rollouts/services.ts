@@ -7,7 +7,16 @@ import {
 import type { TargetReport } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import type { Call, Service } from '@meridian/rpc'
-import { cutText, identityText, isDigest, MeridianError, nodeId, subjectParts, TEXT_LIMITS } from '@meridian/topology'
+import {
+  cutText,
+  identityText,
+  isDigest,
+  isMeridianError,
+  MeridianError,
+  nodeId,
+  subjectParts,
+  TEXT_LIMITS,
+} from '@meridian/topology'
 import { badField } from '../request-fields.ts'
 import { spreadMsFor } from '../nodes/handshake-pace.ts'
 import { rolloutHandlers } from './handlers.ts'
@@ -49,7 +58,12 @@ export function rolloutServices(parts: () => RolloutParts): Service[] {
         const board = boardOf(server)
         if (request.nodeId !== '' && !server.regionView.nodes.has(nodeId(request.nodeId)))
           throw new MeridianError('NODE_UNKNOWN', `node ${request.nodeId} has not registered yet`)
-        yield* board.watch({ ...sender, kinds, subjects }, call.signal)
+        try {
+          yield* board.watch({ ...sender, kinds, subjects }, call.signal)
+        } catch (error) {
+          // All streams end with the term, so their nodes must not look for the next controller at once.
+          throw isMeridianError(error, 'NOT_CONTROLLER') ? notController(server, undefined) : error
+        }
       },
       sendReports: (request, call) =>
         Promise.try(() => {
@@ -65,14 +79,14 @@ export function rolloutServices(parts: () => RolloutParts): Service[] {
   ]
 }
 
-function boardOf({
-  rollouts: { board },
-  controller: { controllerAddress: controller },
-  regionView,
-}: RolloutParts): TargetBoard {
-  if (board !== undefined) return board
+function boardOf(parts: RolloutParts): TargetBoard {
+  if (parts.rollouts.board !== undefined) return parts.rollouts.board
+  throw notController(parts, parts.controller.controllerAddress)
+}
+
+function notController({ regionView }: RolloutParts, controller: string | undefined): MeridianError {
   const spreadMs = spreadMsFor(regionView.nodes.size)
-  throw new MeridianError('NOT_CONTROLLER', 'This server is not the controller of the region.', {
+  return new MeridianError('NOT_CONTROLLER', 'This server is not the controller of the region.', {
     details: { ...(controller !== undefined && { controller }), ...(spreadMs > 0 && { spreadMs: String(spreadMs) }) },
   })
 }
