@@ -105,7 +105,13 @@ export class AgentRun {
     })
     this.#stalls = new Stalls({ connections: session.forSteps, peers: this.reconciler.peers, clock, log, signal })
     this.#membership = this.#join()
-    this.schema = new SchemaTarget({ config, limits, session, changed: () => this.#schemaChanged() })
+    this.schema = new SchemaTarget({
+      config,
+      limits,
+      session,
+      changed: () => this.#schemaChanged(),
+      badRow: () => this.#stalls.badRow,
+    })
     this.comparer = new Comparer({ session, peers: this.reconciler.peers, idleMs: limits.idleMs, clock, log })
     const { pool, database } = config
     this.#parameters = new ParameterHandler({ pool, database, connections: session.connections, clock, log })

@@ -31,6 +31,7 @@ export const COMMANDS: readonly Question[] = [
   ['postgres install shop --dry-run', NO_DATABASE],
   ['postgres uninstall shop --dry-run', NO_DATABASE],
   ['schema baseline shop --dry-run', NO_DATABASE],
+  ['schema apply shop FILES/migrations --check', ['exit 4', THE_ROW], { stopped: ['exit 4', THE_ROW] }],
   ['backup create --to FILES/backups', NO_ANSWER],
 
   ['status', ['exit 6', THE_ROW, '1 of 3 regions gave no answer'], { stopped: [THE_ROW] }],
@@ -126,7 +127,7 @@ export const UNASKED_COMMANDS: Unasked = {
     parameters list, parameters show, parameters history, parameters diff, rollout list, rollout start, rollout pause,
     rollout resume, rollout retry, rollout rollback, takeovers pause, takeovers resume, takeovers status, residency set,
     residency clear, residency show, webhooks list, webhooks set, webhooks rotate, webhooks remove, schema plan,
-    schema apply, schema history, schema show, schema diff, schema wait, config show, config set, config diff,
+    schema history, schema show, schema diff, schema wait, config show, config set, config diff,
     backup start, backup place set, backup place list, backup place remove, backup schedule set, backup schedule show,
     backup schedule remove`,
   elsewhere: `drill list, drill show, drill judge, drill compare, region render, region check, region join, region replace,

@@ -31,6 +31,8 @@ export interface SchemaTargetOptions {
   readonly session: Session
   /** The database has changed. */
   readonly changed: () => Promise<void>
+  /** Names a row that stops a stream to this database. A version would halt at that stream. */
+  readonly badRow?: () => string | undefined
 }
 
 /** Carries out the orders of schema rollouts in one database. All that it must remember is in that database. */
@@ -53,7 +55,10 @@ export class SchemaTarget implements SubjectHandler {
         throw new MeridianError('INVALID_ARGUMENT', 'each version of a schema must pass its own gate')
       await this.#reach(context, { ...order, stage: 'check' })
       const version = await planned(order, await order.versions.version(order.version.digest, signal), signal)
-      if (version.number > order.active.number) this.#unchecked = await preflight(context, version)
+      if (version.number <= order.active.number) return
+      const badRow = version.plan.steps.length > 0 ? this.#options.badRow?.() : undefined
+      if (badRow !== undefined) throw new MeridianError('INVALID_ARGUMENT', badRow)
+      this.#unchecked = await preflight(context, version)
     })
   }
 

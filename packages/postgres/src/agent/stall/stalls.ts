@@ -60,6 +60,10 @@ export class Stalls {
     })
   }
 
+  get badRow(): string | undefined {
+    return this.#stays.values().find(({ badRow }) => badRow !== undefined)?.badRow
+  }
+
   /** Call it with each new state. */
   look(local: DatabaseState): void {
     const [before, nowMs] = [this.#stays, this.#options.clock.nowMs()]
