@@ -28,7 +28,7 @@ const LOCK_WAIT = `set lock_timeout = '5s'`
 export interface ComparerOptions {
   readonly session: Session
   readonly peers: ReadonlyMap<NodeId, Peer>
-  /** How long a stream runs before it is compared unasked, ms. */
+  /** How long a new stream runs before it is compared unasked, ms. */
   readonly idleMs: number
   readonly clock: Clock
   readonly log: Logger
@@ -140,9 +140,11 @@ export class Comparer {
       return
     }
     const isQuiet = this.#running === 0 && local.schema.level % 2 === 0 && mark.level === local.schema.level
+    // A stream that was sound and has broken off is the likeliest to have a hole.
+    const waitMs = mark.compared && !mark.difference ? 0 : idleMs
     const isDue =
       check.operation === undefined
-        ? isQuiet && nowMs >= Math.max(check.atMs + idleMs, this.#restsUntilMs)
+        ? isQuiet && nowMs >= Math.max(check.atMs + waitMs, this.#restsUntilMs)
         : !check.running && !check.result && this.#running < RUNNING_MAX
     if (isDue) void this.#compare(check, copy, peer, source, signal)
   }
