@@ -8,7 +8,7 @@ const told = (more) => ({
 })
 
 it.each([
-  [{}, 'All is well in 1 region.'],
+  [{}, 'All is well in 1 region. For past losses, see: meridian quarantine list'],
   [told({ ok: false }), 'Needs attention: no answer from eu.'],
   [told({ health: { impaired: ['a copy has stopped'] } }), 'Needs attention: problems in eu.'],
   [told({ status: { ...status, global: undefined } }), 'Needs attention: problems in eu.'],

@@ -28,5 +28,8 @@ export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout):
   if (problems.length > 0) return layout.paint('bad', printable(`Needs attention: ${problems.join('; ')}.`))
   if (answers.length === 0 || [operations, backups, halts, ...answers.map(({ health }) => health)].includes(undefined))
     return layout.paint('bad', 'Not known: a server has answered only in part.')
-  return layout.paint('good', `All is well in ${counted(regions.length, 'region')}.`)
+  return layout.paint(
+    'good',
+    `All is well in ${counted(regions.length, 'region')}. For past losses, see: meridian quarantine list`,
+  )
 }

@@ -174,7 +174,7 @@ export class Placement {
       if (this.isSettled) return this.server
       if (fence.failure instanceof SqlError) throw fence.failure
       if (fence.leaseOf(key)?.state === 'expired')
-        return { why: 'the lease of its owner has ended', pauseMs: EXPIRED_EVERY_MS }
+        return { why: 'the database of its owner has no lease (see meridian status)', pauseMs: EXPIRED_EVERY_MS }
       failure = fence.failure ?? (fence.leases.size > 0 ? undefined : failure)
       return { why: failure?.message ?? 'its owner has not opened the fence', pauseMs: FENCE_EVERY_MS }
     })

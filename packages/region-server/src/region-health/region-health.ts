@@ -250,8 +250,8 @@ function ownWords(facts: WordFacts, own: OwnRegion, open: readonly RangeDescript
   const blocked = rangeTally(facts.ranges, region, facts.store).pooled.filter(
     ({ rangeId, owner }) => owner === region && facts.troubleOf?.(rangeId) !== undefined,
   ).length
+  served = Math.max(0, served - blocked)
   const unserved = [
-    ...(blocked === 0 ? [] : [`${counted(blocked, 'range')} in doubt`]),
     ...(stopped === 0 ? [] : [counted(stopped, 'stopped shard')]),
     ...(own.shardsLeaderless === 0 ? [] : ['shards without a leader']),
   ]
@@ -272,7 +272,7 @@ function ownWords(facts: WordFacts, own: OwnRegion, open: readonly RangeDescript
       `writes of ${served} of ${counted(open.length, 'range')}, reads of ${served === open.length ? 'all' : served}${except}`,
     )
   // A read that asks a quorum needs the region lease too.
-  else if (hasLeaders && led > 0) works.push('stale reads, within their bound')
+  else if (hasLeaders && led > blocked) works.push('stale reads, within their bound')
   if (writable < open.length) {
     impaired.push(
       impairment(

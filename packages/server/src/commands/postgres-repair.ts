@@ -39,7 +39,9 @@ export function runRejoin(context: CommandContext, named: readonly string[], opt
     context.terminal.show(
       () => ({ dryRun, acceptLoss, databases: [...databases.keys()] }),
       () => [
-        ...databases.keys().map((name) => printable(`${name} may rejoin when its agent runs.`)),
+        ...databases
+          .keys()
+          .map((name) => printable(`${name} may register, even if its region has seen a later state of it.`)),
         ranges,
         ...(dryRun ? [DRY_RUN] : []),
       ],
@@ -59,7 +61,7 @@ export function runRecopy(context: CommandContext, named: readonly string[], opt
       throw new MeridianError(
         'INVALID_ARGUMENT',
         shard === undefined
-          ? 'no copy in these databases is known to differ. If `meridian postgres verify` names one, add its --shard'
+          ? 'no copy in these databases is known to differ. If `status` or `postgres verify` names one, add its --shard'
           : `none of these databases has a standby copy of shard ${shard}. See: meridian replication list`,
       )
     }
