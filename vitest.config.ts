@@ -13,7 +13,7 @@ const ALONE = [
 ]
 /** These start no cluster and do not need the compiled program. `world` is the longest stage, so they run in `int`. */
 const NO_WORLDS = [
-  'packages/server/src/{connect-limit,full-store,region,upgrade}.int.test.ts',
+  'packages/server/src/{connect-limit,region,upgrade}.int.test.ts',
   'packages/server/src/commands/postgres.int.test.ts',
   'packages/server/src/postgres/{holes,kills,moves,parameters,patroni,pgbench,promotion,rebuilt,residency,restore,schema,services,stalls,streams,synchronous,takeover}.int.test.ts',
 ]
@@ -23,7 +23,7 @@ const LONG = [
   'packages/server/src/rollout-backup.test.ts',
   'packages/server/src/postgres/{schema-command,schema-faults}.int.test.ts',
   'chaos/src/sim/mutants/hunt-*.test.ts',
-  'packages/server/src/{api-clients,console-rollouts,console-tour,events,lost-store,residency,two-versions}.int.test.ts',
+  'packages/server/src/{api-clients,console-rollouts,console-tour,events,full-store,lost-store,operations,residency,two-versions}.int.test.ts',
   'packages/server/src/{hosts,region-of-hosts,drill-hosts}.int.test.ts',
   'tools/pack/pack.int.test.ts',
 ]
