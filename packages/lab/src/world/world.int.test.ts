@@ -256,7 +256,11 @@ describe('a world of three regions with only etcd and NATS', () => {
     const options = { ...before, insecure: false, only: ['etcd' as const], calibrationSamples: 1 }
     await using again = await startWorld(options)
     await using store = await openMembers([again.regions[0]?.globalEtcd ?? { clientUrl: '' }], 10_000)
-    expect(Buffer.from((await store.get('k'))?.value ?? []).toString()).toBe('v')
+    // A member of etcd opens its port before it serves clients.
+    const { stored } = await waitFor('this voter answers', async () => ({ stored: await store.get('k') }), {
+      timeoutMs: 60_000,
+    })
+    expect(Buffer.from(stored?.value ?? []).toString()).toBe('v')
     expect(again.processes()).toHaveLength(6)
   })
 })
