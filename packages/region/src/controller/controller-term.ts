@@ -9,10 +9,10 @@ import {
   MeridianError,
   nodeKey,
   pageKey,
+  poolCan,
   RENEWALS_KEY,
   UnreadableRecords,
 } from '@meridian/topology'
-import { poolCan } from '@meridian/topology'
 import type { RangeId, RegionId, Revision, ShardId } from '@meridian/topology'
 import { Balancer } from '../balance/balancer.ts'
 import { ControllerCommands } from './controller-commands.ts'
@@ -204,7 +204,7 @@ export class ControllerTerm implements AsyncDisposable {
     const { view, ranges, wallMs } = this.#options
     if ('range' in about) {
       const range = ranges.get(about.range)
-      const tellsLoad = poolCan(this.#options.view.nodeRecords(), range ?? {}, 'load')
+      const tellsLoad = poolCan(view.nodeRecords(), range ?? {}, 'load')
       const findings = range && explainRange(range, this.loads.ranges.get(about.range), this.balancer.held(), tellsLoad)
       return findings && { findings, decisions: this.#journal.of(about, range) }
     }

@@ -74,6 +74,7 @@ export function explainRange(
   tellsLoad = true,
 ): Finding[] {
   const figures = tellsLoad ? sums : undefined
+  const unknown = tellsLoad ? UNMEASURED : UNTOLD
   const { owner, status, generation, operation, standbys } = range
   const { splitBytes, splitRequests, demandRegions } = loadPolicyOf(range)
   const limits = [splitBytes > 0 && formatByteSize(splitBytes), splitRequests > 0 && rateText(splitRequests)].filter(
@@ -84,13 +85,7 @@ export function explainRange(
     { about: 'owner', says: `${owner}, ${status}, generation ${generation}; last changed by ${operation}` },
     { about: 'standbys', says: standbys.join(', ') || 'none' },
     ...explainResidency(range),
-    figures === undefined
-      ? status === 'vacant'
-        ? VACANT
-        : tellsLoad
-          ? UNMEASURED
-          : UNTOLD
-      : loadOf(figures.requestsPerS, figures.bytes),
+    figures === undefined ? (status === 'vacant' ? VACANT : unknown) : loadOf(figures.requestsPerS, figures.bytes),
     {
       about: 'split',
       says: limits.length === 0 || !tellsLoad ? 'never by itself' : `shards above ${limits.join(' or ')}`,
