@@ -382,3 +382,7 @@ export { parseS3Url } from './text/s3-url.ts'
 export * from './rollouts/index.ts'
 /** @internal */
 export { clientName, isClientName } from './ids.ts'
+/** @internal */
+export { nodeRelease } from './nodes/node-release.ts'
+/** @internal */
+export { SHARED_STREAMS_VERSION } from './release.ts'

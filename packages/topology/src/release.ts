@@ -24,8 +24,9 @@ export interface Release {
  * - Format 3: a page may say out of which shard another one was cut, and shards may be merged.
  * - Format 4: a keyspace may have a tombstone; nodes and ranges may name a pool; a range may limit the lag of its successor,
  *   and name the regions that may hold it.
+ * - Format 5: PostgreSQL agents share their streams among ranges; events and the state of webhooks are in the regions' stores.
  */
-export const RELEASE: Release = { version: '0.5.0', format: 4, oldestFormat: 1 }
+export const RELEASE: Release = { version: '0.5.0', format: 5, oldestFormat: 1 }
 
 /** The cluster version from which on a shard can be cut in two, and two can be merged. */
 export const CUT_SHARDS_VERSION = 3
@@ -41,8 +42,11 @@ export const RESIDENCY_VERSION = 4
 /** The cluster version from which on webhooks can be set. Older servers would not call them, and would put their secrets into backups. */
 export const WEBHOOKS_VERSION = 4
 
+/** The cluster version from which on PostgreSQL agents share streams. Older agents know only a stream for each range. */
+export const SHARED_STREAMS_VERSION = 5
+
 /** The first version that writes each format, from format 1 on. */
-const WRITTEN_SINCE = ['0.1.0', '0.2.0', '0.3.0', '0.4.0']
+const WRITTEN_SINCE = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0']
 
 /** Whether a version can run in a world with this cluster version, as far as this release knows. */
 export function canRun(version: string, clusterVersion: number): boolean {

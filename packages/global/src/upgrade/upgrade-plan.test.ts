@@ -1,4 +1,4 @@
-import { nodeEpoch, nodeId, regionId, zoneId } from '@meridian/topology'
+import { nodeEpoch, nodeId, poolName, regionId, zoneId } from '@meridian/topology'
 import type { NodeRecord } from '@meridian/topology'
 import { expect, test } from 'vitest'
 import { nextClusterVersion, processesOf } from './upgrade-plan.ts'
@@ -22,18 +22,19 @@ test.each([
   else expect(next).toThrow(expected)
 })
 
+const node = (id: string, change: Partial<NodeRecord> = {}): NodeRecord => ({
+  nodeId: nodeId(id),
+  region: EU,
+  zone: zoneId('a'),
+  address: 'n:1',
+  capacity: 1,
+  nodeEpoch: nodeEpoch(1),
+  status: 'down',
+  duty: 'serving',
+  ...change,
+})
+
 test('servers and nodes that report no version count as 0.1.0; a decommissioned node does not count', () => {
-  const node = (id: string, change: Partial<NodeRecord> = {}): NodeRecord => ({
-    nodeId: nodeId(id),
-    region: EU,
-    zone: zoneId('a'),
-    address: 'n:1',
-    capacity: 1,
-    nodeEpoch: nodeEpoch(1),
-    status: 'down',
-    duty: 'serving',
-    ...change,
-  })
   const region = {
     region: EU,
     displayName: 'EU',
@@ -47,4 +48,19 @@ test('servers and nodes that report no version count as 0.1.0; a decommissioned 
     'n1 0.1.0 1',
     'n2 0.3.0 2',
   ])
+})
+
+const pool = poolName('shop')
+test.each<[string, Partial<NodeRecord>, boolean]>([
+  ['the reference node', {}, true],
+  ['the PostgreSQL agent', { pool, capacity: 1000, abilities: ['split', 'lag'] }, true],
+  ['the agent with integer keys', { pool, capacity: 1000, abilities: ['split', 'lag', 'integer-keys'] }, true],
+  ['another data plane', { pool, capacity: 1000, abilities: [] }, false],
+  ['another data plane with the same abilities', { pool, capacity: 100, abilities: ['split', 'lag'] }, false],
+])('whether format 4 holds cluster version 5 back: %s', (_, declared, holdsBack) => {
+  const releases = [{ server: 's:1', version: '0.5.0', format: 5 }]
+  const region = { region: EU, displayName: 'EU', servers: ['s:1'], releases }
+  const processes = processesOf(region, [node('n1', { version: '0.4.0', format: 4, ...declared })])
+  if (holdsBack) expect(() => nextClusterVersion(4, processes)).toThrow('node n1 of eu (0.4.0)')
+  else expect(nextClusterVersion(4, processes)).toBe(5)
 })

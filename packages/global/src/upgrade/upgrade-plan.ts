@@ -1,4 +1,4 @@
-import { MeridianError, reportedRelease } from '@meridian/topology'
+import { MeridianError, nodeRelease, reportedRelease } from '@meridian/topology'
 import type { NodeRecord, RegionId, RegionRecord, ReportedRelease } from '@meridian/topology'
 
 /** A registered process, running or not, and the release that it last reported. */
@@ -18,7 +18,7 @@ export function processesOf(region: RegionRecord, nodes: Iterable<NodeRecord>): 
   const data = [...nodes]
     .filter(({ duty }) => duty !== 'decommissioned')
     .map((node): RegisteredProcess => {
-      return { region: region.region, kind: 'node', name: node.nodeId, ...reportedRelease(node) }
+      return { region: region.region, kind: 'node', name: node.nodeId, ...nodeRelease(node) }
     })
   return [...servers, ...data.toSorted((a, b) => (a.name < b.name ? -1 : 1))]
 }

@@ -9,6 +9,7 @@ import {
   MeridianError,
   nodeEpoch,
   nodeId,
+  nodeRelease,
   parseShardId,
   poolName,
   POOLS_VERSION,
@@ -48,9 +49,13 @@ export function nodeHandlers(
       const { registry, clusterVersion } = parts()
       const release = reportedRelease(request)
       const { pool, clientAddress } = request
+      const member = pool && { pool: poolName(pool.name), abilities: pool.abilities }
       try {
         const oldestFormat = Math.max(request.oldestFormat, pool === undefined ? 0 : POOLS_VERSION)
-        checkRelease({ ...release, oldestFormat }, clusterVersion())
+        checkRelease(
+          { ...nodeRelease({ ...release, ...member, capacity: request.capacity }), oldestFormat },
+          clusterVersion(),
+        )
       } catch (error) {
         await registry.noteWrongVersion(nodeId(request.nodeId), call.signal)
         throw error
@@ -63,7 +68,7 @@ export function nodeHandlers(
         }),
         address: request.address,
         offer: {
-          ...(pool && { pool: poolName(pool.name), abilities: pool.abilities }),
+          ...member,
           ...(clientAddress !== undefined && { clientAddress }),
         },
         capacity: request.capacity,
@@ -73,7 +78,7 @@ export function nodeHandlers(
         release,
         schemas: fromWireSchemas(request.schemas),
       }
-      return { nodeEpoch: await registry.register(registration, call.signal) }
+      return { nodeEpoch: await registry.register(registration, call.signal), clusterVersion: clusterVersion() }
     },
 
     renewNode: async (request, call) => {
@@ -81,16 +86,14 @@ export function nodeHandlers(
       const renewal = fromWireRenewal(request)
       const node = regionView.nodes.get(renewal.nodeId)?.node
       // The cluster version may have risen while the node registered: no commit can compare records of both tiers.
-      if (node?.nodeEpoch === renewal.nodeEpoch) {
-        const { version, format } = reportedRelease(node)
-        checkRelease({ version, format, oldestFormat: 0 }, clusterVersion())
-      }
+      if (node?.nodeEpoch === renewal.nodeEpoch)
+        checkRelease({ ...nodeRelease(node), oldestFormat: 0 }, clusterVersion())
       const schemas = fromWireSchemas(request.schemas)
       const answer = await relay.renew(renewal, call.signal)
       if (!sameSchemas(node?.schemas, schemas))
         await registry.noteSchemas(renewal.nodeId, renewal.nodeEpoch, schemas, call.signal)
       const confirmation = request.ranges.length === 0 ? undefined : await confirmRanges(request, call)
-      return { leaseMs: answer.leaseMs, revision: answer.revision, confirmation }
+      return { leaseMs: answer.leaseMs, revision: answer.revision, confirmation, clusterVersion: clusterVersion() }
     },
 
     endNodeLife: async (request, call) => {

@@ -65,6 +65,8 @@ export interface NodeLabel {
 
 export interface RegisterNodeResponse {
   nodeEpoch: bigint;
+  /** The cluster version is at least this. Absent from servers before 0.5.0. */
+  clusterVersion?: number | undefined;
 }
 
 export interface RenewNodeRequest {
@@ -93,7 +95,11 @@ export interface RenewNodeResponse {
   /** Revision of the region's store that holds the renewal. */
   revision: bigint;
   /** The answer for `ranges`. Absent if there are none, and from older servers. */
-  confirmation: ConfirmRangesResponse | undefined;
+  confirmation:
+    | ConfirmRangesResponse
+    | undefined;
+  /** As in `RegisterNodeResponse`. */
+  clusterVersion?: number | undefined;
 }
 
 export interface EndNodeLifeRequest {
@@ -592,7 +598,7 @@ export const NodeLabel: MessageFns<NodeLabel> = {
 };
 
 function createBaseRegisterNodeResponse(): RegisterNodeResponse {
-  return { nodeEpoch: 0n };
+  return { nodeEpoch: 0n, clusterVersion: undefined };
 }
 
 export const RegisterNodeResponse: MessageFns<RegisterNodeResponse> = {
@@ -602,6 +608,9 @@ export const RegisterNodeResponse: MessageFns<RegisterNodeResponse> = {
         throw new globalThis.Error("value provided for field message.nodeEpoch of type uint64 too large");
       }
       writer.uint32(8).uint64(message.nodeEpoch);
+    }
+    if (message.clusterVersion !== undefined) {
+      writer.uint32(16).uint32(message.clusterVersion);
     }
     return writer;
   },
@@ -625,6 +634,14 @@ export const RegisterNodeResponse: MessageFns<RegisterNodeResponse> = {
             }
 
             message.nodeEpoch = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.clusterVersion = reader.uint32();
             continue;
           }
         }
@@ -748,7 +765,7 @@ export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
 };
 
 function createBaseRenewNodeResponse(): RenewNodeResponse {
-  return { leaseMs: 0, revision: 0n, confirmation: undefined };
+  return { leaseMs: 0, revision: 0n, confirmation: undefined, clusterVersion: undefined };
 }
 
 export const RenewNodeResponse: MessageFns<RenewNodeResponse> = {
@@ -764,6 +781,9 @@ export const RenewNodeResponse: MessageFns<RenewNodeResponse> = {
     }
     if (message.confirmation !== undefined) {
       ConfirmRangesResponse.encode(message.confirmation, writer.uint32(26).fork()).join();
+    }
+    if (message.clusterVersion !== undefined) {
+      writer.uint32(32).uint32(message.clusterVersion);
     }
     return writer;
   },
@@ -803,6 +823,14 @@ export const RenewNodeResponse: MessageFns<RenewNodeResponse> = {
             }
 
             message.confirmation = ConfirmRangesResponse.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.clusterVersion = reader.uint32();
             continue;
           }
         }
