@@ -447,6 +447,9 @@ importers:
       '@meridian/operations':
         specifier: workspace:*
         version: link:../operations
+      '@meridian/postgres':
+        specifier: workspace:*
+        version: link:../postgres
       '@meridian/protocol':
         specifier: workspace:*
         version: link:../protocol

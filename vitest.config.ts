@@ -14,7 +14,7 @@ const ALONE = [
 /** These start no cluster and do not need the compiled program. `world` is the longest stage, so they run in `int`. */
 const NO_WORLDS = [
   'packages/server/src/{connect-limit,region,upgrade}.int.test.ts',
-  'packages/server/src/commands/postgres.int.test.ts',
+  'packages/cli/src/commands/postgres/commands.int.test.ts',
   'packages/server/src/postgres/{holes,kills,moves,parameters,patroni,pgbench,promotion,rebuilt,residency,restore,schema,services,stalls,streams,synchronous,takeover}.int.test.ts',
 ]
 /** They would take the suite beyond half an hour. Those with hosts need root. */

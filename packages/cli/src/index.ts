@@ -45,3 +45,7 @@ export { addPolicyOptions, followRollout, policyOf, putTexts, rolloutCalls } fro
 export type { PolicyOptions } from './commands/rollout-options.ts'
 export { isUnderWay } from './print/rollouts.ts'
 export { showRolloutStatus } from './commands/rollout-status.ts'
+/** @internal */
+export { addPostgresCommands } from './commands/postgres/commands.ts'
+/** @internal */
+export { addSchemaCommands } from './commands/schema/commands.ts'

@@ -1,13 +1,19 @@
-import { addClientCommands, addMachineCommands, createProgram } from '@meridian/cli'
+import {
+  addClientCommands,
+  addMachineCommands,
+  addPostgresCommands,
+  addSchemaCommands,
+  createProgram,
+} from '@meridian/cli'
 import type { Program, ProgramOptions } from '@meridian/cli'
 import { addDrillCommand } from '@meridian/drill/commands/drill'
 import { addWorkloadCommand } from '@meridian/drill/commands/workload'
 import type { Labs } from '@meridian/drill'
 import { RELEASE } from '@meridian/topology'
 import { addNodeCommand } from './commands/node.ts'
-import { addPostgresCommands } from './commands/postgres.ts'
+import { addPostgresAgentCommand } from './commands/postgres-agent.ts'
+import { addPostgresProxyCommand } from './commands/postgres-proxy.ts'
 import { addRouterCommand } from './commands/router.ts'
-import { addSchemaCommands } from './commands/schema.ts'
 import { addServerCommand } from './commands/server.ts'
 import { MAIN } from './paths.ts'
 
@@ -33,6 +39,8 @@ export function meridianProgram(
   addServerCommand(program)
   addNodeCommand(program)
   addRouterCommand(program)
-  addPostgresCommands(program)
+  const postgres = addPostgresCommands(program)
+  addPostgresAgentCommand(postgres)
+  addPostgresProxyCommand(postgres)
   return program
 }

@@ -2,8 +2,8 @@ import { EventEmitter } from 'node:events'
 import { addClientCommands, createProgram, runProgram } from '@meridian/cli'
 import { addBackupCommand } from '../../cli/src/commands/backup.ts'
 import { addRegionCommands } from '../../cli/src/commands/region-machine.ts'
-import { addPostgresCommands } from '../src/commands/postgres.ts'
-import { addSchemaCommands } from '../src/commands/schema.ts'
+import { addPostgresCommands } from '../../cli/src/commands/postgres/commands.ts'
+import { addSchemaCommands } from '../../cli/src/commands/schema/commands.ts'
 
 /**
  * Runs a command in this process, against one server.

@@ -1,11 +1,12 @@
-import { confirm, printable } from '@meridian/cli'
-import type { CommandContext } from '@meridian/cli'
 import { check, installSteps, runSteps, uninstall, uninstallObjections, uninstallSteps } from '@meridian/postgres'
 import type { Checked, Database, DatabaseAddress, Step } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
 import { counted, MeridianError } from '@meridian/topology'
-import { loadTables, withDatabases } from './postgres-databases.ts'
-import type { DatabaseOptions } from './postgres-databases.ts'
+import { confirm } from '../../confirm.ts'
+import { printable } from '../../printable.ts'
+import type { CommandContext } from '../../program.ts'
+import { loadTables, withDatabases } from './databases.ts'
+import type { DatabaseOptions } from './databases.ts'
 
 export interface SetupOptions extends DatabaseOptions {
   readonly tables?: string

@@ -1,10 +1,13 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
-import { addPolicyOptions, contextOf, operationOption, withExamples } from '@meridian/cli'
 import { durationMs, keyspaceName, MeridianError, quoted } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
-import type { ApplyOptions, PlanOptions } from './schema-apply.ts'
-import type { BaselineOptions } from './schema-baseline.ts'
+import { withExamples } from '../../command-help.ts'
+import { operationOption } from '../../mutation.ts'
+import { contextOf } from '../../program.ts'
+import { addPolicyOptions } from '../rollout-options.ts'
+import type { ApplyOptions, PlanOptions } from './apply.ts'
+import type { BaselineOptions } from './baseline.ts'
 
 // The commands load their code when they run: those that plan need PostgreSQL's parser.
 
@@ -59,7 +62,7 @@ function addChanges(schema: Command): void {
     .option('--dry-run', 'only compare the databases')
     .addOption(operationOption())
     .action(async (keyspace: KeyspaceName, folder: string | undefined, options: BaselineOptions, self: Command) =>
-      (await import('./schema-baseline.ts')).runBaseline(contextOf(self), keyspace, folder, options),
+      (await import('./baseline.ts')).runBaseline(contextOf(self), keyspace, folder, options),
     )
   withExamples(baseline, 'meridian schema baseline shop', 'meridian schema baseline shop migrations --at 1.9')
 
@@ -71,7 +74,7 @@ function addChanges(schema: Command): void {
       'database. Exits with 6 if it refuses something.',
   )
   withFolder(plan).action(async (keyspace: KeyspaceName, folder: string, options: PlanOptions, self: Command) =>
-    (await import('./schema-apply.ts')).runPlan(contextOf(self), keyspace, folder, options),
+    (await import('./apply.ts')).runPlan(contextOf(self), keyspace, folder, options),
   )
   withExamples(plan, 'meridian schema plan shop migrations')
 
@@ -88,7 +91,7 @@ function addChanges(schema: Command): void {
     .option('--yes', 'do not ask')
     .addOption(operationOption())
     .action(async (keyspace: KeyspaceName, folder: string, options: ApplyOptions, self: Command) =>
-      (await import('./schema-apply.ts')).runApply(contextOf(self), keyspace, folder, options),
+      (await import('./apply.ts')).runApply(contextOf(self), keyspace, folder, options),
     )
   withExamples(apply, 'meridian schema apply shop migrations', 'meridian schema apply shop migrations --to 3 --soak 5m')
 }
@@ -96,7 +99,7 @@ function addChanges(schema: Command): void {
 const repeated = (text: string, before: readonly string[] = []): readonly string[] => [...before, text]
 
 function addReads(schema: Command): void {
-  const reads = () => import('./schema-read.ts')
+  const reads = () => import('./read.ts')
 
   const status = ofKeyspace(
     schema,

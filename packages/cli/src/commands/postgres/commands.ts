@@ -1,12 +1,12 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
-import { contextOf, wholeNumber, withExamples } from '@meridian/cli'
 import { durationMs, parseShardId } from '@meridian/topology'
-import { addPostgresAgentCommand } from './postgres-agent.ts'
-import { addPostgresProxyCommand } from './postgres-proxy.ts'
-import type { RecopyOptions, RejoinOptions } from './postgres-repair.ts'
-import type { SetupOptions } from './postgres-setup.ts'
-import type { VerifyOptions } from './postgres-verify.ts'
+import { withExamples } from '../../command-help.ts'
+import { contextOf } from '../../program.ts'
+import { wholeNumber } from '../../whole-number.ts'
+import type { RecopyOptions, RejoinOptions } from './repair.ts'
+import type { SetupOptions } from './setup.ts'
+import type { VerifyOptions } from './verify.ts'
 
 const NO_STREAMS = ['--no-streams', 'try no stream: the servers reach each other by other URLs than these'] as const
 const TABLES = ['--tables <file>', 'the tables file; default: the tables that are installed'] as const
@@ -16,7 +16,8 @@ const duration = (flags: string, description: string, initial: string): Option =
   new Option(flags, description).argParser(durationMs).default(durationMs(initial), initial)
 const lockTimeout = (): Option => duration('--lock-timeout <duration>', 'how long it tries to lock one table', '60s')
 
-export function addPostgresCommands(program: Command): void {
+/** @returns the group, to which `server` adds the commands that run processes */
+export function addPostgresCommands(program: Command): Command {
   const postgres = program
     .command('postgres')
     .summary('Put PostgreSQL databases behind Meridian.')
@@ -26,9 +27,8 @@ export function addPostgresCommands(program: Command): void {
   addSetupCommands(postgres)
   addVerifyCommand(postgres)
   addRepairCommands(postgres)
-  addPostgresAgentCommand(postgres)
-  addPostgresProxyCommand(postgres)
   withExamples(postgres, 'meridian postgres check postgres://agent@db/shop --tables shop.yaml')
+  return postgres
 }
 
 /** A command that connects to databases. */
@@ -46,7 +46,7 @@ function addSetupCommands(postgres: Command): void {
   const running =
     (name: 'runCheck' | 'runInstall' | 'runUninstall') =>
     async (named: string[], options: SetupOptions, self: Command) =>
-      (await import('./postgres-setup.ts'))[name](contextOf(self), named, options)
+      (await import('./setup.ts'))[name](contextOf(self), named, options)
 
   const check = onDatabases(
     postgres,
@@ -109,7 +109,7 @@ function addVerifyCommand(postgres: Command): void {
       10,
     )
     .action(async (named: string[], options: VerifyOptions, self: Command) =>
-      (await import('./postgres-verify.ts')).runVerify(contextOf(self), named, options),
+      (await import('./verify.ts')).runVerify(contextOf(self), named, options),
     )
   withExamples(verify, 'meridian postgres verify shop')
 }
@@ -127,7 +127,7 @@ function addRepairCommands(postgres: Command): void {
     .option('--yes', 'do not ask')
     .option('--dry-run', 'only say what it would do')
     .action(async (named: string[], options: RejoinOptions, self: Command) =>
-      (await import('./postgres-repair.ts')).runRejoin(contextOf(self), named, options),
+      (await import('./repair.ts')).runRejoin(contextOf(self), named, options),
     )
   withExamples(rejoin, 'meridian postgres rejoin postgres://agent@db.eu-west/shop')
 
@@ -142,7 +142,7 @@ function addRepairCommands(postgres: Command): void {
     .option('--yes', 'do not ask')
     .option('--dry-run', 'only name the copies')
     .action(async (named: string[], options: RecopyOptions, self: Command) =>
-      (await import('./postgres-repair.ts')).runRecopy(contextOf(self), named, options),
+      (await import('./repair.ts')).runRecopy(contextOf(self), named, options),
     )
   withExamples(recopy, 'meridian postgres recopy postgres://agent@db.eu-west/shop --shard 1.0')
 }

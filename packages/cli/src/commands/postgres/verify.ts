@@ -1,11 +1,11 @@
-import { printable } from '@meridian/cli'
-import type { CommandContext } from '@meridian/cli'
 import { verify } from '@meridian/postgres'
 import type { Verified } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
 import { counted } from '@meridian/topology'
-import { withDatabases } from './postgres-databases.ts'
-import type { DatabaseOptions } from './postgres-databases.ts'
+import { printable } from '../../printable.ts'
+import type { CommandContext } from '../../program.ts'
+import { withDatabases } from './databases.ts'
+import type { DatabaseOptions } from './databases.ts'
 
 export interface VerifyOptions extends DatabaseOptions {
   readonly limit: number

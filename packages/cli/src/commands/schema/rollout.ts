@@ -1,5 +1,3 @@
-import { callOptions, followRollout, mutate, persistently, putTexts, requester, rolloutCalls } from '@meridian/cli'
-import type { CommandContext, MutationOptions } from '@meridian/cli'
 import type { MeridianClient } from '@meridian/client'
 import { readState, storedVersion } from '@meridian/postgres/migrations'
 import type { Plan, SchemaState } from '@meridian/postgres/migrations'
@@ -7,6 +5,13 @@ import { TextServiceDefinition } from '@meridian/protocol'
 import type { Rollout, RolloutPolicy } from '@meridian/protocol'
 import { digestOf, NO_VERSION, schemaSubject, Versions } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
+import { persistently } from '../../following.ts'
+import { mutate } from '../../mutation.ts'
+import type { MutationOptions } from '../../mutation.ts'
+import type { CommandContext } from '../../program.ts'
+import { requester } from '../../requester.ts'
+import { callOptions } from '../range-results.ts'
+import { followRollout, putTexts, rolloutCalls } from '../rollout-options.ts'
 
 /** The schema of a keyspace, as the cluster has it now. */
 export interface Present {

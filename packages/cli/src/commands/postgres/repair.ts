@@ -1,12 +1,13 @@
-import { confirm, printable } from '@meridian/cli'
-import type { CommandContext } from '@meridian/cli'
 import { readInstallation, recopy, rejoin, standbyCopies, value } from '@meridian/postgres'
 import type { Database, StandbyCopy } from '@meridian/postgres'
 import { MeridianError } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
-import { withDatabases } from './postgres-databases.ts'
-import type { DatabaseOptions } from './postgres-databases.ts'
-import { DRY_RUN } from './postgres-setup.ts'
+import { confirm } from '../../confirm.ts'
+import { printable } from '../../printable.ts'
+import type { CommandContext } from '../../program.ts'
+import { withDatabases } from './databases.ts'
+import type { DatabaseOptions } from './databases.ts'
+import { DRY_RUN } from './setup.ts'
 
 interface RepairOptions extends DatabaseOptions {
   readonly yes?: boolean

@@ -3,7 +3,6 @@ import { EventEmitter } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { createProgram, runProgram } from '@meridian/cli'
 import { closeShard, findPostgres, openShard, value } from '@meridian/postgres'
 import type { Finding } from '@meridian/postgres'
 import { startPostgres, TEST_PASSWORD } from '@meridian/postgres/testing'
@@ -12,7 +11,9 @@ import { tempDir, waitFor } from '@meridian/testkit'
 import type { TempDir } from '@meridian/testkit'
 import { EVERY_KEY, parseShardId, token } from '@meridian/topology'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { addPostgresCommands } from './postgres.ts'
+import { createProgram } from '../../program.ts'
+import { runProgram } from '../../run-program.ts'
+import { addPostgresCommands } from './commands.ts'
 
 let server: PostgresServer
 let folder: TempDir

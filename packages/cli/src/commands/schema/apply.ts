@@ -1,25 +1,23 @@
-import {
-  confirm,
-  connect,
-  DRY_RUN_NOTE,
-  followRollout,
-  isUnderWay,
-  persistently,
-  policyOf,
-  printable,
-  rolloutCalls,
-} from '@meridian/cli'
-import type { CommandContext, MutationOptions, PolicyOptions } from '@meridian/cli'
 import { planFolder, readFolder, readPlans } from '@meridian/postgres/migrations'
 import type { Folder, FolderPlan } from '@meridian/postgres/migrations'
 import { EXIT_CODES } from '@meridian/protocol'
 import type { Rollout } from '@meridian/protocol'
 import { counted, MeridianError, schemaSubject, versionText } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
-import { planLines, problemLines } from './schema-lines.ts'
-import { noBaseline } from './schema-read.ts'
-import { readPresent, rollOut } from './schema-rollout.ts'
-import type { Present } from './schema-rollout.ts'
+import { confirm } from '../../confirm.ts'
+import { connect } from '../../connection.ts'
+import { DRY_RUN_NOTE } from '../../dry-run.ts'
+import { persistently } from '../../following.ts'
+import type { MutationOptions } from '../../mutation.ts'
+import { isUnderWay } from '../../print/rollouts.ts'
+import { printable } from '../../printable.ts'
+import type { CommandContext } from '../../program.ts'
+import { followRollout, policyOf, rolloutCalls } from '../rollout-options.ts'
+import type { PolicyOptions } from '../rollout-options.ts'
+import { planLines, problemLines } from './lines.ts'
+import { noBaseline } from './read.ts'
+import { readPresent, rollOut } from './rollout.ts'
+import type { Present } from './rollout.ts'
 
 export interface PlanOptions {
   readonly to?: string

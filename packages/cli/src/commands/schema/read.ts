@@ -1,9 +1,13 @@
-import { callOptions, connect, printable, showRolloutStatus, tableLines } from '@meridian/cli'
-import type { CommandContext } from '@meridian/cli'
 import type { SchemaVersionInfo } from '@meridian/protocol'
 import { MeridianError, schemaSubject, versionText } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
-import { differenceLines, differences, sqlLines } from './schema-lines.ts'
+import { connect } from '../../connection.ts'
+import { tableLines } from '../../print/table.ts'
+import { printable } from '../../printable.ts'
+import type { CommandContext } from '../../program.ts'
+import { callOptions } from '../range-results.ts'
+import { showRolloutStatus } from '../rollout-status.ts'
+import { differenceLines, differences, sqlLines } from './lines.ts'
 
 export const noBaseline = (keyspace: KeyspaceName): MeridianError =>
   new MeridianError(

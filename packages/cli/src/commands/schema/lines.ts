@@ -1,8 +1,8 @@
 import { join } from 'node:path'
-import { printable } from '@meridian/cli'
 import type { Plan, PlannedStatement, Problem } from '@meridian/postgres/migrations'
 import { tableNameText } from '@meridian/topology'
 import type { TableDefinition } from '@meridian/topology'
+import { printable } from '../../printable.ts'
 
 /** Of one statement in a plan. */
 const SQL_LINES_MAX = 6

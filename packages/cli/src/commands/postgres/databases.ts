@@ -1,11 +1,11 @@
 import { globSync } from 'node:fs'
 import { join } from 'node:path'
-import { REGIONS } from '@meridian/cli'
-import type { CommandContext } from '@meridian/cli'
 import { loadProcessConfig, parseYaml, readConfig } from '@meridian/deploy'
 import { connect, formatAddress, parseAddress, tablesFile } from '@meridian/postgres'
 import type { Database, DatabaseAddress, Tables } from '@meridian/postgres'
 import { codeOf, MeridianError, messageOf } from '@meridian/topology'
+import { REGIONS } from '../../paths.ts'
+import type { CommandContext } from '../../program.ts'
 
 export interface DatabaseOptions {
   readonly config?: string
