@@ -1137,30 +1137,9 @@ importers:
         specifier: 'catalog:'
         version: 4.6.7
     devDependencies:
-      '@meridian/chaos':
-        specifier: workspace:*
-        version: link:../../chaos
-      '@meridian/lab':
-        specifier: workspace:*
-        version: link:../lab
       '@meridian/testkit':
         specifier: workspace:*
         version: link:../testkit
-      axe-core:
-        specifier: 'catalog:'
-        version: 4.14.1
-      oidc-provider:
-        specifier: 'catalog:'
-        version: 9.16.1(supports-color@10.2.2)
-      pg:
-        specifier: 'catalog:'
-        version: 8.23.1
-      playwright-core:
-        specifier: 'catalog:'
-        version: 1.66.1
-      standardwebhooks:
-        specifier: 'catalog:'
-        version: 1.4.2
       yaml:
         specifier: 'catalog:'
         version: 2.9.1
@@ -1229,6 +1208,87 @@ importers:
       '@meridian/hlc':
         specifier: workspace:*
         version: link:../hlc
+
+  tests:
+    devDependencies:
+      '@meridian/chaos':
+        specifier: workspace:*
+        version: link:../chaos
+      '@meridian/cli':
+        specifier: workspace:*
+        version: link:../packages/cli
+      '@meridian/client':
+        specifier: workspace:*
+        version: link:../packages/client
+      '@meridian/data-node':
+        specifier: workspace:*
+        version: link:../packages/data-node
+      '@meridian/deploy':
+        specifier: workspace:*
+        version: link:../packages/deploy
+      '@meridian/feed':
+        specifier: workspace:*
+        version: link:../packages/feed
+      '@meridian/gateway':
+        specifier: workspace:*
+        version: link:../packages/gateway
+      '@meridian/global':
+        specifier: workspace:*
+        version: link:../packages/global
+      '@meridian/hlc':
+        specifier: workspace:*
+        version: link:../packages/hlc
+      '@meridian/lab':
+        specifier: workspace:*
+        version: link:../packages/lab
+      '@meridian/loop':
+        specifier: workspace:*
+        version: link:../packages/loop
+      '@meridian/operations':
+        specifier: workspace:*
+        version: link:../packages/operations
+      '@meridian/postgres':
+        specifier: workspace:*
+        version: link:../packages/postgres
+      '@meridian/protocol':
+        specifier: workspace:*
+        version: link:../packages/protocol
+      '@meridian/region-server':
+        specifier: workspace:*
+        version: link:../packages/region-server
+      '@meridian/router':
+        specifier: workspace:*
+        version: link:../packages/router
+      '@meridian/rpc':
+        specifier: workspace:*
+        version: link:../packages/rpc
+      '@meridian/store':
+        specifier: workspace:*
+        version: link:../packages/store
+      '@meridian/testkit':
+        specifier: workspace:*
+        version: link:../packages/testkit
+      '@meridian/topology':
+        specifier: workspace:*
+        version: link:../packages/topology
+      axe-core:
+        specifier: 'catalog:'
+        version: 4.14.1
+      oidc-provider:
+        specifier: 'catalog:'
+        version: 9.16.1(supports-color@10.2.2)
+      pg:
+        specifier: 'catalog:'
+        version: 8.23.1
+      playwright-core:
+        specifier: 'catalog:'
+        version: 1.66.1
+      standardwebhooks:
+        specifier: 'catalog:'
+        version: 1.4.2
+      yaml:
+        specifier: 'catalog:'
+        version: 2.9.1
 
 packages:
 

@@ -2,6 +2,7 @@ packages:
   - packages/*
   - chaos
   - bench
+  - tests
 
 catalogMode: strict
 # Nothing here needs an install script; naming them keeps pnpm from failing on the unanswered question.

@@ -17,7 +17,7 @@ function testsNamedIn(document: string): Named[] {
   const text = readFileSync(join(ROOT, 'docs', document), 'utf8')
   return [...text.matchAll(NAMED)].map(([, name = '', rest = '', title]) => ({
     name: `${name}/${rest}`,
-    file: join(ROOT, name === 'chaos' ? '' : 'packages', name, 'src', rest),
+    file: name === 'tests' ? join(ROOT, name, rest) : join(ROOT, name === 'chaos' ? '' : 'packages', name, 'src', rest),
     title,
   }))
 }
@@ -41,7 +41,10 @@ it('every invariant that the code or a document names is defined in docs/interna
     readFileSync(join(ROOT, 'docs/internals/invariants.md'), 'utf8').match(/^\| [IJ][0-9]+(?= )/gm),
   )
   expect(defined.size).toBeGreaterThan(40)
-  const files = globSync('{packages,chaos,bench}/**/*.{ts,md}', { cwd: ROOT, exclude: ['**/node_modules', '**/gen'] })
+  const files = globSync('{packages,chaos,bench,tests}/**/*.{ts,md}', {
+    cwd: ROOT,
+    exclude: ['**/node_modules', '**/gen'],
+  })
   expect(files.length).toBeGreaterThan(500)
   const unknown = files.flatMap((file) => {
     const named = readFileSync(join(ROOT, file), 'utf8').match(/\b[IJ][0-9]{1,2}\b/g) ?? []

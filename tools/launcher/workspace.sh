@@ -59,5 +59,5 @@ install_workspace() {
 # removed. Its stamp is gone, so the next run completes it.
 remove_packages() {
   rm -rf "$MERIDIAN_HOME/node_modules" "$MERIDIAN_HOME"/packages/*/node_modules \
-    "$MERIDIAN_HOME/chaos/node_modules" "$MERIDIAN_HOME/bench/node_modules"
+    "$MERIDIAN_HOME/chaos/node_modules" "$MERIDIAN_HOME/bench/node_modules" "$MERIDIAN_HOME/tests/node_modules"
 }

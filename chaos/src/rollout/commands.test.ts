@@ -6,8 +6,8 @@ import { clientOf } from '@meridian/rpc'
 import { waitFor } from '@meridian/testkit'
 import { makeVersion, NO_VERSION } from '@meridian/topology'
 import { expect, test } from 'vitest'
-import { startMemoryRegion } from '../../../packages/server/test/memory-region.ts'
-import { run } from '../../../packages/server/test/run-command.ts'
+import { startMemoryRegion } from '../../../tests/support/memory-region.ts'
+import { run } from '../../../tests/support/run-command.ts'
 
 test('a rollout halts, is shown, taken back, begun again and retried by commands', { timeout: 90_000 }, async () => {
   await using region = await startMemoryRegion()

@@ -1,0 +1,132 @@
+import { seededRandom, seedOf } from '@meridian/testkit'
+import pg from 'pg'
+import type { Client } from 'pg'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { at, ledgerIds, startBank } from '../../support/postgres-bank.ts'
+import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
+import type { Site } from '../../support/postgres-regions.ts'
+
+const IS_WHOLE = process.env['MERIDIAN_KILLS'] === 'all'
+/** The steps of each operation, with the region that runs them and about how many statements they have. */
+const STEPS = {
+  copy: [
+    ['standby', 'abandon', 12],
+    ['standby', 'copy', 18],
+    ['standby', 'start', 2],
+    ['standby', 'complete', 7],
+  ],
+  transfer: [
+    ['owner', 'freeze', 12],
+    ['standby', 'seal', 12],
+    ['standby', 'begin', 9],
+    ['standby', 'open', 16],
+    ['owner', 'retire', 20],
+    ['owner', 'list', 8],
+    ['owner', 'continue', 12],
+    ['owner', 'start', 2],
+  ],
+  split: [
+    ['owner', 'retire', 20],
+    ['owner', 'begin', 9],
+    ['owner', 'open', 16],
+    ['standby', 'seal', 12],
+    ['standby', 'continue', 12],
+  ],
+  takeover: [['owner', 'list', 22]],
+} as const
+const VICTIMS = ['agent', 'database', 'other database'] as const
+
+const servers = sharedServers(2)
+
+/** Calls `listener` before each statement that a step of an agent may have sent. */
+function spyOnAgents(listener: (database: string | undefined) => void): void {
+  const client = pg.Client.prototype as { query(this: Client, ...args: unknown[]): unknown }
+  const query = Reflect.get(client, 'query')
+  const spy = vi.spyOn(client, 'query').mockImplementation(function (this: Client, ...args) {
+    const isOfAgent = Reflect.get(this, 'connectionParameters').application_name === 'meridian agent'
+    if (isOfAgent && Reflect.get(Object(args[0]), 'name') === undefined && args[0] !== 'select') listener(this.database)
+    return query.apply(this, args)
+  })
+  onTestFinished(() => spy.mockRestore())
+}
+
+it(
+  'survives the kill of an agent or a database at a random statement of a first copy, a transfer, a split and a list',
+  { timeout: IS_WHOLE ? 3_000_000 : 600_000 },
+  async () => {
+    const random = seededRandom(seedOf('kills'))
+    await using regions = await startPostgresRegions({ servers, agent: () => ({ limits: { settleMs: 60_000 } }) })
+    const { us, eu } = regions
+    await regions.open()
+    await using bank = await startBank(regions, [1])
+    await regions.settled()
+    let onStatement: ((database: string | undefined) => void) | undefined
+    spyOnAgents((database) => onStatement?.(database))
+    const roles = (): Record<'owner' | 'standby', Site> =>
+      us.positions()[0]?.role === 'serving' ? { owner: us, standby: eu } : { owner: eu, standby: us }
+
+    let splitAt = 100
+    const begin: Record<keyof typeof STEPS, (owner: Site, standby: Site) => Promise<unknown>> = {
+      async copy(_, standby) {
+        const [{ subname } = {}] = await standby.sql('select subname from pg_subscription')
+        await standby.sql(`alter subscription ${subname} disable; alter subscription ${subname} set (slot_name = none);
+          drop subscription ${subname}`)
+      },
+      transfer: (_, { name }) =>
+        regions.until('the transfer begins', () => regions.command(`range transfer ${at(1)} --to ${name} --no-wait`)),
+      split: (_owner, _standby, key = at(splitAt--)) =>
+        regions.until('the split begins', () => regions.command(`shard split ${key}`)),
+      async takeover(owner, standby) {
+        regions.cutStreams(owner.name, true)
+        await bank.wrote(owner)
+        regions.cutOff(owner.name, true)
+        await regions.failOver(owner.name)
+        await bank.wrote(standby)
+        regions.cutOff(owner.name, false)
+      },
+    }
+
+    async function killIn(operation: keyof typeof STEPS): Promise<void> {
+      const cases = STEPS[operation].flatMap((step) => VICTIMS.map((victim) => [...step, victim] as const))
+      for (const [role, step, statements, victim] of IS_WHOLE ? cases : [random.pick(cases)]) {
+        const { owner, standby, [role]: site } = roles()
+        const server = servers[Number((site === eu) === (victim === 'database'))] ?? expect.unreachable()
+        let left = random.int(statements)
+        const what = `the ${victim} is killed in "${step}" of the ${role} in a ${operation}, after ${left} statements`
+        let killed: Promise<void> | undefined
+        site.onStep = (begun) => {
+          if (begun !== step) return
+          site.onStep = undefined
+          onStatement = (database) => {
+            if (database !== site.database.name || left-- > 0) return
+            onStatement = undefined
+            killed = victim === 'agent' ? site.stopAgent() : server.kill()
+          }
+        }
+        const restart = async (): Promise<void> => {
+          await regions.until(what, () => killed !== undefined)
+          await killed
+          await (victim === 'agent' ? site.startAgent() : server.start())
+        }
+        await Promise.all([begin[operation](owner, standby), restart()])
+        await regions.until(`all is at rest after ${what}`, async () => {
+          const { ranges } = JSON.parse(await regions.command('range list shop --json')) as {
+            ranges: { status: string }[]
+          }
+          return ranges.every(({ status }) => status === 'active')
+        })
+        await regions.settled()
+        await bank.wrote(roles().owner)
+      }
+    }
+
+    await killIn('copy')
+    await killIn('transfer')
+    await killIn('split')
+    expect(await regions.lost()).toEqual([])
+    await killIn('takeover')
+    const missing = await bank.missing()
+    expect(missing).not.toEqual([])
+    expect(ledgerIds(await regions.lost()).filter((id) => !bank.unknown.has(id))).toEqual(missing)
+  },
+)

@@ -1,0 +1,71 @@
+import { describe, expect, it } from 'vitest'
+import { backUp } from '../../support/postgres-backups.ts'
+import { startNotes } from '../../support/postgres-notes.ts'
+import { sharedServers } from '../../support/postgres-regions.ts'
+
+// The procedures of docs/postgres/restore.md. The slower ones are in the stage long.
+describe('a restored database', () => {
+  const servers = sharedServers(2)
+
+  it('of a standby copies again', async () => {
+    await using regions = await startNotes(servers)
+    const { us, eu } = regions
+    const restore = await backUp(servers[1])
+    await regions.write(us, 2)
+    await regions.confirmed(us)
+    await restore()
+    await regions.has(eu, [1, 2])
+    expect(regions.log.join()).toContain('its stream has a hole')
+    expect(await regions.lost()).toEqual([])
+  })
+
+  it.each(['base backup', 'copy of the disk'] as const)(
+    'of an owner stays closed, and a transfer keeps the later rows: %s',
+    async (kind) => {
+      await using regions = await startNotes(servers)
+      const { us, eu } = regions
+      const restore = await backUp(servers[0], kind)
+      await regions.write(us, 2)
+      await restore()
+      await regions.noted(us, /restored to an earlier state.*eu-pg has its writes/)
+      await regions.until('a refusal', () =>
+        us.sql('insert into notes values (1, 9)').catch(({ code }) => code === '40001'),
+      )
+      expect([await regions.ids(us), await regions.ids(eu)]).toEqual([[1], [1, 2]])
+      await regions.command('quarantine list', [6])
+      await regions.command('range transfer shop/ --to eu')
+      await regions.write(eu, 3)
+      await regions.has(us, [1, 2, 3])
+      expect(await regions.lost()).toMatchObject([{ document: { unlisted: expect.stringContaining('restored') } }])
+    },
+  )
+
+  it('of an owner opens at a point in time if a person says so, and the standby keeps its rows', async () => {
+    await using regions = await startNotes(servers)
+    const { us, eu } = regions
+    const restore = await backUp(servers[0])
+    await regions.write(us, 2)
+    await (await us.database.connect('postgres')).query(`select pg_create_restore_point('good')`)
+    await us.stopAgent()
+    await us.startAgent()
+    await regions.write(us, 3)
+    await us.stopAgent()
+    regions.cutStreams('eu', true)
+    await restore('good')
+    await us.startAgent()
+    await regions.noted(us, /refuses this database as an old copy/)
+    await regions.command(`postgres rejoin ${us.database.url()}`)
+    await regions.noted(us, /stays closed while another may have later rows.*no answer from eu-pg/)
+    await regions.command(`postgres rejoin ${us.database.url()} --accept-loss --yes`)
+    await regions.write(us, 4, [])
+    regions.cutStreams('eu', false)
+    await regions.noted(eu, /old rows are kept/)
+    const [entry] = await regions.lost()
+    expect([entry.document.unlisted, await regions.ids(eu)]).toEqual([
+      expect.stringContaining('eu-pg keeps'),
+      [1, 2, 3],
+    ])
+    await regions.command(`quarantine drop ${entry.shardId} --yes`)
+    await regions.has(eu, [1, 2, 4])
+  })
+})

@@ -1,0 +1,122 @@
+import { describe, expect, it } from 'vitest'
+import { at } from '../../support/postgres-bank.ts'
+import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
+import type { PostgresRegions, Site } from '../../support/postgres-regions.ts'
+
+const PEOPLE = {
+  tables: ['people'],
+  schema: `create table people (tenant bigint, id int, mail text, age int, primary key (tenant, id));
+    create unique index one_mail on people (lower(mail))`,
+}
+const obstaclesOf = (site: Site): string[] => site.positions().flatMap(({ obstacle }) => obstacle ?? [])
+const told = ({ until }: PostgresRegions, site: Site, text: string): Promise<string> =>
+  until(`${site.name} says "${text}"`, () => obstaclesOf(site).find((each) => each.includes(text)))
+
+async function expectRunning(regions: PostgresRegions): Promise<void> {
+  await regions.until('no obstacle is left', () => regions.sites.flatMap(obstaclesOf).length === 0)
+  await regions.settled()
+  expect(await regions.differences()).toEqual([])
+}
+
+describe('the agent', () => {
+  const servers = sharedServers(2)
+
+  it('names both rows of a duplicate between regions, and its remedy lets both streams go on', async () => {
+    await using regions = await startPostgresRegions({ servers, ...PEOPLE })
+    const { us, eu, until } = regions
+    await regions.open()
+    await regions.settled()
+    await regions.command(`shard split ${at(50)}`)
+    await until('the transfer', () => regions.command(`range transfer ${at(50)} --to eu`))
+    await regions.settled()
+    regions.cutStreams('eu', true)
+    await until('a write in us', () => us.sql(`insert into people values (1, 1, 'bo'), (1, 2, 'Secret')`))
+    await until('a write in eu', () =>
+      eu.sql(`insert into people values (60, 3, 'cy'); update people set mail = 'secret' where id = 3`),
+    )
+    regions.cutStreams('eu', false)
+    const obstacles = [
+      await told(
+        regions,
+        eu,
+        'the stream stands still at the row (tenant, id)=(1, 2) of people: it conflicts in one_mail',
+      ),
+      await told(
+        regions,
+        us,
+        'the stream stands still at the row (tenant, id)=(60, 3) of people: it conflicts in one_mail',
+      ),
+    ]
+    expect(JSON.stringify([obstacles, regions.log])).not.toMatch(/secret/i)
+    for (const obstacle of obstacles) {
+      const [, row, tenant] =
+        /with the row (.*=\((\d+), \d+\))\. Give the latter another value, at its owner/.exec(obstacle) ?? []
+      await until('the remedy', () => (Number(tenant) < 50 ? us : eu).sql(`update people set mail = id where ${row}`))
+    }
+    await expectRunning(regions)
+    await until(
+      'the copies of slots are gone',
+      async () => (await us.sql('select from pg_replication_slots where temporary')).length === 0,
+    )
+  })
+
+  it('names the row that stops a first copy, a stray row at the standby, and a lock', async () => {
+    await using regions = await startPostgresRegions({ servers, ...PEOPLE, adopt: 'us' })
+    const { us, eu, until } = regions
+    await us.sql('insert into people select 1, n, n, case n when 4321 then -1 end from generate_series(1, 5000) n')
+    await eu.sql('alter table people add constraint born check (age >= 0)')
+    await regions.open()
+    expect(await told(regions, eu, 'the first copy stands still at the row (tenant, id)=(1, 4321) of people')).toMatch(
+      /"born"\. Make the table at the standby as it is at the owner/,
+    )
+    await eu.sql('alter table people drop constraint born')
+    await expectRunning(regions)
+
+    await eu.sql('set local session_replication_role = replica; insert into people values (2, 1)')
+    await until('a write', () => us.sql(`insert into people values (2, 1, 'ann')`))
+    const obstacle = await told(regions, eu, 'in people_pkey with the row (tenant, id)=(2, 1) that the standby has')
+    await regions.command(`${/`meridian (.*)`/.exec(obstacle)?.[1]?.replace('URL', eu.database.url())} --yes`)
+    await until('it copies again', () => eu.count('copy') === 2)
+    await expectRunning(regions)
+
+    const holder = await eu.database.session()
+    await holder.query('begin')
+    const { rows } = await holder.query<{ pid: number }>(
+      'select pg_backend_pid() as pid from people where tenant = 2 for update',
+    )
+    await until('a write', () => us.sql('delete from people where tenant = 2'))
+    await told(regions, eu, `waits for a lock that process ${rows[0]?.pid} holds`)
+    await holder.end()
+    await expectRunning(regions)
+  })
+
+  it('gives new partitions their replica identity, and names a partition that the standby lacks', async () => {
+    const tables = ['whole', 'indexed', 'keyless']
+    const columns = 'tenant bigint not null, id int, day int, state text'
+    const schema = `create table whole (${columns}, primary key (id, day)) partition by list (day);
+      create table indexed (${columns}, primary key (id, day), constraint own unique (tenant, id, day)) partition by list (day);
+      create table keyless (${columns}) partition by list (day);
+      alter table whole replica identity full; alter table keyless replica identity full;
+      alter table indexed replica identity using index own`
+    await using regions = await startPostgresRegions({ servers, tables, schema })
+    const { us, eu, until } = regions
+    await regions.open()
+    await regions.settled()
+    const each = (sql: string): string => tables.map((table) => sql.replaceAll('@', table)).join(';')
+    const create = each(`create table @_1 partition of @ for values in (1) partition by list (id);
+      create table @_1_all partition of @_1 default;
+      create table @_2 (like @); alter table @ attach partition @_2 for values in (2)`)
+    await us.sql(create)
+    await until('the writes', () =>
+      us.sql(
+        each(
+          `insert into @ values (5, 1, 1), (5, 2, 1), (5, 1, 2), (5, 2, 2); update @ set state = 'done'; delete from @ where id = 2`,
+        ),
+      ),
+    )
+    await regions.noted(eu, /\(tenant, id, day\)=\(5, 1, 1\) of whole: the standby has no partition for it/)
+    await eu.sql(create)
+    expect(await regions.differences()).toEqual([])
+    expect(await eu.sql('select state from indexed')).toEqual([{ state: 'done' }, { state: 'done' }])
+  })
+})

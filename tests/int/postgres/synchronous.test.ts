@@ -1,0 +1,78 @@
+import { describe, expect, it } from 'vitest'
+import { at, ledgerIds, startBank } from '../../support/postgres-bank.ts'
+import { nodeOf, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
+import type { PostgresRegions, Site } from '../../support/postgres-regions.ts'
+
+describe('the synchronous mode', () => {
+  const servers = sharedServers(2)
+
+  async function start(synchronousWaitMs: number): Promise<PostgresRegions> {
+    for (const server of servers) {
+      const admin = await server.database('postgres').connect('postgres')
+      await admin.query('grant alter system on parameter synchronous_standby_names to meridian')
+    }
+    const regions = await startPostgresRegions({
+      servers,
+      agent: (name) => ({ synchronousStandby: nodeOf(name === 'us' ? 'eu' : 'us'), limits: { synchronousWaitMs } }),
+    })
+    if ((servers[0]?.programs.major ?? 0) >= 16)
+      await regions.noted(regions.us, /may not set synchronous_standby_names/)
+    for (const { database } of regions.sites)
+      await (await database.connect('postgres')).query('grant execute on function pg_reload_conf to meridian')
+    await regions.open()
+    return regions
+  }
+  const awaited = (regions: PostgresRegions, site: Site, shards: number): Promise<unknown> =>
+    regions.until(
+      `commits wait for ${site.name}`,
+      () => site.positions().filter(({ synchronous }) => synchronous).length === shards,
+    )
+  const waiting = `select from pg_stat_activity where usename = 'app' and wait_event = 'SyncRep'`
+
+  it('loses no acknowledged transaction with its region, also right after a split and a transfer', async () => {
+    await using regions = await start(100_000)
+    const { us, eu } = regions
+    await using bank = await startBank(regions, [1, 42])
+    await awaited(regions, eu, 1)
+    await regions.command(`shard split ${at(42)}`)
+    await awaited(regions, eu, 2)
+    // Now each database waits for the other.
+    await regions.until('the transfer', () => regions.command(`range transfer ${at(42)} --to eu`))
+    await bank.wrote(eu, 3, [42])
+    await regions.until('the transfer', () => regions.command(`range transfer ${at(42)} --to us`))
+    await bank.wrote(us, 1)
+    regions.cutOff('us', true)
+    const admin = await us.database.connect('postgres')
+    await regions.until('both writers wait', async () => (await admin.query(waiting)).rowCount === 2)
+    const earlier = new Set(bank.unknown)
+    await regions.failOver('us')
+    await bank.wrote(eu)
+    regions.cutOff('us', false)
+    await regions.settled()
+    expect(await bank.missing()).toEqual([])
+    // Those that waited were never acknowledged. Each is listed, unless the cut took only the standby's confirmation.
+    const unknown = [...bank.unknown.difference(earlier)]
+    const arrived = await eu.sql<{ id: string }>('select id from ledger where id = any($1)', [unknown])
+    const found = [...ledgerIds(await regions.lost()), ...arrived.map(({ id }) => id)]
+    expect(found).toHaveLength(2)
+    expect(unknown).toEqual(expect.arrayContaining(found))
+  })
+
+  it('goes on without a standby that is gone, says so, and waits for it again when it is back', async () => {
+    await using regions = await start(2_000)
+    const { us, eu } = regions
+    await using bank = await startBank(regions, [1])
+    await awaited(regions, eu, 1)
+    const price = await regions.until('tax shows the price', async () =>
+      /commit in shop.*/.exec(await regions.command('tax')),
+    )
+    expect(price[0]).toMatch(/\bus\b.*\beu\b/)
+    regions.cutStreams('eu', true)
+    await regions.noted(us, /commits of 1 shard do not wait for eu-pg/)
+    await bank.wrote(us)
+    await awaited(regions, eu, 0)
+    regions.cutStreams('eu', false)
+    await awaited(regions, eu, 1)
+    expect(await bank.missing()).toEqual([])
+  })
+})

@@ -1,0 +1,375 @@
+import { mkdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import { DEFAULT_LEADER_SETTINGS, DEFAULT_TIMING } from '@meridian/deploy'
+import type { ProcessConfig } from '@meridian/deploy'
+import { MemoryBus } from '@meridian/feed/memory'
+import { systemClock } from '@meridian/loop'
+import type { Logger } from '@meridian/loop'
+import { connect, install, PostgresAgent, tablesFile, verify, withDatabase } from '@meridian/postgres'
+import type { DatabaseAddress, KeyType, PostgresAgentConfig } from '@meridian/postgres'
+import { startPostgres } from '@meridian/postgres/testing'
+import type { PostgresOptions, PostgresServer, TestDatabase } from '@meridian/postgres/testing'
+import type { ShardPosition } from '@meridian/protocol'
+import { startRegionServer } from '@meridian/region-server'
+import type { RegionServerPorts } from '@meridian/region-server'
+import { grpcTransport } from '@meridian/rpc'
+import { MemoryCluster, MemoryStore } from '@meridian/store/memory'
+import { freePort, startTcpCutter, tempDir, waitFor } from '@meridian/testkit'
+import type { NotYet, TcpCutter } from '@meridian/testkit'
+import { messageOf, nodeId, poolName, regionId, zoneId } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
+import { afterAll, beforeAll, vi } from 'vitest'
+import { removeStreams } from '../../packages/postgres/src/agent/remove-streams.ts'
+import { systemPorts } from '../../packages/server/src/region-server.ts'
+import { BANK, connectDirectly, lostIn, reconnecting } from './postgres-bank.ts'
+import type { Branch, Lost } from './postgres-bank.ts'
+import { run } from './run-command.ts'
+
+// Regions with real PostgreSQL servers. Their region servers and agents run in this process, with stores in memory.
+
+export type Name = 'us' | 'eu' | 'ap'
+const NAMES: readonly Name[] = ['us', 'eu', 'ap']
+const WAIT_MS = 100_000
+export const nodeOf = (name: Name): NodeId => nodeId(`${name}-pg`)
+
+export interface RegionsOptions {
+  /** For `us`, `eu` and `ap`, as far as there are servers. The third region has no database without one. */
+  readonly servers: readonly PostgresServer[]
+  /** Standbys of a region's server, which its agent and its peers may turn to. */
+  readonly members?: Partial<Record<Name, readonly Pick<PostgresServer, 'port'>[]>>
+  readonly schema?: string
+  readonly tables?: readonly string[]
+  readonly keyType?: KeyType
+  readonly adopt?: Name
+  /** Gives the empty databases their tables and the fence, in place of the four options above. */
+  readonly prepare?: (databases: readonly TestDatabase[]) => Promise<void>
+  /** Starts the first agent of each site, such as one of another release. */
+  readonly firstAgent?: Pick<typeof PostgresAgent, 'start'>
+  readonly agent?: (name: Name) => Partial<PostgresAgentConfig>
+}
+
+export interface Site {
+  readonly name: Name
+  readonly database: TestDatabase
+  /** With all members of its cluster. */
+  readonly address: DatabaseAddress
+  readonly agent: PostgresAgent
+  /** As the agent's role, with the search path of an application. It connects again after a failure. */
+  sql<Row = Record<string, string>>(text: string, values?: unknown[]): Promise<Row[]>
+  readonly connectApp: Branch['connectApp']
+  startAgent(): Promise<void>
+  /** Its connections are cut at once, in the middle of whatever they do. */
+  stopAgent(): Promise<void>
+  /** The steps that its agents have done. */
+  readonly steps: string[]
+  /** Called when a step begins. */
+  onStep: ((step: string) => void) | undefined
+  /** Called right after its last commit. */
+  onStepDone: ((step: string) => void) | undefined
+  positions(): readonly ShardPosition[]
+  /** How often its agents have done this step. */
+  count(step: string): number
+}
+
+export interface PostgresRegions extends AsyncDisposable {
+  readonly sites: readonly Site[]
+  readonly us: Site
+  readonly eu: Site
+  readonly log: readonly string[]
+  /** `host:port` of a region's server. */
+  readonly serverOf: (name: Name) => string
+  /** Runs a command against a region that is not cut off. Fails unless it exits with one of these. */
+  command(line: string, exits?: readonly number[]): Promise<string>
+  /** Creates and opens the keyspace `shop`, owned by `us`. Only a person takes it over. */
+  open(standbys?: readonly Name[]): Promise<void>
+  readonly until: <T>(what: string, probe: () => T | NotYet | Promise<T | NotYet>) => Promise<T>
+  /** Until every shard is served, and so many standbys of each follow its present term. */
+  settled(standbys?: number): Promise<void>
+  /** Cuts the connections between its database and agent and the other databases, or lets them through again. */
+  cutStreams(name: Name, isCut: boolean): void
+  /** Also cuts the region off from the global tier. */
+  cutOff(name: Name, isCut: boolean): void
+  /** Until a note of the agent's health matches. */
+  noted(site: Site, note: RegExp): Promise<void>
+  /** Until the quarantine is complete. @returns the transactions of all shards */
+  lost(): Promise<Lost[]>
+  /** What `verify` finds: for each row its table and what is wrong, and what could not be compared. */
+  differences(): Promise<string[]>
+  /** Takes the ranges of a region that is cut off. */
+  failOver(name: Name): Promise<void>
+}
+
+/** Servers that the tests of a file or group share. The list is filled before the first test. These tests get more time. */
+export function sharedServers(count: number, options: PostgresOptions = {}): readonly PostgresServer[] {
+  vi.setConfig({ testTimeout: 4 * WAIT_MS })
+  const servers: PostgresServer[] = []
+  beforeAll(
+    async () => void servers.push(...(await Promise.all(Array.from({ length: count }, () => startPostgres(options))))),
+  )
+  afterAll(() => Promise.all(servers.map((server) => server[Symbol.asyncDispose]())))
+  return servers
+}
+
+let databases = 0
+
+export async function startPostgresRegions(options: RegionsOptions): Promise<PostgresRegions> {
+  const { servers, prepare, schema = prepare ? '' : BANK.schema, tables = BANK.tables, keyType = 'bigint' } = options
+  await using stack = new AsyncDisposableStack()
+  const lines: string[] = []
+  const logger = (name: string, on: (fields: object, event: string) => void = () => {}): Logger => {
+    const line = (level: string) => (fields: object, event: string) => {
+      on(fields, event)
+      if (level === 'debug' || (level !== 'error' && !name.endsWith('-pg'))) return
+      const text = JSON.stringify(fields, (_, each: unknown) =>
+        each instanceof Error ? each.message : typeof each === 'bigint' ? String(each) : each,
+      )
+      lines.push(`${Math.round(performance.now())} ${level} ${name} ${event} ${text}`)
+    }
+    const log = { debug: line('debug'), info: line('info'), warn: line('warn'), error: line('error'), child: () => log }
+    return log
+  }
+  const broken: string[] = []
+  const [control, made] = await Promise.all([
+    startControlPlane(stack, logger, broken),
+    Promise.all(servers.map((server) => server.createDatabase(`shop_${++databases}`, schema))),
+  ])
+  const cut = { streams: new Set<Name>(), regions: new Set<Name>() }
+  const membersOf = (name: Name): Pick<PostgresServer, 'port'>[] =>
+    [servers[NAMES.indexOf(name)] ?? [], options.members?.[name] ?? []].flat()
+  const links: { readonly ends: readonly Name[]; readonly cutter: TcpCutter }[] = []
+  const addressOf = async (to: Name, database: TestDatabase, from: Name): Promise<DatabaseAddress> => {
+    const hosts = membersOf(to).map(async ({ port }) => {
+      if (from === to) return { host: '127.0.0.1', port }
+      const cutter = stack.use(await startTcpCutter(`127.0.0.1:${port}`))
+      cutter.onBytes('upstream', () => (cut.streams.has(from) || cut.streams.has(to) ? 'cut' : 'pass'))
+      links.push({ ends: [from, to], cutter })
+      return { host: '127.0.0.1', port: Number(cutter.address.split(':')[1]) }
+    })
+    return { ...database.address(), hosts: await Promise.all(hosts) }
+  }
+  const placed = made.map((database, at) => ({ database, name: NAMES[at] ?? 'us' }))
+  const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables })
+  const fence = ({ database, name }: (typeof placed)[number]): Promise<void> =>
+    withDatabase(database.address(), (db) => install(db, file, { keyType, adopt: options.adopt === name }))
+  await (prepare?.(made) ?? Promise.all(placed.map(fence)))
+  const sites = await Promise.all(
+    placed.map(async ({ database, name }): Promise<Site> => {
+      // Refused writes would fill the log.
+      const admin = await database.connect('postgres')
+      await admin.query('alter role app set log_min_messages = panic')
+      await admin.end()
+      const others = placed.filter((other) => other.name !== name)
+      const peers = others.map(async (to) => [nodeOf(to.name), await addressOf(to.name, to.database, name)] as const)
+      const own = await addressOf(name, database, name)
+      const config: PostgresAgentConfig = {
+        nodeId: nodeOf(name),
+        zone: zoneId('a'),
+        pool: poolName('shop'),
+        listen: control.agentOf(name),
+        clientAddress: `127.0.0.1:${own.hosts[0]?.port}`,
+        database: own,
+        peers: new Map(await Promise.all(peers)),
+        regionServers: [control.addressOf(name)],
+        clock: systemClock,
+        log: logger(nodeOf(name), (fields, event) => {
+          if (event === 'step begun') site.onStep?.(String(Reflect.get(fields, 'step')))
+          if (event === 'step done') site.onStepDone?.(String(Reflect.get(fields, 'step')))
+          if (event === 'step done') site.steps.push(String(Reflect.get(fields, 'step')))
+        }),
+        onBroken: (error) => void broken.push(messageOf(error)),
+        ...options.agent?.(name),
+      }
+      const sessions = reconnecting(() => connectDirectly(own))
+      const site = {
+        name,
+        database,
+        address: own,
+        agent: await (options.firstAgent ?? PostgresAgent).start(config),
+        sql: sessions.sql,
+        connectApp: () => connectDirectly({ ...own, user: 'app' }),
+        startAgent: async () => void (site.agent = await PostgresAgent.start(config)),
+        stopAgent: (): Promise<void> => site.agent[Symbol.asyncDispose](),
+        steps: [] as string[],
+        onStep: undefined as Site['onStep'],
+        onStepDone: undefined as Site['onStepDone'],
+        count: (step: string): number => site.steps.filter((each) => each === step).length,
+        positions: (): readonly ShardPosition[] => site.agent.status().positions,
+      }
+      stack.defer(() => sessions.end())
+      return site
+    }),
+  )
+  // The servers go on for the next test, so nothing of this one may run in them.
+  stack.defer(async () => {
+    await Promise.all(sites.map((site) => site.stopAgent()))
+    for (const site of sites)
+      await connect(site.address).then(
+        async (db) => {
+          await removeStreams(db)
+          await db.end()
+        },
+        () => {},
+      )
+  })
+
+  const diagnose = (): string =>
+    [
+      ...lines.slice(-40),
+      ...sites.map(({ name, agent }) => `${name}: ${agent.status().notes.join('; ')}`),
+      ...servers.map((server) =>
+        server
+          .logs()
+          .match(/^.*(ERROR|FATAL|WARNING).*$/gm)
+          ?.slice(-3)
+          .join('\n'),
+      ),
+    ].join('\n')
+  const until: PostgresRegions['until'] = (what, probe) =>
+    waitFor(what, probe, { timeoutMs: WAIT_MS, everyMs: 100, diagnose, giveUp: () => broken[0] })
+  const command: PostgresRegions['command'] = async (line, exits = [0]) => {
+    const { exit, stdout, stderr } = await run(
+      control.addressOf(NAMES.findLast((name) => !cut.regions.has(name)) ?? 'ap'),
+      line,
+    )
+    // A busy machine may miss a deadline.
+    const [, again] = /OUTCOME_UNKNOWN.*repeat the command with (--operation \S+)/.exec(exit === 0 ? '' : stderr) ?? []
+    if (again !== undefined) return command(line.endsWith(again) ? line : `${line} ${again}`, exits)
+    if (!exits.includes(exit)) throw new Error(`meridian ${line} ended with ${exit}: ${stdout}${stderr}`)
+    return stdout || stderr || 'done'
+  }
+  const settled: PostgresRegions['settled'] = async (standbys = sites.length - 1) => {
+    await until('every shard is served and followed', async () => {
+      const live = sites.filter(({ name }) => !cut.regions.has(name))
+      const all = live.flatMap((site) => site.positions().map((position) => ({ ...position, site: site.name })))
+      const served = all.filter(({ role }) => role === 'serving')
+      const followers = (led: ShardPosition): ShardPosition[] =>
+        all.filter(
+          ({ shardId, role, installing, lastToken }) =>
+            shardId === led.shardId &&
+            role === 'follower' &&
+            !installing &&
+            lastToken?.generation === led.promised?.generation &&
+            lastToken?.epoch === led.promised?.epoch,
+        )
+      if (served.length === 0 || served.some((led) => followers(led).length < standbys)) return false
+      const { ranges } = JSON.parse(await command('range list shop --json')) as {
+        ranges: { owner: Name; generation: string }[]
+      }
+      const isCurrent = ({ site, promised }: (typeof all)[number]): boolean =>
+        ranges.some(({ owner, generation }) => owner === site && BigInt(generation) === promised?.generation)
+      return served.length >= ranges.length && served.every(isCurrent)
+    })
+  }
+  const cutStreams = (name: Name, isCut: boolean): void => {
+    cut.streams[isCut ? 'add' : 'delete'](name)
+    if (isCut) for (const { ends, cutter } of links) if (ends.includes(name)) cutter.cutAll()
+  }
+  const [us, eu] = sites
+  if (us === undefined || eu === undefined) throw new Error('two servers are needed')
+  await until('the agents have registered', () => sites.every(({ agent }) => agent.status().isReady))
+  const owned = stack.move()
+  return {
+    sites,
+    us,
+    eu,
+    log: lines,
+    serverOf: control.addressOf,
+    command,
+    until,
+    settled,
+    cutStreams,
+    async open(standbys = sites.slice(1).map(({ name }) => name)) {
+      const create = `keyspace create shop --owner us --standbys ${standbys.join(',') || 'none'} --pool shop`
+      await until('the keyspace is created', () => command(create))
+      await command('range policy shop/ --failover manual')
+      await command('range open shop/')
+    },
+    cutOff(name, isCut) {
+      cutStreams(name, isCut)
+      cut.regions[isCut ? 'add' : 'delete'](name)
+      control.isolate(name, isCut)
+    },
+    async noted(site, note) {
+      await until(`${site.name} notes ${note}`, () => site.agent.status().notes.some((each) => note.test(each)))
+    },
+    lost: () => lostIn({ until, command }),
+    async differences() {
+      const named = await Promise.all(sites.map(async ({ name, address }) => [name, await connect(address)] as const))
+      await using _ = { [Symbol.asyncDispose]: async () => void (await Promise.all(named.map(([, db]) => db.end()))) }
+      const { comparisons, unchecked } = await until('verify compares', async () => {
+        const verified = await verify(new Map(named), { lagMsMax: WAIT_MS })
+        return verified.comparisons.length > 0 && verified.withoutStandby.length === 0 && verified
+      })
+      const rows = comparisons.flatMap(({ table, different }) =>
+        different.map(({ kind, columns }) => [table, kind, ...columns].join(' ')),
+      )
+      return [...rows, ...unchecked]
+    },
+    async failOver(name) {
+      await until(`${name} is failed over`, () => command(`region failover ${name} --powered-off --yes --reason test`))
+    },
+    [Symbol.asyncDispose]: () => owned.disposeAsync(),
+  }
+}
+
+async function startControlPlane(stack: AsyncDisposableStack, logger: (name: string) => Logger, broken: string[]) {
+  const { path } = stack.use(await tempDir('postgres-regions-'))
+  const addresses = new Map<Name, string>()
+  for (const name of NAMES) addresses.set(name, `127.0.0.1:${await freePort()}`)
+  const addressOf = (name: Name): string => addresses.get(name) ?? ''
+  const agents = new Map<Name, string>()
+  for (const name of NAMES) agents.set(name, `127.0.0.1:${await freePort()}`)
+  const agentOf = (name: Name): string => agents.get(name) ?? ''
+  const global = stack.use(new MemoryCluster({ members: NAMES }))
+  const bus = stack.use(new MemoryBus())
+  const stores = new Map(NAMES.map((name) => [name, new MemoryStore(global)]))
+  const start = async (name: Name): Promise<void> => {
+    const place = { id: nodeId(`${name}-s1`), listen: addressOf(name), advertise: addressOf(name) }
+    const config: ProcessConfig = {
+      file: 'meridian.yaml',
+      region: regionId(name),
+      displayName: name,
+      zones: [zoneId('a')],
+      global: { endpoints: [] },
+      regional: { endpoints: [] },
+      nats: { servers: [] },
+      hosts: {},
+      regions: NAMES.map((id) => ({ id: regionId(id), displayName: id, servers: [addressOf(id)] })),
+      servers: [place],
+      nodes: [],
+      timing: DEFAULT_TIMING,
+      moratorium: false,
+      leader: DEFAULT_LEADER_SETTINGS,
+    }
+    const dataDir = join(path, name)
+    await mkdir(dataDir)
+    const log = logger(place.id)
+    const onFailure = (loop: string, error: unknown): void => void broken.push(`${loop}: ${messageOf(error)}`)
+    const regional = stack.use(new MemoryCluster())
+    const dials = new Map<string, string>()
+    for (const to of NAMES.filter((other) => other !== name)) {
+      for (const address of [addressOf(to), agentOf(to)]) {
+        const cutter = stack.use(await startTcpCutter(address))
+        cutter.onBytes('upstream', () => ([name, to].some((end) => stores.get(end)?.faults.isolated) ? 'cut' : 'pass'))
+        dials.set(address, cutter.address)
+      }
+    }
+    const ports: RegionServerPorts = {
+      ...systemPorts({ config, place, dataDir, protoDir: '', log, onFailure }),
+      transport: { ...grpcTransport(), connect: (to, via) => grpcTransport().connect(dials.get(to) ?? to, via) },
+      openStore: (tier) => Promise.resolve((tier === 'global' && stores.get(name)) || new MemoryStore(regional)),
+      openBus: () =>
+        Promise.resolve({
+          connected: true,
+          publish: (subject, payload) => bus.publish(subject, payload),
+          subscribe: (subject, handler) => bus.subscribe(subject, handler),
+          [Symbol.asyncDispose]: () => Promise.resolve(),
+        }),
+    }
+    stack.use(await startRegionServer({ config, place, ports, log, onFailure }))
+  }
+  // The first one becomes the authority, and no test cuts it off.
+  for (const name of NAMES.toReversed()) await start(name)
+  const isolate = (name: Name, isCut: boolean): void => stores.get(name)?.faults[isCut ? 'isolate' : 'heal']()
+  return { addressOf, agentOf, isolate }
+}
