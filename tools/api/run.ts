@@ -1,14 +1,15 @@
-// Generates what the HTTP API has from the protos. With --check, it writes nothing and fails if a file is stale.
+// Generates what the HTTP API has from the protos. With --check, it fails if a file that git keeps is stale.
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { apiMethods, registryOf } from '../../packages/gateway/src/api/methods.ts'
+import { generateConsoleTypes } from './console-types.ts'
 import { openApiOf } from './openapi.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 
-const output = (program: string, args: readonly string[], input = ''): Buffer =>
-  execFileSync(join(ROOT, program), args, { cwd: ROOT, input, maxBuffer: 64 * 1024 * 1024 })
+const output = (program: string, args: readonly string[]): Buffer =>
+  execFileSync(join(ROOT, program), args, { cwd: ROOT, maxBuffer: 64 * 1024 * 1024 })
 const descriptors = (...flags: readonly string[]): Buffer =>
   output('node_modules/.bin/buf', ['build', 'proto', '--as-file-descriptor-set', '-o', '-', ...flags])
 
@@ -17,7 +18,6 @@ const files = {
   // Servers read this one, and need no comments.
   'proto/api.binpb': descriptors('--exclude-source-info'),
   'proto/openapi.json': Buffer.from(document),
-  'packages/console/src/api/schema.d.ts': output('packages/console/node_modules/.bin/openapi-typescript', [], document),
 }
 
 for (const [name, bytes] of Object.entries(files)) {
@@ -31,3 +31,4 @@ for (const [name, bytes] of Object.entries(files)) {
     writeFileSync(path, bytes)
   }
 }
+generateConsoleTypes()

@@ -4,6 +4,7 @@ import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
+import { generateConsoleTypes } from '../api/console-types.ts'
 import { countAudit } from './audit-report.ts'
 import { runProgram } from './program.ts'
 import type { Tally, TimedTest } from './tally.ts'
@@ -36,10 +37,10 @@ export const STAGES: readonly Stage[] = [
   {
     name: 'lint',
     purpose: 'no floating promise, no forgotten case, no import cycle',
-    run: check('oxlint', '--type-aware'),
+    run: checkTyped('oxlint', '--type-aware'),
   },
-  { name: 'unused', purpose: 'no unused file, export or dependency', run: check('knip', '--no-progress') },
-  { name: 'types', purpose: 'the source type-checks; tests need no types', run: check('tsc', '-b', '.', 'tools') },
+  { name: 'unused', purpose: 'no unused file, export or dependency', run: checkTyped('knip', '--no-progress') },
+  { name: 'types', purpose: 'the source type-checks; tests need no types', run: checkTyped('tsc', '-b', '.', 'tools') },
   {
     name: 'proto',
     purpose: 'the protocol is well-formed, breaks no release, and its code is current',
@@ -66,6 +67,14 @@ export function selectedStages(filters: readonly string[]): readonly Stage[] {
 /** A stage that is one program and counts as one test. */
 function check(command: string, ...args: readonly string[]): Stage['run'] {
   return async ({ root, signal }) => one((await runProgram(command, args, { cwd: root, signal })) === 0)
+}
+
+/** As `check`, for a program that reads types. */
+function checkTyped(command: string, ...args: readonly string[]): Stage['run'] {
+  return (context) => {
+    generateConsoleTypes()
+    return check(command, ...args)(context)
+  }
 }
 
 /**
