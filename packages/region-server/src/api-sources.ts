@@ -1,7 +1,7 @@
 import type { CallGate, ChannelPool } from '@meridian/rpc'
 import { EMPTY_KEY } from '@meridian/topology'
 import type { KeyspaceName, NodeRecord, RangeId, RegionId, ShardId } from '@meridian/topology'
-import type { ServerParts } from './services.ts'
+import type { ServerParts } from './server-parts.ts'
 
 /** What the HTTP API takes from its server. The functions throw MeridianError UNAVAILABLE while the server starts. */
 export interface ApiSources {

@@ -1,7 +1,6 @@
 import {
   Authority,
-  drillKind,
-  endPauses,
+  electForEvacuations,
   EvacuationDriver,
   Evacuations,
   JobDriver,
@@ -15,17 +14,15 @@ import {
   TransferDriver,
   Transfers,
 } from '@meridian/global'
-import type { CopySights, OwnershipService, PromiseKeeper, TakeGate } from '@meridian/global'
+import type { Confinement, CopySights, JobKind, OwnershipService, PromiseKeeper, TakeGate } from '@meridian/global'
 import type { HybridClock } from '@meridian/hlc'
-import type { Clock, Logger, SideDuty } from '@meridian/loop'
+import type { Clock, Logger } from '@meridian/loop'
 import type { ChannelPool } from '@meridian/rpc'
-import type { CampaignOptions, Duty } from '@meridian/store'
+import type { CampaignOptions } from '@meridian/store'
 import type { Page, RangeId, RegionId } from '@meridian/topology'
-import { backupKind } from './jobs/backup-job.ts'
-import { runBackupSchedules } from './jobs/backup-scheduler.ts'
+import type { Aside, Duties } from './duties.ts'
 import { noStorage } from './jobs/backup-storage.ts'
 import type { RunBackupTask } from './jobs/backup-storage.ts'
-import { restartKind } from './jobs/restart-job.ts'
 import type { Feed } from './map/feed.ts'
 import { askLogPositions } from './nodes/node-positions.ts'
 import { placesIn, RangeLoads } from './nodes/range-loads.ts'
@@ -33,7 +30,7 @@ import { schemaGate } from './nodes/schema-gate.ts'
 import { regionProbes, silenceQuestions } from './region-probes.ts'
 import { regionSights } from './region-sights.ts'
 import { Rollouts } from './rollouts/rollouts.ts'
-import type { ServerParts } from './services.ts'
+import type { ServerParts } from './server-parts.ts'
 import { standbyFactsOf } from './nodes/standby-facts.ts'
 import { standbyLags } from './nodes/standby-lag.ts'
 import type { Tiers } from './start/tiers.ts'
@@ -51,6 +48,9 @@ export interface OperationSources
   readonly gate?: TakeGate & Pick<PromiseKeeper, 'promised'>
   /** How long a standby region may be away before a spare replaces it, ms. */
   readonly replaceAfterMs: number
+  readonly candidate: Omit<CampaignOptions, 'role' | 'signal'>
+  readonly confinement: Confinement
+  readonly aside: Aside
   readonly nodesOf: ServerParts['nodesOf']
   readonly runBackupTask: RunBackupTask | undefined
   /** Time since E last committed something, ms. */
@@ -62,7 +62,7 @@ export interface OperationSources
   readonly log: Logger
 }
 
-export interface Operations {
+export interface Operations extends Duties {
   readonly parts: Pick<
     ServerParts,
     | 'transfers'
@@ -73,31 +73,18 @@ export interface Operations {
     | 'authority'
     | 'copies'
     | 'probes'
-    | 'restarts'
     | 'rollouts'
     | 'runBackupTask'
   >
-  /** For the leader of the global tier. */
-  readonly duties: readonly Duty[]
-  /** A side duty of the leader of the global tier. */
-  readonly keepSpares: Duty
-  /** For the controller of the region. */
-  readonly commitTransfers: (signal: AbortSignal) => Promise<void>
-  /** Needs an election of its own, see `electForEvacuations`. */
-  readonly evacuate: Duty
-  /** Campaigns for each kind of job, and runs its jobs while elected. */
-  readonly runJobs: (candidate: Omit<CampaignOptions, 'role' | 'signal'>, signal: AbortSignal) => Promise<void>
-  /** A side duty of every server that may run jobs. */
-  readonly scheduleBackups: SideDuty
-  /** Each runs until its signal aborts. */
-  readonly loops: Readonly<Record<string, (signal: AbortSignal) => Promise<void>>>
-  readonly sideLoops: Readonly<Record<string, SideDuty>>
+  readonly jobs: Jobs
+  /** Call it before the duties start. */
+  readonly addJobKinds: (kinds: readonly JobKind[]) => void
 }
 
 /** Composes the operations that need several commits at G: takeovers, transfers, jobs, and those of whole regions. */
 export function composeOperations(sources: OperationSources): Operations {
   const { region, address, globalStore: store, globalView: view, ownership, clock, wallMs, log } = sources
-  const { regionView, others, router, pool, hlc, replaceAfterMs, nodesOf } = sources
+  const { regionView, others, router, pool, hlc, replaceAfterMs, nodesOf, candidate, confinement, aside } = sources
   const ports = transferPorts({ region, regionView, router, others, pool })
   const standbyFacts = standbyFactsOf(region, {
     globalView: view,
@@ -181,22 +168,17 @@ export function composeOperations(sources: OperationSources): Operations {
     isLost: (lost) =>
       authority.regions().some((each) => each.region === lost && !['renewing', 'late'].includes(each.provenVerdict)),
   })
-  const kinds = [
-    rollouts.kind,
-    restartKind({ globalView: view, router, pool, clock }),
-    backupKind({ region, globalView: view, runBackupTask, clock }),
-    keyspaceDeletion({ store, view, promised, clock }),
-    drillKind({ view, jobs: () => jobs, evacuations, planWorld, clock, wallMs }),
-  ]
-  const jobs: Jobs = new Jobs({ store, view, ownership, kinds, hlc, wallMs })
+  const kinds = [keyspaceDeletion({ store, view, promised, clock })]
+  const jobs = new Jobs({ store, view, ownership, kinds, hlc, wallMs })
   const jobDriver = new JobDriver({ store, view, ownership, jobs, clock, log: log.child({ component: 'jobs' }) })
   const verbs = new RegionVerbs({ store, view, hlc, address, ports, standbyFacts, objection, clock, wallMs })
+  const spares = { view, ownership, authority, replaceAfterMs, nodesOf, clock, log: log.child({ component: 'spares' }) }
+  const evacuate = aside('evacuations', (leadership, ended) => evacuationDriver.run(leadership, ended))
   return {
     parts: {
       transfers,
       evacuations,
       jobs,
-      restarts: { router, pool },
       rollouts,
       runBackupTask,
       verbs,
@@ -205,22 +187,20 @@ export function composeOperations(sources: OperationSources): Operations {
       copies,
       probes: regionProbes(sources, pool),
     },
-    duties: [
+    jobs,
+    addJobKinds: (more) => void kinds.push(...more),
+    globalDuties: [
       (...leading) => authority.lead(...leading),
       (...leading) => driver.run(...leading),
-      (...leading) => endPauses({ store, view, hlc, clock, wallMs, log }, ...leading),
+      aside('spare regions', (leadership, ended) => keepSpares(spares, leadership, ended)),
     ],
-    keepSpares: (...leading) =>
-      keepSpares(
-        { view, ownership, authority, replaceAfterMs, nodesOf, clock, log: log.child({ component: 'spares' }) },
-        ...leading,
-      ),
-    commitTransfers: (signal) => driver.commitFrom(region, signal),
-    evacuate: (...leading) => evacuationDriver.run(...leading),
-    runJobs: async (candidate, signal) => {
-      await Promise.all(kinds.map((kind) => jobDriver.run(kind, candidate, signal)))
+    regionalDuties: [(_, ended) => confinement.unlessConfined((signal) => driver.commitFrom(region, signal))(ended)],
+    campaigns: {
+      evacuations: (signal) => electForEvacuations(store, view, candidate, evacuate, signal),
+      jobs: async (signal) => {
+        await Promise.all(kinds.map((kind) => jobDriver.run(kind, candidate, signal)))
+      },
     },
-    scheduleBackups: (...duty) => runBackupSchedules({ region, globalView: view, jobs, clock, wallMs }, ...duty),
     loops: { 'lease watch': (signal) => authority.watch(signal) },
     sideLoops: { 'range loads': (signal) => loads.run(signal) },
   }

@@ -5,7 +5,7 @@ import type { ChannelPool } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { anyServer } from './any-server.ts'
-import type { ServerParts } from './services.ts'
+import type { ServerParts } from './server-parts.ts'
 
 /** Enough to open a connection with TLS to the other side of the earth, ms. */
 const PROBE_MS_MAX = 2000

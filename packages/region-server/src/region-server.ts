@@ -1,31 +1,22 @@
 import { serversOfRegion, settingsComplaint } from '@meridian/deploy'
 import type { ProcessConfig, ProcessPlace } from '@meridian/deploy'
-import {
-  AUTHORITY_ROLE,
-  authorizeBy,
-  Confinement,
-  electForEvacuations,
-  keepIssuerKeys,
-  OwnershipService,
-  runJanitor,
-} from '@meridian/global'
+import { authorizeBy, Confinement, globalHandlers, OwnershipService } from '@meridian/global'
 import { keepCeiling } from '@meridian/hlc'
 import { LoopScope, SideDuties } from '@meridian/loop'
-import type { DutyReport, Logger, SideDuty } from '@meridian/loop'
-import { Assignments, CONTROLLER_ROLE, NodeRegistry, REGION_TIMING, RegionController } from '@meridian/region'
+import type { Logger } from '@meridian/loop'
+import { Assignments, NodeRegistry, REGION_TIMING, regionalHandlers, RegionController } from '@meridian/region'
 import type { LargeRegionLimits } from '@meridian/region'
 import { ChannelPool, FaultGate, gated, withLimits } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
-import { coordinate } from '@meridian/store'
-import type { Duty } from '@meridian/store'
 import { MeridianError } from '@meridian/topology'
 import type { Release } from '@meridian/topology'
 import { apiSources } from './api-sources.ts'
 import type { OpenedApi } from './api-sources.ts'
 import { openAudit } from './audit/open-audit.ts'
-import { openEvents } from './events/open-events.ts'
+import { startDuties } from './duties.ts'
+import type { Aside, Duties } from './duties.ts'
+import { FEATURES } from './features/list.ts'
 import { Inventory } from './cluster/inventory.ts'
-import { RegionFaults } from './faults/region-faults.ts'
 import { loadPorts } from './nodes/load-ports.ts'
 import { openFeed } from './map/feed.ts'
 import { whileMember } from './start/membership.ts'
@@ -39,11 +30,9 @@ import type { OperationMetrics, RegionServerPorts } from './ports.ts'
 import { readiness } from './region-health/handlers.ts'
 import { regionSights } from './region-sights.ts'
 import { serverFacts } from './server-facts.ts'
-import { pauseNotes } from './paused-takeovers.ts'
 import { openClocks } from './start/server-clocks.ts'
 import type { ServerClocks } from './start/server-clocks.ts'
-import { servicesOf } from './services.ts'
-import type { ServerParts } from './services.ts'
+import type { ServerParts } from './server-parts.ts'
 import { ShardMerger } from './shard-merge/shard-merger.ts'
 import { SpaceKeeper } from './space-keeper.ts'
 import { hasStopped } from './stopped-region.ts'
@@ -100,7 +89,12 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
         if (closing.signal.aborted) return { isReady: false, notes: ['the server is shutting down'] }
         if (parts === undefined) return { isReady: false, notes: [startingWords()] }
         const { isReady, notes } = readiness(parts)
-        const more = [pauseNotes(parts), parts.sideDuties.notes(), gate.notes(), api?.notes() ?? []]
+        const more = [
+          ...FEATURES.map((each) => each.notes?.(present()) ?? []),
+          parts.sideDuties.notes(),
+          gate.notes(),
+          api?.notes() ?? [],
+        ]
         return { isReady, notes: [...notes, ...more.flat()] }
       },
       facts: () => (parts === undefined ? undefined : serverFacts(parts)),
@@ -112,15 +106,16 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
     if (parts !== undefined) return parts
     throw new MeridianError('UNAVAILABLE', startingWords())
   }
-  // Servers that start together compare their clocks before they commit.
-  const probed = { region: config.region, wallUs: ports.wallUs }
+  const global = globalHandlers(present)
+  const regional = regionalHandlers(present, global.node.confirmRanges)
+  const services = FEATURES.flatMap((each) => each.services?.(present, { global, regional }, options) ?? [])
   const server = started.use(
     await ports.transport.serve({
       listen: place.listen,
       log,
       hlc: clocks.hlc,
       ...(protoDir === undefined ? {} : { protoDir }),
-      services: [...servicesOf(present, () => probed), ...(options.services ?? [])],
+      services: [...services, ...(options.services ?? [])],
       authorize: withLimits(
         authorizeBy(() => present().globalView.access),
         () => clock.nowMs(),
@@ -247,9 +242,17 @@ async function open(
     hearers.moratorium = still.moratorium
   }
   if (guard.status.kind === 'suspect') clocks.onSuspect('the clocks disagreed while the server started')
+  const users = running.use(ports.openUsers?.())
+  const confinement = new Confinement({ region, store: globalStore, view: globalView, users, clock, log })
+  const candidate = { value: address, ttlMs: timing.electionTtlMs, clock, log, random }
+  const aside: Aside = (name, duty) => (leadership, ended) =>
+    sideDuties.run(name, (abort, report) => duty(leadership, abort, report), ended)
   const operations = composeOperations({
     ...tiers,
     ...feed,
+    candidate,
+    confinement,
+    aside,
     region,
     address,
     ownership,
@@ -266,20 +269,7 @@ async function open(
     log,
   })
   const assignments = new Assignments({ view: regionView, region, ranges, others }, clock, timing.admissionsPerS)
-  const merger = new ShardMerger({
-    region,
-    globalView,
-    regionView,
-    ownership,
-    sightOf,
-    nodesOf,
-    pool,
-    clock,
-    random,
-    log,
-  })
-  const users = running.use(ports.openUsers?.())
-  const confinement = new Confinement({ region, store: globalStore, view: globalView, users, clock, log })
+  const merger = new ShardMerger({ ...tiers, region, ownership, sightOf, nodesOf, pool, clock, random, log })
   // One region does it: that of the leader, if it may.
   const makesRoom = () =>
     [voters.leader, ...[...globalView.regions.keys()].toSorted()].find((each) => !confinement.has(each ?? ''))
@@ -296,72 +286,23 @@ async function open(
   const { audit, loops: auditLoops } = await openAudit(options, tiers, hlc)
 
   const onFailure = (error: unknown): void => log.warn({ err: error }, 'clock ceiling not raised')
-  const aside =
-    (name: string, duty: (...leading: [...Parameters<Duty>, report: DutyReport]) => Promise<void>): Duty =>
-    (leadership, ended) =>
-      sideDuties.run(name, (abort, report) => duty(leadership, abort, report), ended)
-  const events = openEvents(options, tiers, running, aside)
-  const noted =
-    (role: string): Duty =>
-    (_, ended) => {
-      metrics.elected(role, ended)
-      return Promise.resolve()
-    }
-  const candidate = { value: address, ttlMs: timing.electionTtlMs, clock, log, random }
-  const { clockKeeper } = tiers
-  const unlessUnfit = (campaign: (abort: AbortSignal) => Promise<void>) =>
-    confinement.unlessConfined(clockKeeper.unlessDoubted(campaign))
-  const campaigns = {
-    'global duties': unlessUnfit((abort) =>
-      coordinate(globalStore, { ...candidate, role: AUTHORITY_ROLE, signal: abort }, [
-        noted(AUTHORITY_ROLE),
-        ...operations.duties,
-        aside('spare regions', operations.keepSpares),
-        aside('issuer keys', (_, ended, report) =>
-          keepIssuerKeys({ globalStore, globalView, fetchIssuerKeys, clock, log }, ended, report),
-        ),
-        aside('leader placement', distance.placeLeader),
-        aside('janitor', (_, ended, report) => runJanitor(globalStore, clock, log, ended, report)),
-        ...events.globalDuties,
-        aside('confinement', (_, ended) => confinement.keep(ended)),
-      ]),
-    ),
-    membership: (abort: AbortSignal) => whileMember(globalView, region, abort),
-    evacuations: unlessUnfit((abort) =>
-      electForEvacuations(globalStore, globalView, candidate, aside('evacuations', operations.evacuate), abort),
-    ),
-    jobs: unlessUnfit((abort) => operations.runJobs(candidate, abort)),
-    'backup schedules': unlessUnfit((abort) => sideDuties.run('backup schedules', operations.scheduleBackups, abort)),
-    'regional duties': clockKeeper.unlessSiblingIsBetter((abort) =>
-      coordinate(regionStore, { ...candidate, role: CONTROLLER_ROLE, signal: abort }, [
-        noted(CONTROLLER_ROLE),
-        (...leading) => controller.lead(...leading),
-        (_, ended) => feed.publish(ended),
-        ...events.regionalDuties,
-        (_, ended) => operations.parts.rollouts.lead(ended),
-        aside('texts', (_, ended, report) => operations.parts.rollouts.keepTexts(ended, report)),
-        (_, ended) => confinement.unlessConfined(operations.commitTransfers)(ended),
-      ]),
-    ),
+  const duties: Duties = {
+    globalDuties: [
+      aside('leader placement', distance.placeLeader),
+      aside('confinement', (_, ended) => confinement.keep(ended)),
+    ],
+    regionalDuties: [(...leading) => controller.lead(...leading), (_, ended) => feed.publish(ended)],
+    loops: {
+      'clock ceiling': (abort) => keepCeiling({ hlc, clock, onFailure }, abort),
+      ...(still === undefined ? {} : { moratorium: (abort: AbortSignal) => still.moratorium.run(abort) }),
+    },
+    sideLoops: {
+      'controller watch': (abort) => controller.watch(abort),
+      'shard merges': (abort) => merger.run(abort),
+      space: (abort) => space.run(abort),
+      ...auditLoops,
+    },
   }
-  // If one of these fails, the server acts on facts that are no longer true.
-  const loops = {
-    'clock ceiling': (abort: AbortSignal) => keepCeiling({ hlc, clock, onFailure }, abort),
-    ...(still === undefined ? {} : { moratorium: (abort: AbortSignal) => still.moratorium.run(abort) }),
-    ...distance.loops,
-    ...operations.loops,
-  }
-  const sideLoops: Readonly<Record<string, SideDuty>> = {
-    'controller watch': (abort) => controller.watch(abort),
-    'shard merges': (abort) => merger.run(abort),
-    space: (abort) => space.run(abort),
-    ...distance.sideLoops,
-    ...operations.sideLoops,
-    ...auditLoops,
-  }
-  for (const [name, run] of Object.entries(sideLoops)) scope.start(name, (abort) => sideDuties.run(name, run, abort))
-  for (const [name, run] of Object.entries(loops)) scope.start(name, run)
-  for (const [name, run] of Object.entries(campaigns)) elections.start(name, run)
 
   const parts: ServerParts = {
     region,
@@ -379,7 +320,6 @@ async function open(
     ownership,
     merger,
     pool,
-    faults: new RegionFaults({ ...tiers, config, address, sightOf, pool, clock }),
     audit,
     sideDuties,
     controller,
@@ -398,10 +338,31 @@ async function open(
     ...openViews({ globalView, regionView, sightOf, others, voters, clock, wallMs, closing }, running),
     ...distance.parts,
     ...feed.parts,
-    ...events.parts,
     closing,
     ...operations.parts,
     ...still,
   }
+  const means = {
+    options,
+    tiers,
+    feed,
+    sightOf,
+    pool,
+    hlc,
+    ownership,
+    jobs: operations.jobs,
+    sideDuties,
+    aside,
+    running,
+    log,
+  }
+  const features = FEATURES.flatMap((each) => each.open?.(parts, means) ?? [])
+  for (const opened of features) {
+    Object.assign(parts, opened.parts)
+    operations.addJobKinds(opened.jobKinds ?? [])
+  }
+  const dutyMeans = { ...tiers, candidate, confinement, sideDuties, metrics, scope, elections }
+  startDuties([duties, distance, operations, ...features], dutyMeans)
+  elections.start('membership', (abort) => whileMember(globalView, region, abort))
   return parts
 }

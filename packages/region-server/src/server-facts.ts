@@ -1,4 +1,3 @@
-import { drillsOf, lastDrillOf, pauseOf } from '@meridian/global'
 import type { DrillResult, GlobalView } from '@meridian/global'
 import type { FailingDuty } from '@meridian/loop'
 import type { RolloutCounts, Webhook } from '@meridian/protocol'
@@ -8,15 +7,14 @@ import type { StreamReport } from '@meridian/router'
 import type { RttRow } from '@meridian/tax'
 import { streamRegion } from '@meridian/topology'
 import type { SubjectRecord } from '@meridian/topology'
-import { ageOf } from './jobs/backup-schedule.ts'
+import { FEATURES } from './features/list.ts'
 import type { BackupAge } from './jobs/backup-schedule.ts'
 import { REPORT_MS_MAX } from './map/follower-registry.ts'
 import type { Follower } from './map/follower-registry.ts'
 import { readiness } from './region-health/handlers.ts'
-import type { ServerParts } from './services.ts'
+import type { ServerParts } from './server-parts.ts'
 import type { StoreSight } from './space-keeper.ts'
 import type { ClockOffset } from './tax/rtt-prober.ts'
-import { listWebhooks } from './webhooks/webhook-state.ts'
 
 /** Operations that ended longer ago are not counted, ms. */
 const RECENT_MS = 3_600_000
@@ -79,7 +77,7 @@ export function serverFacts(server: ServerParts): ServerFacts {
   const nowMs = clock.nowMs()
   // The lag of one that has ended would only grow.
   const followers = server.followers.list(nowMs).filter(({ heardMs }) => nowMs - heardMs < REPORT_MS_MAX)
-  return {
+  const shared: ServerFacts = {
     isReady: readiness(server).isReady,
     leaseMs: agent.remainingMs(),
     rtts: rtts.rows().filter(({ source }) => source === region),
@@ -98,13 +96,8 @@ export function serverFacts(server: ServerParts): ServerFacts {
     auditLate: Object.values(server.audit ?? {}).map(({ name: store, lateMs }) => ({ store, lateMs })),
     unreadable: globalView.unreadable.size + regionView.unreadable.size,
     failingDuties: server.sideDuties.failing(),
-    takeoversPaused: pauseOf(globalView) !== undefined,
-    webhooks: listWebhooks(server),
-    backups: [...globalView.backupPlaces.values()].flatMap((place) => ageOf(place, wallMs()) ?? []),
-    rollouts: [...globalView.subjects.values()].map((record) => ({ record, counts: server.rollouts.counts(record) })),
-    drillsAllowed: drillsOf(globalView).allowed,
-    lastDrill: lastDrillOf(globalView, region),
   }
+  return FEATURES.reduce((facts, { metrics }) => ({ ...facts, ...metrics?.(server) }), shared)
 }
 
 export function recentOperations(

@@ -5,7 +5,7 @@ import { shardClient } from '@meridian/rpc'
 import type { ChannelPool } from '@meridian/rpc'
 import { operationId } from '@meridian/topology'
 import type { RangeId } from '@meridian/topology'
-import type { ServerParts } from '../services.ts'
+import type { ServerParts } from '../server-parts.ts'
 
 /** Time limit for one answer, ms. The caller has a shorter one. */
 const ASKED_MS_MAX = 5000

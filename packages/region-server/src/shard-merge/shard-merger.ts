@@ -23,7 +23,7 @@ import type {
 } from '@meridian/topology'
 import type { RegionSight } from '../region-sights.ts'
 import { planMerge } from './merge-plan.ts'
-import type { ServerParts } from '../services.ts'
+import type { ServerParts } from '../server-parts.ts'
 import { ShardCopies } from './shard-copies.ts'
 
 /** How long one step waits for pages and replicas, ms. */

@@ -1,0 +1,28 @@
+import { access } from './access.ts'
+import { drills } from './drills.ts'
+import { events } from './events.ts'
+import type { Feature } from './feature.ts'
+import { maintenance } from './maintenance.ts'
+import { nodes } from './nodes.ts'
+import { ranges } from './ranges.ts'
+import { regions } from './regions.ts'
+import { residency } from './residency.ts'
+import { rollouts } from './rollouts.ts'
+import { status } from './status.ts'
+import { takeoverPause } from './takeover-pause.ts'
+import { tax } from './tax.ts'
+
+export const FEATURES: readonly Feature[] = [
+  ranges,
+  regions,
+  nodes,
+  takeoverPause,
+  access,
+  residency,
+  events,
+  rollouts,
+  maintenance,
+  drills,
+  tax,
+  status,
+]

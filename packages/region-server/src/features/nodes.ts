@@ -1,0 +1,24 @@
+import {
+  ClusterServiceDefinition,
+  LeadershipServiceDefinition,
+  NodeOperationServiceDefinition,
+  NodeServiceDefinition,
+  RelayServiceDefinition,
+} from '@meridian/protocol'
+import { implement } from '@meridian/rpc'
+import { clusterHandlers } from '../cluster/handlers.ts'
+import { explainWithPause } from '../paused-takeovers.ts'
+import { feature } from './feature.ts'
+
+export const nodes = feature({
+  services: (parts, { global, regional }) => [
+    implement(LeadershipServiceDefinition, regional.leadership),
+    implement(NodeServiceDefinition, { ...regional.node, ...global.node }),
+    implement(RelayServiceDefinition, regional.relay),
+    implement(NodeOperationServiceDefinition, {
+      ...regional.nodeOperation,
+      ...explainWithPause(parts, regional.nodeOperation),
+    }),
+    implement(ClusterServiceDefinition, clusterHandlers(parts, global.ownership, regional)),
+  ],
+})
