@@ -40,7 +40,7 @@ export interface DrainOptions {
   readonly keepsReaders?: boolean
 }
 
-interface Gate extends FencedShard {
+interface ShardRow extends FencedShard {
   readonly gate: number
   readonly opening: string
 }
@@ -69,12 +69,12 @@ export async function openShard(
   leaseLeft: LeaseLeft,
   options: DrainOptions = {},
 ): Promise<void> {
-  const isSame = (other: Gate): boolean =>
+  const isSame = (other: ShardRow): boolean =>
     other.id === shard.id &&
     tokensEqual(other.token, shard.token) &&
     other.range.start === shard.range.start &&
     other.range.end === shard.range.end
-  const inTheWay = async (): Promise<Gate[]> => {
+  const inTheWay = async (): Promise<ShardRow[]> => {
     const found = (await gates(db)).filter((other) => other.id === shard.id || rangesOverlap(other.range, shard.range))
     const newer = found.find((other) => other.id === shard.id && compareTokens(other.token, shard.token) > 0)
     if (newer === undefined) return found
@@ -126,7 +126,7 @@ export async function endLeases(db: Database, options: DrainOptions = {}): Promi
   const ended = await transaction(db, async () => {
     // A shard that is being opened has read its lease already.
     await db.query('lock table meridian.shard in exclusive mode')
-    return rows<Pick<Gate, 'gate' | 'opening'>>(
+    return rows<Pick<ShardRow, 'gate' | 'opening'>>(
       db,
       `select gate, opening, setval('meridian.until_' || gate, 0) from meridian.shard where id is not null`,
     )
@@ -193,7 +193,7 @@ async function boundsOf(db: Database, range: KeyRange): Promise<unknown[]> {
   return [keyBytes(range.start), keyBytes(range.end), tenants?.low, tenants?.high]
 }
 
-async function gates(db: Database): Promise<Gate[]> {
+async function gates(db: Database): Promise<ShardRow[]> {
   type Row = StoredRange & { id: ShardId; gate: number; opening: string; token: string; state: string; left: string }
   const found = await rows<Row>(
     db,
@@ -223,9 +223,9 @@ async function leaseEnd(db: Database, leaseLeft: LeaseLeft): Promise<number> {
 /** Puts the shard in the place of drained ones and of unclaimed keys. Gates are reused, so no sequence is ever dropped. */
 async function replace(
   db: Database,
-  drained: readonly Gate[],
+  drained: readonly ShardRow[],
   { id, range, token }: Pick<FencedShard, 'id' | 'range' | 'token'>,
-): Promise<Pick<Gate, 'gate' | 'opening'>> {
+): Promise<Pick<ShardRow, 'gate' | 'opening'>> {
   await db.query('delete from meridian.shard where gate = any($1)', [drained.map(({ gate }) => gate)])
   const unclaimed = await unclaimedRanges(db)
   if (unclaimed.some((each) => rangesOverlap(each, range))) {
@@ -259,7 +259,7 @@ function without(range: KeyRange, cut: KeyRange): KeyRange[] {
   ]
 }
 
-async function freeze(db: Database, { gate, opening }: Gate, options: DrainOptions): Promise<number> {
+async function freeze(db: Database, { gate, opening }: ShardRow, options: DrainOptions): Promise<number> {
   await db.query(
     `select setval('meridian.open_${gate}', -$1::bigint) where meridian.gauge('meridian.open_', ${gate}) = $1`,
     [opening],
@@ -270,7 +270,7 @@ async function freeze(db: Database, { gate, opening }: Gate, options: DrainOptio
 }
 
 /** See {@link READ_LEASE}. The shards must admit no new ones. */
-async function endReadLeases(db: Database, shards: readonly Pick<Gate, 'opening'>[]): Promise<void> {
+async function endReadLeases(db: Database, shards: readonly Pick<ShardRow, 'opening'>[]): Promise<void> {
   const held = await rows<{ opening: number }>(
     db,
     `select opening, pg_notify($2, 'release ' || opening) from unnest($1::integer[]) as opening
@@ -351,4 +351,47 @@ async function drain(db: Database, kind: number, key: number, { graceMs = GRACE_
       )
     }
   }
+}
+
+/** A shard as the agent plans with it. `isOpen` ignores the lease. */
+export interface Gate extends KeyRange {
+  readonly shard: ShardId
+  readonly token: string
+  readonly isOpen: boolean
+}
+
+export async function readGates(db: Database): Promise<readonly Gate[]> {
+  return (await gates(db)).map(({ id, range, token, state }) => ({
+    ...range,
+    shard: id,
+    token: formatToken(token),
+    isOpen: state === 'open',
+  }))
+}
+
+export async function openShards(
+  db: Database,
+  shards: readonly Pick<FencedShard, 'id' | 'range' | 'token'>[],
+  leaseLeft: (id: ShardId) => number,
+): Promise<void> {
+  for (const shard of shards) await openShard(db, shard, () => leaseLeft(shard.id))
+}
+
+export async function freezeShards(db: Database, ids: readonly ShardId[], options: DrainOptions = {}): Promise<number> {
+  let ended = 0
+  for (const id of ids) ended += await freezeShard(db, id, options)
+  return ended
+}
+
+export async function closeShards(db: Database, ids: readonly ShardId[]): Promise<void> {
+  for (const id of ids) await closeShard(db, id)
+}
+
+export async function removeShards(db: Database, ids: readonly ShardId[]): Promise<void> {
+  for (const id of ids) await removeShard(db, id)
+}
+
+export async function renewLeases(db: Database, leaseLeft: (id: ShardId) => number | undefined): Promise<void> {
+  for (const { id } of await gates(db))
+    if (leaseLeft(id) !== undefined) await renewLease(db, [id], () => leaseLeft(id) ?? 0)
 }
