@@ -8,7 +8,7 @@ cache_command() {
     show)
       printf '%s\n' "$cache"
       for entry in "$cache"/node/* "$cache"/pnpm/* "$cache"/etcd/* "$cache"/nats/* "$cache"/toxiproxy/* \
-        "$cache"/postgres "$cache"/chromium "$cache"/program/* "$cache"/s3 "$cache"/release/* "$cache"/node-compile; do
+        "$cache"/postgres* "$cache"/conda-* "$cache"/chromium "$cache"/program/* "$cache"/s3 "$cache"/release/* "$cache"/node-compile; do
         if [ -d "$entry" ]; then printf '  %6s  %s\n' "$(du -sh "$entry" | cut -f1)" "${entry#"$cache"/}"; fi
       done
       ;;
@@ -43,5 +43,6 @@ clear_cache() {
   done
   # Remove only what Meridian itself puts there, because the environment may name any folder as the cache.
   for folder in node pnpm etcd nats toxiproxy spin postgres chromium program s3 release node-compile tmp locks; do rm -rf "${cache:?}/$folder"; done
+  rm -rf "$cache"/postgres-[0-9]* "$cache"/conda-*
   rmdir "$cache" 2>/dev/null || :
 }

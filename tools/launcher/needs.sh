@@ -36,6 +36,15 @@ is_script() {
   return 1
 }
 
+# runs_stage STAGE ARGUMENT...: whether the command of `command_of` runs this stage of `test --all`.
+runs_stage() {
+  local stage="$1"
+  shift
+  [ "$command" = test ] && [ "$(needs_of "$@")" = servers ] || return 1
+  case " $* " in *' --all '* | *[' =,']"$stage"[' ,']*) return 0 ;; esac
+  return 1
+}
+
 # names_cluster ARGUMENT...: whether a drill runs against a cluster that is there, and so starts no lab.
 names_cluster() {
   local word named=${MERIDIAN_CONTEXT:-${MERIDIAN_DATA:-}}

@@ -40,3 +40,23 @@ test.each([
     writeFileSync(join(folder, 'bin', name), `#!/bin/sh\necho '${answer}'\n`, { mode: 0o755 })
   expect(holds(`postgres_runs '${join(folder, 'bin')}'`)).toBe(isEnough)
 })
+
+test.each([
+  ['test', '17 15', true, '/17'],
+  ['test', '15', true, '/18'],
+  ['test', '15', false, '/15'],
+  ['test tests/long/postgres', '17', true, '/17'],
+  ['test --all', '15', true, '/18:/15'],
+  ['test --only int,oldest', '16', true, '/16:/15'],
+  ['up --postgres', '15', true, '/15'],
+  ['up --postgres', '18 15', true, '/18:/15'],
+  ['up --postgres', '', true, '/18'],
+  ['up --postgres', '', false, '/15'],
+])('"%s" with the versions "%s", and micromamba: %s, gets %s', (words, present, hasConda, folders) => {
+  const machine = `cache=/cache MERIDIAN_POSTGRES= present='${present}'
+    has_conda() { ${hasConda}; }
+    postgres_present() { for each in $present; do echo "$each /$each"; done | sort -nr; }
+    obtain_in_place() { package=\${5:-debian=15}; present="$present \${package#*=}"; }`
+  const script = `${PARTS}\n${machine}\ncommand_of ${words}; hand_over_postgres ${words}; printenv MERIDIAN_POSTGRES`
+  expect(execFileSync('sh', ['-eu', '-c', script], { encoding: 'utf8' }).trim()).toBe(folders)
+})

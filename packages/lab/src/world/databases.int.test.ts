@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { REGIONS } from '@meridian/cli'
 import { loadTopology, logFolder, privateFolder, Supervisor } from '@meridian/deploy'
-import { parseAddress, readInstallation, value, withDatabase } from '@meridian/postgres'
+import { findPostgres, parseAddress, readInstallation, value, withDatabase } from '@meridian/postgres'
 import { freeBasePort, tempDir } from '@meridian/testkit'
 import { expect, it } from 'vitest'
 import { sampleShop } from '../commands/sample-shop.ts'
@@ -23,7 +23,8 @@ it('starts a database in a private folder, adopts it, and keeps its rows and lat
     await using supervisor = new Supervisor({ onEvent: () => {} })
     const steps = new Steps(() => {}, Date.now)
     await startDatabases({
-      postgres,
+      // A newer PostgreSQL has been installed before the second start.
+      postgres: { ...postgres, programs: balance === '1001' ? findPostgres()[0] : { bin: '/newer', major: 99 } },
       dataDir,
       topology,
       supervisor,

@@ -9,6 +9,7 @@ import {
   agentGrants,
   createServerData,
   findInstallation,
+  findPostgres,
   install,
   parameterGrants,
   parseAddress,
@@ -22,7 +23,8 @@ import {
   value,
   withDatabase,
 } from '@meridian/postgres'
-import type { Database, DatabaseAddress } from '@meridian/postgres'
+import type { Database, DatabaseAddress, PostgresPrograms } from '@meridian/postgres'
+import { MeridianError } from '@meridian/topology'
 
 import { databasePort, databaseProcess, regionsWithDatabase, secretFiles } from './database-plan.ts'
 import type { WorldPostgres } from './database-plan.ts'
@@ -45,8 +47,9 @@ const READY_MS_MAX = 120_000
 
 /** Starts the database of each region, with its tables and the fence. It continues what an earlier start left undone. */
 export async function startDatabases(options: DatabasesOptions): Promise<WorldProcessSpec[]> {
-  const { postgres, dataDir, topology, supervisor, steps, env, signal } = options
-  if (postgres === undefined) return []
+  const { dataDir, topology, supervisor, steps, env, signal } = options
+  if (options.postgres === undefined) return []
+  const postgres = { ...options.postgres, programs: await programsFor(options, options.postgres.programs) }
   const { programs, settings } = postgres
   return steps.step('postgres', 'starting PostgreSQL', async () => {
     const password = await worldPassword(dataDir)
@@ -78,6 +81,23 @@ export async function startDatabases(options: DatabasesOptions): Promise<WorldPr
     const result = await Promise.all(starts)
     return { result, text: `${result.length} databases of PostgreSQL ${programs.major} have the fence` }
   })
+}
+
+/** Only the major version that made the databases can open them. */
+async function programsFor(
+  { dataDir, topology }: DatabasesOptions,
+  preferred: PostgresPrograms,
+): Promise<PostgresPrograms> {
+  const file = regionsWithDatabase(topology)
+    .map(({ id }) => join(worldPaths(dataDir).state(id), 'postgres/data/PG_VERSION'))
+    .find(existsSync)
+  const major = file === undefined ? preferred.major : Number(await readFile(file, 'utf8'))
+  const programs = major === preferred.major ? preferred : findPostgres().find((each) => each.major === major)
+  if (programs !== undefined) return programs
+  throw new MeridianError(
+    'TOOL_MISSING',
+    `the databases in ${dataDir} need PostgreSQL ${major}. Install it, or set MERIDIAN_POSTGRES to the folder of its initdb`,
+  )
 }
 
 /** One for all roles of a world. It is random, because every user of the machine can reach the ports. */
