@@ -70,7 +70,13 @@ export default defineConfig({
       },
       {
         extends: true,
-        test: { name: 'long', include: LONG, globalSetup: 'tools/bundle/compile-for-tests.ts', ...WITH_SERVERS },
+        test: {
+          name: 'long',
+          include: LONG,
+          provide: { isLong: true },
+          globalSetup: 'tools/bundle/compile-for-tests.ts',
+          ...WITH_SERVERS,
+        },
       },
     ],
   },

@@ -11,6 +11,8 @@ export interface ProgramOptions {
   /** Working folder, absolute. */
   readonly cwd: string
   readonly signal: AbortSignal
+  /** Added to ours. */
+  readonly env?: Readonly<Record<string, string>>
   /** Gives the program our input too, for the keys of `vitest watch`. */
   readonly interactive?: boolean
 }
@@ -31,7 +33,7 @@ export async function runProgram(command: string, args: readonly string[], optio
     cwd: options.cwd,
     stdio: [options.interactive === true ? 'inherit' : 'ignore', 'inherit', 'inherit'],
     // Some of the tools treat a CI system as a terminal, but a log file is not one.
-    env: { ...process.env, PATH: path, ...(process.stdout.isTTY ? {} : { NO_COLOR: '1' }) },
+    env: { ...process.env, ...options.env, PATH: path, ...(process.stdout.isTTY ? {} : { NO_COLOR: '1' }) },
     detached: true,
   })
   child.once('error', (error) => {

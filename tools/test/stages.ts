@@ -4,6 +4,8 @@ import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
+import { findPostgres, MAJOR_MIN } from '../../packages/postgres/src/local/programs.ts'
+import { messageOf } from '../../packages/topology/src/errors.ts'
 import { generateConsoleTypes } from '../api/console-types.ts'
 import { countAudit } from './audit-report.ts'
 import { runProgram } from './program.ts'
@@ -14,6 +16,8 @@ export interface StageContext {
   /** The checkout, absolute. */
   readonly root: string
   readonly signal: AbortSignal
+  /** More variables for the tests. */
+  readonly env?: Readonly<Record<string, string>>
 }
 
 export interface StageOutcome extends Tally {
@@ -51,7 +55,13 @@ export const STAGES: readonly Stage[] = [
   { name: 'unit', purpose: 'tables, properties, simulations', run: vitest('--project', 'unit*') },
   { name: 'int', purpose: 'against real servers', runsBeside: true, run: vitest('--project', 'int') },
   { name: 'world', purpose: 'whole regions on real processes', runsBeside: true, run: vitest('--project', 'world') },
-  { name: 'long', purpose: 'with --all: mutants, hosts, upgrades', isLong: true, run: vitest('--project', 'long') },
+  { name: 'oldest', purpose: `with --all: the agent on PostgreSQL ${MAJOR_MIN}`, isLong: true, run: onOldestPostgres },
+  {
+    name: 'long',
+    purpose: 'with --all: kills, drivers, demo, mutants, hosts, upgrades',
+    isLong: true,
+    run: vitest('--project', 'long'),
+  },
 ]
 
 /**
@@ -87,6 +97,19 @@ async function checkModels({ root, signal }: StageContext): Promise<StageOutcome
     return { passed: 0, failed: 0, skipped: 1, tests: [], complaints: [complaint] }
   }
   return one((await runProgram(join(root, 'meridian'), ['model'], { cwd: root, signal })) === 0)
+}
+
+/** The tests of the fence and of `check` run on each version by themselves. */
+async function onOldestPostgres(context: StageContext): Promise<StageOutcome> {
+  try {
+    const oldest = findPostgres().find(({ major }) => major === MAJOR_MIN)
+    if (oldest === undefined)
+      throw new Error(`add PostgreSQL ${MAJOR_MIN} to MERIDIAN_POSTGRES, or unset that and install micromamba`)
+    const run = vitest('--project', 'int', 'tests/int/postgres', 'packages/postgres/src/agent')
+    return await run({ ...context, env: { MERIDIAN_POSTGRES: oldest.bin } })
+  } catch (error) {
+    return { ...one(false), complaints: [messageOf(error)] }
+  }
 }
 
 const RELEASED_PROTO = 'tools/released/proto.binpb'
@@ -133,12 +156,12 @@ async function checkProto({ root, signal }: StageContext): Promise<StageOutcome>
 const NOTHING: StageOutcome = { passed: 0, failed: 0, skipped: 0, tests: [], complaints: [] }
 
 function vitest(...filters: readonly string[]): Stage['run'] {
-  return async ({ root, signal }) =>
+  return async ({ root, signal, env = {} }) =>
     await withFolder(async (folder) => {
       const report = join(folder, 'report.json')
       const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${report}`]
       const args = ['run', ...filters, ...reporters]
-      const exitCode = await runProgram('vitest', args, { cwd: root, signal })
+      const exitCode = await runProgram('vitest', args, { cwd: root, signal, env })
       const counted = countReport(await readJson(report), exitCode)
       const affectsNone = exitCode === 0 && counted.passed === 0 && filters.some((each) => each.startsWith('--changed'))
       return affectsNone ? { ...NOTHING, complaints: ['no test depends on what changed'] } : counted

@@ -1,12 +1,12 @@
 import { seededRandom, seedOf } from '@meridian/testkit'
 import pg from 'pg'
 import type { Client } from 'pg'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { expect, inject, it, onTestFinished, vi } from 'vitest'
 import { at, ledgerIds, startBank } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { Site } from '../../support/postgres-regions.ts'
 
-const IS_WHOLE = process.env['MERIDIAN_KILLS'] === 'all'
+const IS_WHOLE = inject('isLong')
 /** The steps of each operation, with the region that runs them and about how many statements they have. */
 const STEPS = {
   copy: [

@@ -8,7 +8,7 @@ import type { Patroni } from '../../support/patroni.ts'
 import { startBank } from '../../support/postgres-bank.ts'
 import { startPostgresRegions } from '../../support/postgres-regions.ts'
 
-it.runIf(process.env['MERIDIAN_PATRONI'] === '1')(
+it(
   'follows the primary that Patroni promotes after a kill in a transfer, and loses no acknowledged transaction',
   { timeout: 900_000 },
   async () => {

@@ -3,7 +3,7 @@ import { appendFile, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { outputOf } from '@meridian/chaos/drills'
 import { waitFor } from '@meridian/testkit'
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, inject, it, vi } from 'vitest'
 import { parseDocument } from 'yaml'
 import { ledgerIds, lostIn, startBank } from '../../support/postgres-bank.ts'
 import type { Bank } from '../../support/postgres-bank.ts'
@@ -11,7 +11,7 @@ import { KINDS, startPostgresCluster } from '../../support/postgres-cluster.ts'
 import type { ClusterSite, PostgresCluster } from '../../support/postgres-cluster.ts'
 import { MAIN } from '../../support/program.ts'
 
-const IS_WHOLE = process.env['MERIDIAN_KILLS'] === 'all'
+const IS_WHOLE = inject('isLong')
 vi.setConfig({ testTimeout: 1_000_000, hookTimeout: 600_000 })
 
 const stores = (state: string) => ({ table: 'meridian.copy', when: `new.document ->> 'state' = '${state}'` })
