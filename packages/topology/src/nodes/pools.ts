@@ -13,8 +13,9 @@ import type { NodeRecord } from './node-record.ts'
  * - `load`: the node answers `GetLoad`.
  * - `lag`: the position of a standby has `behind_ms`.
  * - `integer-keys`: its keys are integers, as 19 digits with leading zeros.
+ * - `relabel`: it keeps its data by key, whatever shards it is assigned. So a cut or a merge needs no step of the node.
  */
-export const ABILITIES = ['replicas', 'split', 'merge', 'backup', 'load', 'lag', 'integer-keys'] as const
+export const ABILITIES = ['replicas', 'split', 'merge', 'backup', 'load', 'lag', 'integer-keys', 'relabel'] as const
 export type Ability = (typeof ABILITIES)[number]
 
 /** A range or a node. A range is placed only on nodes of its pool. */
@@ -61,7 +62,7 @@ export function poolObjection(nodes: Iterable<NodeRecord> | undefined, range: In
 
 /** Nodes of the default pool declare nothing. They do not tell their lag in time, and their keys are any bytes. */
 export function nodeCan({ pool, abilities = [] }: Pick<NodeRecord, 'pool' | 'abilities'>, ability: Ability): boolean {
-  return pool === undefined ? ability !== 'lag' && ability !== 'integer-keys' : abilities.includes(ability)
+  return pool === undefined ? !['lag', 'integer-keys', 'relabel'].includes(ability) : abilities.includes(ability)
 }
 
 /** Whether every node of the pool has the ability. A named pool without nodes has none. */
@@ -79,6 +80,7 @@ const LACKS = {
   split: 'cannot cut a shard in two. Open a range with the shards that it needs',
   merge: 'cannot merge shards. Ranges with the same owner can be merged and keep their shards: meridian range merge',
   lag: 'do not tell how far a standby is behind in time. To decide each takeover yourself: meridian range policy --failover manual',
+  relabel: 'cannot place single tenants. Agents of PostgreSQL can from 0.5.0 on; otherwise: meridian shard split',
 } satisfies Partial<Record<Ability, string>>
 
 /** The refusal of a command that needs an ability. */
