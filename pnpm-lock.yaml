@@ -349,6 +349,9 @@ importers:
       '@meridian/global':
         specifier: workspace:*
         version: link:../packages/global
+      '@meridian/history':
+        specifier: workspace:*
+        version: link:../packages/history
       '@meridian/hlc':
         specifier: workspace:*
         version: link:../packages/hlc
@@ -613,6 +616,9 @@ importers:
       '@meridian/feed':
         specifier: workspace:*
         version: link:../feed
+      '@meridian/history':
+        specifier: workspace:*
+        version: link:../history
       '@meridian/hlc':
         specifier: workspace:*
         version: link:../hlc
@@ -748,6 +754,24 @@ importers:
       '@meridian/testkit':
         specifier: workspace:*
         version: link:../testkit
+
+  packages/history:
+    dependencies:
+      '@meridian/deploy':
+        specifier: workspace:*
+        version: link:../deploy
+      '@meridian/hlc':
+        specifier: workspace:*
+        version: link:../hlc
+      '@meridian/loop':
+        specifier: workspace:*
+        version: link:../loop
+      '@meridian/store':
+        specifier: workspace:*
+        version: link:../store
+      '@meridian/topology':
+        specifier: workspace:*
+        version: link:../topology
 
   packages/hlc: {}
 

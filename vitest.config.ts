@@ -4,7 +4,7 @@ import { configDefaults, defineConfig } from 'vitest/config'
 const FOLDERS = '{packages/*/src,chaos/src,bench/src,tools}'
 /** Their tests use virtual time. They share a process of their own, with room for the garbage of simulations. */
 const PURE =
-  '{packages/{global,hlc,protocol,region,region-server,router,tax,topology}/src,chaos/src/sim,packages/drill/src/{checkers,result}}/**/*.test.ts'
+  '{packages/{global,history,hlc,protocol,region,region-server,router,tax,topology}/src,chaos/src/sim,packages/drill/src/result}/**/*.test.ts'
 /** They leave timers running, or need a module as it is at its start. All other unit tests share their process. */
 const ALONE = [`${FOLDERS}/**/*.alone.test.ts`, 'tests/unit/**/*.alone.test.ts']
 const WORLDS = ['{packages/lab/src,tools/released}/**/*.int.test.ts', 'tests/world/**/*.test.ts']

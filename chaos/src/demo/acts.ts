@@ -1,5 +1,5 @@
+import { claimsOn } from '@meridian/history/checkers'
 import { MeridianError } from '@meridian/topology'
-import { claimsOn } from '@meridian/drill/checkers/claims'
 import { failoverAct } from './acts/failover.ts'
 import { latencyAct } from './acts/latency.ts'
 import { lossAct } from './acts/loss.ts'

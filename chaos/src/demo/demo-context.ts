@@ -1,11 +1,11 @@
+import type { Recorder } from '@meridian/history'
+import type { WorldWitnesses } from '@meridian/history/witness'
 import type { World, WorldRegion } from '@meridian/lab'
 import type { Clock } from '@meridian/loop'
 import { MeridianError } from '@meridian/topology'
 import type { KeyspaceName, OperationId } from '@meridian/topology'
 import type { CountryPlan } from '../cities/plan.ts'
-import type { Recorder } from '@meridian/drill/history/recorder'
 import type { Printer } from '../report/printer.ts'
-import type { WorldWitnesses } from '@meridian/drill/witness/world-witnesses'
 import type { RecordedClient } from '@meridian/drill/workload/recorded-client'
 
 /** Shared by all acts. */

@@ -1,7 +1,7 @@
+import { parseToken } from '@meridian/history'
+import type { Recorder } from '@meridian/history'
+import { NS_PER_MS } from '@meridian/history/checkers'
 import { compareTokens, formatToken } from '@meridian/topology'
-import { NS_PER_MS } from '@meridian/drill/checkers/run-facts'
-import type { Recorder } from '@meridian/drill/history/recorder'
-import { parseToken } from '@meridian/drill/history/token-text'
 import type { KnownShard } from './shards.ts'
 
 /** Watches the recorded events for the first acknowledged write of each shard after its leader was lost. */

@@ -1,13 +1,13 @@
 import { globalHandlers } from '@meridian/global'
 import type { GlobalParts } from '@meridian/global'
 import { openOperationRig } from '@meridian/global/testing'
+import { hostClock, Recorder } from '@meridian/history'
+import { claimsOn } from '@meridian/history/checkers'
 import { silentLogger as log, systemClock as clock } from '@meridian/loop'
 import { OwnershipServiceDefinition } from '@meridian/protocol'
 import { implement, serve } from '@meridian/rpc'
 import { operationId } from '@meridian/topology'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { claimsOn } from '@meridian/drill/checkers/claims'
-import { hostClock, Recorder } from '@meridian/drill/history/recorder'
 import { recordStampedChanges } from './stamped-changes.ts'
 
 it.each([

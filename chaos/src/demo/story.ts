@@ -1,5 +1,5 @@
+import type { Claim } from '@meridian/history/checkers'
 import type { WorldPostgres } from '@meridian/lab'
-import type { Claim } from '@meridian/drill/checkers/claims'
 import type { Place } from '../cities/place.ts'
 import type { Act, DemoContext } from './demo-context.ts'
 

@@ -1,9 +1,9 @@
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { join } from 'node:path'
+import { parseEvent } from '@meridian/history'
+import type { HistoryEvent } from '@meridian/history'
 import type { Host, HostProcess } from '@meridian/testkit'
-import type { HistoryEvent } from '@meridian/drill/history/event'
-import { parseEvent } from '@meridian/drill/history/history-text'
 import type { RegionClientOptions } from '../hosts/region-client.ts'
 import type { Program } from './program.ts'
 

@@ -1,11 +1,9 @@
+import { GLOBAL_TIER, valueMark } from '@meridian/history'
+import { prefixesOf, StoreWitness } from '@meridian/history/witness'
 import { silentLogger, systemClock } from '@meridian/loop'
 import { openEtcdStore } from '@meridian/store/etcd'
 import { keyOfText, regionId } from '@meridian/topology'
 import { createRanges } from '@meridian/drill/workload/create-ranges'
-import { GLOBAL_TIER } from '@meridian/drill/history/store-event'
-import { valueMark } from '@meridian/drill/history/value-mark'
-import { prefixesOf } from '@meridian/drill/witness/ordered-prefixes'
-import { StoreWitness } from '@meridian/drill/witness/store-witness'
 import { runRegionClient } from './region-client.ts'
 import type { RegionClient } from './region-client.ts'
 

@@ -1,11 +1,10 @@
 import { setInterval } from 'node:timers/promises'
+import { formatEvent, hostClock, Recorder } from '@meridian/history'
 import { silentLogger, TlsIdentity } from '@meridian/loop'
 import { limitConnects } from '@meridian/rpc'
 import { keyspaceName } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
 import { RecordedClient } from '@meridian/drill/workload/recorded-client'
-import { formatEvent } from '@meridian/drill/history/history-text'
-import { hostClock, Recorder } from '@meridian/drill/history/recorder'
 
 const SYNC_MS_MAX = 60_000
 const PRINT_EVERY_MS = 100

@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { SlotWriter } from '@meridian/drill/workload/slot-writer'
+import { valueMark } from '@meridian/history'
 import { aborted, systemClock } from '@meridian/loop'
 import { isMeridianError, keyOfText } from '@meridian/topology'
-import { valueMark } from '@meridian/drill/history/value-mark'
 import { runRegionClient } from './region-client.ts'
 import type { RegionClient } from './region-client.ts'
 

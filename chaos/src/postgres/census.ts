@@ -1,8 +1,8 @@
+import type { Recorder } from '@meridian/history'
 import type { WorldPostgres } from '@meridian/lab'
 import { findPostgres, rows, tablesFile } from '@meridian/postgres'
 import type { Database } from '@meridian/postgres'
 import type { Place } from '../cities/place.ts'
-import type { Recorder } from '@meridian/drill/history/recorder'
 
 /** A country with its places. */
 export interface Tenant {

@@ -1,9 +1,9 @@
 import { OpenLoopWriter } from '@meridian/drill/workload/open-loop-writer'
 import { SESSIONS_MAX, SqlSessions } from '@meridian/drill/workload/postgres/sql-sessions'
 import type { Outcome } from '@meridian/drill/workload/postgres/sql-sessions'
+import type { Recorder } from '@meridian/history'
 import type { Clock } from '@meridian/loop'
 import type { DatabaseAddress } from '@meridian/postgres'
-import type { Recorder } from '@meridian/drill/history/recorder'
 import { relocate } from './census.ts'
 import type { Tenant } from './census.ts'
 

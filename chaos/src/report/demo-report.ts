@@ -1,5 +1,5 @@
 import { cpus, totalmem } from 'node:os'
-import type { JudgedClaim } from '@meridian/drill/checkers/claims'
+import type { JudgedClaim } from '@meridian/history/checkers'
 
 export interface ActReport {
   readonly name: string

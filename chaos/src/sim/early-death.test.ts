@@ -1,6 +1,6 @@
+import { eventsOf } from '@meridian/history'
+import { NS_PER_MS } from '@meridian/history/checkers'
 import { expect, it } from 'vitest'
-import { NS_PER_MS } from '@meridian/drill/checkers/run-facts'
-import { eventsOf } from '@meridian/drill/history/event'
 import { PROFILES } from './cluster/plan.ts'
 import type { FaultKind } from './faults/fault-step.ts'
 import { runSeed } from './run-seed.ts'

@@ -1,5 +1,5 @@
+import { checkerNamed, judgeAll } from '@meridian/history/checkers'
 import { expect, it } from 'vitest'
-import { checkerNamed, judgeAll } from '@meridian/drill/checkers/all-checkers'
 import { eventsBeforeViolation } from './last-events.ts'
 import { runReplicas } from './replicas/run-replicas.ts'
 

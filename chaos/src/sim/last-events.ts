@@ -1,5 +1,5 @@
-import { ALL_CHECKERS, judgeAll } from '@meridian/drill/checkers/all-checkers'
-import type { HistoryEvent } from '@meridian/drill/history/event'
+import type { HistoryEvent } from '@meridian/history'
+import { ALL_CHECKERS, judgeAll } from '@meridian/history/checkers'
 import type { SimRun } from './run-seed.ts'
 
 const SHOWN_MAX = 10

@@ -1,5 +1,5 @@
+import { eventsOf } from '@meridian/history'
 import { expect, it } from 'vitest'
-import { eventsOf } from '@meridian/drill/history/event'
 import { PROFILES } from './cluster/plan.ts'
 import { brokenOf } from './outcome.ts'
 import { runSeed } from './run-seed.ts'

@@ -1,5 +1,5 @@
+import { eventsOf } from '@meridian/history'
 import { expect, it, vi } from 'vitest'
-import { eventsOf } from '@meridian/drill/history/event'
 import { PROFILES, regionsOf } from './cluster/plan.ts'
 import type { FaultStep } from './faults/fault-step.ts'
 import { cutNodes } from './faults/losses.ts'

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises'
+import { formatEvent } from '@meridian/history'
 import { EXIT_CODES } from '@meridian/protocol'
 import { MeridianError } from '@meridian/topology'
-import { formatEvent } from '@meridian/drill/history/history-text'
 import { formatCount } from '../report/figures.ts'
 import { Printer } from '../report/printer.ts'
 import type { TextSink } from '../report/printer.ts'

@@ -1,5 +1,5 @@
+import { eventsOf } from '@meridian/history'
 import { expect, it } from 'vitest'
-import { eventsOf } from '@meridian/drill/history/event'
 import { EPOCH_MS } from './kernel/machine.ts'
 import type { Mutant } from './mutants/mutant.ts'
 import { mutantNamed } from './mutants/registry.ts'

@@ -1,5 +1,5 @@
+import type { Recorder } from '@meridian/history'
 import type { Calibration, WorldProgress } from '@meridian/lab'
-import type { Recorder } from '@meridian/drill/history/recorder'
 import { formatMs } from '../../report/figures.ts'
 import type { Printer } from '../../report/printer.ts'
 import { formatTable } from '../../report/table.ts'

@@ -1,5 +1,5 @@
+import { NS_PER_MS } from '@meridian/history/checkers'
 import { MeridianError } from '@meridian/topology'
-import { NS_PER_MS } from '@meridian/drill/checkers/run-facts'
 import { formatMs } from '../../report/figures.ts'
 import type { Act } from '../demo-context.ts'
 import { showAnswer } from '../user-commands.ts'

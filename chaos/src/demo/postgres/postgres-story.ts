@@ -1,15 +1,15 @@
-import { withDatabase } from '@meridian/postgres'
-import { claim } from '@meridian/drill/checkers/claims'
-import { checkLinks } from '@meridian/drill/checkers/lab-sanity'
-import { checkCounts } from '@meridian/drill/checkers/read-back'
 import {
+  checkCounts,
   checkFenced,
+  checkLinks,
   checkLostList,
   checkSums,
   checkTakenOver,
   checkTransfers,
   checkVerified,
-} from '@meridian/drill/checkers/transactions'
+  claim,
+} from '@meridian/history/checkers'
+import { withDatabase } from '@meridian/postgres'
 import { census, recordCounts } from '../../postgres/census.ts'
 import type { DemoContext } from '../demo-context.ts'
 import type { Story } from '../story.ts'

@@ -1,5 +1,5 @@
-import { checkLostList } from '@meridian/drill/checkers/transactions'
-import { eventsOf } from '@meridian/drill/history/event'
+import { eventsOf } from '@meridian/history'
+import { checkLostList } from '@meridian/history/checkers'
 import { regionId } from '@meridian/topology'
 import { relocationOf } from '../../postgres/census.ts'
 import type { ListedTransaction } from '../../postgres/census.ts'

@@ -1,4 +1,4 @@
-import type { FaultName } from '@meridian/drill/history/run-event'
+import type { FaultName } from '@meridian/history'
 
 /** A fault and its end. A schedule is a list of these, so that it can be reduced and saved in a file. */
 export interface FaultStep {

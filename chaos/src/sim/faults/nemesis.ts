@@ -1,6 +1,6 @@
+import { GLOBAL_TIER } from '@meridian/history'
+import type { FaultOnEvent } from '@meridian/history'
 import { changeSettings, decodeSettings, encodeSettings, RELEASE, SETTINGS_KEY } from '@meridian/topology'
-import type { FaultOnEvent } from '@meridian/drill/history/run-event'
-import { GLOBAL_TIER } from '@meridian/drill/history/store-event'
 import type { SimRecorder } from '../record/sim-recorder.ts'
 import { NEXT_RELEASE } from '../cluster/next-release.ts'
 import type { Processes } from '../cluster/start.ts'

@@ -1,6 +1,6 @@
+import { GLOBAL_TIER } from '@meridian/history'
 import type { RenewNodeRequest, RenewNodeResponse } from '@meridian/protocol'
 import { NODE_PREFIX, RENEWALS_KEY } from '@meridian/topology'
-import { GLOBAL_TIER } from '@meridian/drill/history/store-event'
 import type { Life } from '../kernel/process.ts'
 import { again, nodesOf, serversOf } from './fault-plans.ts'
 import type { Mutant } from './mutant.ts'

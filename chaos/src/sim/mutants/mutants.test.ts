@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
+import { ALL_CHECKERS } from '@meridian/history/checkers'
 import { describe, expect, it } from 'vitest'
-import { ALL_CHECKERS } from '@meridian/drill/checkers/all-checkers'
 import { MUTANTS, mutantNamed } from './registry.ts'
 import { ROWS } from './rows.ts'
 

@@ -1,4 +1,5 @@
 import { decodeRegionLease, REGION_LEASE_PREFIX } from '@meridian/global'
+import { GLOBAL_TIER } from '@meridian/history'
 import { formatTimestamp, ZERO_TIMESTAMP } from '@meridian/hlc'
 import type { ConfirmRangesRequest, ConfirmRangesResponse, RenewNodeResponse } from '@meridian/protocol'
 import type { Txn } from '@meridian/store'
@@ -20,7 +21,6 @@ import {
   STORE_IDENTITY_KEY,
 } from '@meridian/topology'
 import type { RegionId, RegionStoreRecord, Revision } from '@meridian/topology'
-import { GLOBAL_TIER } from '@meridian/drill/history/store-event'
 import type { FaultStep } from '../faults/fault-step.ts'
 import { pairWithLeader } from '../faults/ordeal.ts'
 import type { SimRandom } from '../kernel/random.ts'

@@ -1,5 +1,5 @@
+import { GLOBAL_TIER } from '@meridian/history'
 import { allowedRegions, decodeRange, encodeRange, RANGE_PREFIX, regionId } from '@meridian/topology'
-import { GLOBAL_TIER } from '@meridian/drill/history/store-event'
 import { PROFILES } from '../cluster/plan.ts'
 import { REGIONS } from '../net/geography.ts'
 import type { Mutant } from './mutant.ts'

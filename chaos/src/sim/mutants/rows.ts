@@ -17,12 +17,12 @@ export interface Row {
 }
 
 const clocks = (name: string): Elsewhere => ({
-  file: 'packages/drill/src/checkers/generated/clock-history.prop.test.ts',
+  file: 'packages/history/src/checkers/clock-history.prop.test.ts',
   name,
   by: 'meridian test',
 })
 const corpus = (name: string): Elsewhere => ({
-  file: 'packages/drill/src/checkers/histories.test.ts',
+  file: 'packages/history/src/checkers/histories.test.ts',
   name,
   by: 'meridian test',
 })

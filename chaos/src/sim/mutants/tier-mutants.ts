@@ -1,3 +1,4 @@
+import { GLOBAL_TIER } from '@meridian/history'
 import { Envelope } from '@meridian/protocol'
 import type { ReadResponse, WriteResponse } from '@meridian/protocol'
 import {
@@ -15,7 +16,6 @@ import {
   revision,
   STAMP_KEY,
 } from '@meridian/topology'
-import { GLOBAL_TIER } from '@meridian/drill/history/store-event'
 import { NEXT_RELEASE, withoutExtensions, withoutLaterField } from '../cluster/next-release.ts'
 import { upgrades } from '../faults/schedule.ts'
 import { again, nodesOf, pairsOf, serversOf } from './fault-plans.ts'

@@ -1,8 +1,7 @@
+import { GLOBAL_TIER, valueMark } from '@meridian/history'
 import type { Router } from '@meridian/router'
 import { comparePositions, getOrInsert, START_POSITION, streamRegion } from '@meridian/topology'
 import type { Position, StreamId } from '@meridian/topology'
-import { GLOBAL_TIER } from '@meridian/drill/history/store-event'
-import { valueMark } from '@meridian/drill/history/value-mark'
 import type { Life } from '../kernel/process.ts'
 import type { SimRecorder } from './sim-recorder.ts'
 

@@ -1,8 +1,8 @@
 import type { LogEntry, MemoryDisk, WriteItem } from '@meridian/data-node/memory'
+import { valueMark } from '@meridian/history'
+import type { HistoryEntry } from '@meridian/history'
 import { formatKey, formatToken } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
-import type { HistoryEntry } from '@meridian/drill/history/event'
-import { valueMark } from '@meridian/drill/history/value-mark'
 
 /** The request that wrote an item of an entry; undefined: none of this run. */
 export type RequestOf = (

@@ -1,5 +1,8 @@
 import type { DataNode } from '@meridian/data-node'
 import type { MemoryDisk } from '@meridian/data-node/memory'
+import { rangeOfShard } from '@meridian/history'
+import type { ServeMode } from '@meridian/history'
+import { NS_PER_MS } from '@meridian/history/checkers'
 import type {
   AppendRequest,
   AppendResponse,
@@ -21,9 +24,6 @@ import type {
 import { fromWireToken } from '@meridian/protocol'
 import { compareTokens, formatToken, parseShardId, RENEWALS_KEY, ZERO_TOKEN } from '@meridian/topology'
 import type { Revision, ShardId, Token } from '@meridian/topology'
-import { NS_PER_MS } from '@meridian/drill/checkers/run-facts'
-import type { ServeMode } from '@meridian/drill/history/shard-event'
-import { rangeOfShard } from '@meridian/drill/history/shard-text'
 import type { Life } from '../kernel/process.ts'
 import type { Answered, Handled, NetworkTap } from '../net/network.ts'
 import type { SimEtcd } from '../store/sim-etcd.ts'

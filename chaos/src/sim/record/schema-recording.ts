@@ -1,3 +1,5 @@
+import { GLOBAL_TIER } from '@meridian/history'
+import type { SchemaGateEvent } from '@meridian/history'
 import type { ReadRequest, ReadResponse, WriteRequest, WriteResponse } from '@meridian/protocol'
 import { MemoryStore } from '@meridian/store/memory'
 import {
@@ -14,8 +16,6 @@ import {
   subjectKey,
 } from '@meridian/topology'
 import type { RangeDescriptor, SubjectRecord } from '@meridian/topology'
-import type { SchemaGateEvent } from '@meridian/drill/history/schema-event'
-import { GLOBAL_TIER } from '@meridian/drill/history/store-event'
 import { KEYSPACE, SUBJECT } from '../cluster/plan.ts'
 import type { SimCluster } from '../cluster/sim-cluster.ts'
 import type { Handled } from '../net/network.ts'

@@ -1,5 +1,5 @@
-import { Recorder } from '@meridian/drill/history/recorder'
-import type { HistoryEntry } from '@meridian/drill/history/event'
+import { Recorder } from '@meridian/history'
+import type { HistoryEntry } from '@meridian/history'
 import type { Life } from '../kernel/process.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 

@@ -1,6 +1,6 @@
+import { valueMark } from '@meridian/history'
 import { formatKey } from '@meridian/topology'
 import type { Key, ShardId } from '@meridian/topology'
-import { valueMark } from '@meridian/drill/history/value-mark'
 import { KEYSPACE } from '../cluster/plan.ts'
 import type { SimCluster } from '../cluster/sim-cluster.ts'
 import type { SimRecorder } from './sim-recorder.ts'

@@ -1,8 +1,7 @@
+import { GLOBAL_TIER } from '@meridian/history'
+import { prefixesOf, StoreWitness } from '@meridian/history/witness'
 import type { Clock } from '@meridian/loop'
 import { MemoryStore } from '@meridian/store/memory'
-import { GLOBAL_TIER } from '@meridian/drill/history/store-event'
-import { prefixesOf } from '@meridian/drill/witness/ordered-prefixes'
-import { StoreWitness } from '@meridian/drill/witness/store-witness'
 import type { SimEtcd } from '../store/sim-etcd.ts'
 import type { SimRecorder } from './sim-recorder.ts'
 

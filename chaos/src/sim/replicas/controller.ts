@@ -1,7 +1,7 @@
+import { GLOBAL_TIER } from '@meridian/history'
 import { EMPTY_KEY, nodeEpoch, operationId, rangeId, regionId, shardId, token } from '@meridian/topology'
 import type { NodeId, OperationId, Token } from '@meridian/topology'
 import type { ShardRecord } from '@meridian/agent/fence'
-import { GLOBAL_TIER } from '@meridian/drill/history/store-event'
 import { KEYSPACE } from '../cluster/plan.ts'
 import type { SimRecorder } from '../record/sim-recorder.ts'
 import type { ReplicaNode } from './replica-node.ts'

@@ -1,4 +1,5 @@
 import type { MeridianClient, Mutated } from '@meridian/client'
+import { GLOBAL_TIER, valueMark } from '@meridian/history'
 import {
   encodeRange,
   isMeridianError,
@@ -10,8 +11,6 @@ import {
 } from '@meridian/topology'
 import type { OperationId, RangeDescriptor } from '@meridian/topology'
 import { ERROR_TABLE } from '@meridian/protocol'
-import { GLOBAL_TIER } from '@meridian/drill/history/store-event'
-import { valueMark } from '@meridian/drill/history/value-mark'
 import type { Life } from '../kernel/process.ts'
 import type { SimRandom } from '../kernel/random.ts'
 import type { SimRecorder } from '../record/sim-recorder.ts'

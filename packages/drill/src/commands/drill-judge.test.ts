@@ -2,11 +2,11 @@ import { EventEmitter } from 'node:events'
 import { mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { formatEvent } from '@meridian/history'
 import { afterAll, expect, test } from 'vitest'
 import { createProgram, runProgram } from '@meridian/cli'
-import { formatEvent } from '../history/history-text.ts'
 import { judgeDrill } from '../result/judge-drill.ts'
-import { LOSS, sampleHistory } from '../result/sample-history.ts'
+import { LOSS, sampleHistory } from '../../test/sample-history.ts'
 import { addJudgeCommands } from './drill-judge.ts'
 
 const root = await mkdtemp(join(tmpdir(), 'meridian-judge-'))

@@ -1,6 +1,6 @@
 import type { CommandContext } from '@meridian/cli'
+import type { RegionStores } from '@meridian/history/witness'
 import type { Drill } from '../file/drill-file.ts'
-import type { RegionStores } from '../witness/world-witnesses.ts'
 import type { LabFault, StartFault } from './fault.ts'
 
 export interface LabOrder extends Readonly<Drill['lab']> {

@@ -1,7 +1,7 @@
+import { eventsOf } from '@meridian/history'
+import type { EventOf, HistoryEvent } from '@meridian/history'
 import { MeridianError } from '@meridian/topology'
-import type { StepName } from '../file/drill-file.ts'
-import { eventsOf } from '../history/event.ts'
-import type { EventOf, HistoryEvent } from '../history/event.ts'
+import type { Drill, StepName } from '../file/drill-file.ts'
 import { timedWrite } from '../workload/timed-write.ts'
 import type { TimedWrite } from '../workload/timed-write.ts'
 import type { StepResult } from './drill-result.ts'
@@ -25,7 +25,7 @@ export const changesSomething = ({ name }: { readonly name: StepName }): boolean
 /** The history of a drill, sorted for its measures. Times are ns. */
 export interface Course {
   readonly history: readonly HistoryEvent[]
-  readonly begun: EventOf<'drill.begin'>
+  readonly begun: EventOf<'drill.begin'> & { readonly drill: Drill }
   /** Undefined if the history ends earlier. Faults that were in force then are not recorded. */
   readonly ended: EventOf<'drill.end'> | undefined
   /** The runner did not get to its last event. */
@@ -44,7 +44,8 @@ export interface Course {
 
 /** @throws MeridianError INVALID_ARGUMENT if the history is not that of one drill */
 export function courseOf(history: readonly HistoryEvent[]): Course {
-  const [begun, ...others] = eventsOf(history, 'drill.begin')
+  // `read-drill.ts` checks the drill of a history that comes from a file.
+  const [begun, ...others] = eventsOf(history, 'drill.begin') as readonly Course['begun'][]
   if (begun === undefined || others.length > 0) {
     const has = begun === undefined ? 'no event drill.begin' : 'several drills'
     throw new MeridianError('INVALID_ARGUMENT', `the history has ${has}; name one that meridian drill run wrote`)
@@ -73,7 +74,7 @@ export function courseOf(history: readonly HistoryEvent[]): Course {
   }
 }
 
-function stepsOf(history: readonly HistoryEvent[], { drill }: EventOf<'drill.begin'>, end: number): BegunStep[] {
+function stepsOf(history: readonly HistoryEvent[], { drill }: Course['begun'], end: number): BegunStep[] {
   const events = Map.groupBy(eventsOf(history, 'drill.step'), ({ number }) => number)
   const stopped = eventsOf(history, 'drill.end').some(({ outcome }) => outcome === 'stopped')
   return drill.steps.flatMap(({ name }, at): BegunStep[] => {

@@ -1,7 +1,7 @@
 import { EXIT_CODES } from '@meridian/cli'
-import type { JudgedClaim } from '../checkers/claims.ts'
+import type { DrillBegunEvent, DrillFaultEvent, SeenEvent } from '@meridian/history'
+import type { JudgedClaim } from '@meridian/history/checkers'
 import type { Drill, StepName } from '../file/drill-file.ts'
-import type { DrillBegunEvent, DrillFaultEvent, SeenEvent } from '../history/drill-event.ts'
 
 export const RESULT_FORMAT = 'meridian-drill-report'
 /** Rises only if a field goes or changes its meaning. */

@@ -1,9 +1,9 @@
+import type { HistoryEntry } from '@meridian/history'
 import { describe, expect, test } from 'vitest'
-import type { HistoryEntry } from '../history/event.ts'
 import type { DrillResult, DrillVerdict } from './drill-result.ts'
 import { judgeDrill } from './judge-drill.ts'
-import { LOSS, sampleHistory } from './sample-history.ts'
-import type { Sample } from './sample-history.ts'
+import { LOSS, sampleHistory } from '../../test/sample-history.ts'
+import type { Sample } from '../../test/sample-history.ts'
 
 const judged = (sample: Sample): DrillResult => judgeDrill(sampleHistory(sample))
 

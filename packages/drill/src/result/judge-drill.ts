@@ -1,5 +1,5 @@
+import type { HistoryEvent } from '@meridian/history'
 import { stepText } from '../file/step-kinds.ts'
-import type { HistoryEvent } from '../history/event.ts'
 import { judgeWorkload } from '../workload/judge-workload.ts'
 import type { LostWrite } from '../workload/judge-workload.ts'
 import type { TimedWrite } from '../workload/timed-write.ts'

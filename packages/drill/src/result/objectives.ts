@@ -1,4 +1,4 @@
-import { eventsOf } from '../history/event.ts'
+import { eventsOf } from '@meridian/history'
 import { takeoversOf } from './course.ts'
 import type { Course } from './course.ts'
 import type { DrillResult, MeasureName, Objective } from './drill-result.ts'

@@ -1,4 +1,4 @@
-import { eventsOf } from '../history/event.ts'
+import { eventsOf } from '@meridian/history'
 import type { TimedWrite } from '../workload/timed-write.ts'
 import { changesSomething, overlap, within } from './course.ts'
 import type { Course } from './course.ts'

@@ -1,4 +1,4 @@
-import type { EventOf } from '../history/event.ts'
+import type { EventOf } from '@meridian/history'
 import { within } from './course.ts'
 import type { Course } from './course.ts'
 import type { Phase } from './drill-result.ts'

@@ -3,8 +3,8 @@ import { judgeDrill } from './judge-drill.ts'
 import { junitXml } from './junit.ts'
 import { reportPage } from './page/report-page.ts'
 import { resultLines } from './result-lines.ts'
-import { LOSS, sampleHistory } from './sample-history.ts'
-import type { Sample } from './sample-history.ts'
+import { LOSS, sampleHistory } from '../../test/sample-history.ts'
+import type { Sample } from '../../test/sample-history.ts'
 
 const judged = (more: Partial<Sample> = {}) => judgeDrill(sampleHistory({ ...LOSS, ...more }))
 const layout = { width: 80, paint: (_: unknown, text: string) => text }

@@ -1,6 +1,6 @@
+import { eventsOf } from '@meridian/history'
+import type { EventOf } from '@meridian/history'
 import type { StepName } from '../file/drill-file.ts'
-import { eventsOf } from '../history/event.ts'
-import type { EventOf } from '../history/event.ts'
 import type { TimedWrite } from '../workload/timed-write.ts'
 import { changesOf, changesSomething, overlap, within } from './course.ts'
 import type { Course, Interval } from './course.ts'

@@ -1,5 +1,5 @@
-import { claimsOn, judge, ON_STORES } from '../checkers/claims.ts'
-import type { JudgedClaim } from '../checkers/claims.ts'
+import { claimsOn, judge, ON_STORES } from '@meridian/history/checkers'
+import type { JudgedClaim } from '@meridian/history/checkers'
 import { changesOf } from './course.ts'
 import type { Course } from './course.ts'
 import type { DrillResult } from './drill-result.ts'

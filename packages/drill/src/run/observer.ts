@@ -1,9 +1,8 @@
+import type { Recorder, SeenEvent } from '@meridian/history'
 import type { Clock } from '@meridian/loop'
 import type { Operation } from '@meridian/protocol'
 import { isMeridianError, keyspaceName, regionStream } from '@meridian/topology'
 import type { KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
-import type { SeenEvent } from '../history/drill-event.ts'
-import type { Recorder } from '../history/recorder.ts'
 import type { Workload } from '../workload/workload.ts'
 import type { Cluster } from './cluster.ts'
 

@@ -1,7 +1,7 @@
+import type { Recorder } from '@meridian/history'
 import type { Clock } from '@meridian/loop'
 import type { RegionId } from '@meridian/topology'
 import type { StartedFault } from '../faults/fault.ts'
-import type { Recorder } from '../history/recorder.ts'
 
 /** A killed region has to start again in this time, ms. */
 const END_MS_MAX = 300_000

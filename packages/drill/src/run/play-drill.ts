@@ -1,6 +1,6 @@
+import type { DrillEndedEvent } from '@meridian/history'
 import { formatMs, messageOf } from '@meridian/topology'
 import { stepText } from '../file/step-kinds.ts'
-import type { DrillEndedEvent } from '../history/drill-event.ts'
 import { until, whyStop } from './conditions.ts'
 import { probeGlobalTier } from './moves.ts'
 import { playStep, roleOf, stepFor } from './play-step.ts'

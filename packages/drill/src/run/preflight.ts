@@ -1,11 +1,11 @@
 import type { CommandContext } from '@meridian/cli'
+import type { PredictedEvent } from '@meridian/history'
 import type { PredictRegionLossResponse, RangeLoss } from '@meridian/protocol'
 import { counted, isMeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { whyNoDrill } from '../faults/session.ts'
 import type { Drill } from '../file/drill-file.ts'
 import { isFault, isWhole, mayLoseWrites, needsLab, stepText } from '../file/step-kinds.ts'
-import type { PredictedEvent } from '../history/drill-event.ts'
 import { findProxies, PROXIES_ADVICE } from '../workload/postgres/proxies.ts'
 import type { Cluster } from './cluster.ts'
 

@@ -1,5 +1,4 @@
-import type { WorkloadEvent } from '../history/drill-event.ts'
-import type { Recorder } from '../history/recorder.ts'
+import type { Recorder, WorkloadEvent } from '@meridian/history'
 import { timedWrite } from '../workload/timed-write.ts'
 
 /** The latest acknowledged write of a client region to a range. Times are those of the recorder. */

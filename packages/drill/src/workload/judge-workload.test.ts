@@ -1,6 +1,6 @@
+import { Recorder } from '@meridian/history'
+import type { HistoryEntry } from '@meridian/history'
 import { describe, expect, it } from 'vitest'
-import type { HistoryEntry } from '../history/event.ts'
-import { Recorder } from '../history/recorder.ts'
 import { judgeWorkload } from './judge-workload.ts'
 
 const LAYOUT: HistoryEntry = {

@@ -1,11 +1,13 @@
-import { checkerNamed } from '../checkers/all-checkers.ts'
-import { DeclaredLosses } from '../checkers/declared-losses.ts'
-import { checkDeclaredRows } from '../checkers/declared-rows.ts'
-import { FinalState, nameOf } from '../checkers/final-state.ts'
-import { nameOfRequest } from '../checkers/operations.ts'
-import { eventsOf } from '../history/event.ts'
-import type { EventOf, HistoryEvent } from '../history/event.ts'
-import { parseToken } from '../history/token-text.ts'
+import { eventsOf, parseToken } from '@meridian/history'
+import type { EventOf, HistoryEvent } from '@meridian/history'
+import {
+  checkDeclaredRows,
+  checkerNamed,
+  DeclaredLosses,
+  FinalState,
+  nameOf,
+  nameOfRequest,
+} from '@meridian/history/checkers'
 import { DECLARED, NO_LOSS, wasTakenOver } from './workload-claim.ts'
 import type { Judgement, WorkloadClaim } from './workload-claim.ts'
 

@@ -1,4 +1,4 @@
-import type { WorkloadEvent } from '../history/drill-event.ts'
+import type { WorkloadEvent } from '@meridian/history'
 import type { RegionPlace, WorkloadOptions } from './workload.ts'
 
 /** Records who writes where. The client of a region is named by `clientName`. */

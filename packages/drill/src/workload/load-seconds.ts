@@ -1,5 +1,5 @@
 import type { Paint } from '@meridian/cli'
-import { NS_PER_MS } from '../checkers/run-facts.ts'
+import { NS_PER_MS } from '@meridian/history/checkers'
 import type { TimedWrite } from './timed-write.ts'
 
 /** What the clients saw of one range in one second. Null: not known. */

@@ -1,7 +1,7 @@
+import { SEARCH_LIMITS } from '@meridian/history/checkers'
 import type { Clock } from '@meridian/loop'
 import { isMeridianError } from '@meridian/topology'
 import type { Key, KeyspaceName } from '@meridian/topology'
-import { SEARCH_LIMITS } from '../checkers/linearizability/judge-register.ts'
 import type { RecordedClient } from './recorded-client.ts'
 import { seededRandom } from './seeded-random.ts'
 

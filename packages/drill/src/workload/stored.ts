@@ -1,11 +1,10 @@
 import type { MeridianClient, ReadOptions } from '@meridian/client'
+import { valueMark } from '@meridian/history'
+import type { Recorder, RowEvent } from '@meridian/history'
 import { fromWireToken } from '@meridian/protocol'
 import type { QuarantinedEntry } from '@meridian/protocol'
 import { formatKey, formatToken, keyOfText, parseShardId } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
-import type { RowEvent } from '../history/event.ts'
-import type { Recorder } from '../history/recorder.ts'
-import { valueMark } from '../history/value-mark.ts'
 
 /** Records all rows of a keyspace. If the read fails, it records nothing, so it can be repeated. */
 export async function recordRows(

@@ -1,5 +1,4 @@
-import type { WorkloadEvent } from '../history/drill-event.ts'
-import type { HistoryEvent } from '../history/event.ts'
+import type { HistoryEvent, WorkloadEvent } from '@meridian/history'
 
 /** A write or a transaction of any workload. */
 export interface TimedWrite {

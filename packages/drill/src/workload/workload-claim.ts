@@ -1,6 +1,5 @@
-import type { Claim } from '../checkers/claims.ts'
-import type { Verdict } from '../checkers/verdict.ts'
-import type { HistoryEvent } from '../history/event.ts'
+import type { HistoryEvent } from '@meridian/history'
+import type { Claim, Verdict } from '@meridian/history/checkers'
 
 export interface WorkloadClaim extends Omit<Claim, 'needs'> {
   /** False if the run had nothing that the claim is about. Default: it always applies. */

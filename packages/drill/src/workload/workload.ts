@@ -1,8 +1,7 @@
 import type { CommandContext, Place } from '@meridian/cli'
+import type { Recorder, WorkloadEvent } from '@meridian/history'
 import type { Key, KeyspaceName, RegionId } from '@meridian/topology'
 import type { WorkloadSpec } from '../file/drill-file.ts'
-import type { WorkloadEvent } from '../history/drill-event.ts'
-import type { Recorder } from '../history/recorder.ts'
 
 /** Where a client of one region connects. */
 export type RegionPlace = Place & { readonly region: RegionId }

@@ -1,6 +1,6 @@
+import type { Verdict } from '@meridian/history/checkers'
 import { markup, table } from '@meridian/tax/page'
 import type { Markup, MarkupPart } from '@meridian/tax/page'
-import type { Verdict } from '../../checkers/verdict.ts'
 import type { DrillResult, StepResult } from '../drill-result.ts'
 import { baselineWarnings, changeText, countText, sentence, timeText } from '../words.ts'
 import { atText, figures, longSection, mark, note, section, words } from './parts.ts'

@@ -1,5 +1,5 @@
+import { Recorder } from '@meridian/history'
 import { expect, it } from 'vitest'
-import { Recorder } from '../../history/recorder.ts'
 import { judgeWorkload } from '../judge-workload.ts'
 import { recordQuarantinedKeys } from './command-workload.ts'
 import { OperationLines } from './operation-line.ts'

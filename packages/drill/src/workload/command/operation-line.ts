@@ -1,8 +1,8 @@
+import { valueMark } from '@meridian/history'
+import type { Recorder } from '@meridian/history'
+import { NS_PER_MS } from '@meridian/history/checkers'
 import { z } from 'zod'
 import { formatKey, keyOfText, messageOf } from '@meridian/topology'
-import { NS_PER_MS } from '../../checkers/run-facts.ts'
-import type { Recorder } from '../../history/recorder.ts'
-import { valueMark } from '../../history/value-mark.ts'
 
 /** A program has clock readings of whole ms, and so has this process. */
 const ROUNDING_MS = 2

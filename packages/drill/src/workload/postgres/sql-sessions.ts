@@ -1,7 +1,7 @@
+import type { TxnEvent } from '@meridian/history'
 import { connect } from '@meridian/postgres'
 import type { Database, DatabaseAddress } from '@meridian/postgres'
 import { codeOf, messageOf } from '@meridian/topology'
-import type { TxnEvent } from '../../history/transaction-event.ts'
 
 /** Enough for 25 transactions per second while the owner is on another continent. */
 export const SESSIONS_MAX = 8

@@ -1,8 +1,7 @@
-import { checkLostList, checkSums } from '../../checkers/transactions.ts'
-import { Findings } from '../../checkers/verdict.ts'
-import type { Verdict } from '../../checkers/verdict.ts'
-import { eventsOf } from '../../history/event.ts'
-import type { HistoryEvent } from '../../history/event.ts'
+import { eventsOf } from '@meridian/history'
+import type { HistoryEvent } from '@meridian/history'
+import { checkLostList, checkSums, Findings } from '@meridian/history/checkers'
+import type { Verdict } from '@meridian/history/checkers'
 import { DECLARED, NO_LOSS, wasTakenOver } from '../workload-claim.ts'
 import type { Judgement } from '../workload-claim.ts'
 
