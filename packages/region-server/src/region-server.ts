@@ -16,6 +16,7 @@ import { openAudit } from './audit/open-audit.ts'
 import { startDuties } from './duties.ts'
 import type { Aside, Duties } from './duties.ts'
 import { FEATURES } from './features/list.ts'
+import { RangeBounds } from './bounds/range-bounds.ts'
 import { Inventory } from './cluster/inventory.ts'
 import { loadPorts } from './nodes/load-ports.ts'
 import { openFeed } from './map/feed.ts'
@@ -28,7 +29,7 @@ import { composeOperations } from './operations.ts'
 import { ownedRanges } from './owned-ranges.ts'
 import type { OperationMetrics, RegionServerPorts } from './ports.ts'
 import { readiness } from './region-health/handlers.ts'
-import { regionSights } from './region-sights.ts'
+import { currentPage, regionSights } from './region-sights.ts'
 import { serverFacts } from './server-facts.ts'
 import { openClocks } from './start/server-clocks.ts'
 import type { ServerClocks } from './start/server-clocks.ts'
@@ -58,6 +59,8 @@ export interface RegionServerOptions {
   readonly onFailure: (loop: string, error: unknown) => void
   /** Called when a side duty has thrown. The server goes on. A simulation takes it for a bug. */
   readonly onSideFailure?: (duty: string, error: unknown) => void
+  /** Called when it serves. A simulation plays a job with these parts. */
+  readonly onOpen?: (parts: ServerParts) => void
 }
 
 /**
@@ -146,6 +149,7 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
     parts = await open(options, clocks, gate, metrics, running, { scope, elections }, closing.signal, progress, signal)
     server.setServing(true)
     log.info({}, 'serving')
+    options.onOpen?.(parts)
   })
   return started.move()
 }
@@ -185,6 +189,7 @@ async function open(
   const sightOf = regionSights({ region, regionView, router })
   const ownership = new OwnershipService({
     heirObjection: (range, heir) => heirObjection({ pageOf: (id, of) => sightOf(of).page(id), nodesOf }, range, heir),
+    shardsOf: (range) => currentPage(sightOf(range.owner), range)?.shards,
     store: globalStore,
     view: globalView,
     hlc,
@@ -269,7 +274,9 @@ async function open(
     log,
   })
   const assignments = new Assignments({ view: regionView, region, ranges, others }, clock, timing.admissionsPerS)
-  const merger = new ShardMerger({ ...tiers, region, ownership, sightOf, nodesOf, pool, clock, random, log })
+  const reshaping = { ...tiers, region, ownership, sightOf, nodesOf, pool, clock, random, log }
+  const bounds = new RangeBounds(reshaping)
+  const merger = new ShardMerger({ ...reshaping, bounds })
   // One region does it: that of the leader, if it may.
   const makesRoom = () =>
     [voters.leader, ...[...globalView.regions.keys()].toSorted()].find((each) => !confinement.has(each ?? ''))
@@ -318,6 +325,7 @@ async function open(
     regionView,
     agent,
     ownership,
+    bounds,
     merger,
     pool,
     audit,

@@ -1,6 +1,6 @@
 import type { RegionView } from '@meridian/region'
 import type { Router } from '@meridian/router'
-import type { NodeId, Page, RangeId, RegionId } from '@meridian/topology'
+import type { NodeId, Page, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
 
 /** The pages of one region, and the addresses of its nodes. */
 export interface RegionSight {
@@ -27,4 +27,10 @@ export function regionSights({ region: own, regionView, router }: SightSources):
           page: (range) => router.map.region(region).pages.get(range),
           addressOf: (node) => router.map.region(region).nodes.get(node)?.address,
         }
+}
+
+/** The page of a region for the present generation of a range, if it is known here. */
+export function currentPage(sight: RegionSight, { rangeId, generation }: RangeDescriptor): Page | undefined {
+  const page = sight.page(rangeId)
+  return page?.generation === generation ? page : undefined
 }

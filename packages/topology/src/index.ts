@@ -306,9 +306,7 @@ export type {
   AssignCommand,
   Assignment,
   CreateKeyspaceCommand,
-  MergeCommand,
   OwnershipCommand,
-  SplitCommand,
 } from './ranges/ownership.ts'
 export type {
   AbortTransferCommand,
@@ -321,6 +319,12 @@ export type {
   Taking,
   TransferCommand,
 } from './ranges/ownership-moves.ts'
+export type { SplitCommand } from './ranges/cuts.ts'
+export type { MergeCommand } from './ranges/joins.ts'
+/** @internal */
+export { mayVanish } from './ranges/joins.ts'
+/** @internal */
+export { batchWeight, RANGES_PER_COMMIT_MAX } from './ranges/ownership-rules.ts'
 export { OWNERSHIP_BATCH_MAX } from './ranges/ownership-rules.ts'
 export type {
   ExpectedGeneration,

@@ -104,6 +104,8 @@ export class OwnershipTwin {
         }
         return undefined
       }
+      case 'cut':
+      case 'join':
       case 'merge-shards':
       case 'set-replication':
       case 'set-policy':

@@ -8,7 +8,7 @@ import type { ClockTap } from '@meridian/hlc'
 import { silentLogger } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
 import { startRegionServer, StoreLostError } from '@meridian/region-server'
-import type { RegionServerPorts } from '@meridian/region-server'
+import type { RegionServerOptions, RegionServerPorts } from '@meridian/region-server'
 import { nodeId, RELEASE, ZERO_TOKEN } from '@meridian/topology'
 import type { Release, ShardId, Token } from '@meridian/topology'
 import { failingTarget } from '../faults/failing-target.ts'
@@ -55,6 +55,7 @@ export class Processes {
   targetsFail = false
   log: (life: Life) => Logger = () => silentLogger
   tap: LifeTap | undefined
+  onOpen: NonNullable<RegionServerOptions['onOpen']> = () => {}
   /** With it, servers publish events and call webhooks. */
   postWebhook: ((life: Life) => RegionServerPorts['postWebhook']) | undefined
 
@@ -114,7 +115,7 @@ export class Processes {
     }
     const { release } = life
     const options = { config, place, ports, release, log: this.log(life), onFailure, onSideFailure: onFailure }
-    startRegionServer({ ...options, limits: sim.limits }).then(
+    startRegionServer({ ...options, limits: sim.limits, onOpen: this.onOpen }).then(
       (server) => {
         this.#servers.set(name, server)
       },

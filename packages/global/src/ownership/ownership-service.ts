@@ -25,6 +25,7 @@ import type {
   OperationId,
   OwnershipChange,
   OwnershipCommand,
+  OwnershipContext,
   RangeDescriptor,
   Revision,
 } from '@meridian/topology'
@@ -112,6 +113,7 @@ export interface OwnershipOptions {
   readonly leaderChanges?: LeaderChanges
   /** Absent: every region has every schema version. */
   readonly heirObjection?: HeirObjection
+  readonly shardsOf?: OwnershipContext['shardsOf']
 }
 
 /**
@@ -175,7 +177,7 @@ export class OwnershipService {
     unanswered: Unanswered,
     signal: AbortSignal,
   ): Promise<OwnershipOutcome> {
-    const { view, clock, random, heirObjection } = this.#options
+    const { view, clock, random, heirObjection, shardsOf } = this.#options
     const fingerprint = fingerprintOf(command)
     this.#ids.expect(command)
     await this.#applied(this.#appliedNeeded, signal)
@@ -187,7 +189,7 @@ export class OwnershipService {
       if (deleted === undefined && view.record(tombstone) !== undefined)
         throw new MeridianError('VERSION_MISMATCH', `${tombstone} cannot be read: see meridian status`)
       const { decided, claim } = this.#ids.decide(command, (nextRangeId) =>
-        decideOwnership(view.ranges, command, { operation, stamp, deleted, nextRangeId }),
+        decideOwnership(view.ranges, command, { operation, stamp, deleted, nextRangeId, shardsOf }),
       )
       const heirs = decided.ok ? heirsOf(command, decided) : []
       const unfinished = command.kind === 'begin-transfer' && unfinishedObstacle(view.subjects, command.keyspace)

@@ -23,6 +23,8 @@ export async function mutateOrPreview(
   const decision = decideOwnership(view.ranges, command, {
     operation: operationId('dry-run'),
     stamp: ZERO_TIMESTAMP,
+    // The answer shows no shards.
+    shardsOf: () => [],
     deleted: view.deleted.get(command.keyspace),
     nextRangeId: rangeId(Number(Buffer.from(next.value).toString())),
   })

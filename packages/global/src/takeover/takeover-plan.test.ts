@@ -3,7 +3,7 @@ import {
   keyOfText,
   keyspaceName,
   operationId,
-  OWNERSHIP_BATCH_MAX,
+  RANGES_PER_COMMIT_MAX,
   rangeId,
   regionId,
   waitMsOf,
@@ -251,6 +251,6 @@ test('a takeover is complete if only an operator can move the rest, but not if a
 test('ranges are taken over by importance, then by range id, in full batches of one keyspace each', () => {
   expect(text(plan('1@us/eu 2@us/eu 3@us/eu', { importance: { 3: 9, 2: 1 } }))).toBe('3>eu 2>eu 1>eu')
   expect(text(plan('1@us/eu k:2@us/eu 3@us/eu k:4@us/eu'))).toBe('1>eu 3>eu | 2>eu 4>eu')
-  const many = Array.from({ length: 2 * OWNERSHIP_BATCH_MAX + 1 }, (_, index) => `${index + 1}@us/eu`).join(' ')
-  expect(plan(many).batches.map(({ takes }) => takes.length)).toEqual([OWNERSHIP_BATCH_MAX, OWNERSHIP_BATCH_MAX, 1])
+  const many = Array.from({ length: 2 * RANGES_PER_COMMIT_MAX + 1 }, (_, index) => `${index + 1}@us/eu`).join(' ')
+  expect(plan(many).batches.map(({ takes }) => takes.length)).toEqual([RANGES_PER_COMMIT_MAX, RANGES_PER_COMMIT_MAX, 1])
 })

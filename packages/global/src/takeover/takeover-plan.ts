@@ -1,4 +1,11 @@
-import { allowedRegions, formatMs, OWNERSHIP_BATCH_MAX, rangesOverlap, waitMsOf } from '@meridian/topology'
+import {
+  allowedRegions,
+  batchWeight,
+  formatMs,
+  RANGES_PER_COMMIT_MAX,
+  rangesOverlap,
+  waitMsOf,
+} from '@meridian/topology'
 import type {
   Generation,
   KeyspaceName,
@@ -102,7 +109,7 @@ export function planTakes(right: TakeRight, world: TakeWorld): TakePlan {
     .toSorted((a, b) => b.importance - a.importance || a.range.rangeId - b.range.rangeId)
     .map(({ range }) => ({ range, verdict: judge(range, right, world) }))
   const batches: { keyspace: KeyspaceName; takes: Batch['takes'][number][] }[] = []
-  const open = new Map<KeyspaceName, Batch['takes'][number][]>()
+  const open = new Map<KeyspaceName, { readonly takes: Batch['takes'][number][]; room: number }>()
   const reasons = new Map<string, number>()
   let left = 0
   let settled = true
@@ -116,13 +123,14 @@ export function planTakes(right: TakeRight, world: TakeWorld): TakePlan {
     }
     const { rangeId, start, generation, keyspace } = range
     const take = { rangeId, start, generation, target: verdict.target }
-    const takes = open.get(keyspace)
-    if (takes !== undefined && takes.length < OWNERSHIP_BATCH_MAX) takes.push(take)
-    else {
-      const fresh = [take]
-      open.set(keyspace, fresh)
-      batches.push({ keyspace, takes: fresh })
+    let batch = open.get(keyspace)
+    if (batch === undefined || batch.room < batchWeight(range)) {
+      batch = { takes: [], room: RANGES_PER_COMMIT_MAX }
+      open.set(keyspace, batch)
+      batches.push({ keyspace, takes: batch.takes })
     }
+    batch.takes.push(take)
+    batch.room -= batchWeight(range)
   }
   return { batches, verdicts, left, settled, note: summary(reasons) }
 }

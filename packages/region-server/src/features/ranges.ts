@@ -13,6 +13,7 @@ import { feature } from './feature.ts'
 
 /** Who owns which range: keyspaces, transfers and merges. */
 export const ranges = feature({
+  open: ({ bounds }, { aside }) => ({ globalDuties: [aside('range merges', (_, ended) => bounds.keepJoining(ended))] }),
   services: (parts, { global }) => [
     implement(OwnershipServiceDefinition, {
       ...global.ownership,

@@ -21,6 +21,7 @@ import type {
   RegionId,
   ShardId,
 } from '@meridian/topology'
+import type { RangeBounds } from '../bounds/range-bounds.ts'
 import type { RegionSight } from '../region-sights.ts'
 import { planMerge } from './merge-plan.ts'
 import type { ServerParts } from '../server-parts.ts'
@@ -38,6 +39,7 @@ export interface ShardMergerOptions extends BoundsParts {
   readonly ownership: Pick<OwnershipService, 'mutate' | 'catchUp'>
   readonly sightOf: (region: RegionId) => RegionSight
   readonly nodesOf: ServerParts['nodesOf']
+  readonly bounds: Pick<RangeBounds, 'canRelabel' | 'join'>
   readonly pool: ChannelPool
   readonly clock: Clock
   readonly random: () => number
@@ -67,13 +69,16 @@ export class ShardMerger {
    * GENERATION_MISMATCH, UNAVAILABLE and OUTCOME_UNKNOWN, after which a later call may succeed
    */
   async mergeAt(keyspace: KeyspaceName, key: Key, signal: AbortSignal, { dryRun = false } = {}): Promise<MergeOutcome> {
-    const { globalView, ownership, log } = this.#options
+    const { globalView, ownership, bounds, log } = this.#options
     await ownership.catchUp(signal)
     if (globalView.clusterVersion < CUT_SHARDS_VERSION)
       throw new MeridianError(
         'VERSION_MISMATCH',
         'shards can be merged once every process runs this release and the upgrade is finalized: meridian upgrade status',
       )
+    const holder = globalView.ranges.find(keyspace, key)
+    if (holder !== undefined && bounds.canRelabel(holder))
+      return this.#soon(signal, () => this.#relabel(keyspace, key, dryRun, signal))
     // A split and a merge of ranges may come first. More are needed only if others change the same ranges.
     for (let round = 0; round < 3; round += 1) {
       const { left, right, regroup } = await this.#soon(signal, () => this.#checkedPlan(keyspace, key, signal))
@@ -127,6 +132,15 @@ export class ShardMerger {
       })
       await unlessAborted(changed.promise, signal).finally(unsubscribe)
     }
+  }
+
+  /** One commit, for nodes that keep their data by key. */
+  async #relabel(keyspace: KeyspaceName, key: Key, dryRun: boolean, signal: AbortSignal): Promise<MergeOutcome> {
+    const { left, right } = planMerge(this.#options, keyspace, key)
+    if (left === undefined) return { parts: [], shardId: right.shard.shardId }
+    const range = await this.#options.bounds.join({ left: left.range, right: right.range, key }, dryRun, signal)
+    const { shardId } = range?.shards?.findLast(({ start }) => start <= key) ?? right.shard
+    return { parts: [left.shard.shardId, right.shard.shardId], shardId }
   }
 
   async #checkedPlan(keyspace: KeyspaceName, key: Key, signal: AbortSignal) {

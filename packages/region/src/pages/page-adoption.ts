@@ -121,9 +121,11 @@ function followed(index: PageIndex, range: RangeDescriptor): PageDecision | unde
  */
 function layoutOf(index: PageIndex, range: RangeDescriptor, own: readonly Page[]): Page | undefined {
   const theirs = index.world.ownerPage(range.rangeId)
-  if (theirs?.page.generation === range.generation && theirs.region === range.owner) return theirs.page
+  const told = theirs?.page.generation === range.generation && theirs.region === range.owner ? theirs.page : undefined
+  // The origins in the owner's page may be shards that this region has never seen.
+  if (told !== undefined && (range.shards === undefined || own.length === 0)) return told
   const decision = adoptPages(range, own, [], new Map(), index.after(range))
-  return decision.ok ? decision.page : undefined
+  return decision.ok ? decision.page : told
 }
 
 /** Of each standby page, the owner's page that has the same shards: most pages are compared once. */

@@ -28,8 +28,9 @@ export const isMerging = ({ status, merging, operation }: RangeDescriptor): bool
 /** Whether a merge of the shards of the range has begun, and is neither aborted nor finished. */
 export const hasOpenMerge = (range: RangeDescriptor): boolean => isMerging(range) || range.merged !== undefined
 
+/** For a range whose shards are made anew. */
 export function withoutMerge(range: RangeDescriptor): RangeDescriptor {
-  const { merging: _, merged: __, ...rest } = range
+  const { merging: _, merged: __, shards: ___, ...rest } = range
   return rest
 }
 

@@ -1,6 +1,6 @@
 import { shardId, shardIdParts } from '../ids.ts'
 import type { NodeId, RangeId, ShardId } from '../ids.ts'
-import { compareEnds, formatKeyRange, rangesOverlap } from '../keys/key.ts'
+import { compareEnds, formatKeyRange, rangeContains, rangesOverlap } from '../keys/key.ts'
 import type { Key } from '../keys/key.ts'
 import { spreadOf } from '../nodes/failure-domains.ts'
 import { canGetReplicas } from '../nodes/node-record.ts'
@@ -20,7 +20,7 @@ import { refuse } from '../ranges/ownership-rules.ts'
 import { deciding } from './page-decision.ts'
 import type { PageDecision } from './page-decision.ts'
 import { factsOf } from './page-facts.ts'
-import { pagesOverlapping, REPLICAS_MAX, shardAt, shardEnd, SHARDS_PER_PAGE_MAX } from './page.ts'
+import { pagesOverlapping, REPLICAS_MAX, shardAt, shardEnd, shardIndexOf, SHARDS_PER_PAGE_MAX } from './page.ts'
 import type { AssignedShard, Page, Shard } from './page.ts'
 
 const FIRST_EPOCH = epoch(1)
@@ -93,9 +93,11 @@ export function adoptPages(
         `the page of range ${newer.rangeId} has generation ${newer.generation}, but ${named(range)} has ${range.generation}`,
       )
     }
-    const adopted = pages
-      .flatMap((page) => piecesOf(page, range, pages, next))
-      .toSorted((a, b) => (a.shard.start < b.shard.start ? -1 : 1))
+    const adopted =
+      relabelled(range, pages) ??
+      pages
+        .flatMap((page) => piecesOf(page, range, pages, next))
+        .toSorted((a, b) => (a.shard.start < b.shard.start ? -1 : 1))
     const tiled = adopted[0]?.shard.start === range.start && adopted.at(-1)?.end === range.end && gapless(adopted)
     if (!tiled) {
       refuse('SPLIT_NOT_AT_SHARD_BOUND', `the shards of this region do not cover ${named(range)} exactly`)
@@ -228,6 +230,21 @@ function leads({ nodeId, nodeEpoch }: Life, nodes: ReadonlyMap<NodeId, NodeRecor
 interface Piece {
   readonly shard: Shard
   readonly end: Key
+}
+
+/** The shards that the record of `range` names, if it does. Each is on the nodes that had its first key last (T15). */
+function relabelled({ shards, end }: RangeDescriptor, pages: readonly Page[]): Piece[] | undefined {
+  return shards?.flatMap(({ shardId: id, start }, index) => {
+    const [page] = pages
+      .filter((each) => rangeContains(each, start))
+      .toSorted((a, b) => Number(b.generation - a.generation))
+    if (page === undefined) return []
+    const before = shardAt(page, shardIndexOf(page, start))
+    return {
+      shard: before.shardId === id ? before : successor(before, id, start),
+      end: shards[index + 1]?.start ?? end,
+    }
+  })
 }
 
 /** What `range` has of the shards of `page`, except what overlaps a page of a higher generation. */

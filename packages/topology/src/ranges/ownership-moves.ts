@@ -8,6 +8,7 @@ import {
   decided,
   following,
   named,
+  RANGES_PER_COMMIT_MAX,
   refuse,
   startingAt,
 } from './ownership-rules.ts'
@@ -140,7 +141,7 @@ function begun(range: RangeDescriptor, { target, returnTo }: BeginTransferComman
 
 export function takeOver(map: RangeMap, command: TakeOverCommand, context: OwnershipContext): OwnershipChange {
   const { keyspace, from, takes } = command
-  checkBatch(takes.length, 'ranges to take', 'takes')
+  checkBatch(takes.length, 'ranges to take', 'takes', RANGES_PER_COMMIT_MAX)
   checkDistinct(
     takes.map(({ start }) => start),
     'takes',

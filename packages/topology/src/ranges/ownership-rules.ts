@@ -7,7 +7,7 @@ import { formatKey, formatKeyRange } from '../keys/key.ts'
 import type { Key } from '../keys/key.ts'
 import type { DeletedKeyspace } from './deleted-keyspace.ts'
 import { STANDBYS_MAX } from './range-descriptor.ts'
-import type { RangeDescriptor } from './range-descriptor.ts'
+import type { NamedShard, RangeDescriptor } from './range-descriptor.ts'
 import type { RangeMap } from './range-map.ts'
 import { generation } from '../token.ts'
 import type { Generation } from '../token.ts'
@@ -17,6 +17,14 @@ import type { Generation } from '../token.ts'
  * operations in each list of a transaction, and a split point needs one compare and up to two puts.
  */
 export const OWNERSHIP_BATCH_MAX = 40
+
+/** Ranges that a cut, a join or a takeover writes in one transaction, by `batchWeight`. The rest is left for its other records. */
+export const RANGES_PER_COMMIT_MAX = 112
+
+/** A range with long keys counts as several, because all ranges of a commit must fit into the record of its operation. */
+export function batchWeight({ start, end, shards = [] }: Pick<RangeDescriptor, 'start' | 'end' | 'shards'>): number {
+  return 1 + Math.floor(shards.reduce((sum, shard) => sum + shard.start.length + 24, start.length + end.length) / 768)
+}
 
 /** The generation that the caller expects a range to have. If it has changed, the command is refused. */
 export interface ExpectedGeneration {
@@ -39,6 +47,8 @@ export interface OwnershipContext {
   readonly nextRangeId: RangeId
   /** The tombstone of the keyspace, if its name was ever deleted. The transaction must check that it is unchanged. */
   readonly deleted?: DeletedKeyspace | undefined
+  /** The shards in the owner's page of this generation. Undefined: that page is not known. */
+  readonly shardsOf?: ((range: RangeDescriptor) => readonly NamedShard[] | undefined) | undefined
 }
 
 export interface OwnershipChange {
@@ -77,12 +87,9 @@ export function following(value: RangeId | Generation): RangeId | Generation {
   return typeof value === 'bigint' ? generation(value + 1n) : rangeId(value + 1)
 }
 
-export function expectedRanges(map: RangeMap, { keyspace, expected = [] }: OnRanges): RangeDescriptor[] {
-  if (expected.length > OWNERSHIP_BATCH_MAX) {
-    refuse(
-      'REQUEST_TOO_LARGE',
-      `${expected.length} expected generations; at most ${OWNERSHIP_BATCH_MAX} in one command`,
-    )
+export function expectedRanges(map: RangeMap, { keyspace, expected = [] }: OnRanges, max: number): RangeDescriptor[] {
+  if (expected.length > max) {
+    refuse('REQUEST_TOO_LARGE', `${expected.length} expected generations; at most ${max} in one command`)
   }
   return expected.map((belief) => {
     const range = map.get(keyspace, belief.start)
@@ -117,10 +124,9 @@ export function holderOf(map: RangeMap, keyspace: KeyspaceName, key: Key): Range
   return range
 }
 
-export function checkBatch(count: number, what: string, field: string): void {
+export function checkBatch(count: number, what: string, field: string, max = OWNERSHIP_BATCH_MAX): void {
   if (count === 0) refuse('INVALID_ARGUMENT', `no ${what} are given`, { field })
-  if (count > OWNERSHIP_BATCH_MAX)
-    refuse('REQUEST_TOO_LARGE', `${count} ${what}; at most ${OWNERSHIP_BATCH_MAX} in one command`, { field })
+  if (count > max) refuse('REQUEST_TOO_LARGE', `${count} ${what}; at most ${max} in one command`, { field })
 }
 
 export function checkDistinct(starts: readonly Key[], field: string): void {

@@ -129,6 +129,8 @@ function snapped(command: OwnershipCommand, map: RangeMap): OwnershipCommand {
       return { ...command, start: snap(command.start) }
     case 'split':
     case 'create-keyspace':
+    case 'cut':
+    case 'join':
     case 'merge-shards':
     case 'set-policy':
     case 'set-residency':

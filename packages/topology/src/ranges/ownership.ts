@@ -1,7 +1,11 @@
 import { MeridianError } from '../errors.ts'
 import type { RangeId, RegionId } from '../ids.ts'
-import { EMPTY_KEY, EVERY_KEY, formatKey } from '../keys/key.ts'
+import { EVERY_KEY } from '../keys/key.ts'
 import type { Key } from '../keys/key.ts'
+import { checkSettled, cut, split } from './cuts.ts'
+import type { CutCommand, SplitCommand } from './cuts.ts'
+import { join, merge } from './joins.ts'
+import type { JoinCommand, MergeCommand } from './joins.ts'
 import { asLossless } from './lossless.ts'
 import { shardStarts } from './opening.ts'
 import type { Opening } from './opening.ts'
@@ -21,19 +25,18 @@ import {
   decided,
   expectedRanges,
   following,
-  holderOf,
   named,
+  OWNERSHIP_BATCH_MAX,
+  RANGES_PER_COMMIT_MAX,
   refuse,
   startingAt,
 } from './ownership-rules.ts'
 import type { OnKeyspace, OnRanges, OwnershipChange, OwnershipContext, OwnershipDecision } from './ownership-rules.ts'
-import { sameReplication } from './range-descriptor.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
 import type { RangeMap } from './range-map.ts'
 import { keepingResidency, setResidency } from './residency-changes.ts'
 import type { SetResidencyCommand } from './residency-changes.ts'
-import { sameResidency } from './residency.ts'
-import { checkMergeFinished, isMerging, mergeShards } from '../pages/shard-merge.ts'
+import { mergeShards } from '../pages/shard-merge.ts'
 import type { MergeShardsCommand } from '../pages/shard-merge.ts'
 import { generation } from '../token.ts'
 
@@ -54,18 +57,6 @@ export interface CreateKeyspaceCommand extends OnKeyspace {
   readonly placement?: Pick<RangeDescriptor, 'pool' | 'replicas' | 'integerKeys' | 'keyspaceResidency'>
 }
 
-/** Each point becomes the start of a range; several may fall into the same range. */
-export interface SplitCommand extends OnRanges {
-  readonly kind: 'split'
-  readonly at: readonly Key[]
-}
-
-/** `at` is the bound that disappears. */
-export interface MergeCommand extends OnRanges {
-  readonly kind: 'merge'
-  readonly at: Key
-}
-
 export interface AssignCommand extends OnRanges {
   readonly kind: 'assign'
   readonly assignments: readonly Assignment[]
@@ -81,6 +72,8 @@ export type OwnershipCommand =
   | CreateKeyspaceCommand
   | SplitCommand
   | MergeCommand
+  | CutCommand
+  | JoinCommand
   | AssignCommand
   | ActivateCommand
   | TransferCommand
@@ -112,7 +105,8 @@ function decide(map: RangeMap, command: OwnershipCommand, context: OwnershipCont
   if (command.kind === 'create-keyspace') return createKeyspace(map, command, context)
   const { keyspace } = command
   if (map.list(keyspace).length === 0) refuse('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`, { keyspace })
-  const guarded = expectedRanges(map, command)
+  const isLarge = command.kind === 'take-over' || command.kind === 'join'
+  const guarded = expectedRanges(map, command, isLarge ? RANGES_PER_COMMIT_MAX : OWNERSHIP_BATCH_MAX)
   const change = decideOnRanges(map, command, context)
   return { ...change, touched: [...new Set([...change.touched, ...guarded])].toSorted(byStart) }
 }
@@ -127,6 +121,10 @@ function decideOnRanges(
       return asLossless(split(map, command, context))
     case 'merge':
       return asLossless(merge(map, command, context))
+    case 'cut':
+      return asLossless(cut(map, command, context))
+    case 'join':
+      return asLossless(join(map, command, context))
     case 'merge-shards':
       return asLossless(mergeShards(map, command, context))
     case 'assign':
@@ -175,96 +173,6 @@ function createKeyspace(map: RangeMap, command: CreateKeyspaceCommand, context: 
     stamp: context.stamp,
   }
   return { ok: true, puts: [range], removes: [], touched: [], nextRangeId: following(context.nextRangeId) }
-}
-
-function split(map: RangeMap, command: SplitCommand, context: OwnershipContext): OwnershipChange {
-  const { keyspace } = command
-  checkBatch(command.at.length, 'split points', 'at')
-  const pointsOf = new Map<RangeDescriptor, Key[]>()
-  for (const point of command.at.toSorted()) {
-    const range = holderOf(map, keyspace, point)
-    checkSettled(range)
-    checkMergeFinished(range)
-    const points = pointsOf.get(range) ?? []
-    if (point === range.start || points.at(-1) === point) {
-      refuse(
-        'RANGE_EMPTY',
-        `a range starts at ${formatKey(point)} already: splitting there would leave an empty range`,
-        {
-          keyspace,
-          key: formatKey(point),
-        },
-      )
-    }
-    pointsOf.set(range, [...points, point])
-  }
-
-  const puts: RangeDescriptor[] = []
-  let nextRangeId = context.nextRangeId
-  for (const [range, points] of pointsOf) {
-    for (const [index, start] of [range.start, ...points].entries()) {
-      const first = index === 0
-      puts.push({
-        ...range,
-        // The leftmost child keeps the id, so the start of a range id never changes (T6 needs this).
-        rangeId: first ? range.rangeId : nextRangeId,
-        start,
-        end: points[index] ?? range.end,
-        ...decided(context, following(range.generation)),
-      })
-      if (!first) nextRangeId = following(nextRangeId)
-    }
-  }
-  return { ok: true, puts, removes: [], touched: [...pointsOf.keys()], nextRangeId }
-}
-
-/** The bounds and standbys of a range must not change during a transfer. */
-function checkSettled(range: RangeDescriptor): void {
-  if (range.status === 'moving' || range.status === 'frozen') {
-    refuse(
-      'RANGE_BUSY',
-      `${named(range)} is ${range.status}: ${isMerging(range) ? 'merge' : 'transfer'} ${range.operation} is under way`,
-      {
-        keyspace: range.keyspace,
-        rangeId: String(range.rangeId),
-        operation: range.operation,
-      },
-    )
-  }
-}
-
-function merge(map: RangeMap, command: MergeCommand, context: OwnershipContext): OwnershipChange {
-  const { keyspace, at } = command
-  const right = startingAt(map, keyspace, at)
-  if (at === EMPTY_KEY) refuse('NOT_ADJACENT', 'no range lies before the first one', { keyspace })
-  const left = map.list(keyspace).findLast((range) => range.start < at)
-  if (left === undefined || left.end !== at) throw new Error(`T1 broken: ${map.violation()}`)
-  if (left.owner !== right.owner) {
-    refuse('OWNERS_DIFFER', `${named(left)} is owned by ${left.owner}, ${named(right)} by ${right.owner}`, { keyspace })
-  }
-  checkSettled(left)
-  checkSettled(right)
-  checkMergeFinished(left)
-  checkMergeFinished(right)
-  if (left.status !== right.status) {
-    refuse('RANGE_BUSY', `${named(left)} is ${left.status} and ${named(right)} is ${right.status}`, { keyspace })
-  }
-  // Otherwise, one half would silently get the budget of the other.
-  if (left.failover !== right.failover || left.budgetMs !== right.budgetMs || left.maxLagMs !== right.maxLagMs) {
-    refuse('RANGE_BUSY', `${named(left)} and ${named(right)} have different failover policies`, { keyspace })
-  }
-  if (!sameReplication(left, right)) {
-    refuse('RANGE_BUSY', `${named(left)} and ${named(right)} have different replication policies`, { keyspace })
-  }
-  if (!sameResidency(left, right)) {
-    const message = `${named(left)} and ${named(right)} have different residency rules; make them equal first`
-    refuse('RESIDENCY_VIOLATION', message, { keyspace })
-  }
-  // Above both: with "left + 1", a token of the right half could look newer than a token of the merged range.
-  const above = left.generation > right.generation ? left.generation : right.generation
-  const returnTo = left.returnTo === right.returnTo ? left.returnTo : undefined
-  const put = { ...left, end: right.end, returnTo, ...decided(context, following(above)) }
-  return { ok: true, puts: [put], removes: [right], touched: [left, right], nextRangeId: context.nextRangeId }
 }
 
 function assign(map: RangeMap, command: AssignCommand, context: OwnershipContext): OwnershipChange {

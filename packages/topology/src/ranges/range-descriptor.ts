@@ -3,7 +3,7 @@ import { spreadComplaint, spreadOf } from '../nodes/failure-domains.ts'
 import type { Spread } from '../nodes/failure-domains.ts'
 import type { InPool } from '../nodes/pools.ts'
 import { formatKeyRange, rangeIsEmpty } from '../keys/key.ts'
-import type { KeyRange } from '../keys/key.ts'
+import type { Key, KeyRange } from '../keys/key.ts'
 import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId, ShardId, ZoneId } from '../ids.ts'
 import { loadPolicyComplaint, sameLoadPolicy } from './load-policy.ts'
 import type { LoadPolicy } from './load-policy.ts'
@@ -60,6 +60,12 @@ export interface MergedShards {
   readonly nodes: readonly NodeId[]
 }
 
+/** A shard as the record of its range names it. */
+export interface NamedShard {
+  readonly shardId: ShardId
+  readonly start: Key
+}
+
 /** The record of a range in the global tier. It says which region orders the writes of these keys. */
 export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency, InPool, SchemaDemand {
   readonly rangeId: RangeId
@@ -88,6 +94,10 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency,
   readonly merging?: OperationId
   /** Present from the commit of a merge until all regions of the range have the new shard. The bounds stay meanwhile. */
   readonly merged?: MergedShards
+  /** In key order, from its first `cut` or `join` on (T15). Absent: only its pages know them. */
+  readonly shards?: readonly NamedShard[]
+  /** Its start is a bound that these jobs asked for, and may vanish after their end (T16). Absent: a person made it. */
+  readonly cutFor?: readonly OperationId[]
   /**
    * Only splits, merges and planned transfers led from one of these generations to the other. They mean nothing once the range has
    * another generation than `losslessTo`, so a takeover need not know of them. See `losslessSince`.
@@ -124,6 +134,7 @@ const MAX_LAG_MS_MIN = 1000
 export function rangeComplaint(range: RangeDescriptor): string | undefined {
   if (rangeIsEmpty(range)) return `its interval ${formatKeyRange(range)} holds no key`
   if (range.generation < 1n) return `its generation is ${range.generation}, and the first one is 1`
+  if (range.shards !== undefined && range.shards[0]?.start !== range.start) return 'no shard starts where it starts'
   if (range.standbys.length > STANDBYS_MAX) return `it has ${range.standbys.length} standbys of at most ${STANDBYS_MAX}`
   if (range.standbys.includes(range.owner) || hasRepeats(range.standbys)) {
     return `owner ${range.owner} and standbys ${range.standbys.join(', ')} are not distinct regions`

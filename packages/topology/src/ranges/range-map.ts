@@ -61,6 +61,13 @@ export class RangeMap {
     return range?.start === start ? range : undefined
   }
 
+  /** The range that ends where this one starts. */
+  before({ keyspace, start }: RangePlace): RangeDescriptor | undefined {
+    const sorted = this.list(keyspace)
+    const range = sorted[lastAtOrBelow(sorted, start) - 1]
+    return range?.end === start ? range : undefined
+  }
+
   /** The ranges of a keyspace in key order: the same list until one of them changes. Without a keyspace, all ranges by keyspace and key. */
   list(keyspace?: KeyspaceName): readonly RangeDescriptor[] {
     if (keyspace !== undefined) return this.#keyspaces.get(keyspace) ?? NONE

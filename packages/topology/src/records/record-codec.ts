@@ -8,7 +8,7 @@ import type { Key } from '../keys/key.ts'
 import { NODE_DUTIES, NODE_STATUSES, nodeComplaint, regionComplaint } from '../nodes/node-record.ts'
 import type { NodeRecord, RegionRecord, ServerRelease } from '../nodes/node-record.ts'
 import { FAILOVER_POLICIES, RANGE_STATUSES, rangeComplaint } from '../ranges/range-descriptor.ts'
-import type { MergedShards, RangeDescriptor } from '../ranges/range-descriptor.ts'
+import type { MergedShards, NamedShard, RangeDescriptor } from '../ranges/range-descriptor.ts'
 import type { KeyspaceSchema } from '../ranges/min-schema.ts'
 import type { FormerRegion } from '../ranges/residency.ts'
 import { generation, nodeEpoch } from '../token.ts'
@@ -20,6 +20,11 @@ export const keyField: Field<Key> = {
     if (typeof value !== 'string' || !/^(?:[0-9a-f]{2})*$/.test(value)) throw new Error('is no key in hex')
     return keyOfBytes(Buffer.from(value, 'hex'))
   },
+}
+
+const shardField: Field<NamedShard> = {
+  ...object<NamedShard>({ shardId: text(parseShardId), start: keyField }),
+  write: (shard) => ({ ...shard, start: keyField.write(shard.start) }),
 }
 
 /** A stamp, stored as its sortable text. */
@@ -70,6 +75,8 @@ const ranges = new RecordCodec<Omit<RangeDescriptor, 'minSchema'>>(
         nodes: list(text(nodeId)),
       }),
     ),
+    shards: optional(list(shardField)),
+    cutFor: optional(list(text(operationId))),
     losslessFrom: optional(counter(generation)),
     losslessTo: optional(counter(generation)),
     residency: optional(list(text(regionId))),
