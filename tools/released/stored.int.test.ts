@@ -75,8 +75,16 @@ it.each([3, NEWEST])('a cluster and a backup of format %i open whole', SLOW, asy
     expect(missingFields(readSnapshot('fields'), present), 'released JSON fields and routes').toEqual([])
   }
 
+  const events = async () => ((await run('events', '--limit', '2000')) as { events: unknown[] }).events
+  const earlier = format === NEWEST ? await events() : []
+  if (format === NEWEST) {
+    expect(earlier).not.toEqual([])
+    await run('upgrade', 'finalize')
+  }
+
   await run('put', 'shop/later', 'not in the backup')
   const [backup = ''] = readdirSync(join(folder, 'backup'))
   await run('backup', 'restore', join(folder, 'backup', backup), '--yes')
   await expectSample(run)
+  expect((await events()).slice(0, earlier.length)).toEqual(earlier)
 })

@@ -266,6 +266,7 @@ export const ACCESS: AccessTable = {
   EventService: {
     listEvents: { permission: 'status:read' },
     streamEvents: { permission: 'status:read' },
+    copyEvents: { processes: servers },
   },
   WebhookService: {
     listWebhooks: { permission: 'webhook:read' },

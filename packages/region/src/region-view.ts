@@ -8,6 +8,7 @@ import {
   changedPlaces,
   decodeNode,
   EarlyDecoder,
+  EVENT_PREFIXES,
   EXPECTED_PREFIX,
   factsOf,
   NODE_PREFIX,
@@ -53,6 +54,7 @@ export const REGION_VIEW_PREFIXES = [
   MOVE_PREFIX,
   BALANCE_KEY,
   AUDIT_KEY,
+  ...EVENT_PREFIXES,
 ] as const
 
 /** Pages read in one turn of the event loop. Each takes about 0.1 ms. */

@@ -101,6 +101,11 @@ it('curl resumes on another server when its region is lost, and a slow receiver 
   expect(stranger).toEqual([])
   const { webhooks } = await api.curl('/v1/webhooks')
   expect(webhooks[2]).toMatchObject({ state: 'failing', pending: 4, error: expect.stringContaining('certificate') })
+
+  // With a second region, the global tier loses its majority.
+  await killRegion(api.world, 'ap-southeast')
+  const alone = { type: 'region.global_lost', data: { region: 'us-east' } }
+  await expect.poll(() => [quick.at(-1), second.events.at(-1)], PATIENCE).toMatchObject([alone, alone])
 }, 600_000)
 
 it('40,000 ranges that change their owner are a few small events, which count each', async () => {

@@ -49,7 +49,7 @@ export function addEvents(program: Command): void {
     .option('--type <type>', TYPE_HELP, addTypes)
     .option('--limit <n>', `how many past events to show (default: ${LIMIT})`, parseLimit)
     .option('--follow', 'also print new events as they happen')
-    .option('--after <id>', 'with --follow: begin after this event; fails if later ones are no longer kept')
+    .option('--after <id>', 'with --follow: begin after this cursor or event; fails if later ones are no longer kept')
     .action(async (options: EventsOptions, self: Command) => showEvents(contextOf(self), options))
   withExamples(command, 'meridian events', 'meridian events --follow --type "region.*,node.dead" --json')
 }
@@ -63,7 +63,7 @@ async function showEvents(context: CommandContext, options: EventsOptions): Prom
   if (after !== undefined) return await followEvents(context, connection, types, after)
   const { events, lastEventId, ageMs } = await lastEvents(context, connection, types, limit)
   if (follow) {
-    for (const event of events) printEvent(context, event)
+    for (const event of events) printEvent(context, event, event === events.at(-1) ? lastEventId : event.id)
     return await followEvents(context, connection, types, lastEventId)
   }
   terminal.show(
@@ -109,7 +109,7 @@ async function followEvents(
       lastEventId = id
       if (ageMs > STALE_MS) tell('stale', staleNote(ageMs))
       else tell(undefined, 'following again')
-      if (event !== undefined) printEvent(context, event)
+      if (event !== undefined) printEvent(context, event, id)
     }
   }
   for (;;) {
@@ -124,10 +124,10 @@ async function followEvents(
   }
 }
 
-function printEvent({ terminal }: CommandContext, event: ClusterEvent): void {
-  if (terminal.json) terminal.documentLine(event)
+function printEvent({ terminal }: CommandContext, event: ClusterEvent, cursor: string): void {
+  if (terminal.json) terminal.documentLine({ ...event, cursor })
   else terminal.print(eventLine(event))
 }
 
 const staleNote = (ageMs: number): string =>
-  `this server has not heard from the global tier for ${formatMs(ageMs)}; for newer events ask another region with --region`
+  `this server has not heard from the global tier or its own store for ${formatMs(ageMs)}; for newer events ask another region with --region`

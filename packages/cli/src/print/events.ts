@@ -4,8 +4,8 @@ import { printable } from '../printable.ts'
 import { tableLines } from './table.ts'
 import type { Layout } from './table.ts'
 
-/** That of `region.failed_over`. */
-const TYPE_WIDTH = 18
+/** That of `region.global_returned`. */
+const TYPE_WIDTH = 22
 
 export const eventLine = ({ timestamp, type, summary }: ClusterEvent): string =>
   printable(`${timestamp}  ${type.padEnd(TYPE_WIDTH)}  ${summary}`)

@@ -1,24 +1,29 @@
-import { InterruptibleSleep, LinkedAbort } from '@meridian/loop'
+import { LinkedAbort } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import type { EventServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
-import type { Mirror } from '@meridian/store/mirror'
 import { MeridianError, quoted } from '@meridian/topology'
 import { badField } from '../request-fields.ts'
-import type { EventLog } from './event-log.ts'
-import { isAfter, parsePosition } from './event-position.ts'
+import type { Changes } from './changes.ts'
+import type { EventExchange } from './event-exchange.ts'
+import type { EventLog, LoggedEvent } from './event-log.ts'
+import { compare, Cursor, parsePosition } from './event-position.ts'
 import type { Position } from './event-position.ts'
+import { NUMBERS_PER_MS } from './event-records.ts'
 import { checkedTypes, typeFilter } from './event-types.ts'
 import { toWireEvent } from './wire-event.ts'
 
 const [PAGE_SIZE, PAGE_SIZE_MAX] = [100, 1000]
 /** A silent stream says after this time that it lives, ms. */
 const HEARTBEAT_MS = 15_000
+/** How long a stream waits for the copy of the event at which it resumes, ms. */
+const COPY_MS = 3000
 const AGE_MS_MAX = 2 ** 32 - 1
 
 export interface EventParts {
   readonly events: EventLog
-  readonly globalView: { readonly mirror: Pick<Mirror, 'ageMs'> }
+  readonly eventChanges: Changes
+  readonly eventExchange: Pick<EventExchange, 'answer'>
   readonly ownership: { catchUp(signal: AbortSignal): Promise<unknown> }
   readonly clock: Clock
   /** Aborts when the server begins to stop. */
@@ -26,15 +31,16 @@ export interface EventParts {
 }
 
 export function eventHandlers(parts: () => EventParts): HandlersOf<typeof EventServiceDefinition> {
-  const ageMs = (): number => Math.min(AGE_MS_MAX, Math.round(parts().globalView.mirror.ageMs()))
+  const ageMs = (): number => {
+    const { globalView, regionMirror } = parts().events.store.tiers
+    return Math.min(AGE_MS_MAX, Math.round(Math.max(globalView.mirror.ageMs(), regionMirror.ageMs())))
+  }
   return {
     listEvents: ({ types, pageSize, pageToken }) => {
       const { events } = parts()
       const wants = typeFilter(checkedTypes(types))
-      const before = pageToken === '' ? undefined : given('pageToken', pageToken)
-      const older = events.all.filter(
-        (event) => wants(event.facts.type) && (before === undefined || isAfter(before, event)),
-      )
+      const rest = pageToken === '' ? events.all : before(events.all, given('pageToken', pageToken))
+      const older = rest.filter(({ type }) => wants(type))
       const page = older.slice(-Math.min(pageSize || PAGE_SIZE, PAGE_SIZE_MAX)).toReversed()
       return Promise.resolve({
         events: page.map(({ id, facts }) => toWireEvent(id, facts)),
@@ -45,35 +51,41 @@ export function eventHandlers(parts: () => EventParts): HandlersOf<typeof EventS
     },
 
     streamEvents: async function* ({ types, lastEventId }, call) {
-      const { events, clock, closing } = parts()
+      const { events, eventChanges, clock, closing } = parts()
       const wants = typeFilter(checkedTypes(types))
       using ended = new LinkedAbort(call.signal, closing)
-      let position = lastEventId === '' ? events.end : await resumed(parts(), lastEventId, ended.signal)
-      const pause = new InterruptibleSleep(clock)
-      const unsubscribe = events.subscribe(() => pause.interrupt())
-      try {
-        for (let sentMs = -Infinity; ;) {
-          ended.signal.throwIfAborted()
-          if (isAfter(events.lastDropped(wants), position)) throw tooOld(position)
-          if (clock.nowMs() - sentMs >= HEARTBEAT_MS) {
-            yield { id: position.id, event: undefined, ageMs: ageMs() }
-            sentMs = clock.nowMs()
-            continue
-          }
-          const [next] = events.after(position, wants)
-          if (next === undefined) {
-            await pause.wait(Math.ceil(sentMs + HEARTBEAT_MS - clock.nowMs()), ended.signal)
-            continue
-          }
-          position = next
-          yield { id: next.id, event: toWireEvent(next.id, next.facts), ageMs: ageMs() }
+      let cursor = lastEventId === '' ? events.end : await resumed(parts(), lastEventId, ended.signal)
+      for (let sentMs = -Infinity; ;) {
+        ended.signal.throwIfAborted()
+        if (events.missed(cursor, wants).length > 0) throw tooOld(cursor.id)
+        if (clock.nowMs() - sentMs >= HEARTBEAT_MS) {
+          yield { id: cursor.id, event: undefined, ageMs: ageMs() }
           sentMs = clock.nowMs()
+          continue
         }
-      } finally {
-        unsubscribe()
+        const [next] = events.after(cursor, wants)
+        if (next === undefined) {
+          const { end } = events
+          await eventChanges.until(() => events.end !== end, ended.signal, sentMs + HEARTBEAT_MS - clock.nowMs())
+          continue
+        }
+        cursor = cursor.past([next])
+        yield { id: cursor.id, event: toWireEvent(next.id, next.facts), ageMs: ageMs() }
+        sentMs = clock.nowMs()
       }
     },
+
+    copyEvents: (request, { signal }) => parts().eventExchange.answer(request, signal),
   }
+}
+
+/** The events that are listed before one. If that one is gone, its time decides. */
+function before(all: readonly LoggedEvent[], position: Position): readonly LoggedEvent[] {
+  const at = all.findIndex(({ id }) => id === position.id)
+  if (at >= 0) return all.slice(0, at)
+  return all.filter((event) =>
+    event.lane === position.lane ? compare(event, position) < 0 : event.facts.wallMs * NUMBERS_PER_MS < position.number,
+  )
 }
 
 /** @throws MeridianError INVALID_ARGUMENT */
@@ -84,18 +96,27 @@ function given(field: string, id: string): Position {
 }
 
 /** @throws MeridianError INVALID_ARGUMENT; COMPACTED; UNAVAILABLE if this server is behind and cannot catch up */
-async function resumed({ events, ownership }: EventParts, id: string, signal: AbortSignal): Promise<Position> {
-  const position = given('lastEventId', id)
+async function resumed(parts: EventParts, id: string, signal: AbortSignal): Promise<Cursor> {
+  const { events, eventChanges, ownership } = parts
+  const cursor = Cursor.parse(id)
+  const positions = cursor?.positions ?? [given('lastEventId', id)]
+  // One is enough: the last events of a lost region may have reached the reader, but not this region.
+  const isKnown = (): boolean => positions.length === 0 || positions.some((each) => events.mayHave(each))
   // The server that gave the id may be ahead of this one.
-  if (!events.mayHave(position)) await ownership.catchUp(signal)
-  if (events.mayHave(position)) return position
-  throw new MeridianError(
-    'COMPACTED',
-    `this cluster has no event ${id}: it is of another cluster, or the global tier was recovered from an older copy. ${START_OVER}`,
-  )
+  await eventChanges.until(isKnown, signal, COPY_MS)
+  if (!isKnown()) await ownership.catchUp(signal)
+  if (!isKnown())
+    throw new MeridianError(
+      'COMPACTED',
+      `this region has no event ${id}: it is of another cluster, or was lost with the store that had it. ${START_OVER}`,
+    )
+  if (cursor !== undefined) return cursor
+  const event = [...events.all, ...events.dropped].find((each) => each.id === id)
+  if (event?.seen === undefined) throw tooOld(id)
+  return event.seen.past([event])
 }
 
 const START_OVER = 'List the events, and follow from the end of the list.'
 
-const tooOld = ({ id }: Position): MeridianError =>
+const tooOld = (id: string): MeridianError =>
   new MeridianError('COMPACTED', `the id ${id} is too old: events after it are no longer kept. ${START_OVER}`)

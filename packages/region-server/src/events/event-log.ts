@@ -1,42 +1,65 @@
-import type { RecordChange } from '@meridian/store'
-import type { Mirror } from '@meridian/store/mirror'
 import { EVENTS_PREFIX, regionOfLogName } from '@meridian/topology'
-import { BEGINNING, compare, isAfter, parsePosition, positionOf } from './event-position.ts'
+import { compare, Cursor, OLD_LANE, oldPosition, positionOf } from './event-position.ts'
 import type { Position } from './event-position.ts'
-import { eventCodec, GLOBAL_SOURCE, HEAD, headCodec } from './event-records.ts'
-import type { EventFacts } from './event-records.ts'
+import { droppedOf, eventCodec, GLOBAL_SOURCE, HEAD, headCodec, withDropped } from './event-records.ts'
+import type { EventFacts, SourceHead, StoredEvent, Trace } from './event-records.ts'
+import type { EventStore } from './event-store.ts'
 import { isGlobalType } from './event-types.ts'
 import type { TypeFilter } from './event-types.ts'
 
-export interface LoggedEvent extends Position {
+export interface LoggedEvent extends Trace {
+  readonly source: string
+  readonly stored: StoredEvent
   readonly facts: EventFacts
 }
 
-/** The events that the global tier keeps, as this server has applied them. A reader holds only its position. */
+export function loggedEvent(source: string, stored: StoredEvent): LoggedEvent {
+  const { type, revision, number, wallMs, seen } = stored
+  const position = revision === undefined ? positionOf(source, number) : oldPosition(revision, number, wallMs)
+  const facts = source === GLOBAL_SOURCE ? stored : { ...stored, region: regionOfLogName(source) }
+  return { ...position, type, seen, source, stored, facts }
+}
+
+/** A region speaks only of itself, and only of what a region decides: it may be confined. */
+export const mayTell = (source: string, type: string): boolean => source === GLOBAL_SOURCE || !isGlobalType(type)
+
+/**
+ * The events that this region keeps, as this server has applied them. A reader holds only its cursor. A record in the global tier
+ * counts until the region has one with that key.
+ */
 export class EventLog implements Disposable {
+  readonly store: EventStore
   readonly #events = new Map<string, LoggedEvent>()
-  /** By the key of a head: for each type, the last event that was replaced. */
-  readonly #dropped = new Map<string, readonly (readonly [string, Position])[]>()
-  readonly #listeners = new Set<() => void>()
-  readonly #unsubscribe: () => void
+  readonly #heads = new Map<string, SourceHead>()
+  readonly #watch: Disposable
   #sorted: readonly LoggedEvent[] | undefined
+  #dropped: readonly Trace[] | undefined
+  #end: Cursor | undefined
 
-  constructor(mirror: Pick<Mirror, 'list' | 'subscribe'>) {
-    for (const record of mirror.list(EVENTS_PREFIX)) this.#apply(record)
-    this.#unsubscribe = mirror.subscribe(({ changes }) => {
-      const own = changes.filter(({ key }) => key.startsWith(EVENTS_PREFIX))
-      for (const change of own) this.#apply(change)
-      if (own.length > 0) for (const listener of this.#listeners) listener()
-    })
+  constructor(store: EventStore) {
+    this.store = store
+    for (const mirror of [store.tiers.globalView.mirror, store.tiers.regionMirror])
+      for (const { key } of mirror.list(EVENTS_PREFIX)) this.#apply(key)
+    this.#watch = store.watch([EVENTS_PREFIX], (keys) => keys.forEach((key) => this.#apply(key)))
   }
 
-  /** The oldest first. */
+  /** The oldest first. Servers with the same events have the same order. */
   get all(): readonly LoggedEvent[] {
-    return (this.#sorted ??= [...this.#events.values()].toSorted(compare))
+    return (this.#sorted ??= inOrder(this.#events.values()))
   }
 
-  get end(): Position {
-    return this.all.at(-1) ?? BEGINNING
+  /** Of each source and type, the last event that is no longer kept. */
+  get dropped(): readonly Trace[] {
+    return (this.#dropped ??= [...this.#heads.values()].flatMap(droppedOf))
+  }
+
+  get end(): Cursor {
+    return (this.#end ??= new Cursor([...this.dropped, ...this.all]))
+  }
+
+  /** By source. */
+  get heads(): ReadonlyMap<string, SourceHead> {
+    return this.#heads
   }
 
   /** The event in a slot. */
@@ -44,61 +67,59 @@ export class EventLog implements Disposable {
     return this.#events.get(key)
   }
 
-  /** The wanted events after a position, the oldest first. */
-  after(position: Position, wants: TypeFilter): LoggedEvent[] {
-    const { all } = this
-    const first = all.findLastIndex((event) => !isAfter(event, position)) + 1
-    return all.slice(first).filter(({ facts }) => wants(facts.type))
+  /** The wanted events that a reader has not had, the oldest first. */
+  after(cursor: Cursor, wants: TypeFilter): LoggedEvent[] {
+    return this.all.filter((event) => !cursor.covers(event) && wants(event.type))
   }
 
-  /** The last wanted event that is no longer kept. Whoever has not come that far has missed it. */
-  lastDropped(wants: TypeFilter): Position {
-    const dropped = [...this.#dropped.values()].flat().flatMap(([type, position]) => (wants(type) ? [position] : []))
-    return dropped.toSorted(compare).at(-1) ?? BEGINNING
+  /** Wanted events that a reader has not had, and that are no longer kept. */
+  missed(cursor: Cursor, wants: TypeFilter): Trace[] {
+    return this.dropped.filter((event) => !cursor.covers(event) && wants(event.type))
   }
 
   /** False if the position is surely none of this log. */
   mayHave(position: Position): boolean {
-    const mayBeDropped = !isAfter(position, this.lastDropped(everything))
-    return mayBeDropped || this.all.some(({ id }) => id === position.id)
-  }
-
-  /** Calls `listener` after each change. It must not throw. */
-  subscribe(listener: () => void): () => void {
-    this.#listeners.add(listener)
-    return () => this.#listeners.delete(listener)
+    return new Cursor(this.dropped).covers(position) || this.all.some(({ id }) => id === position.id)
   }
 
   [Symbol.dispose](): void {
-    this.#unsubscribe()
+    this.#watch[Symbol.dispose]()
   }
 
-  #apply({ key, value, modRevision }: RecordChange): void {
+  #apply(key: string): void {
     const [source = '', slot] = key.slice(EVENTS_PREFIX.length).split('/')
-    // A confined region writes only its own keys. So it speaks only of itself, and only of what a region decides.
-    const mayTell = (type: string): boolean => source === GLOBAL_SOURCE || !isGlobalType(type)
-    this.#sorted = undefined
+    const [global, regional] = this.store.get(key)
+    const record = regional ?? global
+    this.#sorted = this.#dropped = this.#end = undefined
+    if (slot === HEAD) this.#heads.delete(source)
     this.#events.delete(key)
-    this.#dropped.delete(key)
-    if (value === undefined) return
+    if (record === undefined) return
     try {
       if (slot === HEAD) {
-        const dropped = Object.entries(headCodec.decode(value).dropped).flatMap(([type, id]) => {
-          const position = parsePosition(id)
-          return position !== undefined && position.revision < modRevision && mayTell(type)
-            ? [[type, position] as const]
-            : []
-        })
-        this.#dropped.set(key, dropped)
+        const head = headCodec.decode(record.value)
+        const isPossible = ({ type, lane, revision }: Trace): boolean =>
+          mayTell(source, type) && (record === regional || (lane === OLD_LANE && revision < record.modRevision))
+        this.#heads.set(source, withDropped({ ...head, dropped: {} }, droppedOf(head).filter(isPossible)))
         return
       }
-      const event = eventCodec.decode(value)
-      const facts = source === GLOBAL_SOURCE ? event : { ...event, region: regionOfLogName(source) }
-      if (mayTell(event.type)) this.#events.set(key, { ...positionOf(modRevision, event), facts })
+      const event = eventCodec.decode(record.value)
+      const stored = record === regional ? event : { ...event, revision: record.modRevision, orderMs: undefined }
+      if (mayTell(source, event.type)) this.#events.set(key, loggedEvent(source, stored))
     } catch {
       // No version writes such a record. The next commits of its source replace it.
     }
   }
 }
 
-const everything: TypeFilter = () => true
+/** By the time of publication, but never against the order of a lane: a cursor would skip events. */
+function inOrder(events: Iterable<LoggedEvent>): LoggedEvent[] {
+  const lanes = [...Map.groupBy(events, ({ lane }) => lane)].toSorted(([a], [b]) => (a < b ? -1 : 1))
+  const timed = lanes.flatMap(([, own]) => {
+    let orderMs = 0
+    return own.toSorted(compare).map((event) => {
+      orderMs = Math.max(orderMs, event.stored.orderMs ?? 0)
+      return { event, orderMs }
+    })
+  })
+  return timed.toSorted((a, b) => a.orderMs - b.orderMs).map(({ event }) => event)
+}

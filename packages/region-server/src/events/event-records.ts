@@ -11,9 +11,12 @@ import {
   text,
   textsByName,
 } from '@meridian/topology'
+import type { Field } from '@meridian/topology'
+import { compare, Cursor, OLD_LANE, parsePosition } from './event-position.ts'
+import type { Position } from './event-position.ts'
 
 /**
- * The events of the cluster, in the global tier. A source is the global tier or a region, named as its audit log is.
+ * The events of the cluster, in the store of each region. A source is the global tier or a region, named as its audit log is.
  *
  *     /events/<source>/<slot>   StoredEvent; a new one replaces the oldest
  *     /events/<source>/head     SourceHead
@@ -23,9 +26,10 @@ import {
 export const SLOTS = 500
 export const GLOBAL_SOURCE = 'global'
 export const HEAD = 'head'
+export const NUMBERS_PER_MS = 100
 
 export const headKey = (source: string): string => `${EVENTS_PREFIX}${source}/${HEAD}`
-export const slotKey = (source: string, number: number): string => `${EVENTS_PREFIX}${source}/${number % SLOTS}`
+export const slotKey = (source: string, count: number): string => `${EVENTS_PREFIX}${source}/${count % SLOTS}`
 
 /** `ClusterEventData` in events.proto explains the fields. */
 export interface EventFacts {
@@ -49,8 +53,25 @@ export interface EventFacts {
 }
 
 export interface StoredEvent extends EventFacts {
-  /** Counts the events of its source, from 0. */
+  /**
+   * Rises within its source, and follows `wallMs`. So a new store uses no number again, and two regions that publish the same
+   * change of the global tier give it the same id. Below cluster version 5, it counts from 0.
+   */
   readonly number: number
+  /** Only of an event from below cluster version 5: the revision at which the global tier stored it. */
+  readonly revision?: bigint | undefined
+  /** The events that its publisher had. Every reader gets them before this one. */
+  readonly seen?: Cursor | undefined
+  /** When it was published, but later than all that it has `seen`. */
+  readonly orderMs?: number | undefined
+}
+
+/** What it takes to resume at an event, or to tell that a reader has missed it. */
+export interface Trace extends Position, Pick<StoredEvent, 'type' | 'seen'> {}
+
+export const cursorField: Field<Cursor> = {
+  write: ({ id }) => id,
+  read: (id) => Cursor.parse(String(id)) ?? Cursor.BEGINNING,
 }
 
 /** The latest time that a `Date` can hold. */
@@ -66,6 +87,9 @@ const upTo = (max: number) =>
 
 export const eventCodec = new RecordCodec<StoredEvent>('event', {
   number: upTo(Number.MAX_SAFE_INTEGER),
+  revision: optional(counter()),
+  seen: optional(cursorField),
+  orderMs: optional(upTo(WALL_MS_MAX)),
   type: text(),
   wallMs: upTo(WALL_MS_MAX),
   region: optional(text()),
@@ -84,15 +108,15 @@ export const eventCodec = new RecordCodec<StoredEvent>('event', {
   nodes: optional(list(text())),
 })
 
-/** How far a source has come. It is written with its events, and compared, so each is published exactly once. */
+/** How far a source has come. It is written with its events, and compared, so a store has each once. */
 export interface SourceHead {
   /** Tells the stores of a region apart: a new one counts its revisions from 1. */
   readonly store: string
   /** Of the last audit record whose events are published. */
   readonly revision: bigint
-  /** The number of the next event. */
+  /** Counts the events that this store has had of the source. */
   readonly next: number
-  /** By type: the id of the last event that was replaced. */
+  /** By type: the id of the last event that was replaced, and after a space what it has `seen`. */
   readonly dropped: Readonly<Record<string, string>>
   /** By region: the status of its lease that was last told. */
   readonly leases: Readonly<Record<string, string>>
@@ -105,3 +129,20 @@ export const headCodec = new RecordCodec<SourceHead>('head of events', {
   dropped: textsByName,
   leases: textsByName,
 })
+
+export const firstHead = (store: string): SourceHead => ({ store, revision: 0n, next: 0, dropped: {}, leases: {} })
+
+export const droppedOf = ({ dropped }: SourceHead): Trace[] =>
+  Object.entries(dropped).flatMap(([type, stored]) => {
+    const [id = '', seen = ''] = stored.split(' ')
+    const position = parsePosition(id)
+    return position === undefined ? [] : { ...position, type, seen: Cursor.parse(seen) }
+  })
+
+/** Keeps the last event of each type. */
+export function withDropped(head: SourceHead, events: readonly Trace[]): SourceHead {
+  const entries = [...droppedOf(head), ...events]
+    .toSorted((a, b) => Number(b.lane === OLD_LANE) - Number(a.lane === OLD_LANE) || compare(a, b))
+    .map(({ type, id, seen }) => [type, seen === undefined ? id : `${id} ${seen.id}`] as const)
+  return { ...head, dropped: Object.fromEntries(entries) }
+}

@@ -18,8 +18,14 @@ const GLOBAL_TYPES = [
 /** Passes every filter: the events that were lost may have been of any type. */
 export const LOST = 'events.lost'
 
+/** A region tells these of itself. */
+export const GLOBAL_LOST = 'region.global_lost'
+export const GLOBAL_RETURNED = 'region.global_returned'
+
 export const EVENT_TYPES = [
   ...GLOBAL_TYPES,
+  GLOBAL_LOST,
+  GLOBAL_RETURNED,
   'leader.changed',
   'node.dead',
   'node.stopped',

@@ -1,57 +1,88 @@
-import type { DutyReport } from '@meridian/loop'
-import type { Duty, Leadership } from '@meridian/store'
-import { regionalLogName } from '@meridian/topology'
-import type { RegionServerOptions } from '../region-server.ts'
+import type { SideDuty } from '@meridian/loop'
+import type { Duty } from '@meridian/store'
+import { EVENT_PREFIXES, MEMBER_PREFIX, regionalLogName, SETTINGS_KEY } from '@meridian/topology'
+import type { FeatureMeans } from '../features/feature.ts'
 import type { Tiers } from '../start/tiers.ts'
 import { deliverWebhooks } from '../webhooks/deliver-webhooks.ts'
+import { forgetRemoved } from '../webhooks/state-copies.ts'
 import type { WebhookParts } from '../webhooks/webhook-handlers.ts'
 import { WebhookNames } from '../webhooks/webhook-records.ts'
+import { Changes } from './changes.ts'
+import { EventExchange } from './event-exchange.ts'
+import type { ExchangeOptions } from './event-exchange.ts'
+import type { EventParts } from './event-handlers.ts'
 import { EventLog } from './event-log.ts'
 import { GLOBAL_SOURCE } from './event-records.ts'
+import { EventStore } from './event-store.ts'
+import { moveOldEvents } from './move-old-events.ts'
 import { publishEvents } from './publish-events.ts'
-import type { EventSource } from './publish-events.ts'
-
-type LeadersSideDuty = (leadership: Leadership, signal: AbortSignal, report: DutyReport) => Promise<void>
+import { watchGlobalTier } from './watch-global-tier.ts'
 
 export interface OpenedEvents {
-  readonly parts: Pick<WebhookParts, 'events' | 'webhookNames' | 'postWebhook'>
-  /** For the leader of the global tier. */
+  readonly parts: Pick<WebhookParts, 'events' | 'webhookNames' | 'postWebhook'> &
+    Pick<EventParts, 'eventChanges' | 'eventExchange'>
+  /** For the leader of the global tier. They rest from cluster version 5 on. */
   readonly globalDuties: readonly Duty[]
   /** For the controller of the region. */
   readonly regionalDuties: readonly Duty[]
 }
 
-/** Events and webhooks. They need no election of their own, and no timer while nothing happens. */
+/** Events and webhooks. */
 export function openEvents(
-  { config: { region }, ports, log: parent }: RegionServerOptions,
-  { globalStore, globalView: { mirror }, regionStore, regionMirror, identity }: Tiers,
-  running: AsyncDisposableStack,
-  aside: (name: string, duty: LeadersSideDuty) => Duty,
+  { confinement }: Pick<ExchangeOptions, 'confinement'>,
+  { options, tiers, pool, running, aside }: FeatureMeans,
 ): OpenedEvents {
-  const { clock, physical, random, postWebhook: post } = ports
-  const [events, names] = [running.use(new EventLog(mirror)), running.use(new WebhookNames(mirror))]
-  const parts = { events, webhookNames: names, postWebhook: post }
+  const { globalStore, globalView, regionStore, regionMirror, identity, agent } = tiers
+  const { clock, physical, random, postWebhook: post } = options.ports
+  const { region } = options.config
+  const { mirror } = globalView
+  const store = new EventStore(tiers, clock)
+  const [events, names] = [running.use(new EventLog(store)), running.use(new WebhookNames(mirror))]
+  const changes = new Changes(clock)
+  running.use(store.watch([...EVENT_PREFIXES, MEMBER_PREFIX, SETTINGS_KEY], () => changes.tell()))
+  const log = options.log.child({ component: 'events' })
+  const means = { events, names, changes, clock, random, wallMs: () => physical.nowMs(), log }
+  const exchange = new EventExchange({ ...means, region, globalView, confinement, pool })
+  const parts = { events, eventChanges: changes, eventExchange: exchange, webhookNames: names, postWebhook: post }
   if (post === undefined) return { parts, globalDuties: [], regionalDuties: [] }
-  const means = { events, clock, random, wallMs: () => physical.nowMs(), log: parent.child({ component: 'events' }) }
-  const publish =
-    (source: EventSource): LeadersSideDuty =>
-    (_, signal, report) =>
-      publishEvents({ ...means, source, globalStore, globalMirror: mirror }, signal, report)
-  const regional = {
-    name: regionalLogName(region),
-    storeId: `${identity.incarnation} ${identity.id}`,
-    store: regionStore,
-    mirror: regionMirror,
-  }
+
+  const global = { name: GLOBAL_SOURCE, storeId: '', store: globalStore, mirror }
+  const storeId = `${identity.incarnation} ${identity.id}`
+  const source = { name: regionalLogName(region), storeId, store: regionStore, mirror: regionMirror }
+  const publishGlobal: SideDuty = (...run) => publishEvents({ ...means, source: global }, ...run)
+  const deliver: SideDuty = (signal) => deliverWebhooks({ ...means, post }, signal)
+  const dutyIn =
+    (elected: Tiers['regionMirror']) =>
+    (name: string, isDue: () => boolean, work: SideDuty): Duty =>
+      aside(name, async ({ token }, signal, report) => {
+        // The mirror then has what the last leader wrote.
+        await elected.waitFor(token, signal)
+        await changes.during(isDue, work, signal, report)
+      })
+  const [globalDuty, regionalDuty] = [dutyIn(mirror), dutyIn(regionMirror)]
+  const [isRegional, isGlobal] = [() => store.isRegional, () => !store.isRegional]
+  // A region with a new store first gets its earlier events back from the others.
+  const hasOwnEvents = (): boolean => events.heads.has(source.name) || exchange.isCurrent
   return {
     parts,
     globalDuties: [
-      // Its head is in the same store, so it always fits the history.
-      aside('events of the global tier', publish({ name: GLOBAL_SOURCE, storeId: '', store: globalStore, mirror })),
-      aside('webhooks', (leadership, signal) =>
-        deliverWebhooks({ ...means, post, names, store: globalStore, mirror }, leadership, signal),
-      ),
+      globalDuty('events of the global tier', isGlobal, publishGlobal),
+      globalDuty('webhooks', isGlobal, deliver),
     ],
-    regionalDuties: [aside('events of the region', publish(regional))],
+    regionalDuties: [
+      regionalDuty(
+        'events of the region',
+        () => isGlobal() || hasOwnEvents(),
+        (...run) => publishEvents({ ...means, source }, ...run),
+      ),
+      regionalDuty('events of an outage', isRegional, (...run) =>
+        watchGlobalTier({ ...means, source, agent, exchange }, ...run),
+      ),
+      regionalDuty('events of other regions', isRegional, (...run) => exchange.run(...run)),
+      regionalDuty('events of the global tier', () => exchange.actsForGlobalTier, publishGlobal),
+      regionalDuty('events of 0.4.0', isRegional, (signal) => moveOldEvents({ ...means, exchange }, signal)),
+      regionalDuty('webhooks', () => exchange.sends, deliver),
+      regionalDuty('removed webhooks', isRegional, (signal) => forgetRemoved(store, names, changes, signal)),
+    ],
   }
 }

@@ -1,17 +1,17 @@
 import { backoffMs, InterruptibleSleep } from '@meridian/loop'
 import type { Clock, DutyReport, Logger } from '@meridian/loop'
-import type { Operation, Store, StoreRecord } from '@meridian/store'
+import type { Store } from '@meridian/store'
 import type { Mirror } from '@meridian/store/mirror'
 import { AUDIT_KEY, isMeridianError } from '@meridian/topology'
-import type { AuditRecord, Revision } from '@meridian/topology'
+import type { AuditRecord } from '@meridian/topology'
 import { missingRecords } from '../audit/missing-records.ts'
+import { appended, numbered } from './append-events.ts'
 import { deriveEvents } from './derive-events.ts'
 import type { EventLog } from './event-log.ts'
-import { eventCodec, headCodec, headKey, slotKey } from './event-records.ts'
+import { eventCodec, firstHead } from './event-records.ts'
 import type { EventFacts, SourceHead } from './event-records.ts'
 import { LOST } from './event-types.ts'
 import { PendingEvents } from './pending-events.ts'
-import { waitForChange } from './wait-for-change.ts'
 
 /** Pause before new audit records are read, ms. It bounds the commits of a source, and lets one take many records. */
 const GATHER_MS = 250
@@ -35,21 +35,16 @@ export interface EventSource {
 
 export interface PublishOptions {
   readonly source: EventSource
-  readonly globalStore: Store
-  readonly globalMirror: Pick<Mirror, 'waitFor'>
-  readonly events: Pick<EventLog, 'at'>
+  readonly events: EventLog
   readonly clock: Clock
   readonly wallMs: () => number
   readonly random: () => number
   readonly log: Logger
 }
 
-/**
- * Turns the audit records of a tier into events in the global tier, until `signal` aborts. The leader of that tier runs it. Two at
- * once would do no harm, because each commit compares the head.
- */
+/** Turns the audit records of a tier into events, until `signal` aborts. Two in one region would do no harm: they compare the head. */
 export async function publishEvents(options: PublishOptions, signal: AbortSignal, report: DutyReport): Promise<void> {
-  const { source, globalStore, globalMirror, clock, random, log } = options
+  const { source, clock, random, log } = options
   let failures = 0
   const worked = (): void => {
     failures = 0
@@ -57,9 +52,7 @@ export async function publishEvents(options: PublishOptions, signal: AbortSignal
   }
   while (!signal.aborted) {
     try {
-      const head = await globalStore.get(headKey(source.name), { signal })
-      if (head !== undefined) await globalMirror.waitFor(head.modRevision, signal)
-      await new Publisher(options, head).run(signal, worked)
+      await new Publisher(options).run(signal, worked)
     } catch (error) {
       if (signal.aborted) return
       if (!isMeridianError(error)) throw error
@@ -74,8 +67,8 @@ export async function publishEvents(options: PublishOptions, signal: AbortSignal
 class Publisher {
   readonly #options: PublishOptions
   readonly #leases: Map<string, string>
-  #head: SourceHead
-  #headRevision: Revision
+  /** As this publisher has last read or written it. */
+  #progress: Pick<SourceHead, 'store' | 'revision'>
   /** Of the last audit record that was read. Undefined: none of this store. */
   #read: bigint | undefined
   #pending = new PendingEvents()
@@ -84,21 +77,18 @@ class Publisher {
   #publishedMs = -Infinity
   #holdMs = 0
 
-  constructor(options: PublishOptions, stored: StoreRecord | undefined) {
-    const { storeId } = options.source
+  constructor(options: PublishOptions) {
     this.#options = options
-    this.#head =
-      stored === undefined
-        ? { store: storeId, revision: 0n, next: 0, dropped: {}, leases: {} }
-        : headCodec.decode(stored.value)
-    this.#headRevision = stored?.modRevision ?? (0n as Revision)
-    this.#leases = new Map(Object.entries(this.#head.leases))
-    if (this.#head.store !== storeId) this.#lose('the store of the region was replaced')
-    else if (this.#head.revision > 0n) this.#read = this.#head.revision
+    const head = this.#head()
+    this.#progress = head
+    this.#leases = new Map(Object.entries(head.leases))
+    if (head.store !== options.source.storeId) this.#lose('the store of the region was replaced')
+    else if (head.revision > 0n) this.#read = head.revision
   }
 
   async run(signal: AbortSignal, worked: () => void): Promise<void> {
     const { source, clock } = this.#options
+    await this.#checkHistory(signal)
     const pause = new InterruptibleSleep(clock)
     const isBehind = (): boolean => (source.mirror.get(AUDIT_KEY)?.modRevision ?? 0n) > (this.#read ?? 0n)
     const unsubscribe = source.mirror.subscribe(() => {
@@ -112,11 +102,24 @@ class Publisher {
         }
         if (clock.nowMs() >= this.#dueMs() && !(await this.#commit(signal))) return
         worked()
-        if (!isBehind()) await waitForChange(pause, this.#dueMs() - clock.nowMs(), signal)
+        if (!isBehind()) await pause.wait(Math.max(0, Math.ceil(this.#dueMs() - clock.nowMs())), signal)
       }
     } finally {
       unsubscribe()
     }
+  }
+
+  /** The head may be kept in another store than the audit records, and so outlive them. */
+  async #checkHistory(signal: AbortSignal): Promise<void> {
+    const last = (await this.#options.source.store.get(AUDIT_KEY, { signal }))?.modRevision
+    if ((last ?? 0n) >= (this.#read ?? 0n)) return
+    this.#read = last
+    this.#lose('the store was recovered from an older copy')
+  }
+
+  #head(): SourceHead {
+    const { events, source } = this.#options
+    return events.heads.get(source.name) ?? firstHead(source.storeId)
   }
 
   #dueMs(): number {
@@ -159,43 +162,22 @@ class Publisher {
     return { type: LOST, wallMs: Math.round(this.#options.wallMs()), note }
   }
 
-  /** @returns false if another server has written the head */
+  /** @returns false if another server has published meanwhile */
   async #commit(signal: AbortSignal): Promise<boolean> {
-    const { source, globalStore, globalMirror, events, clock } = this.#options
+    const { source, events, clock, wallMs } = this.#options
     const all = this.#pending.events
     const told = all.length <= COMMIT_MAX ? all : [...all.slice(0, COMMIT_MAX), this.#loss('one change made too many')]
-    const dropped = { ...this.#head.dropped }
-    const puts = told.map((event, at): Operation => {
-      const number = this.#head.next + at
-      const key = slotKey(source.name, number)
-      const replaced = events.at(key)
-      if (replaced !== undefined) dropped[replaced.facts.type] = replaced.id
-      return { kind: 'put', key, value: eventCodec.encode({ ...event, number }) }
-    })
-    const head: SourceHead = {
-      ...this.#head,
-      store: source.storeId,
-      revision: this.#read ?? 0n,
-      next: this.#head.next + told.length,
-      dropped,
-      leases: Object.fromEntries(this.#leases),
-    }
-    const key = headKey(source.name)
-    const { committed, revision } = await globalStore.txn(
-      {
-        guards: [{ kind: 'mod-revision', key, equals: this.#headRevision }],
-        operations: [...puts, { kind: 'put', key, value: headCodec.encode(head) }],
-      },
-      signal,
-    )
+    const progress = { store: source.storeId, revision: this.#read ?? 0n, leases: Object.fromEntries(this.#leases) }
+    const committed = await events.store.commit(() => {
+      const head = this.#head()
+      if (head.store !== this.#progress.store || head.revision !== this.#progress.revision) return []
+      return appended(events, source.name, { ...head, ...progress }, numbered(events, source.name, told, wallMs()))
+    }, signal)
     if (!committed) return false
     if (told.length > 0) this.#noteCommit(clock.nowMs())
-    this.#head = head
-    this.#headRevision = revision
+    this.#progress = progress
     this.#pending = new PendingEvents()
     this.#unsavedSinceMs = undefined
-    // The next commit must see which events it replaces.
-    await globalMirror.waitFor(revision, signal)
     return true
   }
 

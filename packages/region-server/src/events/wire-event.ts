@@ -44,6 +44,10 @@ function summaryOf(facts: EventFacts): string {
       return `${region} has its lease again`
     case 'region.removed':
       return `${region} was removed from the cluster`
+    case 'region.global_lost':
+      return `${region} does not reach the global tier: that has no majority, or the region is cut off`
+    case 'region.global_returned':
+      return `${region} reaches the global tier again`
     case 'takeover.braked':
       return `the ranges of ${region} are not taken over${why}`
     case 'takeover.ended':

@@ -7,7 +7,7 @@ import { listWebhooks } from '../webhooks/webhook-state.ts'
 import { feature } from './feature.ts'
 
 export const events = feature({
-  open: (_, { options, tiers, running, aside }) => openEvents(options, tiers, running, aside),
+  open: openEvents,
   services: (parts) => [
     implement(EventServiceDefinition, eventHandlers(parts)),
     implement(WebhookServiceDefinition, webhookHandlers(parts)),

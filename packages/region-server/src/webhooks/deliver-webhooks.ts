@@ -1,14 +1,11 @@
 import { backoffMs, InterruptibleSleep, LinkedAbort } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
-import { guardedTxn } from '@meridian/store'
-import type { Leadership, Store } from '@meridian/store'
-import type { Mirror } from '@meridian/store/mirror'
 import { isMeridianError, WEBHOOK_PREFIX } from '@meridian/topology'
+import type { Changes } from '../events/changes.ts'
 import type { EventLog } from '../events/event-log.ts'
-import { waitForChange } from '../events/wait-for-change.ts'
 import { sendEvent } from './send-event.ts'
 import type { SendMeans } from './send-event.ts'
-import { stateCodec, stateKey, storedWebhook, webhookKey } from './webhook-records.ts'
+import { notedAfter, stateChange, storedWebhook } from './webhook-records.ts'
 import type { DeliveryState, StoredWebhook, WebhookNames } from './webhook-records.ts'
 import { nextDelivery } from './webhook-state.ts'
 
@@ -22,23 +19,16 @@ const NOTE_EVERY_MS = 60_000
 const STORE_RETRY = { delayMsMin: 100, delayMsMax: 5000 }
 
 export interface DeliveryOptions extends SendMeans {
-  readonly store: Store
-  readonly mirror: Pick<Mirror, 'get' | 'subscribe' | 'waitFor'>
+  readonly changes: Changes
   readonly events: EventLog
   readonly names: Pick<WebhookNames, 'all'>
   readonly random: () => number
   readonly log: Logger
 }
 
-/** Delivers events to all webhooks, each in a loop of its own, until `signal` aborts. For the leader of the global tier. */
-export async function deliverWebhooks(
-  options: DeliveryOptions,
-  leadership: Leadership,
-  signal: AbortSignal,
-): Promise<void> {
-  const { mirror, names, clock } = options
-  // No earlier leader commits after this revision, so the mirror then has its last state.
-  await mirror.waitFor(leadership.token, signal)
+/** Delivers events to all webhooks, each in a loop of its own, until `signal` aborts. */
+export async function deliverWebhooks(options: DeliveryOptions, signal: AbortSignal): Promise<void> {
+  const { events, names, clock } = options
   const running = new Map<string, LinkedAbort>()
   const changed = new InterruptibleSleep(clock)
   const bugs: unknown[] = []
@@ -47,98 +37,90 @@ export async function deliverWebhooks(
     loop?.abort(new Error('the webhook has changed'))
     running.delete(name)
   }
-  const unsubscribe = mirror.subscribe(({ changes }) => {
-    for (const { key } of changes.filter((each) => each.key.startsWith(WEBHOOK_PREFIX))) {
-      stop(key.slice(WEBHOOK_PREFIX.length))
-      changed.interrupt()
-    }
+  using _ = events.store.watch([WEBHOOK_PREFIX], (keys) => {
+    for (const key of keys) stop(key.slice(WEBHOOK_PREFIX.length))
+    changed.interrupt()
   })
   try {
     while (bugs.length === 0) {
       for (const name of names.all.filter((each) => !running.has(each))) {
-        const webhook = storedWebhook(mirror, name)
+        const webhook = storedWebhook(events.store, name)
         if (webhook === undefined) continue
         const loop = new LinkedAbort(signal)
         running.set(name, loop)
-        deliver(options, webhook, leadership, loop.signal).catch((error: unknown) => {
+        deliver(options, webhook, loop.signal).catch((error: unknown) => {
           if (loop.signal.aborted) return
           bugs.push(error)
           changed.interrupt()
         })
       }
-      await waitForChange(changed, Infinity, signal)
+      await changed.wait(Infinity, signal)
     }
     throw bugs[0]
   } finally {
-    unsubscribe()
     for (const name of running.keys()) stop(name)
   }
 }
 
 /**
- * Sends one event after the other, and commits each acceptance before the next. So after a change of the leader, a receiver gets
- * at most its last event again.
+ * Sends one event after the other, and commits each acceptance before the next. So after a change of the sender, a receiver gets
+ * only those again whose acceptance was not copied yet.
  */
-async function deliver(
-  options: DeliveryOptions,
-  webhook: StoredWebhook,
-  leadership: Leadership,
-  signal: AbortSignal,
-): Promise<void> {
-  const { events, clock, random } = options
+async function deliver(options: DeliveryOptions, webhook: StoredWebhook, signal: AbortSignal): Promise<void> {
+  const { events, changes, clock, random } = options
   const { name, record } = webhook
   const log = options.log.child({ webhook: name, origin: record.origin })
   const wallMs = (): number => Math.round(options.wallMs())
-  const more = new InterruptibleSleep(clock)
-  const unsubscribe = events.subscribe(() => more.interrupt())
-  let [state, failures, notedMs] = [webhook.state, 0, -Infinity]
-  try {
-    for (;;) {
-      const next = nextDelivery(events, { record, state }, wallMs())
-      if (next === undefined) {
-        await waitForChange(more, Infinity, signal)
-        continue
-      }
-      const { error, retryAfterMs = 0 } = await sendEvent(options, record, next.event, signal)
-      if (error === undefined) {
-        if (state.error !== undefined) log.info({ failures }, 'webhook works again')
-        state = { ...state, ...next.step, deliveredWallMs: wallMs(), failingSinceWallMs: undefined, error: undefined }
-        if (!(await save(options, webhook, state, leadership, signal))) return
-        failures = 0
-        await clock.sleep(PACE_MS, signal)
-        continue
-      }
-      if (state.error === undefined || (error !== state.error && clock.nowMs() - notedMs >= NOTE_EVERY_MS)) {
-        log.warn({ event: next.event.id, why: error }, 'webhook not delivered; trying again')
-        state = { ...state, failingSinceWallMs: state.failingSinceWallMs ?? wallMs(), error }
-        notedMs = clock.nowMs()
-        if (!(await save(options, webhook, state, leadership, signal))) return
-      }
-      const askedMs = Math.min(retryAfterMs, RETRY_AFTER_MS_MAX)
-      await clock.sleep(Math.max(askedMs, backoffMs(RETRY, failures++, random)), signal)
+  for (let failures = 0, notedMs = -Infinity; ;) {
+    signal.throwIfAborted()
+    // Another region may have delivered meanwhile.
+    const { state } = storedWebhook(events.store, name) ?? webhook
+    const next = nextDelivery(events, { record, state }, wallMs())
+    if (next === undefined) {
+      const { end } = events
+      await changes.until(() => events.end !== end, signal)
+      continue
     }
-  } finally {
-    unsubscribe()
+    const { error, retryAfterMs = 0 } = await sendEvent(options, record, next.event, signal)
+    if (error === undefined) {
+      if (state.error !== undefined) log.info({ failures }, 'webhook works again')
+      await save(
+        options,
+        webhook,
+        { ...next.step, deliveredWallMs: wallMs(), failingSinceWallMs: undefined, error },
+        signal,
+      )
+      failures = 0
+      await clock.sleep(PACE_MS, signal)
+      continue
+    }
+    if (state.error === undefined || (error !== state.error && clock.nowMs() - notedMs >= NOTE_EVERY_MS)) {
+      log.warn({ event: next.event.id, why: error }, 'webhook not delivered; trying again')
+      notedMs = clock.nowMs()
+      await save(options, webhook, { failingSinceWallMs: state.failingSinceWallMs ?? wallMs(), error }, signal)
+    }
+    const askedMs = Math.min(retryAfterMs, RETRY_AFTER_MS_MAX)
+    await clock.sleep(Math.max(askedMs, backoffMs(RETRY, failures++, random)), signal)
   }
 }
 
-/** @returns false if the webhook has changed or another server leads: the loop that follows goes on */
+/** Stores nothing if the webhook has changed: the loop that follows goes on. */
 async function save(
-  { store, clock, random, log }: DeliveryOptions,
+  { events: { store }, clock, wallMs, random, log }: DeliveryOptions,
   { name, modRevision }: StoredWebhook,
-  state: DeliveryState,
-  leadership: Leadership,
+  step: Partial<DeliveryState>,
   signal: AbortSignal,
-): Promise<boolean> {
-  const txn = {
-    guards: [{ kind: 'mod-revision', key: webhookKey(name), equals: modRevision } as const],
-    operations: [{ kind: 'put', key: stateKey(name), value: stateCodec.encode(state) } as const],
+): Promise<void> {
+  const decide = () => {
+    const now = storedWebhook(store, name)
+    if (now?.modRevision !== modRevision) return []
+    return stateChange(now, { ...now.state, ...step, notedWallMs: notedAfter(now.state, wallMs()) })
   }
   for (let attempt = 0; ; attempt += 1) {
     try {
-      return (await guardedTxn(store, leadership, txn, signal)).committed
+      await store.commit(decide, signal)
+      return
     } catch (error) {
-      if (isMeridianError(error, 'LEADERSHIP_LOST')) return false
       if (signal.aborted || !isMeridianError(error)) throw error
       log[attempt === 0 ? 'warn' : 'debug']({ err: error, webhook: name }, 'state of a webhook not stored yet')
     }

@@ -11,7 +11,7 @@ import { badField } from '../request-fields.ts'
 import { sendEvent } from './send-event.ts'
 import type { PostWebhook, SendMeans } from './send-event.ts'
 import { checkedName, checkedUrl, secretFrom } from './webhook-inputs.ts'
-import { stateCodec, stateKey, storedWebhook, webhookCodec, webhookKey } from './webhook-records.ts'
+import { notedAfter, stateCodec, stateKey, storedWebhook, webhookCodec, webhookKey } from './webhook-records.ts'
 import type { DeliveryState, StoredWebhook, WebhookRecord } from './webhook-records.ts'
 import { listWebhooks, nextDelivery, toWireWebhook } from './webhook-state.ts'
 import type { WebhookSights } from './webhook-state.ts'
@@ -27,7 +27,7 @@ export interface WebhookParts extends WebhookSights, Omit<SendMeans, 'post'> {
   /** Name of this server. */
   readonly server: string
   readonly globalStore: Store
-  readonly globalView: WebhookSights['globalView'] & Pick<GlobalView, 'record'>
+  readonly globalView: Pick<GlobalView, 'record' | 'mirror'>
   readonly ownership: { catchUp(signal: AbortSignal): Promise<unknown> }
   readonly clusterVersion: () => number
   readonly postWebhook: PostWebhook | undefined
@@ -42,7 +42,10 @@ export function webhookHandlers(parts: () => WebhookParts): HandlersOf<typeof We
       const { origin, href: secretUrl } = checkedUrl(request.url, request.allowHttp)
       const [types, secret] = [checkedTypes(request.types), secretFrom(request.secret)]
       const decide = (old: StoredWebhook | undefined): Decision => {
-        const now = { after: server.events.end }
+        const now = {
+          after: server.events.end,
+          notedWallMs: notedAfter(old?.state, server.wallMs()),
+        }
         if (old === undefined) {
           checkRoom(server)
           return { record: { origin, secretUrl, types, secret }, state: now }
@@ -74,10 +77,10 @@ export function webhookHandlers(parts: () => WebhookParts): HandlersOf<typeof We
     },
 
     testWebhook: async ({ name }, { signal }) => {
-      const { globalView, ownership, postWebhook: post, server, clock, wallMs } = parts()
+      const { events, ownership, postWebhook: post, server, clock, wallMs } = parts()
       checkedName(name)
       await ownership.catchUp(signal)
-      const { record } = storedWebhook(globalView.mirror, name) ?? unknown(name)
+      const { record } = storedWebhook(events.store, name) ?? unknown(name)
       if (post === undefined) throw new MeridianError('UNAVAILABLE', `${server} calls no webhooks`)
       const facts = { type: 'webhook.test', wallMs: wallMs(), note: `sent by ${server}` }
       const begunMs = clock.nowMs()
@@ -128,7 +131,7 @@ async function change(
   const requestHash = hash('sha256', JSON.stringify([...asked, request.secret === '']))
   await ownership.catchUp(signal)
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
-    const [old, wallMs] = [storedWebhook(mirror, name), Math.round(server.wallMs())]
+    const [old, wallMs] = [storedWebhook(events.store, name), Math.round(server.wallMs())]
     const answer = (record: WebhookRecord, state: DeliveryState) => {
       const isMade = record.made !== undefined && request.secret === '' && !request.validateOnly
       return {

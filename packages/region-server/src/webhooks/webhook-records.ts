@@ -1,8 +1,10 @@
+import type { Operation } from '@meridian/store'
 import type { Mirror } from '@meridian/store/mirror'
 import { integer, list, optional, RecordCodec, text, WEBHOOK_PREFIX, WEBHOOK_STATE_PREFIX } from '@meridian/topology'
-import type { Field, Revision } from '@meridian/topology'
-import { BEGINNING, parsePosition } from '../events/event-position.ts'
-import type { Position } from '../events/event-position.ts'
+import type { Revision } from '@meridian/topology'
+import type { Cursor } from '../events/event-position.ts'
+import { cursorField } from '../events/event-records.ts'
+import type { EventStore } from '../events/event-store.ts'
 
 /** What an administrator has set. The audit log leaves out the value of each field with "secret" in its name. */
 export interface WebhookRecord {
@@ -23,12 +25,17 @@ export interface WebhookRecord {
   readonly made?: string | undefined
 }
 
-/** How far the deliveries of a webhook are. Its changes are routine, and not in the audit log. */
+/**
+ * How far the deliveries of a webhook are. The global tier has where `webhooks set` let them begin, and each region how far they
+ * have come since. Its changes are routine, and not in the audit log.
+ */
 export interface DeliveryState {
   /** The receiver has accepted every wanted event up to here, or was told of its loss. */
-  readonly after: Position
+  readonly after: Cursor
   /** It was told that events up to here are lost. Older ones of other sources may still be pending. */
-  readonly lostUpTo?: Position | undefined
+  readonly lostUpTo?: Cursor | undefined
+  /** When the fields below were written. It rises with each change. */
+  readonly notedWallMs?: number | undefined
   readonly deliveredWallMs?: number | undefined
   readonly failingSinceWallMs?: number | undefined
   readonly error?: string | undefined
@@ -50,14 +57,10 @@ export const webhookCodec = new RecordCodec<WebhookRecord>('webhook', {
   made: optional(text()),
 })
 
-const position: Field<Position> = {
-  write: ({ id }) => id,
-  read: (id) => parsePosition(String(id)) ?? BEGINNING,
-}
-
 export const stateCodec = new RecordCodec<DeliveryState>('delivery state', {
-  after: position,
-  lostUpTo: optional(position),
+  after: cursorField,
+  lostUpTo: optional(cursorField),
+  notedWallMs: optional(integer()),
   deliveredWallMs: optional(integer()),
   failingSinceWallMs: optional(integer()),
   error: optional(text()),
@@ -71,17 +74,34 @@ export interface StoredWebhook {
 }
 
 /** Undefined if there is none, or if it is damaged: `webhooks set` then replaces it. */
-export function storedWebhook(mirror: Pick<Mirror, 'get'>, name: string): StoredWebhook | undefined {
-  const [stored, state] = [mirror.get(webhookKey(name)), mirror.get(stateKey(name))]
-  if (stored === undefined || state === undefined) return undefined
+export function storedWebhook(store: Pick<EventStore, 'get'>, name: string): StoredWebhook | undefined {
+  const [[stored], [first, later]] = [store.get(webhookKey(name)), store.get(stateKey(name))]
+  if (stored === undefined || first === undefined) return undefined
   try {
     const { value, modRevision } = stored
-    return { name, modRevision, record: webhookCodec.decode(value), state: stateCodec.decode(state.value) }
+    const state = merged(stateCodec.decode(first.value), stateCodec.decode((later ?? first).value))
+    return { name, modRevision, record: webhookCodec.decode(value), state }
   } catch {
     // The error quotes the record, and so may have its secret.
     return undefined
   }
 }
+
+/** What two regions know together. */
+const merged = (ours: DeliveryState, theirs: DeliveryState): DeliveryState => ({
+  ...((theirs.notedWallMs ?? 0) > (ours.notedWallMs ?? 0) ? theirs : ours),
+  after: ours.after.past(theirs.after.positions),
+  lostUpTo: ours.lostUpTo?.past(theirs.lostUpTo?.positions ?? []) ?? theirs.lostUpTo,
+})
+
+/** Adds `news` to the stored state. No operation if it tells nothing new. */
+export function stateChange({ name, state }: StoredWebhook, news: DeliveryState): Operation[] {
+  const value = stateCodec.encode(merged(state, news))
+  return Buffer.compare(value, stateCodec.encode(state)) === 0 ? [] : [{ kind: 'put', key: stateKey(name), value }]
+}
+
+export const notedAfter = (state: DeliveryState | undefined, wallMs: number): number =>
+  Math.max(Math.round(wallMs), (state?.notedWallMs ?? 0) + 1)
 
 /** The names of all webhooks. A listing of the mirror would go through every range. */
 export class WebhookNames implements Disposable {

@@ -1,8 +1,6 @@
 import type { ClusterEvent, Webhook } from '@meridian/protocol'
-import type { Mirror } from '@meridian/store/mirror'
 import type { EventLog } from '../events/event-log.ts'
-import { BEGINNING, isAfter } from '../events/event-position.ts'
-import type { Position } from '../events/event-position.ts'
+import { Cursor } from '../events/event-position.ts'
 import { LOST, typeFilter } from '../events/event-types.ts'
 import { toWireEvent } from '../events/wire-event.ts'
 import { secretsOf } from './send-event.ts'
@@ -11,10 +9,10 @@ import type { DeliveryState, StoredWebhook, WebhookNames } from './webhook-recor
 
 type Progress = Pick<StoredWebhook, 'record' | 'state'>
 
-/** The last event that the receiver has missed for good, unless it has been told. */
-function untoldLoss(events: EventLog, { record, state }: Progress): Position | undefined {
-  const dropped = events.lastDropped(typeFilter(record.types))
-  return isAfter(dropped, state.after) && isAfter(dropped, state.lostUpTo ?? BEGINNING) ? dropped : undefined
+/** The last events that the receiver has missed for good, unless it has been told. */
+function untoldLoss(events: EventLog, { record, state }: Progress): Cursor | undefined {
+  const missed = events.missed(state.after.past(state.lostUpTo?.positions ?? []), typeFilter(record.types))
+  return missed.length === 0 ? undefined : new Cursor(missed)
 }
 
 /** What to send next, and how the state changes when the receiver accepts it. Undefined if nothing is pending. */
@@ -28,8 +26,8 @@ export function nextDelivery(
     const note = 'this webhook was behind for longer than events are kept'
     return { event: toWireEvent(`lost-${lostUpTo.id}`, { type: LOST, wallMs, note }), step: { lostUpTo } }
   }
-  const [after] = events.after(webhook.state.after, typeFilter(webhook.record.types))
-  return after && { event: toWireEvent(after.id, after.facts), step: { after } }
+  const [next] = events.after(webhook.state.after, typeFilter(webhook.record.types))
+  return next && { event: toWireEvent(next.id, next.facts), step: { after: webhook.state.after.past([next]) } }
 }
 
 export function toWireWebhook(
@@ -59,13 +57,12 @@ export function toWireWebhook(
 export interface WebhookSights {
   readonly events: EventLog
   readonly webhookNames: Pick<WebhookNames, 'all'>
-  readonly globalView: { readonly mirror: Pick<Mirror, 'get' | 'waitFor'> }
   readonly wallMs: () => number
 }
 
-/** Every webhook as this server has applied the global tier. So a server tells of late deliveries even if none delivers. */
-export function listWebhooks({ events, webhookNames, globalView, wallMs }: WebhookSights): Webhook[] {
+/** Every webhook as this server knows it. So a server tells of late deliveries even if none delivers. */
+export function listWebhooks({ events, webhookNames, wallMs }: WebhookSights): Webhook[] {
   return webhookNames.all
-    .flatMap((name) => storedWebhook(globalView.mirror, name) ?? [])
+    .flatMap((name) => storedWebhook(events.store, name) ?? [])
     .map((webhook) => toWireWebhook(events, webhook, wallMs()))
 }

@@ -21,9 +21,8 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /opening/<range id, 10 digits>     shard bounds of an active range that has no page yet
  *       /settings                          settings that all processes share
  *       /access                            who has which role, and the roles of this world
- *       /events/<source>/...               the last events of the global tier and of each region
  *       /webhook/<name>                    a webhook, with its secret
- *       /webhook-state/<name>              how far its deliveries are
+ *       /webhook-state/<name>              where its deliveries begin
  *       /restore                           a backup is being restored: no range is served
  *       /next-range-id, /stamp, /inc
  * E(r): /page/<range id, 10 digits>        Page              (published)
@@ -32,6 +31,8 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /renewals                          batched renewals of nodes
  *       /move/<operation id>               replica move that is in flight or ended recently
  *       /text/<digest>, /text-index/...    texts and manifests of versions
+ *       /events/<source>/...               the last events of the global tier and of each region; in G below cluster version 5
+ *       /webhook-state/<name>              how far the deliveries of a webhook are
  *       /balance                           whether balancing is paused
  *       /stamp, /inc
  *       /inc/store                         StoreIdentity

@@ -11,6 +11,7 @@ const SHOWN = 12
 
 const TONES: Partial<Record<string, Tone>> = {
   'region.lost': 'bad',
+  'region.global_lost': 'bad',
   'takeover.braked': 'bad',
   'operation.failed': 'bad',
   'rollout.halted': 'bad',
@@ -18,6 +19,7 @@ const TONES: Partial<Record<string, Tone>> = {
   'node.dead': 'warn',
   'events.lost': 'warn',
   'region.returned': 'good',
+  'region.global_returned': 'good',
   'node.returned': 'good',
   'owner.changed': 'info',
 }

@@ -14,7 +14,7 @@ export interface ClusterEvent {
   /**
    * "region.lost", "region.failed_over", "region.returned", "region.removed", "takeover.braked", "takeover.ended",
    * "owner.changed", "leader.changed", "node.dead", "node.stopped", "node.returned", "operation.ended", "operation.failed",
-   * "rollout.halted" or "events.lost". Later versions may add types.
+   * "rollout.halted", "region.global_lost", "region.global_returned" or "events.lost". Later versions may add types.
    */
   type: string;
   /** When it happened, in RFC 3339. For several changes, the time of the last one. */
@@ -83,7 +83,7 @@ export interface ListEventsResponse {
   nextPageToken: string;
   /** A stream that begins after this id continues the first page without a gap. */
   lastEventId: string;
-  /** Time since this server last heard from the global tier. Events of that time may be missing. */
+  /** For how long the global tier or the store of its region has not answered this server. Events of that time may be missing. */
   ageMs: number;
 }
 
@@ -96,13 +96,48 @@ export interface StreamEventsRequest {
 
 /** The first message has no event, nor has the one that follows 15 s of silence. */
 export interface StreamEventsResponse {
-  /** Where to resume. */
+  /** Where to resume, so that no event is skipped or repeated. The id of the event may repeat simultaneous ones. */
   id: string;
   event:
     | ClusterEvent
     | undefined;
-  /** Time since this server last heard from the global tier. Events of that time come later. */
+  /** For how long the global tier or the store of its region has not answered this server. Events of that time come later. */
   ageMs: number;
+}
+
+export interface CopyEventsRequest {
+  /** The cursor of the caller. */
+  after: string;
+  /** Only events of this source. Empty: all. */
+  only: string;
+  /** Of the last answer of this server. The call then waits up to 5 s for a change. 0: it does not wait. */
+  version: bigint;
+}
+
+export interface CopyEventsResponse {
+  /** The oldest first, each with its source. */
+  events: EventRecord[];
+  /** The caller lacks further events. */
+  more: boolean;
+  /** By source. */
+  heads: EventRecord[];
+  /** By webhook. */
+  states: EventRecord[];
+  /** The cursor after all events of this region. */
+  end: string;
+  version: bigint;
+  /** It reaches the global tier, and its own store takes writes. */
+  fit: boolean;
+  /** It calls the webhooks. */
+  sends: boolean;
+  /** It has copied the events that the global tier kept below cluster version 5. */
+  hasOldEvents: boolean;
+}
+
+/** A record as it is stored. */
+export interface EventRecord {
+  name: string;
+  value: Buffer;
 }
 
 /** A webhook, and the state of its deliveries. */
@@ -898,6 +933,281 @@ export const StreamEventsResponse: MessageFns<StreamEventsResponse> = {
             }
 
             message.ageMs = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCopyEventsRequest(): CopyEventsRequest {
+  return { after: "", only: "", version: 0n };
+}
+
+export const CopyEventsRequest: MessageFns<CopyEventsRequest> = {
+  encode(message: CopyEventsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.after !== "") {
+      writer.uint32(10).string(message.after);
+    }
+    if (message.only !== "") {
+      writer.uint32(18).string(message.only);
+    }
+    if (message.version !== 0n) {
+      if (BigInt.asUintN(64, message.version) !== message.version) {
+        throw new globalThis.Error("value provided for field message.version of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.version);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CopyEventsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCopyEventsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.after = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.only = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.version = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCopyEventsResponse(): CopyEventsResponse {
+  return {
+    events: [],
+    more: false,
+    heads: [],
+    states: [],
+    end: "",
+    version: 0n,
+    fit: false,
+    sends: false,
+    hasOldEvents: false,
+  };
+}
+
+export const CopyEventsResponse: MessageFns<CopyEventsResponse> = {
+  encode(message: CopyEventsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.events) {
+      EventRecord.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.more !== false) {
+      writer.uint32(16).bool(message.more);
+    }
+    for (const v of message.heads) {
+      EventRecord.encode(v!, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.states) {
+      EventRecord.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.end !== "") {
+      writer.uint32(42).string(message.end);
+    }
+    if (message.version !== 0n) {
+      if (BigInt.asUintN(64, message.version) !== message.version) {
+        throw new globalThis.Error("value provided for field message.version of type uint64 too large");
+      }
+      writer.uint32(48).uint64(message.version);
+    }
+    if (message.fit !== false) {
+      writer.uint32(56).bool(message.fit);
+    }
+    if (message.sends !== false) {
+      writer.uint32(64).bool(message.sends);
+    }
+    if (message.hasOldEvents !== false) {
+      writer.uint32(72).bool(message.hasOldEvents);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CopyEventsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCopyEventsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.events.push(EventRecord.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.more = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.heads.push(EventRecord.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.states.push(EventRecord.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.end = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.version = reader.uint64() as bigint;
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.fit = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.sends = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.hasOldEvents = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEventRecord(): EventRecord {
+  return { name: "", value: Buffer.alloc(0) };
+}
+
+export const EventRecord: MessageFns<EventRecord> = {
+  encode(message: EventRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EventRecord {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEventRecord();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = Buffer.from(reader.bytes());
             continue;
           }
         }
@@ -1748,7 +2058,7 @@ export const RemoveWebhookResponse: MessageFns<RemoveWebhookResponse> = {
   },
 };
 
-/** What happened in the cluster. The events of all regions have one order, and every server gives the same answers. */
+/** What happened in the cluster. Each region keeps a copy of the events of all. */
 export type EventServiceDefinition = typeof EventServiceDefinition;
 export const EventServiceDefinition = {
   name: "EventService",
@@ -1802,6 +2112,15 @@ export const EventServiceDefinition = {
           ],
         },
       },
+    },
+    /** Between the controllers of regions: the events that the caller lacks, and how far the deliveries are. */
+    copyEvents: {
+      name: "CopyEvents",
+      requestType: CopyEventsRequest as typeof CopyEventsRequest,
+      requestStream: false,
+      responseType: CopyEventsResponse as typeof CopyEventsResponse,
+      responseStream: false,
+      options: {},
     },
   },
 } as const;
