@@ -27,7 +27,6 @@ function world(leasesOnDemand = false) {
     electedMs: 0,
     hasController: true,
     isOlder: false,
-    clusterVersion: 4,
     leaseMs: 6000,
     /** Renewals of a node that has applied less are refused. */
     awaited: 0n,
@@ -63,7 +62,7 @@ function world(leasesOnDemand = false) {
     const { leaseMs, awaited, isOlder } = region
     const details = { behind: String(awaited), leaseMs: String(leaseMs) }
     if (request.appliedRevision < awaited) throw new MeridianError('UNAVAILABLE', 'the node is behind', { details })
-    return { leaseMs, confirmation: isOlder ? undefined : confirmation(), clusterVersion: region.clusterVersion }
+    return { leaseMs, confirmation: isOlder ? undefined : confirmation() }
   }
   async function* stream(server: string, signal: AbortSignal) {
     const revision = await unlessAborted(region.assignments.promise, signal)
@@ -132,17 +131,6 @@ function world(leasesOnDemand = false) {
     },
   }
 }
-
-test('the node learns that the cluster version has risen, and a server that is behind does not lower it', async () => {
-  const { region, membership, pass } = world()
-  const known = []
-  for (const clusterVersion of [4, 5, 4]) {
-    Object.assign(region, { clusterVersion })
-    await pass(3000)
-    known.push(membership.clusterVersion)
-  }
-  expect(known).toEqual([4, 5, 5])
-})
 
 test('slow answers do not delay the next renewal', async () => {
   const { pass } = world()

@@ -119,7 +119,6 @@ export class Membership {
   readonly #confirmSleep: InterruptibleSleep
   readonly #renewalSleep: InterruptibleSleep
   readonly #readLease = new ReadLease(() => this.#renewalSleep.interrupt())
-  #clusterVersion = 0
   #appliedRevision = 0n
   /** Of the assignments that this life has applied; 0 if it needs them all. */
   #digest = 0n
@@ -134,14 +133,6 @@ export class Membership {
     this.#options = options
     this.#confirmSleep = new InterruptibleSleep(options.clock)
     this.#renewalSleep = new InterruptibleSleep(options.clock)
-  }
-
-  /**
-   * The cluster version is at least this; 0 until a server has told it. Each registration and renewal tells it, except at
-   * servers before 0.5.0. A server may be behind, so a low value is no reason to undo what a higher one has allowed.
-   */
-  get clusterVersion(): number {
-    return this.#clusterVersion
   }
 
   /** The clocks disagreed, and every lease was dropped. Renew them; only requests sent from now on count. */
@@ -260,7 +251,6 @@ export class Membership {
         const answer = await api.ask((client) =>
           client.registerNode(request, { timeoutMs: MEMBERSHIP_LIMITS.regionCallMs, signal }),
         )
-        this.#noteClusterVersion(answer.clusterVersion)
         const epoch = nodeEpoch(answer.nodeEpoch)
         if (epoch <= identity.nodeEpoch)
           throw new MeridianError(
@@ -326,11 +316,10 @@ export class Membership {
               ranges: this.#ledRanges(),
               ...this.#heldSchemas(),
             }
-            const { leaseMs, confirmation, clusterVersion } = await client.renewNode(request, {
+            const { leaseMs, confirmation } = await client.renewNode(request, {
               timeoutMs: MEMBERSHIP_LIMITS.renewalCallMs,
               signal: unneeded,
             })
-            this.#noteClusterVersion(clusterVersion)
             return { sentMs, leaseMs, confirmation, jumps, forgoesLease }
           }),
         )
@@ -410,10 +399,6 @@ export class Membership {
       const lacks = ledPairs().some((pair) => !regionLeases.check(pair, nowMs))
       await this.#confirmSleep.wait(lacks ? confirmRetryMs : confirmEveryMs, signal)
     }
-  }
-
-  #noteClusterVersion(told = 0): void {
-    this.#clusterVersion = Math.max(this.#clusterVersion, told)
   }
 
   #ledRanges(): ConfirmRangesRequest['ranges'] {

@@ -78,7 +78,7 @@ export function nodeHandlers(
         release,
         schemas: fromWireSchemas(request.schemas),
       }
-      return { nodeEpoch: await registry.register(registration, call.signal), clusterVersion: clusterVersion() }
+      return { nodeEpoch: await registry.register(registration, call.signal) }
     },
 
     renewNode: async (request, call) => {
@@ -93,7 +93,7 @@ export function nodeHandlers(
       if (!sameSchemas(node?.schemas, schemas))
         await registry.noteSchemas(renewal.nodeId, renewal.nodeEpoch, schemas, call.signal)
       const confirmation = request.ranges.length === 0 ? undefined : await confirmRanges(request, call)
-      return { leaseMs: answer.leaseMs, revision: answer.revision, confirmation, clusterVersion: clusterVersion() }
+      return { leaseMs: answer.leaseMs, revision: answer.revision, confirmation }
     },
 
     endNodeLife: async (request, call) => {

@@ -65,8 +65,6 @@ export interface NodeLabel {
 
 export interface RegisterNodeResponse {
   nodeEpoch: bigint;
-  /** The cluster version is at least this. Absent from servers before 0.5.0. */
-  clusterVersion?: number | undefined;
 }
 
 export interface RenewNodeRequest {
@@ -95,11 +93,7 @@ export interface RenewNodeResponse {
   /** Revision of the region's store that holds the renewal. */
   revision: bigint;
   /** The answer for `ranges`. Absent if there are none, and from older servers. */
-  confirmation:
-    | ConfirmRangesResponse
-    | undefined;
-  /** As in `RegisterNodeResponse`. */
-  clusterVersion?: number | undefined;
+  confirmation: ConfirmRangesResponse | undefined;
 }
 
 export interface EndNodeLifeRequest {
@@ -598,7 +592,7 @@ export const NodeLabel: MessageFns<NodeLabel> = {
 };
 
 function createBaseRegisterNodeResponse(): RegisterNodeResponse {
-  return { nodeEpoch: 0n, clusterVersion: undefined };
+  return { nodeEpoch: 0n };
 }
 
 export const RegisterNodeResponse: MessageFns<RegisterNodeResponse> = {
@@ -608,9 +602,6 @@ export const RegisterNodeResponse: MessageFns<RegisterNodeResponse> = {
         throw new globalThis.Error("value provided for field message.nodeEpoch of type uint64 too large");
       }
       writer.uint32(8).uint64(message.nodeEpoch);
-    }
-    if (message.clusterVersion !== undefined) {
-      writer.uint32(16).uint32(message.clusterVersion);
     }
     return writer;
   },
@@ -634,14 +625,6 @@ export const RegisterNodeResponse: MessageFns<RegisterNodeResponse> = {
             }
 
             message.nodeEpoch = reader.uint64() as bigint;
-            continue;
-          }
-          case 2: {
-            if (tag !== 16) {
-              break;
-            }
-
-            message.clusterVersion = reader.uint32();
             continue;
           }
         }
@@ -765,7 +748,7 @@ export const RenewNodeRequest: MessageFns<RenewNodeRequest> = {
 };
 
 function createBaseRenewNodeResponse(): RenewNodeResponse {
-  return { leaseMs: 0, revision: 0n, confirmation: undefined, clusterVersion: undefined };
+  return { leaseMs: 0, revision: 0n, confirmation: undefined };
 }
 
 export const RenewNodeResponse: MessageFns<RenewNodeResponse> = {
@@ -781,9 +764,6 @@ export const RenewNodeResponse: MessageFns<RenewNodeResponse> = {
     }
     if (message.confirmation !== undefined) {
       ConfirmRangesResponse.encode(message.confirmation, writer.uint32(26).fork()).join();
-    }
-    if (message.clusterVersion !== undefined) {
-      writer.uint32(32).uint32(message.clusterVersion);
     }
     return writer;
   },
@@ -823,14 +803,6 @@ export const RenewNodeResponse: MessageFns<RenewNodeResponse> = {
             }
 
             message.confirmation = ConfirmRangesResponse.decode(reader, reader.uint32());
-            continue;
-          }
-          case 4: {
-            if (tag !== 32) {
-              break;
-            }
-
-            message.clusterVersion = reader.uint32();
             continue;
           }
         }
