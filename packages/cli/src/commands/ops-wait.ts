@@ -6,7 +6,7 @@ import type { OperationId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
 import { persistently } from '../following.ts'
-import { operationJson, operationPage } from '../print/operations.ts'
+import { operationJson, operationPage, phaseText } from '../print/operations.ts'
 import { printable } from '../printable.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
@@ -45,7 +45,7 @@ export async function untilDone(
   try {
     for (let phase = ''; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
       const seen = await persistently(context, () => operations.get(operation, callOptions(context)))
-      const line = printable(seen.note === '' ? seen.phase : `${seen.phase}: ${seen.note}`)
+      const line = phaseText(seen.phase) + (seen.note === '' ? '' : `: ${printable(seen.note)}`)
       if (seen.ended && seen.phase === 'done') return seen
       if (seen.ended)
         throw new MeridianError('TRANSFER_ENDED', `${operation} ended as ${line}`, { details: { operation } })

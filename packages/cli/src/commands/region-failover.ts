@@ -9,7 +9,7 @@ import { withExamples } from '../command-help.ts'
 import { confirm } from '../confirm.ts'
 import { connect } from '../connection.ts'
 import { LOOK_EVERY_MS, persistently } from '../following.ts'
-import { operationJson, operationPage, operationSubject } from '../print/operations.ts'
+import { operationJson, operationPage, operationSubject, phaseText } from '../print/operations.ts'
 import { isFree, plannedJson, plannedLines, plannedOf } from '../print/planned.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
@@ -85,7 +85,7 @@ async function failover(
   terminal.note(`operation ${id}`)
   let said = ''
   const onWait = (now: Operation): void => {
-    const line = `${now.phase}: ${operationSubject(now)}${now.note === '' ? '' : `; ${now.note}`}`
+    const line = `${phaseText(now.phase)}: ${operationSubject(now)}${now.note === '' ? '' : `; ${now.note}`}`
     // The note says what the takeover waits for. The count of ranges changes too often for a line each.
     const news = `${now.phase} ${now.note}`
     if (news !== said) terminal.note(line)

@@ -45,7 +45,7 @@ export function operationLines(operations: readonly Operation[], wallMs: number,
     ],
     shown.map((operation) => [
       printable(operation.operation),
-      { text: printable(operation.phase), tone: toneOf(operation) },
+      { text: phaseText(operation.phase), tone: toneOf(operation) },
       operationSubject(operation),
       ageText(operation, wallMs),
       printable(operation.note),
@@ -68,7 +68,7 @@ export function operationPage(operation: Operation, wallMs: number, layout: Layo
     ...fact('what', operationSubject(operation)),
     ...(kind === 'takeover' ? fact('term', `${generation}`) : []),
     ...(kind === 'transfer' ? fact('generation', `${generation} at its start`) : []),
-    `${'phase'.padEnd(LABEL_WIDTH)} ${layout.paint(toneOf(operation), printable(phase))}`,
+    `${'phase'.padEnd(LABEL_WIDTH)} ${layout.paint(toneOf(operation), phaseText(phase))}`,
     ...fact('note', operation.note === '' ? '-' : operation.note),
     ...fact('reason', operation.reason === '' ? '-' : operation.reason),
     ...(operation.requester === '' ? [] : fact('requester', operation.requester)),
@@ -76,6 +76,9 @@ export function operationPage(operation: Operation, wallMs: number, layout: Layo
     ...fact('updated', updated ?? '-'),
   ]
 }
+
+/** For people. JSON has the phase as it is stored. */
+export const phaseText = (phase: string): string => (phase === 'braked' ? 'blocked' : printable(phase))
 
 function toneOf({ phase, ended, left }: Operation) {
   if (phase === 'done') return left > 0 ? 'bad' : 'good'

@@ -338,7 +338,7 @@ export class RegionAgent {
       // The term is kept apart from `#known`, which is cleared while the region is barred.
       if (this.#term !== undefined && record.term !== this.#term) {
         const { term, status, bar } = record
-        this.#options.log.warn({ term, before: this.#term, status, bar }, 'the authority of this region was taken')
+        this.#options.log.warn({ term, before: this.#term, status, bar }, 'the lease of this region was revoked')
         this.#revoke()
       }
       this.#term = record.term

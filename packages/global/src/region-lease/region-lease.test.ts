@@ -251,7 +251,7 @@ describe('RegionAgent', () => {
     for (let i = 0; i < 2; i += 1) {
       await expect(agent.renew(w.s.signal)).rejects.toMatchObject({
         code: 'NO_REGION_LEASE',
-        message: 'the region is barred: fire drill',
+        message: 'an operator has fenced the region: fire drill',
       })
     }
     expect(agent.remainingMs()).toBe(0)

@@ -92,7 +92,7 @@ export const decodeRegionLease = (bytes: Uint8Array): RegionLeaseRecord => regio
  */
 export function renewed(record: RegionLeaseRecord | undefined, grant: Grant, serving: boolean): RegionLeaseRecord {
   if (record?.status === 'barred') {
-    throw new MeridianError('NO_REGION_LEASE', `the region is barred: ${record.bar?.reason ?? ''}`)
+    throw new MeridianError('NO_REGION_LEASE', `an operator has fenced the region: ${record.bar?.reason ?? ''}`)
   }
   const leaseMs = longestLeaseMs(record?.leaseMs, grant)
   const next = { term: record?.term ?? 1n, counter: (record?.counter ?? 0n) + 1n, status: 'live', leaseMs } as const

@@ -67,7 +67,7 @@ async function replaceNext(
     {
       guards: [{ kind: 'create-revision', key: leadership.guard.key, equals: leadership.token }],
       operations: () => [],
-      refusal: () => new MeridianError('LEADERSHIP_LOST', 'This process no longer leads authority.'),
+      refusal: () => new MeridianError('LEADERSHIP_LOST', 'This process is no longer the failover controller.'),
     },
   )
   log.warn({ keyspace, ranges: ranges.length }, 'spares replace a standby region that is lost')

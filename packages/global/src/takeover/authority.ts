@@ -285,7 +285,7 @@ export class Authority {
           log.info({ region, note }, 'the region renewed its lease just in time, or takeovers were paused')
           return undefined
         }
-        log.warn({ region, term, note }, 'authority of a silent region taken')
+        log.warn({ region, term, note }, 'lease of a silent region revoked')
         this.#committed(effect)
         this.#pause.interrupt()
         return outcome.revision

@@ -80,7 +80,7 @@ describe('a failover of a region by an operator', () => {
       phase: 'taking',
       forced: true,
       left: 1,
-      note: 'an operator took the authority of us-east: drill',
+      note: 'an operator revoked the lease of us-east: drill',
     })
     await s.asking(s.verbs.failOver({ ...request, reason: 'no power', poweredOff: true }, s.signal))
     expect(await s.lease()).toMatchObject({ term: 4n, bar: { reason: 'no power', poweredOff: true } })
@@ -90,7 +90,7 @@ describe('a failover of a region by an operator', () => {
     await using s = await world()
     await s.asking(s.verbs.failOver({ ...request, reason: '' }, s.signal))
     await s.w.first.service.catchUp(s.signal)
-    const note = 'an operator took the authority of us-east'
+    const note = 'an operator revoked the lease of us-east'
     expect(s.w.first.view.journal.get(takeoverOperation(EAST, 4n))).toMatchObject({ note })
   })
 

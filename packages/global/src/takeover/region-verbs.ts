@@ -194,7 +194,7 @@ export class RegionVerbs {
       ranges: 0,
       left: view.ranges.list().filter(({ owner }) => owner === region).length,
       phase: 'taking',
-      note: `an operator took the authority of ${region}${attested}${reason}`,
+      note: `an operator revoked the lease of ${region}${attested}${reason}`,
     })
     return { kind: 'put', key: takeoverKey(region, term), value }
   }

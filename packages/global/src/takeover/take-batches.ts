@@ -73,7 +73,7 @@ export async function takeBatches(
             operations: () => [journal(done, total - done)],
             refusal: (key) =>
               key === election.key
-                ? new MeridianError('LEADERSHIP_LOST', 'This process no longer leads authority.')
+                ? new MeridianError('LEADERSHIP_LOST', 'This process is no longer the failover controller.')
                 : new MeridianError(
                     'TRANSFER_ENDED',
                     key === NOT_PAUSED.key

@@ -326,7 +326,7 @@ describe('the ranges of a barred region', () => {
     const s = elected(US, EU, AP)
     s.alive.delete(US)
     s.ranges = [{ ...range(1, US, EU), failover: 'manual', budgetMs: 60_000 }]
-    const known = { ...entry(US, 2n, 'taking'), left: 1, note: 'an operator took the authority of us' }
+    const known = { ...entry(US, 2n, 'taking'), left: 1, note: 'an operator revoked the lease of us' }
     s.journal.set(takeoverOperation(US, 2n), known)
     s.put(US, bar(false))
     const plan = 'waits for the lease of us to end, 9.4 s after the start'

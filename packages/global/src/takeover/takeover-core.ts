@@ -239,7 +239,7 @@ function decide(state: TakeoverState, region: RegionId, event: Observed): Region
         return { ...on, kind: 'tell', term, phase: 'braked', left: owned(), note: unreadable }
       }
       const known = entry(term)
-      const note = known?.note ?? (on.forced ? 'its authority was taken by hand' : '')
+      const note = known?.note ?? (on.forced ? 'an operator revoked its lease' : '')
       if (plan.batches.length > 0) {
         if (world.pause !== undefined && !on.forced) {
           return { ...on, kind: 'tell', term, phase: 'braked', left: owned(), note, plan: world.pause }

@@ -255,7 +255,7 @@ describe('the health of another region', () => {
   it.each([
     ['late', 'live', 'its lease was not renewed for 5.0 s: no range is given to it', 4000n],
     ['overdue', 'live', 'its lease was not renewed for 5.0 s: its ranges may be taken', 4000n],
-    ['silent', 'silent', 'its authority was taken after a silence: its ranges go to standbys', 0n],
+    ['silent', 'silent', 'its lease has expired: its ranges fail over to standbys', 0n],
     [
       'barred',
       'barred',

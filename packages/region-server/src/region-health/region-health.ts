@@ -446,7 +446,7 @@ function otherWords({ sight, mapAgeMs, isRestoring }: WordFacts, open: readonly 
         )
         break
       case 'silent':
-        impaired.push(impairment('region-taken', 'its authority was taken after a silence: its ranges go to standbys'))
+        impaired.push(impairment('region-taken', 'its lease has expired: its ranges fail over to standbys'))
         break
       case 'barred':
         impaired.push(

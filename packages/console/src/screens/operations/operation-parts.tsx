@@ -45,7 +45,7 @@ const TONES: Partial<Record<string, Tone>> = {
 
 export function Phase({ of: { phase, ended, left } }: { readonly of: Operation }): JSX.Element {
   if (phase === 'done' && left > 0) return <Badge tone="warn">{`done, ${count(left)} left`}</Badge>
-  return <Badge tone={TONES[phase] ?? (ended ? undefined : 'info')}>{phase}</Badge>
+  return <Badge tone={TONES[phase] ?? (ended ? undefined : 'info')}>{phase === 'braked' ? 'blocked' : phase}</Badge>
 }
 
 /** The phases that the journal stores, in order, for the kinds that have a fixed way. */

@@ -17,7 +17,7 @@ export function Loss({ loss }: { readonly loss: Summary }): JSX.Element {
     loss.heirs.find(({ region }) => region === target)
   const columns: Column<Group>[] = [
     {
-      title: 'Heir',
+      title: 'Fails over to',
       cell: (group) => (
         <>
           {group.target === undefined ? <Badge tone="bad">none</Badge> : <RegionName id={group.target} />}{' '}
@@ -43,7 +43,7 @@ export function Loss({ loss }: { readonly loss: Summary }): JSX.Element {
         <CopyTrouble key={`${target} ${byHand}`} region={target} trouble={trouble} />
       ))}
       <Table
-        label="Heirs"
+        label="Failover targets"
         columns={columns}
         rows={loss.groups}
         keyOf={({ target, byHand, why }) => `${target} ${byHand} ${why}`}
@@ -75,9 +75,9 @@ function Verdict({
     )
   if (stranded > 0) return <Notice tone="bad" title={`${counted(stranded, 'range')} would stay unavailable.`} />
   if (byHand > 0) return <Notice tone="warn" title={`${counted(byHand, 'range')} would wait for a failover by hand.`} />
-  if (groups.some(({ trouble }) => trouble)) return <Notice tone="warn" title="An heir may lack many writes." />
+  if (groups.some(({ trouble }) => trouble)) return <Notice tone="warn" title="A standby may lack many writes." />
   return (
-    <Notice tone="good" title="Every range has an heir.">
+    <Notice tone="good" title="Every range has a standby that can take over.">
       The takeover would begin after {duration(waitMs)}.
     </Notice>
   )

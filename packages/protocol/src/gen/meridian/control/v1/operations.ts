@@ -234,7 +234,7 @@ export interface PredictRegionLossRequest {
 }
 
 export interface PredictRegionLossResponse {
-  /** Until the region's authority is taken, ms. */
+  /** Until the region's lease is revoked, ms. */
   waitMs: bigint;
   /** Why no range would be taken over. Empty when nothing prevents it. */
   brake: string;
@@ -6242,7 +6242,7 @@ export const RegionServiceDefinition = {
         },
       },
     },
-    /** Takes the authority of a region that is not (yet) declared lost, then its ranges. */
+    /** Revokes the lease of a region that is not (yet) declared lost, then takes its ranges. */
     failOverRegion: {
       name: "FailOverRegion",
       requestType: FailOverRegionRequest as typeof FailOverRegionRequest,

@@ -71,7 +71,7 @@ export interface RegionOverview {
     | number
     | undefined;
   /**
-   * "healthy"; "impaired": it has a problem; "late": it does not renew its lease; "lost": its authority was taken;
+   * "healthy"; "impaired": it has a problem; "late": it does not renew its lease; "lost": its lease was revoked;
    * "unknown": this server cannot tell, because the global tier does not answer it.
    */
   state: string;
@@ -317,7 +317,7 @@ export interface ZoneSummary {
 
 /** The answer of PredictRegionLoss, summed over the ranges. */
 export interface LossSummary {
-  /** Until the region's authority is taken, ms. */
+  /** Until the region's lease is revoked, ms. */
   waitMs: number;
   /** Why no range would be taken over. Empty when nothing prevents it. */
   brake: string;
