@@ -70,6 +70,10 @@ export interface TransferEntry {
   readonly updatedWallMs: number
   /** What it waits for, or why it ended; for people. */
   readonly note: string
+  /** Of its last freeze: see `RangeDescriptor`. */
+  readonly freezeId?: OperationId
+  /** How often it went back to `follow`, because a freeze took too long. */
+  readonly thaws?: number
   /** Present once it is aborted. */
   readonly abortCause?: AbortCause
   /** The evacuation or return that it is a part of. Absent: it was begun by itself, or by a server of 0.2.0. */
@@ -144,6 +148,8 @@ const transfers = new RecordCodec<TransferEntry>('transfer', {
   startedWallMs: integer(),
   updatedWallMs: integer(),
   note: text(),
+  freezeId: optional(text(operationId)),
+  thaws: optional(integer()),
   abortCause: optional(oneOf(ABORT_CAUSES)),
   evacuation: optional(text(operationId)),
 })

@@ -74,6 +74,8 @@ export interface Company {
   readonly operations: (change: OwnershipChange) => readonly Operation[]
   /** The error for a failed guard. */
   readonly refusal: (key: string) => MeridianError
+  /** Sends the transaction in place of the store. */
+  readonly via?: Pick<Store, 'txn'>
 }
 
 export type RevisionGuard = Extract<Guard, { kind: 'mod-revision' | 'create-revision' }>
@@ -289,7 +291,7 @@ export class OwnershipService {
     let outcome: TxnOutcome
     try {
       const txn = this.#writer.stamped({ guards, operations, onRefusalRead: [...read] }, stamp)
-      const answered = await resentTxn(store, txn, leaderChanges, signal)
+      const answered = await resentTxn(company.via ?? store, txn, leaderChanges, signal)
       if (answered.unanswered > 0) unanswered.left(operation)
       outcome = answered.outcome
     } catch (error) {
@@ -407,7 +409,7 @@ class Unanswered {
   }
 }
 
-function holds(guard: RevisionGuard, records: readonly StoreRecord[]): boolean {
+export function holds(guard: RevisionGuard, records: readonly StoreRecord[]): boolean {
   const record = records.find(({ key }) => key === guard.key)
   const revision = guard.kind === 'mod-revision' ? record?.modRevision : record?.createRevision
   return (revision ?? NONE) === guard.equals

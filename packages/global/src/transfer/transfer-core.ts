@@ -1,5 +1,6 @@
 import type { NodeId, ShardId } from '@meridian/topology'
 import type { AbortCause, TransferEntry, TransferPhase } from '../journal/journal.ts'
+import { isToThaw, whyDeferred } from './short-freeze.ts'
 import { find, isBehind, isFrozenStage } from './transfer-findings.ts'
 import type { Finding, TransferSignal } from './transfer-findings.ts'
 import { counts } from './transfer-lag.ts'
@@ -91,7 +92,9 @@ export function step(state: TransferState, event: TransferEvent): readonly [Tran
           copied.set(`${event.node} ${shardId}`, copiedBytes)
       const isComparing =
         state.isComparing === true || event.positions.some((each) => each.comparison === 'running' && counts(each))
-      return [{ ...state, copied, isComparing, positions: new Map(state.positions).set(event.node, told) }, []]
+      const streams = event.positions.some((each) => each.behindMs !== undefined && counts(each))
+      const positions = new Map(state.positions).set(event.node, told)
+      return [{ ...state, copied, isComparing, positions, ...(streams && { streamedMs: 'just now' }) }, []]
     }
     case 'barriers': {
       const barriers = new Map(state.barriers)
@@ -122,14 +125,22 @@ function observed(
   const copiedBytes = state.copied.values().reduce((sum, bytes) => sum + bytes, 0n)
   if (copiedBytes > state.copiedBytes) state = { ...state, copiedBytes, progressMs: nowMs }
   if (state.isComparing === true) state = { ...state, isComparing: false, progressMs: nowMs }
+  if (state.streamedMs === 'just now') state = { ...state, streamedMs: nowMs }
   if (state.busy) return [state, []]
   if (isFrozenStage(state.phase)) state = { ...state, frozenMs: state.frozenMs ?? nowMs }
   for (;;) {
-    const finding = find(state, facts)
+    let finding = find(state, facts)
+    const deferred = finding.signal === 'close' ? whyDeferred(state, facts, nowMs) : undefined
+    if (deferred !== undefined) {
+      finding = { ...finding, signal: undefined, note: deferred }
+      state = { ...state, progressMs: nowMs, deferredMs: state.deferredMs ?? nowMs }
+    }
     if (finding.score > state.score) state = { ...state, score: finding.score, progressMs: nowMs }
     const late = finding.signal === undefined ? lateness(state, finding, facts, nowMs) : undefined
     const signal = finding.signal ?? (late === undefined ? undefined : 'late')
     if (state.phase === 'commit' && signal === 'caught') return commanded(state, 'commit', 'clean', finding.note)
+    if (signal === undefined && isToThaw(state, facts, nowMs))
+      return commanded(state, 'thaw', 'follow', `to freeze again: writes waited too long ${finding.note}`)
     const next = signal === undefined ? state.phase : TRANSFER_TRANSITIONS[state.phase][signal]
     if (next === state.phase) return waiting(state, facts, finding, nowMs)
     const command = commandTo(next, signal)
@@ -207,7 +218,8 @@ function lateness(state: TransferState, finding: Finding, facts: TransferFacts, 
     return { cause: 'refused', note: `${facts.entry.target} ${facts.objection}` }
   }
   if (finding.refusal !== undefined) return { cause: 'refused', note: finding.refusal }
-  const patienceMs = finding.installing ? timing.installMsMax : timing.stallMsMax
+  const streams = typeof state.streamedMs === 'number' && nowMs - state.streamedMs < timing.stallMsMax
+  const patienceMs = finding.installing || streams ? timing.installMsMax : timing.stallMsMax
   if (nowMs - state.progressMs >= patienceMs) return late(`no progress for ${patienceMs} ms: it waited ${note}`)
   if (state.frozenMs !== undefined && nowMs - state.frozenMs >= timing.frozenMsMax) {
     return late(`frozen for ${timing.frozenMsMax} ms: it waited ${note}`)

@@ -1,5 +1,5 @@
 import { compareTokens } from '@meridian/topology'
-import type { NodeId, RangeDescriptor, ShardId, Token } from '@meridian/topology'
+import type { NodeId, OperationId, RangeDescriptor, ShardId, Token } from '@meridian/topology'
 import type { TransferEntry, TransferPhase } from '../journal/journal.ts'
 import { copyText, counts, lagOf, NO_LAG, obstacleText } from './transfer-lag.ts'
 import type {
@@ -51,6 +51,9 @@ export interface Finding {
 export const isFrozenStage = (phase: TransferPhase): boolean =>
   phase === 'freeze' || phase === 'catch-up' || phase === 'commit'
 
+/** The name of its freeze in pages and in questions for barriers. */
+export const freezeOf = ({ freezeId, operation }: TransferEntry): OperationId => freezeId ?? operation
+
 /** Whether log position `a` is before `b`. Tokens are compared first. */
 export function isBehind(a: { token: Token; index: bigint }, b: { token: Token; index: bigint }): boolean {
   const order = compareTokens(a.token, b.token)
@@ -76,7 +79,7 @@ export function find(state: TransferState, facts: TransferFacts): Finding {
     if (range !== undefined && range.owner !== entry.source) return waits(entry.note, { signal: 'thawed' })
     const { source } = facts
     if (source === undefined) return waits(`for ${entry.source} to publish its page`)
-    if (source.frozenFor === entry.operation) return waits(`for ${entry.source} to thaw`)
+    if (source.frozenFor === freezeOf(entry)) return waits(`for ${entry.source} to thaw`)
     return waits(entry.note, { signal: 'thawed' })
   }
   const lost = whyLost(entry, range)
@@ -158,10 +161,10 @@ function following(
   }
   if (told.some(({ comparison = 'passed' }) => comparison !== 'passed'))
     return waits(`for ${entry.target} to compare its data with ${entry.source}`, { asks, score })
-  return waits(`${entry.target} lacks at most ${worst.limit} of any shard`, { signal: 'close' })
+  return waits(`${entry.target} lacks at most ${worst.limit} of any shard`, { signal: 'close', asks })
 }
 
-function positionsOf({ positions }: TransferState, shards: readonly TransferShard[]): Position[] {
+export function positionsOf({ positions }: TransferState, shards: readonly TransferShard[]): Position[] {
   return shards.flatMap(({ shardId, replicas }) =>
     replicas.flatMap(({ nodeId }) => positions.get(nodeId)?.get(shardId) ?? []),
   )
@@ -173,7 +176,7 @@ function barring(state: TransferState, entry: TransferEntry, source: TransferPag
   if (missing.length === 0) return waits('every barrier is known', { signal: 'barred', score })
   // The question may arrive before the freeze. The leader then holds it, and answers as soon as it can.
   const asks = asksOf({ ...source, shards: missing }, 'barriers')
-  const frozen = source.frozenFor === entry.operation
+  const frozen = source.frozenFor === freezeOf(entry)
   const what = frozen ? `${missing.length} of ${source.shards.length} barriers` : `${entry.source} to freeze its page`
   return waits(`for ${what}`, { asks, score: frozen ? score + 1 : 0 })
 }

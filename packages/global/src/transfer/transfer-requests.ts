@@ -9,6 +9,8 @@ import type { JournalEntry, TransferEntry } from '../journal/journal.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
 import { checkPoolIn } from '../ownership/pool-checks.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
+import { Gathering, whileWanted } from './gathering.ts'
+import { SharedCommits } from './shared-commits.ts'
 import { commitStep, storedTransfer } from './transfer-steps.ts'
 
 export interface TransferRequest {
@@ -45,12 +47,15 @@ export const SUSPECT_MS = 600_000
 const ABORT_ATTEMPTS_MAX = 8
 const NONE = 0n as Revision
 
-/** Begins, aborts and lists transfers, on any server. The elected server continues them. */
+/** Begins, aborts and lists transfers, on any server. The elected server continues them. Simultaneous calls share their commits. */
 export class Transfers {
-  readonly #options: TransfersOptions
+  readonly #options: TransfersOptions & { readonly commits: SharedCommits }
+  readonly #catchUps = new Gathering((signals: readonly AbortSignal[]) =>
+    whileWanted(signals, (signal) => this.#options.ownership.catchUp(signal)),
+  )
 
   constructor(options: TransfersOptions) {
-    this.#options = options
+    this.#options = { ...options, commits: new SharedCommits(options.store) }
   }
 
   /**
@@ -60,14 +65,15 @@ export class Transfers {
    * REGION_UNKNOWN
    */
   async begin(request: TransferRequest, signal: AbortSignal): Promise<TransferEntry> {
-    const { view, ownership, nodesOf, wallMs } = this.#options
+    const { view, ownership, commits, nodesOf, wallMs } = this.#options
     const { operation, keyspace, key, target, reason, returnTo, evacuation } = request
     const known = storedTransfer(view, operation)
     if (known !== undefined) return known.entry
     if (!view.regions.has(target)) throw new MeridianError('REGION_UNKNOWN', `no region ${target} is known`)
     const suspect = suspicionOf(view.journal.values(), target, wallMs())
     if (suspect !== undefined && request.evenSuspect !== true) throw new MeridianError('RANGE_BUSY', suspect)
-    const found = await ownership.lookup(keyspace, key, signal)
+    await this.#catchUps.add(signal)
+    const found = ownership.lookupLocal(keyspace, key)
     if (nodesOf !== undefined) checkPoolIn(nodesOf, found, [target])
     const { start, generation } = found
     const expected = [{ start, generation: request.expectedGeneration ?? generation }]
@@ -78,6 +84,7 @@ export class Transfers {
       { kind: 'begin-transfer', keyspace, start, transfer: operation, target, expected, ...back },
       signal,
       {
+        via: commits.because(reason),
         guards: [
           { kind: 'create-revision', key: journalKey(operation), equals: NONE },
           { kind: 'create-revision', key: drainKey(target), equals: NONE },
@@ -129,9 +136,9 @@ export class Transfers {
    * @throws MeridianError TRANSFER_ENDED when it was committed; INVALID_ARGUMENT when there is no such operation
    */
   async abort(operation: OperationId, reason: string, signal: AbortSignal): Promise<TransferEntry> {
-    const { view, ownership } = this.#options
+    const { view } = this.#options
     for (let attempt = 0; attempt < ABORT_ATTEMPTS_MAX; attempt += 1) {
-      await ownership.catchUp(signal)
+      await this.#catchUps.add(signal)
       const stored = storedTransfer(view, operation)
       if (stored === undefined) {
         throw invalidField('operation', `there is no transfer ${operation}, and no record of one`)

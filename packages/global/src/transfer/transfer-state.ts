@@ -65,8 +65,9 @@ export interface Position {
   readonly commitIndex: bigint
   /** The state of the replica is being replaced, so its log position does not count. */
   readonly installing: boolean
-  /** The next five as in `ShardPosition` of the protocol. */
+  /** The next six as in `ShardPosition` of the protocol. */
   readonly behindMs?: number | undefined
+  readonly writingMs?: number | undefined
   readonly copiedBytes?: bigint | undefined
   readonly totalBytes?: bigint | undefined
   readonly obstacle?: string | undefined
@@ -89,6 +90,10 @@ export interface TransferFacts {
   readonly target: TransferPage | undefined
   /** Why the target may not get ranges now, for example because it is drained or silent. */
   readonly objection: string | undefined
+  /** Too many ranges are frozen for another one to freeze. */
+  readonly isCrowded?: boolean
+  /** How long the slowest node took to answer before the freeze. */
+  readonly roundTripMs?: number
 }
 
 export interface TransferState {
@@ -108,6 +113,10 @@ export interface TransferState {
   readonly copiedBytes: bigint
   /** Since the last look, a sound replica has said that it still compares. That takes as long as its data needs. */
   readonly isComparing?: boolean
+  /** When a sound replica last told its lag in time. Its stream works, but a large transaction shows no progress. */
+  readonly streamedMs?: number | 'just now'
+  /** Since when the target is close, but the range may not freeze. */
+  readonly deferredMs?: number
   readonly barriers: ReadonlyMap<ShardId, Barrier>
   /** By node and shard, as last reported. */
   readonly positions: ReadonlyMap<NodeId, ReadonlyMap<ShardId, Position>>
@@ -119,7 +128,7 @@ export interface TransferState {
   readonly busy: boolean
 }
 
-export type TransferCommand = 'follow' | 'freeze' | 'commit' | 'abort' | 'end' | 'note'
+export type TransferCommand = 'follow' | 'freeze' | 'thaw' | 'commit' | 'abort' | 'end' | 'note'
 
 export type TransferEffect =
   | { readonly kind: 'ask-positions'; readonly node: NodePlace; readonly shards: readonly ShardId[] }

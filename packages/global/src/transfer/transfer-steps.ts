@@ -6,10 +6,12 @@ import type { GlobalView } from '../global-view.ts'
 import { encodeJournal } from '../journal/journal.ts'
 import type { AbortCause, TransferEntry, TransferPhase } from '../journal/journal.ts'
 import type { OwnershipService, RevisionGuard } from '../ownership/ownership-service.ts'
+import type { SharedCommits } from './shared-commits.ts'
 import type { TransferCommand } from './transfer-state.ts'
 
 export interface StepMeans {
   readonly store: Store
+  readonly commits?: SharedCommits
   readonly view: GlobalView
   readonly ownership: OwnershipService
   readonly wallMs: () => number
@@ -21,6 +23,8 @@ export interface TransferStep {
   readonly note: string
   /** Present only for an abort. */
   readonly abortCause?: AbortCause
+  /** Only for a freeze. */
+  readonly freezeId?: OperationId
 }
 
 /** A transfer as the view shows it. */
@@ -35,7 +39,12 @@ export function storedTransfer(view: GlobalView, operation: OperationId): Stored
   return entry?.kind === 'transfer' && record !== undefined ? { entry, modRevision: record.modRevision } : undefined
 }
 
-const KINDS = { freeze: 'freeze-transfer', commit: 'commit-transfer', abort: 'abort-transfer' } as const
+const KINDS = {
+  freeze: 'freeze-transfer',
+  thaw: 'thaw-transfer',
+  commit: 'commit-transfer',
+  abort: 'abort-transfer',
+} as const
 
 /**
  * Commits one step of a transfer. One transaction writes the journal entry and, if the step changes the range, the
@@ -52,7 +61,8 @@ export async function commitStep(
   leadership: Leadership | undefined,
   signal: AbortSignal,
 ): Promise<Revision> {
-  const { store, view, ownership } = means
+  const { view, ownership } = means
+  const via = means.commits?.because(entry.reason) ?? means.store
   const key = journalKey(entry.operation)
   const journal: Operation = { kind: 'put', key, value: encodeJournal(after(entry, step, means.wallMs())) }
   const guards: RevisionGuard[] = [{ kind: 'mod-revision', key, equals: modRevision }]
@@ -63,10 +73,10 @@ export async function commitStep(
     failed === key
       ? new MeridianError('TRANSFER_ENDED', `another server has continued transfer ${entry.operation}`)
       : new MeridianError('LEADERSHIP_LOST', `This process no longer leads ${leadership?.role ?? ''}.`)
-  const { command } = step
+  const { command, freezeId } = step
   if (command === 'follow' || command === 'end' || command === 'note') {
     const onRefusalRead = guards.map((guard) => guard.key)
-    const outcome = await store.txn({ guards, operations: [journal], onRefusalRead }, signal)
+    const outcome = await via.txn({ guards, operations: [journal], onRefusalRead }, signal)
     if (outcome.committed) return outcome.revision
     const own = outcome.records.find((record) => record.key === key)
     throw refusal(own?.modRevision === modRevision ? (leadership?.guard.key ?? key) : key)
@@ -74,10 +84,10 @@ export async function commitStep(
   const range = view.range(entry.rangeId)
   if (range === undefined) throw new MeridianError('TRANSFER_ENDED', `range ${entry.rangeId} is gone`)
   const { keyspace, operation: transfer, target } = entry
-  const on = { keyspace, start: range.start, transfer }
+  const on = { keyspace, start: range.start, transfer, ...(freezeId && { freezeId }) }
   const change: OwnershipCommand =
     command === 'commit' ? { ...on, kind: KINDS.commit, target } : { ...on, kind: KINDS[command] }
-  const company = { guards, operations: () => [journal], refusal }
+  const company = { guards, operations: () => [journal], refusal, via }
   try {
     return (await ownership.mutate(stepOperation(entry), change, signal, company)).revision
   } catch (error) {
@@ -86,9 +96,18 @@ export async function commitStep(
   }
 }
 
-function after(entry: TransferEntry, { phase, note, abortCause }: TransferStep, wallMs: number): TransferEntry {
-  const cause = abortCause === undefined ? {} : { abortCause }
-  return { ...entry, opSeq: entry.opSeq + 1, phase, note, ...cause, updatedWallMs: Math.round(wallMs) }
+function after(entry: TransferEntry, step: TransferStep, wallMs: number): TransferEntry {
+  const { command, phase, note, abortCause, freezeId } = step
+  return {
+    ...entry,
+    opSeq: entry.opSeq + 1,
+    phase,
+    note,
+    ...(abortCause && { abortCause }),
+    ...(freezeId && { freezeId }),
+    ...(command === 'thaw' && { thaws: (entry.thaws ?? 0) + 1 }),
+    updatedWallMs: Math.round(wallMs),
+  }
 }
 
 /** Id of the step after the one that the journal shows. Two servers that try the same step use the same id. */

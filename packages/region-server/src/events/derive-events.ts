@@ -92,10 +92,13 @@ function ownerEvents({ key, about, before, after }: AuditChange, record: AuditRe
   if (from === undefined || to === undefined) return []
   const [, , keyspace = '', hex = ''] = key.split('/')
   const start = formatKey(keyOfBytes(Buffer.from(hex, 'hex')))
-  const journal = record.changes.find((each) => each.key.startsWith(JOURNAL_PREFIX))
+  // Transfers may share a commit.
+  const journals = record.changes.filter((each) => each.key.startsWith(JOURNAL_PREFIX))
+  const journal = journals.find((each) => each.about?.['rangeId'] === about?.['rangeId']) ?? journals[0]
+  const operation = journal?.key.slice(JOURNAL_PREFIX.length) ?? record.operation
   const { kind, evacuation } = journal === undefined ? {} : fieldsOf(journal)
   const ranges = [{ keyspace, rangeId: Number(about?.['rangeId'] ?? 0), start }]
-  return [{ type: 'owner.changed', operation: evacuation ?? record.operation, kind, from, to, count: 1, ranges }]
+  return [{ type: 'owner.changed', operation: evacuation ?? operation, kind, from, to, count: 1, ranges }]
 }
 
 function journalEvents(operation: string, change: AuditChange): Derived[] {

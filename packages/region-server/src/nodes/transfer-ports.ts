@@ -58,6 +58,7 @@ export function transferPorts({ region, regionView, router, others, pool }: Tran
         commitIndex,
         installing,
         behindMs: told.behindMs,
+        writingMs: told.writingMs,
         copiedBytes: told.copiedBytes,
         totalBytes: told.totalBytes,
         comparison: told.comparison,

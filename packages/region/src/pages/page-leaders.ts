@@ -3,6 +3,7 @@ import {
   factsOf,
   failOver,
   freezePage,
+  isMerging,
   handOver,
   leaderlessShards,
   shardAt,
@@ -80,7 +81,8 @@ export function lead(index: PageIndex, page: Page): Page {
 export function frozenAsG(page: Page, range: RangeDescriptor | undefined, revision: Revision): Page {
   if (page.role !== 'owner' || range?.generation !== page.generation) return page
   if (page.freeze !== undefined && revision < page.freeze.revision) return page
-  return range.status === 'frozen' ? freezePage(page, range.operation, revision) : thawPage(page)
+  if (range.status !== 'frozen') return thawPage(page)
+  return freezePage(page, (isMerging(range) ? undefined : range.freezeId) ?? range.operation, revision)
 }
 
 export function noteLeaders(shards: readonly Shard[], tally: LoadTally): void {

@@ -1,3 +1,4 @@
+import { JOURNAL_PREFIX } from '../records/records.ts'
 import { formatKey, keyOfBytes } from '../keys/key.ts'
 import { PAGE_PREFIX } from '../records/records.ts'
 import type { AuditGap } from './audit-gaps.ts'
@@ -13,7 +14,8 @@ export const timeOf = ({ stamp }: Pick<AuditRecord, 'stamp'>): number => Number.
 
 /** The transfers of an evacuation belong to it too. */
 export const isPartOf = ({ operation, changes }: AuditRecord, wanted: string): boolean =>
-  operation === wanted || changes.some(({ about }) => about?.['evacuation'] === wanted)
+  operation === wanted ||
+  changes.some(({ key, about }) => key === JOURNAL_PREFIX + wanted || about?.['evacuation'] === wanted)
 
 /** Empty if the change is about none. */
 export const rangeOfChange = ({ key, about }: AuditChange): string =>

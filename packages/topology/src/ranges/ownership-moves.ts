@@ -38,6 +38,12 @@ export interface BeginTransferCommand extends OnTransfer {
 /** After this, the owner's leaders refuse writes. */
 export interface FreezeTransferCommand extends OnTransfer {
   readonly kind: 'freeze-transfer'
+  readonly freezeId?: OperationId
+}
+
+/** Ends the freeze, but not the transfer. Its next freeze needs a new `freezeId`. */
+interface ThawTransferCommand extends OnTransfer {
+  readonly kind: 'thaw-transfer'
 }
 
 /** Makes the target the owner, and the old owner a standby. The transfer cannot be aborted after this. */
@@ -89,13 +95,15 @@ export interface MarkLostCommand extends OnRanges {
 export type TransferCommand =
   | BeginTransferCommand
   | FreezeTransferCommand
+  | ThawTransferCommand
   | CommitTransferCommand
   | AbortTransferCommand
 
 export function changeTransfer(map: RangeMap, command: TransferCommand, context: OwnershipContext): OwnershipChange {
   const range = startingAt(map, command.keyspace, command.start)
   const next = transferred(range, command)
-  const put: RangeDescriptor = { ...range, ...next, operation: command.transfer, stamp: context.stamp }
+  const { freezeId: _, ...kept } = range
+  const put: RangeDescriptor = { ...kept, ...next, operation: command.transfer, stamp: context.stamp }
   return { ok: true, puts: [put], removes: [], touched: [range], nextRangeId: context.nextRangeId }
 }
 
@@ -112,7 +120,9 @@ function transferred(range: RangeDescriptor, command: TransferCommand): Partial<
   }
   switch (command.kind) {
     case 'freeze-transfer':
-      return { status: 'frozen' }
+      return { status: 'frozen', ...(command.freezeId && { freezeId: command.freezeId }) }
+    case 'thaw-transfer':
+      return { status: 'moving' }
     case 'abort-transfer':
       return { status: 'active' }
     case 'commit-transfer': {

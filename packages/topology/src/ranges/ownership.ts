@@ -133,6 +133,7 @@ function decideOnRanges(
       return activate(map, command, context)
     case 'begin-transfer':
     case 'freeze-transfer':
+    case 'thaw-transfer':
     case 'commit-transfer':
     case 'abort-transfer':
       return asLossless(changeTransfer(map, command, context))

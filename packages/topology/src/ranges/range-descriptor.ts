@@ -90,6 +90,11 @@ export interface RangeDescriptor extends KeyRange, ReplicationPolicy, Residency,
    * The same as `owner` once the range is back. Absent: nobody gets it back; records of 0.2.0 lack the field too.
    */
   readonly returnTo?: RegionId | undefined
+  /**
+   * While a transfer has frozen the range, its page and barriers carry this in place of `operation`. Ranges that freeze together
+   * share it. No range gets one twice, so a barrier from before a thaw never counts.
+   */
+  readonly freezeId?: OperationId
   /** The same as `operation` while the range is frozen for a merge of its shards. Otherwise it means nothing. */
   readonly merging?: OperationId
   /** Present from the commit of a merge until all regions of the range have the new shard. The bounds stay meanwhile. */

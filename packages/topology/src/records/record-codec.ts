@@ -66,6 +66,7 @@ const ranges = new RecordCodec<Omit<RangeDescriptor, 'minSchema'>>(
     demandRegions: optional(list(text(regionId))),
     operation: text(operationId),
     returnTo: optional(text(regionId)),
+    freezeId: optional(text(operationId)),
     merging: optional(text(operationId)),
     merged: optional(
       object<MergedShards>({

@@ -425,6 +425,10 @@ export interface ShardPosition {
   comparison?:
     | string
     | undefined;
+  /** From a leader, with `compare_for`: the age of the oldest open transaction that a freeze would wait for, ms. */
+  writingMs?:
+    | number
+    | undefined;
   /** While `installing`: how much has arrived. A copy whose count rises gets more time. */
   copiedBytes?:
     | bigint
@@ -3884,6 +3888,7 @@ function createBaseShardPosition(): ShardPosition {
     behindMs: undefined,
     obstacle: undefined,
     comparison: undefined,
+    writingMs: undefined,
     copiedBytes: undefined,
     totalBytes: undefined,
     synchronous: undefined,
@@ -3939,6 +3944,9 @@ export const ShardPosition: MessageFns<ShardPosition> = {
     }
     if (message.comparison !== undefined) {
       writer.uint32(322).string(message.comparison);
+    }
+    if (message.writingMs !== undefined) {
+      writer.uint32(361).double(message.writingMs);
     }
     if (message.copiedBytes !== undefined) {
       if (BigInt.asUintN(64, message.copiedBytes) !== message.copiedBytes) {
@@ -4073,6 +4081,14 @@ export const ShardPosition: MessageFns<ShardPosition> = {
             }
 
             message.comparison = reader.string();
+            continue;
+          }
+          case 45: {
+            if (tag !== 361) {
+              break;
+            }
+
+            message.writingMs = reader.double();
             continue;
           }
           case 11: {

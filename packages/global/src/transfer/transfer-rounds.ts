@@ -1,0 +1,190 @@
+import { InterruptibleSleep } from '@meridian/loop'
+import type { LoopScope } from '@meridian/loop'
+import type { Leadership } from '@meridian/store'
+import { getOrInsert, isMeridianError, operationId, SHARED_STREAMS_VERSION } from '@meridian/topology'
+import type { OperationId, RangeId, RegionId } from '@meridian/topology'
+import type { TransferEntry } from '../journal/journal.ts'
+import { RunningTransfer } from './running-transfer.ts'
+import { SharedCommits } from './shared-commits.ts'
+import type { TransferDriverOptions } from './transfer-ports.ts'
+import { Questions } from './transfer-questions.ts'
+import { TRANSFER_TIMING } from './transfer-state.ts'
+import { commitStep, storedTransfer } from './transfer-steps.ts'
+import type { StepMeans, StoredTransfer, TransferStep } from './transfer-steps.ts'
+
+/** Most transfers of named pools that run at once. Others wait; the oldest starts first. */
+export const TRANSFERS_MAX = 1024
+/** The same for transfers that share nothing. */
+const UNSHARED_MAX = 16
+/** Most ranges that are frozen at once. The work for each of them lengthens the pause of all. */
+export const FROZEN_MAX = 112
+/** Pause after a command without effect, ms. */
+const RETRY_MS = 250
+
+/** What a server may do with transfers. */
+export interface Mandate {
+  /** Undefined: it is not elected, and only commits the new owner. */
+  readonly leadership: Leadership | undefined
+  readonly covers: (entry: TransferEntry) => boolean
+}
+
+/** Looks at all transfers of a mandate in one round, so that they share their questions, freezes and commits. */
+export class TransferRounds {
+  readonly #options: Required<TransferDriverOptions> & StepMeans
+  readonly #mandate: Mandate
+  readonly #scope: LoopScope
+  readonly #pause: InterruptibleSleep
+  readonly #running = new Map<OperationId, RunningTransfer>()
+  #comparison: { readonly id: OperationId; readonly ranges: Set<RangeId> } | undefined
+  #ids = 0
+  #beat = -1
+
+  constructor(options: TransferDriverOptions, mandate: Mandate, scope: LoopScope) {
+    this.#options = { ...options, timing: options.timing ?? TRANSFER_TIMING, commits: new SharedCommits(options.store) }
+    this.#mandate = mandate
+    this.#scope = scope
+    this.#pause = new InterruptibleSleep(options.clock)
+  }
+
+  /** Until the scope ends. */
+  async run(): Promise<void> {
+    const { view, ports, clock } = this.#options
+    using stack = new DisposableStack()
+    stack.defer(view.subscribe(this.#ring))
+    stack.defer(ports.subscribe(this.#ring))
+    for (;;) {
+      this.#admit()
+      this.#round()
+      const everyMs = Math.min(...this.#running.values().map((transfer) => transfer.everyMs))
+      await this.#pause.wait(Math.ceil(everyMs - (clock.nowMs() % everyMs)), this.#scope.signal)
+    }
+  }
+
+  readonly #ring = (): void => this.#pause.interrupt()
+
+  /** Makes `#running` agree with the journal. */
+  #admit(): void {
+    const { view, clock, timing } = this.#options
+    const { leadership, covers } = this.#mandate
+    const begin = (entry: TransferEntry, ways: Pick<RunningTransfer, 'shares' | 'compareFor'>): unknown =>
+      this.#running.set(entry.operation, new RunningTransfer(entry, ways, clock.nowMs(), timing))
+    for (const [operation, transfer] of this.#running) {
+      const entry = view.journal.get(operation)
+      if (entry?.kind !== 'transfer' || !covers(entry)) this.#running.delete(operation)
+      else if (entry.thaws !== transfer.entry.thaws) begin(entry, transfer)
+    }
+    const waiting = [...view.journal.values()]
+      .filter((entry) => entry.kind === 'transfer')
+      .filter((entry) => covers(entry) && !this.#running.has(entry.operation))
+      .toSorted((a, b) => a.startedWallMs - b.startedWallMs)
+    let unshared = this.#count(({ shares }) => !shares)
+    // Without the election, a few questions before the freeze are enough to open the connections.
+    const sharedMax = leadership === undefined ? UNSHARED_MAX : TRANSFERS_MAX
+    for (const entry of waiting) {
+      const shares = view.clusterVersion >= SHARED_STREAMS_VERSION && view.range(entry.rangeId)?.pool !== undefined
+      const isFull = shares ? this.#running.size - unshared >= sharedMax : unshared >= UNSHARED_MAX
+      if (isFull && entry.phase !== 'freeze') continue
+      begin(entry, { shares, compareFor: shares ? leadership && this.#comparisonOf(entry) : entry.operation })
+      if (!shares) unshared += 1
+    }
+  }
+
+  #round(): void {
+    const { view, ports, clock, timing, objection } = this.#options
+    const nowMs = clock.nowMs()
+    const beat = Math.floor(nowMs / timing.followEveryMs)
+    // Among many, only frozen transfers look at each change of a page.
+    const areAllDue = beat !== this.#beat || this.#running.size <= UNSHARED_MAX
+    this.#beat = beat
+    const questions = new Questions(nowMs)
+    const objections = new Map<RegionId, string | undefined>()
+    const freezeId = this.#newId('freeze')
+    let frozen = this.#count(({ isFreezing, entry }) => isFreezing || view.range(entry.rangeId)?.status === 'frozen')
+    for (const [operation, transfer] of this.#running) {
+      const isDue = areAllDue || transfer.hasNews || transfer.isFrozen || view.journal.get(operation) !== transfer.entry
+      const stored = isDue ? storedTransfer(view, operation) : undefined
+      if (stored === undefined) continue
+      const entry = (transfer.entry = stored.entry)
+      const facts = {
+        entry,
+        range: view.range(entry.rangeId),
+        source: ports.page(entry.rangeId, entry.source),
+        target: ports.page(entry.rangeId, entry.target),
+        objection: getOrInsert(objections, entry.target, objection),
+        isCrowded: frozen >= FROZEN_MAX,
+        // A server that cannot thaw goes on asking.
+        roundTripMs: this.#mandate.leadership ? Math.max(0, ...transfer.roundTripsMs.values()) : Infinity,
+      }
+      for (const effect of transfer.tell({ kind: 'observed', nowMs, facts })) {
+        if (effect.kind !== 'command') questions.add(transfer, effect)
+        else if (this.#mandate.leadership === undefined && effect.command !== 'commit')
+          transfer.tell({ kind: 'settled' })
+        else {
+          transfer.isFreezing = effect.command === 'freeze'
+          if (transfer.isFreezing) frozen += 1
+          const step = transfer.isFreezing && transfer.shares ? { ...effect, freezeId } : effect
+          this.#scope.start(`transfer ${operation}`, (signal) => this.#perform(transfer, stored, step, signal))
+        }
+      }
+    }
+    this.#scope.start('questions', (signal) => questions.ask(this.#options, this.#ring, signal))
+  }
+
+  #count(fits: (transfer: RunningTransfer) => boolean): number {
+    return this.#running.values().filter(fits).toArray().length
+  }
+
+  /** No other call returns it, on any elected server. */
+  #newId(kind: string): OperationId {
+    const { wallMs } = this.#options
+    return operationId(`${kind}:${this.#mandate.leadership?.token ?? 0}:${Math.round(wallMs())}:${++this.#ids}`)
+  }
+
+  /** A node compares a shard once for each id. So transfers share one until a range comes a second time. */
+  #comparisonOf({ rangeId }: TransferEntry): OperationId {
+    if (this.#comparison?.ranges.has(rangeId) !== false || this.#running.size === 0)
+      this.#comparison = { id: this.#newId('compare'), ranges: new Set() }
+    this.#comparison.ranges.add(rangeId)
+    return this.#comparison.id
+  }
+
+  async #perform(
+    transfer: RunningTransfer,
+    stored: StoredTransfer,
+    step: TransferStep,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { clock, log } = this.#options
+    try {
+      await this.#commit(stored, step, signal)
+    } catch (error) {
+      if (!isMeridianError(error)) throw error
+      log.debug({ err: error, operation: stored.entry.operation, command: step.command }, 'step of a transfer failed')
+      await clock.sleep(RETRY_MS, signal)
+    }
+    transfer.isFreezing = false
+    transfer.tell({ kind: 'settled' })
+    this.#ring()
+  }
+
+  /** Resolves when the view shows the step. */
+  async #commit(stored: StoredTransfer, command: TransferStep, signal: AbortSignal): Promise<void> {
+    const { view, log } = this.#options
+    const { leadership } = this.#mandate
+    try {
+      const revision = await commitStep(this.#options, stored, command, leadership, signal)
+      const { operation, rangeId, source, target } = stored.entry
+      const { phase, note } = command
+      if (command.command !== 'note') log.info({ operation, rangeId, source, target, phase, note }, 'transfer')
+      await view.mirror.waitFor(revision, signal)
+    } catch (error) {
+      if (!isMeridianError(error, 'SCHEMA_BEHIND') || leadership === undefined) throw error
+      // The target has missed a gate since the transfer began. Writes must not wait until it has caught up.
+      await this.#commit(
+        stored,
+        { command: 'abort', phase: 'aborting', note: error.message, abortCause: 'refused' },
+        signal,
+      )
+    }
+  }
+}
