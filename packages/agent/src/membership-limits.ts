@@ -8,7 +8,7 @@ export const MEMBERSHIP_LIMITS = {
   confirmEveryMs: 2_000,
   /** A node asks at the latest when a confirmation has this much left. That is enough if two servers are silent. */
   confirmReserveMs: 3_500,
-  /** If a leader needs a pair without a lease, it asks again after this time. */
+  /** If a leader needs a pair without a lease, it asks again after this time at the latest. */
   confirmRetryMs: 250,
   /** Mean pause between the attempts of a node to go back to its home server. */
   homeEveryMs: 30_000,

@@ -368,12 +368,12 @@ export class Membership {
     const { nodeId, clock, log, regionLeases, ledPairs, guard } = this.#options
     const { confirmEveryMs, confirmRetryMs, confirmReserveMs, regionCallMs: timeoutMs } = MEMBERSHIP_LIMITS
     const api = this.#api()
-    for (let failures = 0; ;) {
+    for (let failures = 0, refusals = 0; ;) {
       const { atMs, server } = this.#confirmedWithRenewal
       const ends = ledPairs().map((pair) => regionLeases.validUntil(pair) - confirmReserveMs)
       const restMs = ends.reduce((a, b) => Math.min(a, b), atMs + confirmReserveMs) - clock.nowMs()
       if (restMs > 0) {
-        failures = 0
+        failures = refusals = 0
         api.use(server)
         await this.#confirmSleep.wait(Math.ceil(restMs), signal)
         continue
@@ -397,7 +397,9 @@ export class Membership {
       }
       const nowMs = clock.nowMs()
       const lacks = ledPairs().some((pair) => !regionLeases.check(pair, nowMs))
-      await this.#confirmSleep.wait(lacks ? confirmRetryMs : confirmEveryMs, signal)
+      refusals = lacks ? refusals + 1 : 0
+      // Writes wait, and the server that was asked may be only a moment behind the controller.
+      await this.#confirmSleep.wait(lacks ? Math.min(confirmRetryMs, 4 ** refusals) : confirmEveryMs, signal)
     }
   }
 

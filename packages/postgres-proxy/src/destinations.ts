@@ -1,6 +1,6 @@
 import { keyOfTenant } from '@meridian/postgres'
 import type { NoRouteReason, Route } from '@meridian/router'
-import { compareTokens, messageOf } from '@meridian/topology'
+import { compareEnds, compareTokens, messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { FenceWatch, isValid } from './fence-watch.ts'
 import type { ReadLease } from './fence-watch.ts'
@@ -30,6 +30,8 @@ export class Destinations implements Disposable {
   readonly keyspace: ServedKeyspace
   /** Rises whenever the map changes. */
   version = 0
+  /** Statements that wait in a database for its fence. */
+  ahead = 0
   readonly running = new Set<Running>()
   readonly #routes: Routes
   readonly #unsubscribe: () => void
@@ -37,12 +39,14 @@ export class Destinations implements Disposable {
   /** By address. */
   readonly #watches = new Map<string, FenceWatch>()
 
-  constructor(keyspace: ServedKeyspace, routes: Routes) {
+  constructor(keyspace: ServedKeyspace, routes: Routes, onMapChange: () => void) {
     this.keyspace = keyspace
     this.#routes = routes
-    this.#unsubscribe = routes.subscribe(() => {
+    this.#unsubscribe = routes.subscribe((starts) => {
       this.version++
+      this.#releaseLeaving(starts)
       this.#wake()
+      onMapChange()
     })
   }
 
@@ -66,16 +70,26 @@ export class Destinations implements Disposable {
     return key ?? this.#routes.homeKey(this.keyspace.name)
   }
 
+  isMoving(key: Key | undefined): boolean {
+    return this.#routes.isMoving?.(this.keyspace.name, this.routedKey(key)) === true
+  }
+
   /** The addresses to which a transfer can lead. */
   standbys({ start, clientAddress }: Destination): string[] {
     const replicas = this.#routes.replicas(this.keyspace.name, start).filter(hasDatabase)
     return replicas.map((replica) => replica.clientAddress).filter((address) => address !== clientAddress)
   }
 
-  /** The lease under which a transaction may begin there. Its token must be that of the map, or higher: the map is ahead of the agent. */
+  /**
+   * The lease under which a transaction may begin there. The map is ahead of the agent, so a lower token is about to be frozen,
+   * unless the range was only cut or merged. A move would have ended the lease.
+   */
   openLease({ clientAddress, token }: Destination, key: Key): ReadLease | undefined {
     const lease = this.#watches.get(clientAddress)?.leaseOf(key)
-    return lease?.isOpen === true && isValid(lease) && compareTokens(lease.token, token) >= 0 ? lease : undefined
+    if (lease?.isOpen !== true || !isValid(lease)) return undefined
+    if (compareTokens(lease.token, token) >= 0) return lease
+    const since = this.#routes.losslessSince?.(this.keyspace.name, key) ?? token.generation
+    return since <= lease.token.generation && lease.token.generation < token.generation ? lease : undefined
   }
 
   /** Begins to watch that database, if it does not yet. @param login of any session */
@@ -126,14 +140,22 @@ export class Destinations implements Disposable {
 
   #wake(): void {
     for (const transaction of this.running) transaction.review()
-    // A lease that is released early spares the freeze a round trip to this proxy.
+    for (const wake of this.#waiting) wake()
+  }
+
+  /** A release tells the freeze that this proxy has drained, and spares it a round trip. */
+  #releaseLeaving(starts: readonly Key[] | undefined): void {
     for (const [address, watch] of this.#watches)
-      for (const lease of watch.leases.values()) {
+      for (const lease of starts?.flatMap((start) => watch.leaseOf(start) ?? []) ?? watch.leases.values()) {
         const found = this.find(lease.start)
-        lease.isLeaving = typeof found !== 'string' && (found.frozen === true || found.clientAddress !== address)
+        lease.isLeaving =
+          typeof found !== 'string' &&
+          (found.frozen === true || found.clientAddress !== address) &&
+          // The fence may be ahead of the map, or not have the cut that leaves the other tenants here.
+          compareTokens(lease.token, found.token) <= 0 &&
+          compareEnds(lease.end, found.end) <= 0
         if (lease.isLeaving && lease.users === 0) watch.release(lease)
       }
-    for (const wake of this.#waiting) wake()
   }
 }
 

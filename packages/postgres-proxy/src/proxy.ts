@@ -23,6 +23,9 @@ import { SqlError, SQLSTATE } from './wire/sql-error.ts'
 const REVIEW_EVERY_MS = 500
 /** Idle sessions that move at one time. Sessions with a statement do not wait for them. */
 const REVIEWS_AT_ONCE = 16
+/** Sessions that begin to log in for a coming move at one time, and the pause until the next do. */
+const PREPARED_AT_ONCE = 32
+const PREPARE_EVERY_MS = 50
 /** Connections without a session, besides one for each session that the proxy may have. */
 const SPARE_SOCKETS = 64
 
@@ -77,11 +80,12 @@ export class PostgresProxy implements AsyncDisposable {
   /** Logins that wait for their database. */
   #opening = 0
   #isReviewing = false
+  #preparing: NodeJS.Timeout | undefined
 
   constructor(options: ProxyOptions) {
     this.#options = options
     this.#limits = { ...DEFAULT_LIMITS, ...options.limits }
-    this.#destinations = new Destinations(options.keyspace, options.routes)
+    this.#destinations = new Destinations(options.keyspace, options.routes, () => this.#prepareSoon())
     this.#cancels = new Cancels(options.peers ?? [])
     // Such as no free file descriptor. The listener goes on.
     this.server.once('listening', () => this.server.on('error', (err) => options.log.warn({ err }, 'accept failed')))
@@ -219,9 +223,21 @@ export class PostgresProxy implements AsyncDisposable {
     else log.error({ err }, event)
   }
 
+  #prepareSoon(): void {
+    this.#preparing ??= setTimeout(() => {
+      this.#preparing = undefined
+      const begun = this.#sessions
+        .values()
+        .filter((session) => session.prepare())
+        .take(PREPARED_AT_ONCE)
+      if (begun.toArray().length === PREPARED_AT_ONCE) this.#prepareSoon()
+    }, PREPARE_EVERY_MS).unref()
+  }
+
   async #review(): Promise<void> {
     if (this.#sessions.size + this.#opening === 0) return this.#destinations.closeWatches()
     for (const transaction of this.#destinations.running) transaction.review()
+    this.#prepareSoon()
     if (this.#isReviewing) return
     this.#isReviewing = true
     const sessions = this.#sessions.values()

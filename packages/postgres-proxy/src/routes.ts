@@ -1,7 +1,7 @@
 import type { KeyType } from '@meridian/postgres'
-import type { Router } from '@meridian/router'
-import { EMPTY_KEY } from '@meridian/topology'
-import type { Key, KeyspaceName, RegionId } from '@meridian/topology'
+import type { Route, Router } from '@meridian/router'
+import { EMPTY_KEY, losslessSince, shardId, token } from '@meridian/topology'
+import type { Key, KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
 
 export interface ServedKeyspace {
   readonly name: KeyspaceName
@@ -11,19 +11,71 @@ export interface ServedKeyspace {
 }
 
 /** What the proxy needs of the map. */
-export interface Routes extends Pick<Router, 'route' | 'replicas' | 'subscribe'> {
+export interface Routes extends Pick<Router, 'route' | 'replicas'> {
+  /** @param listener gets the first keys of the shards whose pages have changed. Undefined: any may have */
+  subscribe(listener: (starts?: readonly Key[]) => void): () => void
   /** Sessions without a tenant go where this key is. */
   homeKey(keyspace: KeyspaceName): Key
+  /** Whether a transfer of the key has begun. */
+  isMoving?(keyspace: KeyspaceName, key: Key): boolean
+  /** From this generation on, the key has seen no takeover. */
+  losslessSince?(keyspace: KeyspaceName, key: Key): bigint | undefined
 }
 
-/** Sessions without a tenant stay in `region` if it owns a range: then they need no other region to log in. */
+/**
+ * For one proxy of this router. Sessions without a tenant stay in `region` if it owns a range: then they need no other region to
+ * log in.
+ */
 export function routesOf(router: Router, region: RegionId | undefined): Routes {
+  const { global } = router.map
+  const isHome = (range?: RangeDescriptor): boolean => range?.owner === region && range?.status !== 'vacant'
+  let home: { readonly key: Key; readonly among?: readonly RangeDescriptor[] } = { key: EMPTY_KEY }
   return {
-    route: (keyspace, key) => router.route(keyspace, key),
+    route: (keyspace, key) => {
+      const found = router.route(keyspace, key)
+      const range = !found.ok && found.reason === 'in-transition' ? global.ranges.find(keyspace, key) : undefined
+      const route = range && expectedRoute(router, range)
+      return route === undefined ? found : { ok: true, route }
+    },
     replicas: (keyspace, key) => router.replicas(keyspace, key),
-    subscribe: (listener) => router.subscribe(listener),
-    homeKey: (keyspace) =>
-      router.map.global.ranges.list(keyspace).find(({ owner, status }) => owner === region && status !== 'vacant')
-        ?.start ?? EMPTY_KEY,
+    subscribe: (listener) => router.subscribe(() => listener(changedStarts(router))),
+    homeKey: (keyspace) => {
+      const among = global.ranges.list(keyspace)
+      if (among !== home.among && !isHome(global.ranges.find(keyspace, home.key)))
+        home = { key: among.find(isHome)?.start ?? EMPTY_KEY, among }
+      return home.key
+    },
+    isMoving: (keyspace, key) => ['moving', 'frozen'].includes(global.ranges.find(keyspace, key)?.status ?? ''),
+    losslessSince: (keyspace, key) => {
+      const range = global.ranges.find(keyspace, key)
+      return range && losslessSince(range)
+    },
   }
+}
+
+/**
+ * After a move, a cut or a merge, the new page may still cross the WAN. It can only name the one agent that the pool has in
+ * the owner region. The read lease checks this route like every other.
+ */
+function expectedRoute({ map }: Router, range: RangeDescriptor): Route | undefined {
+  const { keyspace, rangeId, start, end, owner: region, pool } = range
+  const [node, other] = map
+    .region(region)
+    .nodes.values()
+    .filter((each) => each.pool === pool && each.status === 'up')
+  if (node?.clientAddress === undefined || other !== undefined) return undefined
+  const { nodeId: leader, address, clientAddress } = node
+  const shard = { shardId: shardId(rangeId, 0), start, end, token: token(range.generation, 1) }
+  return { keyspace, region, rangeId, ...shard, leader, address, clientAddress, frozen: range.status === 'frozen' }
+}
+
+function changedStarts({ map }: Router): Key[] | undefined {
+  const starts = Array.from(map.global.regions.keys(), (id) => {
+    const region = map.region(id)
+    const pages = region
+      .takeChanges()
+      ?.flatMap((range) => (map.global.range(range)?.pool === undefined ? [] : (region.pages.get(range) ?? [])))
+    return pages?.flatMap(({ shards }) => shards.map(({ start }) => start))
+  })
+  return starts.includes(undefined) ? undefined : starts.flatMap((each) => each ?? [])
 }

@@ -1,5 +1,5 @@
 import type { MessageReader } from '../wire/message-reader.ts'
-import { CLIENT, errorOf, Fields } from '../wire/messages.ts'
+import { CLIENT, errorOf, Fields, HEADER_BYTES } from '../wire/messages.ts'
 import { Outbox } from '../wire/outbox.ts'
 
 const BATCH_BYTES_MAX = 64 * 1024
@@ -9,6 +9,7 @@ const NAMES_MAX = 4096
 export const NAME_BYTES = 63
 /** One statement that cannot commit a part of its work, as CALL and DO can. */
 const ATOMIC = /^\s*(?:insert|update|delete|merge|with|select)\b[^;]*(?:;\s*)?$/i
+const BEGIN = /^\s*(?:begin|start)\b[^;]*(?:;\s*)?$/i
 
 /** Whether the current message of a database, an error, comes from the fence. */
 export function isFenceRefusal(reader: MessageReader): boolean {
@@ -17,9 +18,14 @@ export function isFenceRefusal(reader: MessageReader): boolean {
   return error?.code === '40001' && error.message.startsWith('meridian: ')
 }
 
+/** None unless all are whole. */
 function messagesOf(batch: Buffer): Buffer[] {
   const messages: Buffer[] = []
-  for (let at = 0; at < batch.length;) messages.push(batch.subarray(at, (at += 1 + batch.readInt32BE(at + 1))))
+  for (let at = 0; at < batch.length;) {
+    const size = at + HEADER_BYTES <= batch.length ? 1 + batch.readInt32BE(at + 1) : 0
+    if (size < HEADER_BYTES || at + size > batch.length) return []
+    messages.push(batch.subarray(at, (at += size)))
+  }
   return messages
 }
 
@@ -65,6 +71,15 @@ export class LoneStatement {
     if (batch === undefined || !this.#isAtomic(messagesOf(batch))) return undefined
     this.#isRepeat = true
     return batch
+  }
+
+  /** All that waits in `reader`, if it is one atomic statement or a plain BEGIN. */
+  waiting(reader: MessageReader): Buffer | undefined {
+    const batch = reader.unread <= BATCH_BYTES_MAX ? reader.peek(reader.unread) : undefined
+    if (batch === undefined) return undefined
+    const messages = messagesOf(batch)
+    const isBegin = messages.length === 1 && batch[0] === CLIENT.query && BEGIN.test(new Fields(batch).string())
+    return isBegin || this.#isAtomic(messages) ? batch : undefined
   }
 
   #isAtomic(messages: readonly Buffer[]): boolean {

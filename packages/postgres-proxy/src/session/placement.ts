@@ -1,11 +1,12 @@
 import { systemClock, withTimeLimit } from '@meridian/loop'
 import { formatMs, messageOf } from '@meridian/topology'
-import type { Key } from '@meridian/topology'
+import type { Key, Token } from '@meridian/topology'
 import type { Destination } from '../destinations.ts'
 import { doubt, FENCE_EVERY_MS, isValid } from '../fence-watch.ts'
 import type { ReadLease } from '../fence-watch.ts'
 import { ServerConnection } from '../server-connection.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { awaitedLease } from './send-ahead.ts'
 import { Permit } from './permit.ts'
 import type { PermitEvents, PermitOptions } from './permit.ts'
 import { readState, restoreState } from './session-state.ts'
@@ -23,6 +24,9 @@ export interface PlacementOptions extends PermitOptions {
   /** Undefined: no tenant. */
   readonly key: Key | undefined
 }
+
+/** Sends a batch to the new owner, where it waits for the fence. False if it has not run. */
+export type Ahead = (destination: Destination, key: Key, step: Step) => Promise<boolean>
 
 /** A connection that is not in use, and the state in which it was left. */
 interface Spare {
@@ -43,8 +47,8 @@ export class Placement {
   #settled: { readonly key: Key; readonly lease: ReadLease } | undefined
   /** By address. Undefined if the login failed. */
   readonly #spares = new Map<string, Promise<Spare | undefined>>()
-  /** The spares that were opened for a freeze. */
-  readonly #warmed = new Set<string>()
+  /** Such a session keeps its spares. */
+  #hasChangedTenant = false
 
   private constructor(server: ServerConnection, options: PlacementOptions) {
     this.server = server
@@ -65,6 +69,7 @@ export class Placement {
   }
 
   set key(key: Key | undefined) {
+    this.#hasChangedTenant ||= key !== this.#key
     this.#key = key
     this.#settledAt = -1
   }
@@ -91,6 +96,12 @@ export class Placement {
     return new Permit(this.server, this.#settled.key, this.#settled.lease, this.#options, events)
   }
 
+  /** For a transaction that has begun when the fence had the generation of `token`. Its answers wait for the read lease. */
+  permitAhead(key: Key, token: Token, events: PermitEvents): Permit {
+    if (this.isSettled && this.#settled?.lease.token.generation === token.generation) return this.permit(events)
+    return new Permit(this.server, key, awaitedLease(key, token), this.#options, events)
+  }
+
   /** The fence has refused a write. All sessions of the shard wait until it is seen open again. */
   doubt(): void {
     if (this.#settled !== undefined) doubt(this.#settled.lease)
@@ -101,19 +112,23 @@ export class Placement {
     return stepsOf(this.#options, signal)
   }
 
-  /** Logs in to the standbys while a running transaction waits in a freeze. Its session will need one of them. */
-  prepare(signal: AbortSignal): void {
-    const found = this.#options.destinations.find(this.#key)
-    if (typeof found === 'string' || found.frozen !== true) return
-    for (const address of this.#coldStandbys(found)) {
-      this.#spares.set(address, this.#take(address, this.steps(signal)).catch(ignore))
-      this.#warmed.add(address)
+  /**
+   * Logs in to the standbys once a transfer has begun: that takes six round trips, and the session will need one of them. Closes
+   * those connections when the transfer is over.
+   *
+   * @returns whether it has begun a login
+   */
+  prepare(signal: AbortSignal): boolean {
+    const { destinations } = this.#options
+    const found = destinations.find(this.#key)
+    if (typeof found === 'string' || found.clientAddress !== this.server.address) return false
+    if (found.frozen !== true && !destinations.isMoving(this.#key)) {
+      if (!this.#hasChangedTenant) for (const address of this.#spares.keys()) this.#drop(address)
+      return false
     }
-  }
-
-  /** Closes the connections that were opened for a freeze and not needed. */
-  cool(): void {
-    for (const address of this.#warmed) this.#drop(address)
+    const cold = this.#standbys(found).filter((address) => !this.#spares.has(address))
+    for (const address of cold) this.#spares.set(address, this.#take(address, this.steps(signal)).catch(ignore))
+    return cold.length > 0
   }
 
   /** True if the tenant has left the database of `server`. */
@@ -127,22 +142,25 @@ export class Placement {
    * Waits, and changes `server`, until `isSettled`. Only between transactions.
    *
    * @param onMove is called as soon as `server` is another one
+   * @param ahead a batch that may be sent before the session is settled. Then this returns
    * @throws SqlError that ends the session; the reason of `signal`
    */
-  async settle(watch: StatementWatch, onMove: () => void, signal: AbortSignal): Promise<void> {
+  async settle(watch: StatementWatch, onMove: () => void, signal: AbortSignal, ahead?: Ahead): Promise<void> {
     const { destinations } = this.#options
     // A session that changes its tenant often comes back.
     const mayReturn = this.#key !== this.#placedKey
     let state: SessionState | undefined
+    let isWarm = false
     let failure: Error | undefined
     await hold(this.#options, this.#key, signal, async (destination, step) => {
       if (destination.frozen === true) {
-        // A login and the state take several round trips over the WAN. The freeze has time for them.
-        const cold = this.#coldStandbys(destination)
-        if (cold.length > 0) {
+        // The state takes a round trip to each database. The freeze has time for them.
+        const standbys = isWarm ? [] : this.#standbys(destination)
+        if (standbys.length > 0) {
+          isWarm = true
           const reading = state ?? this.#readState(watch, step).catch(ignore)
-          for (const address of cold) this.#spares.set(address, this.#warm(address, reading, watch, step).catch(ignore))
-          for (const address of cold) this.#warmed.add(address)
+          for (const address of standbys)
+            this.#spares.set(address, this.#warm(address, reading, watch, step).catch(ignore))
           state = await reading
         }
         return { why: 'its range is frozen', pauseMs: this.#options.holdMs }
@@ -165,6 +183,8 @@ export class Placement {
         onMove()
         if (mayReturn && !signal.aborted) this.#keep(left)
         else left.server.close()
+        if (!mayReturn && !this.isSettled && fence.failure === undefined && (await ahead?.(destination, key, step)))
+          return this.server
       }
       if (this.server.peer.isClosed)
         throw new SqlError(
@@ -178,7 +198,6 @@ export class Placement {
       failure = fence.failure ?? (fence.leases.size > 0 ? undefined : failure)
       return { why: failure?.message ?? 'its owner has not opened the fence', pauseMs: FENCE_EVERY_MS }
     })
-    this.cool()
   }
 
   /** @param isInMessage see `ServerConnection.close` */
@@ -195,9 +214,9 @@ export class Placement {
     return state
   }
 
-  #coldStandbys(destination: Destination): string[] {
+  #standbys(destination: Destination): string[] {
     const standbys = this.#options.destinations.standbys(destination)
-    return standbys.filter((address) => !this.#spares.has(address) && address !== this.server.address)
+    return standbys.filter((address) => address !== this.server.address)
   }
 
   /** A connection that can take the session over as it is. Without a state, it is only logged in. */
@@ -207,9 +226,9 @@ export class Placement {
     watch: StatementWatch,
     step: Step,
   ): Promise<Spare> {
-    const server = await logIn(this.#options, address, step)
+    const spare = await this.#take(address, step)
     const had = await reading
-    return had === undefined ? { server } : { server: await restored({ server }, had, watch, step), had }
+    return had === undefined ? spare : { server: await restored(spare, had, watch, step), had }
   }
 
   async #take(address: string, step: Step): Promise<Spare> {
@@ -227,7 +246,6 @@ export class Placement {
   #drop(address: string): void {
     void this.#spares.get(address)?.then((spare) => spare?.server.close())
     this.#spares.delete(address)
-    this.#warmed.delete(address)
   }
 }
 

@@ -13,7 +13,8 @@ import { AbortedTransaction, BEGIN_AND_FAIL, unlessRefused } from './aborted-tra
 import { detailOf, Exchange } from './exchange.ts'
 import { isFenceRefusal } from './lone-statement.ts'
 import type { Permit, PermitEvents } from './permit.ts'
-import type { Placement } from './placement.ts'
+import type { Ahead, Placement } from './placement.ts'
+import { AHEAD_MAX, fenceWait, lostAhead, sendAhead } from './send-ahead.ts'
 import { readTenant } from './session-state.ts'
 import { KEY_HINT, StatementWatch } from './statement-watch.ts'
 
@@ -62,14 +63,13 @@ export class Session {
   /** From the first message of a transaction to its last answer. */
   #permit: Permit | undefined
   readonly #permitEvents: PermitEvents = {
-    onResume: () => {
-      this.#placement.cool()
-      this.#fromServer()
-    },
+    onResume: () => this.#fromServer(),
     onLoss: (why) => void this.#aside(() => this.#abort(why)),
   }
   /** The next answer waits for a read lease. */
   #isWithheld = false
+  /** While a batch waits in the database for its fence. */
+  #ahead: Promise<boolean> | undefined
   #aborted: AbortedTransaction | undefined
   /** What the running transaction has done to the tenant. `undone`: a rollback may have taken that back. */
   #tenantChange: 'set' | 'reset' | 'undone' | undefined
@@ -111,7 +111,16 @@ export class Session {
     return this.#aside(() => this.#settle())
   }
 
+  /** See `Placement.prepare`. */
+  prepare(): boolean {
+    return !this.#isSettling && this.#placement.prepare(this.#ended.signal)
+  }
+
   async cancel(signal: AbortSignal): Promise<void> {
+    if (this.#ahead !== undefined) {
+      await this.#server.cancel(signal)
+      await this.#ahead?.catch(() => {})
+    }
     if (!this.#exchange.isAnswered) return this.#server.cancel(signal)
     // An error alone would not do: a driver sends BEGIN and its first statement together, which would then run alone.
     if (this.#isBlocked) this.end(new SqlError(SQLSTATE.canceled, 'canceled while it waited for the tenant'))
@@ -132,12 +141,15 @@ export class Session {
     this.#toClient.flush(this.#client.socket)
     const told =
       error instanceof SqlError ? error : new SqlError(SQLSTATE.internal, 'the proxy has failed; see its log')
-    this.#client.end(error === undefined || this.#server.peer.reader.isInMessage ? undefined : fatal(told))
+    this.#client.end(
+      error === undefined || this.#server.peer.reader.isInMessage ? undefined : fatal(this.#ahead ? lostAhead() : told),
+    )
     this.#placement.close(this.#client.reader.isInMessage)
     this.#events.onEnd(error)
   }
 
   get #isIdle(): boolean {
+    if (this.#ahead !== undefined) return false
     return this.#exchange.isIdle && !this.#client.reader.isInMessage && !this.#server.peer.reader.isInMessage
   }
 
@@ -190,7 +202,7 @@ export class Session {
     if (typeof meaning === 'object' && !this.#setTenant(meaning.tenant)) return this.#block()
     if ((!exchange.isInBatch || this.#permit === undefined) && (NEEDS_OWNER[type] === 1 || this.#preludeBytes > 0)) {
       if (meaning === 'prelude' && this.#preludeBytes < PRELUDE_BYTES_MAX) return this.#postpone()
-      if (!this.#mayBegin()) return this.#block()
+      if (!this.#mayBegin(meaning === 'none')) return this.#block()
       this.#permit ??= this.#placement.permit(this.#permitEvents)
       if (this.#preludeBytes === 0 && exchange.isIdle) this.#watch.lone.begin()
     }
@@ -201,10 +213,16 @@ export class Session {
       this.#placement.key = this.#loginKey
       if (this.#tenantChange !== 'undone') this.#tenantChange = 'reset'
     }
-    this.#watch.lone.sent(reader)
-    exchange.sent(type)
-    reader.pass(this.#toServer)
+    this.#pass(this.#toServer)
     return true
+  }
+
+  /** @param out undefined: the database has the current message of the client already */
+  #pass(out: Outbox | undefined): void {
+    const { reader } = this.#client
+    this.#watch.lone.sent(reader)
+    this.#exchange.sent(reader.type)
+    reader.pass(out)
   }
 
   /** Whether the current message is a plain ROLLBACK, which needs no owner. */
@@ -277,8 +295,8 @@ export class Session {
     return true
   }
 
-  /** Whether a batch may go to the present database. If not, it starts what will let it go. */
-  #mayBegin(): boolean {
+  /** Whether a batch may go to the present database. If not, it starts what will let it go. @param keepsTenant by its first message */
+  #mayBegin(keepsTenant: boolean): boolean {
     const isTenantKnown = this.#tenantChange === undefined || this.#tenantChange === 'set'
     if (this.#stop === undefined && isTenantKnown && this.#placement.isSettled) return true
     if (!this.#exchange.isAnswered) return false
@@ -286,7 +304,8 @@ export class Session {
     if (this.#stop !== undefined) throw this.#stop
     if (this.#isIdle) {
       const startMs = systemClock.nowMs()
-      void this.#aside(() => this.#settle()).then(() => this.#events.onHeld(systemClock.nowMs() - startMs))
+      const ahead = keepsTenant && this.#preludeBytes === 0 && !this.#exchange.isInBatch ? this.#sendAhead : undefined
+      void this.#aside(() => this.#settle(ahead)).then(() => this.#events.onHeld(systemClock.nowMs() - startMs))
     }
     return false
   }
@@ -334,8 +353,32 @@ export class Session {
     return this.#placement.steps(this.#ended.signal)(call)
   }
 
-  #settle(): Promise<void> {
-    return this.#placement.settle(this.#watch, () => this.#moved(), this.#ended.signal)
+  #settle(ahead?: Ahead): Promise<void> {
+    return this.#placement.settle(this.#watch, () => this.#moved(), this.#ended.signal, ahead)
+  }
+
+  readonly #sendAhead: Ahead = async ({ token }, key, step) => {
+    const [{ reader }, destinations] = [this.#client, this.#destinations]
+    const batch = this.#watch.lone.waiting(reader)
+    if (batch === undefined || this.#hasEnded || destinations.ahead >= AHEAD_MAX) return false
+    const onPassed = (): void => {
+      this.#ended.signal.throwIfAborted()
+      this.#permit = this.#placement.permitAhead(key, token, this.#permitEvents)
+      this.#watch.lone.begin()
+      for (let left = batch.length; left > 0 && reader.advance(); left -= reader.size) this.#pass(undefined)
+    }
+    const wait = fenceWait(destinations.keyspace.keyType, key, token)
+    destinations.ahead++
+    this.#ahead = step((signal) => sendAhead(this.#server, wait, batch, onPassed, signal))
+    try {
+      return await this.#ahead
+    } catch (error) {
+      this.end(lostAhead())
+      throw error
+    } finally {
+      this.#ahead = undefined
+      destinations.ahead--
+    }
   }
 
   /** No transaction runs any more. */

@@ -1,0 +1,86 @@
+import { tenantsIn } from '@meridian/postgres'
+import type { KeyType } from '@meridian/postgres'
+import { EMPTY_KEY } from '@meridian/topology'
+import type { Key, Token } from '@meridian/topology'
+import type { ReadLease } from '../fence-watch.ts'
+import { statement, SYNC } from '../server-connection.ts'
+import type { ServerConnection } from '../server-connection.ts'
+import { CLIENT, Fields, FLUSH, SERVER } from '../wire/messages.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+
+/** Statements that may wait in databases at once. Each looks at the fence there; the others wait in the proxy. */
+export const AHEAD_MAX = 32
+const LOOK_EVERY_MS = 5
+const WAIT_MS = 500
+const MESSAGE_BYTES_MAX = 64 * 1024
+
+/** Ends a session whose batch waits in a database. */
+export const lostAhead = (): SqlError =>
+  new SqlError(
+    SQLSTATE.outcomeUnknown,
+    'the session has ended while its statement was at the new owner, so it may have committed',
+    'Connect again, and find out before you repeat it.',
+  )
+
+/** A transaction that waits until the fence admits the tenant in this generation, or fails. */
+export function fenceWait(type: KeyType, key: Key, { generation }: Token): Buffer {
+  const hex = Buffer.from(tenantsIn(type, { start: key, end: EMPTY_KEY })?.low ?? '').toString('hex')
+  const wait = `do $$ declare end_ms bigint := meridian.now_ms() + ${WAIT_MS}; begin
+    while pg_catalog.starts_with(
+      meridian.open_token(pg_catalog.convert_from(pg_catalog.decode('${hex}', 'hex'), 'UTF8')), 'g${generation}.') is not true
+    loop
+      if meridian.now_ms() > end_ms then perform meridian.refuse('NOT_LEADER', 'The proxy goes on waiting.'); end if;
+      perform pg_catalog.pg_sleep(${LOOK_EVERY_MS / 1000});
+    end loop; end $$`
+  return Buffer.concat(['begin isolation level read committed', wait, 'commit'].map((sql) => statement(sql, [])))
+}
+
+/**
+ * Sends one batch of a client right behind `wait`, which saves a round trip to the new owner. No Sync stands between them. So if
+ * the wait fails for any reason, the database skips the batch.
+ *
+ * @param onPassed called before any answer to the batch is read
+ * @returns false if the batch was skipped; the session is then as before
+ * @throws if it is not known whether the batch has run
+ */
+export async function sendAhead(
+  server: ServerConnection,
+  wait: Buffer,
+  batch: Buffer,
+  onPassed: () => void,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { peer } = server
+  const next = (): Promise<Buffer> => peer.next(MESSAGE_BYTES_MAX, signal)
+  const skipTo = async (type: number): Promise<void> => {
+    while ((await next())[0] !== type);
+  }
+  server.isAsking = true
+  peer.socket.write(Buffer.concat([wait, FLUSH, batch]))
+  for (let hasCommitted = false, whole = await next(); whole[0] !== SERVER.error; whole = await next()) {
+    hasCommitted ||= whole[0] === SERVER.commandComplete && new Fields(whole).string() === 'COMMIT'
+    if (!hasCommitted || whole[0] !== SERVER.closeComplete) continue
+    onPassed()
+    server.isAsking = false
+    return true
+  }
+  // Any other batch ends with its own Sync.
+  if (batch[0] === CLIENT.query) peer.socket.write(SYNC)
+  await skipTo(SERVER.ready)
+  await server.ask([statement('rollback', [])], signal)
+  return false
+}
+
+/** Stands for the read lease until that arrives. It is never valid. */
+export const awaitedLease = (key: Key, token: Token): ReadLease => ({
+  opening: 0,
+  token,
+  start: key,
+  end: key,
+  state: 'none',
+  untilMs: -Infinity,
+  isOpen: false,
+  doubtedAtMs: -Infinity,
+  users: 0,
+  isLeaving: false,
+})

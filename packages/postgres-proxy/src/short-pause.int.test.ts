@@ -1,0 +1,102 @@
+import { value } from '@meridian/postgres'
+import { startTcpCutter, waitFor } from '@meridian/testkit'
+import type { Client } from 'pg'
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import type { Routes } from './routes.ts'
+import { one, TwoRegions } from './testing/two-regions.ts'
+
+let regions: TwoRegions
+beforeAll(async () => void (regions = await TwoRegions.start()))
+afterAll(() => regions[Symbol.asyncDispose]())
+beforeEach(() => regions.moveTo('east'))
+
+const routesWith = (more: Partial<Routes>): Routes => ({
+  route: (...args) => regions.route(...args),
+  replicas: (...args) => regions.replicas(...args),
+  subscribe: (listener) => regions.subscribe(listener),
+  homeKey: () => regions.homeKey(),
+  ...more,
+})
+const inWest = (sql: string): Promise<unknown> => value(regions.west.agent, sql)
+
+it('logs in to the standby before the freeze, and logs out if the transfer is aborted', async () => {
+  let isMoving = true
+  await using proxy = await regions.startProxy({ routes: routesWith({ isMoving: () => isMoving }) })
+  const client = await proxy.connect({ application_name: 'soon' })
+  const spare = (): Promise<unknown> => inWest(`select pid from pg_stat_activity where application_name = 'soon'`)
+  await waitFor('the login', spare)
+  isMoving = false
+  await waitFor('the logout', async () => (await spare()) === undefined)
+  isMoving = true
+  const pid = await waitFor('the next login', spare)
+  await client.query(`set work_mem = '6MB'`)
+  await regions.moveTo('west')
+  expect(await one(client, `select pg_backend_pid() || current_setting('work_mem')`)).toBe(`${Number(pid)}6MB`)
+})
+
+it('holds nothing when the map shows a cut before the fence does', async () => {
+  await using proxy = await regions.startProxy({ routes: routesWith({ losslessSince: () => 1n }) })
+  const client = await proxy.connect()
+  await client.query('select')
+  regions.announceOwner('east')
+  expect(await one(client, 'insert into notes (tenant) values (1) returning here()')).toBe('east')
+})
+
+describe('a held statement', () => {
+  /** The fence does not protect this table. */
+  const TEXT = `insert into scratch values (1) returning meridian.open_token('1') is not null`
+  const runs = (): Promise<unknown> => inWest('select count(*)::integer from public.scratch')
+  beforeEach(() => inWest('delete from public.scratch'))
+
+  /** Resolves when the statement is on its way to the new owner, whose fence is closed. */
+  async function sentAhead(send: (client: Client) => Promise<unknown>, onSent: 'pass' | 'cut' = 'pass') {
+    const stack = new AsyncDisposableStack()
+    const link = stack.use(await startTcpCutter(regions.address('west')))
+    const wayTo = (to: string) => Promise.resolve(to === regions.address('west') ? { via: link.address } : {})
+    const client = await stack.use(await regions.startProxy({ wayTo })).connect({ application_name: 'ahead' })
+    await client.query(`set default_transaction_isolation = 'repeatable read'`)
+    const sent = Promise.withResolvers<void>()
+    link.onBytes('upstream', (_, chunk) => {
+      if (!chunk.includes('pg_sleep')) return 'pass'
+      sent.resolve()
+      return onSent
+    })
+    regions.announceFreeze()
+    const answer = send(client).catch((error: unknown) => error)
+    await regions.activity('west', 'ahead', `query ~ 'set_config|scratch'`)
+    await regions.closeFence()
+    regions.announceOwner('west')
+    await sent.promise
+    return { client, answer, [Symbol.asyncDispose]: () => stack.disposeAsync() }
+  }
+
+  const FORMS = [
+    ['a query', (client: Client) => one(client, TEXT)],
+    ['with parameters', (client: Client) => one(client, TEXT.replace('1', '$1'), [1])],
+    [
+      'a transaction',
+      async (client: Client) => {
+        await client.query('begin isolation level serializable')
+        return one(client, TEXT).finally(() => client.query('commit'))
+      },
+    ],
+  ] as const
+
+  it.each(FORMS)('waits at the new owner, and runs once when the fence opens: %s', async (_, send) => {
+    await using held = await sentAhead(send)
+    await regions.openFence()
+    expect([await held.answer, await runs(), await one(held.client, 'select here()')]).toEqual([true, 1, 'west'])
+  })
+
+  it.each(FORMS)('does not run there if the fence stays closed, and goes to the next owner: %s', async (_, send) => {
+    await using held = await sentAhead(send)
+    await regions.activity('west', 'ahead', `query = 'rollback'`)
+    await regions.moveTo('east')
+    expect([await held.answer, await runs(), await one(held.client, 'select here()')]).toEqual([true, 0, 'east'])
+  })
+
+  it('has an unknown outcome if its connection breaks', async () => {
+    await using held = await sentAhead((client) => one(client, TEXT), 'cut')
+    expect(await held.answer).toMatchObject({ code: '08007' })
+  })
+})
