@@ -80,7 +80,7 @@ export class PostgresProxy implements AsyncDisposable {
   /** Logins that wait for their database. */
   #opening = 0
   #isReviewing = false
-  #preparing: NodeJS.Timeout | undefined
+  #willPrepare = false
 
   constructor(options: ProxyOptions) {
     this.#options = options
@@ -224,8 +224,10 @@ export class PostgresProxy implements AsyncDisposable {
   }
 
   #prepareSoon(): void {
-    this.#preparing ??= setTimeout(() => {
-      this.#preparing = undefined
+    if (this.#willPrepare) return
+    this.#willPrepare = true
+    setTimeout(() => {
+      this.#willPrepare = false
       const begun = this.#sessions
         .values()
         .filter((session) => session.prepare())

@@ -77,7 +77,9 @@ describe('a held statement', () => {
       'a transaction',
       async (client: Client) => {
         await client.query('begin isolation level serializable')
-        return one(client, TEXT).finally(() => client.query('commit'))
+        const answer = await one(client, TEXT)
+        await client.query('commit')
+        return answer
       },
     ],
   ] as const
