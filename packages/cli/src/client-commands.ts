@@ -32,6 +32,7 @@ import { addShard } from './commands/shard.ts'
 import { addStatus } from './commands/status.ts'
 import { addTakeovers } from './commands/takeovers.ts'
 import { addTax } from './commands/tax.ts'
+import { addTenant } from './commands/tenant/commands.ts'
 import { addUpgrade } from './commands/upgrade.ts'
 import { addVersion } from './commands/version.ts'
 import { addWait } from './commands/wait.ts'
@@ -48,6 +49,7 @@ export function addClientCommands(program: Command, openBucket?: OpenBucket): vo
   addStatus(program)
   addConsole(program)
   addKeyspace(program)
+  addTenant(program)
   addRange(program)
   addApply(program)
   addParameters(program)

@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 const GROUPS = {
   'Try it on one machine:': ['demo', 'up', 'lab'],
   'Adopt and change databases:': ['postgres', 'keyspace', 'schema'],
-  'Place tenants:': ['range', 'shard', 'replication', 'residency'],
+  'Place tenants:': ['tenant', 'range', 'replication', 'residency'],
   'Watch the cluster:': ['status', 'console', 'ops'],
   'Survive the loss of a region:': ['region', 'quarantine', 'drill'],
 }

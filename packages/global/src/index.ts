@@ -101,3 +101,7 @@ export { untilView } from './elect-while.ts'
 export { asApplied } from './ownership/ownership-service.ts'
 export { checkedReason } from './request-checks.ts'
 export { knownRegion } from './request-checks.ts'
+/** @internal */
+export { checkPermission } from './access/roles.ts'
+/** @internal */
+export { checkPoolIn } from './ownership/pool-checks.ts'

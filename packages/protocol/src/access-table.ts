@@ -113,6 +113,15 @@ export const ACCESS: AccessTable = {
     clearResidency: { permission: 'residency:change' },
     reportResidency: { permission: 'status:read' },
   },
+  TenantService: {
+    listTenants: { permission: 'status:read' },
+    getTenant: { permission: 'status:read' },
+    // The handler checks what else the orders need.
+    placeTenants: { permission: 'range:transfer' },
+  },
+  TenantRowsService: {
+    measureTenants: { processes: servers },
+  },
   HoldingService: {
     findCopies: { processes: servers },
   },
@@ -381,6 +390,7 @@ const SERVED_BY: Partial<Record<string, readonly Role[]>> = {
   DataService: ['node'],
   ReplicaService: ['node'],
   ShardService: ['node'],
+  TenantRowsService: ['node'],
   ProcessService: ['server', 'node'],
   RefusalService: ['server', 'node'],
   FaultTargetService: ['server', 'node'],

@@ -390,3 +390,22 @@ export { clientName, isClientName } from './ids.ts'
 export { nodeRelease } from './nodes/node-release.ts'
 /** @internal */
 export { SHARED_STREAMS_VERSION } from './release.ts'
+/** @internal */
+export {
+  formatTenant,
+  keyOfTenant,
+  soleTenantOf,
+  spanOfTenant,
+  TENANT_ORDERS_MAX,
+  tenantAtOrAbove,
+} from './keys/tenant-key.ts'
+/** @internal */
+export type { KeyType } from './keys/tenant-key.ts'
+/** @internal */
+export { tenantTypeOf } from './nodes/pools.ts'
+/** @internal */
+export { checkRegions } from './ranges/ownership-rules.ts'
+/** @internal */
+export { JOB_INPUT_PREFIX, jobInputKey } from './records/records.ts'
+/** @internal */
+export { formatBound, formatBounds, formatPlace } from './keys/integer-key.ts'

@@ -1,5 +1,5 @@
 import type { Permission } from '@meridian/protocol'
-import { FIRST_OPERATOR } from '@meridian/topology'
+import { FIRST_OPERATOR, MeridianError } from '@meridian/topology'
 import type { Identity } from '@meridian/topology'
 import type { AccessRecord, Grant, Pattern, Subject, WorldRole } from './access-record.ts'
 
@@ -153,4 +153,16 @@ export function lacks(subjects: readonly Subject[], permission: Permission): str
     `${subjects.join(', ')} needs the permission ${permission}, which these roles have: ${having.join(', ')}. ` +
     `Ask a security officer, or client:${FIRST_OPERATOR} in a new cluster; see: meridian access grant --help`
   )
+}
+
+/** For a call that needs more than its rule names. Without TLS there is no caller. @throws MeridianError FORBIDDEN */
+export function checkPermission(
+  access: AccessRecord | 'unreadable',
+  caller: Identity | undefined,
+  permission: Permission,
+): void {
+  if (caller === undefined) return
+  const allowed = allowing(access, subjectsOf(caller), permission)
+  if (allowed === undefined || allowed.onlyIn !== undefined)
+    throw new MeridianError('FORBIDDEN', lacks(subjectsOf(caller), permission))
 }

@@ -24,7 +24,7 @@ export interface ReportParts {
   readonly runBackupTask: RunBackupTask
 }
 
-const PAGE_MAX = 1000
+export const PAGE_MAX = 1000
 /** Time limits, ms. Together they stay below the usual limit of a call, so that a silent place costs only its own answer. */
 const WAIT_MS = { global: 2000, holders: 4000, region: 6000 }
 
@@ -46,14 +46,7 @@ export function reportHandlers(
         throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${name}`)
       const rest = all.filter((range) => isBehind(range, after) && !(restrictedOnly && !allowedRegions(range)))
       const ranges = rest.slice(0, Math.min(pageSize || PAGE_MAX, PAGE_MAX))
-      const spans = ranges.map(spanOf)
-      // A witness has no servers, and no data.
-      const regions = [...globalView.regions.values()].filter(({ servers }) => servers.length > 0 && spans.length > 0)
-      const asked = regions
-        .map(({ region }) => region)
-        .toSorted()
-        .map(async (region) => [region, await askRegion(server, region, spans, signal)] as const)
-      const answers = new Map(await Promise.all(asked))
+      const answers = await askRegions(server, ranges, signal)
       unasked.push(...[...answers.values()].flatMap((answer) => answer.unasked))
       const last = ranges.at(-1)
       return {
@@ -73,6 +66,24 @@ export function holdingHandlers(parts: () => ReportParts): HandlersOf<typeof Hol
       return askHere(parts(), spans, signal)
     },
   }
+}
+
+/** What each region has of at most PAGE_MAX ranges. */
+export async function askRegions(
+  server: ReportParts,
+  ranges: readonly RangeDescriptor[],
+  signal: AbortSignal,
+): Promise<Map<RegionId, FindCopiesResponse>> {
+  const spans = ranges.map(spanOf)
+  // A witness has no servers, and no data.
+  const regions = [...server.globalView.regions.values()].filter(
+    ({ servers }) => servers.length > 0 && spans.length > 0,
+  )
+  const asked = regions
+    .map(({ region }) => region)
+    .toSorted()
+    .map(async (region) => [region, await askRegion(server, region, spans, signal)] as const)
+  return new Map(await Promise.all(asked))
 }
 
 async function askRegion(

@@ -1,6 +1,7 @@
 import { MeridianError } from '../errors.ts'
 import { getOrInsert } from '../get-or-insert.ts'
 import type { PoolName } from '../ids.ts'
+import type { KeyType } from '../keys/tenant-key.ts'
 import type { NodeRecord } from './node-record.ts'
 
 /**
@@ -13,9 +14,20 @@ import type { NodeRecord } from './node-record.ts'
  * - `load`: the node answers `GetLoad`.
  * - `lag`: the position of a standby has `behind_ms`.
  * - `integer-keys`: its keys are integers, as 19 digits with leading zeros.
+ * - `uuid-keys`: its keys are UUIDs, in lower case.
  * - `relabel`: it keeps its data by key, whatever shards it is assigned. So a cut or a merge needs no step of the node.
  */
-export const ABILITIES = ['replicas', 'split', 'merge', 'backup', 'load', 'lag', 'integer-keys', 'relabel'] as const
+export const ABILITIES = [
+  'replicas',
+  'split',
+  'merge',
+  'backup',
+  'load',
+  'lag',
+  'integer-keys',
+  'uuid-keys',
+  'relabel',
+] as const
 export type Ability = (typeof ABILITIES)[number]
 
 /** A range or a node. A range is placed only on nodes of its pool. */
@@ -62,7 +74,9 @@ export function poolObjection(nodes: Iterable<NodeRecord> | undefined, range: In
 
 /** Nodes of the default pool declare nothing. They do not tell their lag in time, and their keys are any bytes. */
 export function nodeCan({ pool, abilities = [] }: Pick<NodeRecord, 'pool' | 'abilities'>, ability: Ability): boolean {
-  return pool === undefined ? !['lag', 'integer-keys', 'relabel'].includes(ability) : abilities.includes(ability)
+  return pool === undefined
+    ? !['lag', 'integer-keys', 'uuid-keys', 'relabel'].includes(ability)
+    : abilities.includes(ability)
 }
 
 /** Whether every node of the pool has the ability. A named pool without nodes has none. */
@@ -70,6 +84,13 @@ export function poolCan(nodes: Iterable<NodeRecord>, of: InPool, ability: Abilit
   if (of.pool === undefined) return nodeCan({}, ability)
   const own = nodesIn(nodes, of).filter(isInUse)
   return own.length > 0 && own.every((node) => nodeCan(node, ability))
+}
+
+/** How the tenants of a pool become keys. Undefined: its nodes cannot place single tenants. */
+export function tenantTypeOf(nodes: Iterable<NodeRecord>, of: InPool): KeyType | undefined {
+  if (!poolCan(nodes, of, 'relabel')) return undefined
+  if (poolCan(nodes, of, 'integer-keys')) return 'bigint'
+  return poolCan(nodes, of, 'uuid-keys') ? 'uuid' : 'text'
 }
 
 /** What the nodes cannot do, and what a person does instead. */

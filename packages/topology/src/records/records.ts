@@ -14,6 +14,7 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /drain/<region>                    the region gets no ranges
  *       /evacuation/<region>               the last evacuation of this region, or return to it
  *       /job/<operation id>                job that runs or ended recently
+ *       /job-input/<operation id>          the tenants of a running job
  *       /backups/<place>                   a place of backups, with its schedule and its last good backup
  *       /subject/<kind>/<name>             SubjectRecord: the active version and the last rollout
  *       /deleted/<keyspace>                DeletedKeyspace
@@ -94,6 +95,8 @@ export const EVACUATION_PREFIX = '/evacuation/'
 export const evacuationKey = (region: RegionId): string => EVACUATION_PREFIX + region
 export const JOB_PREFIX = '/job/'
 export const jobKey = (operation: OperationId): string => JOB_PREFIX + operation
+export const JOB_INPUT_PREFIX = '/job-input/'
+export const jobInputKey = (operation: OperationId): string => JOB_INPUT_PREFIX + operation
 export const DELETED_PREFIX = '/deleted/'
 export const deletedKey = (keyspace: KeyspaceName): string => DELETED_PREFIX + keyspace
 export const EVENTS_PREFIX = '/events/'

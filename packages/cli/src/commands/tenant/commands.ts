@@ -1,0 +1,13 @@
+import type { Command } from 'commander'
+import { withExamples } from '../../command-help.ts'
+import { addTenantList, addTenantShow } from './list.ts'
+import { addTenantMove, addTenantRestrict } from './place.ts'
+
+export function addTenant(program: Command): void {
+  const group = program.command('tenant').description('List, move and restrict the tenants of PostgreSQL.')
+  withExamples(group, 'meridian tenant list shop', 'meridian tenant move shop/42 --to eu-west')
+  addTenantList(group)
+  addTenantShow(group)
+  addTenantMove(group)
+  addTenantRestrict(group)
+}

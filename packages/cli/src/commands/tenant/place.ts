@@ -1,0 +1,165 @@
+import { Option } from 'commander'
+import type { Command } from 'commander'
+import type { MeridianClient } from '@meridian/client'
+import { EXIT_CODES, TenantServiceDefinition } from '@meridian/protocol'
+import type { PlaceTenantsResponse, TenantOrder } from '@meridian/protocol'
+import { counted, formatMs, MeridianError, operationId, regionId, TENANT_ORDERS_MAX } from '@meridian/topology'
+import type { KeyspaceName, OperationId, RegionId } from '@meridian/topology'
+import { withExamples } from '../../command-help.ts'
+import { connect } from '../../connection.ts'
+import { DRY_RUN_NOTE } from '../../dry-run.ts'
+import { persistently } from '../../following.ts'
+import { mutate, operationOption } from '../../mutation.ts'
+import type { MutationOptions } from '../../mutation.ts'
+import { operationJson } from '../../print/operations.ts'
+import { changeLines } from '../../print/tenants.ts'
+import { printable } from '../../printable.ts'
+import { contextOf } from '../../program.ts'
+import type { CommandContext } from '../../program.ts'
+import { requester } from '../../requester.ts'
+import { regionList } from '../../standby-options.ts'
+import { untilDone } from '../ops-wait.ts'
+import { callOptions } from '../range-results.ts'
+import { parseTenantPath, tenantIn } from './tenant-path.ts'
+import type { TenantPath } from './tenant-path.ts'
+
+interface PlaceOptions extends MutationOptions {
+  readonly standbys?: readonly RegionId[]
+  readonly dryRun?: boolean
+  readonly wait: boolean
+}
+
+const AS_A_JOB =
+  'The servers go on if you interrupt the command; meridian ops abort stops them. Exits with 4 unless all is done, and a dry run ' +
+  `with ${EXIT_CODES.findings} if something prevents it.`
+
+const placing = (command: Command): Command =>
+  command
+    .option('--standbys <region,...>', 'the standbys afterwards, or "none"; default: as many as before', regionList)
+    .option('--dry-run', 'only check, and show what would change')
+    .option('--no-wait', 'return as soon as the job has begun')
+    .addOption(operationOption())
+
+/** Regions as `TenantOrder` has them. */
+export const orderedList = (regions: readonly string[] | undefined): string[] =>
+  regions?.length === 0 ? ['none'] : [...(regions ?? [])]
+
+function misused(message: string): never {
+  throw new MeridianError('INVALID_ARGUMENT', message)
+}
+
+export function addTenantMove(group: Command): void {
+  const command = group
+    .command('move')
+    .summary('Move one tenant, or all of a file, to other regions.')
+    .description(
+      `Copies the rows, compares them, and switches the owner. Writes pause for a moment, and none is lost. ${AS_A_JOB}`,
+    )
+    .argument('<keyspace[/tenant]>', 'the tenant; with --from-file, the keyspace', parseTenantPath)
+    .option('--to <region>', 'the new owner; for a file, that of the lines without a region', regionId)
+    .option('--from-file <file>', `CSV with the columns tenant and region; at most ${TENANT_ORDERS_MAX} tenants`)
+  placing(command).action(
+    async (path: TenantPath, options: PlaceOptions & { to?: RegionId; fromFile?: string }, self: Command) => {
+      const { to, fromFile } = options
+      if (fromFile !== undefined && path.tenant !== undefined)
+        misused(`with --from-file, name only the keyspace: ${path.keyspace}`)
+      const moves =
+        fromFile === undefined
+          ? [{ tenant: tenantIn(path), owner: to ?? misused('name the new owner: --to REGION'), line: 0 }]
+          : await (await import('./moves-file.ts')).readMoves(fromFile, to)
+      const orders = moves.map((move) => ({ ...move, standbys: orderedList(options.standbys), residency: [] }))
+      await place(contextOf(self), path.keyspace, orders, options)
+    },
+  )
+  withExamples(
+    command,
+    'meridian tenant move shop/42 --to eu-west',
+    'meridian tenant move shop --from-file eu.csv --dry-run',
+  )
+}
+
+export function addTenantRestrict(group: Command): void {
+  const command = group
+    .command('restrict')
+    .summary('Keep a tenant in certain regions.')
+    .description(
+      `Moves the tenant and its standbys into these regions, sets its rule, and waits until no other region has its rows. ${AS_A_JOB}`,
+    )
+    .argument('<keyspace/tenant>', 'the tenant', parseTenantPath)
+    .option('--to <region,...>', 'the allowed regions; the first becomes the owner if the tenant must move', regionList)
+    .addOption(
+      new Option('--lift', 'remove its rule, and give it as many standbys as its neighbours have').conflicts('to'),
+    )
+  placing(command).action(
+    (path: TenantPath, options: PlaceOptions & { to?: readonly RegionId[]; lift?: boolean }, self: Command) => {
+      const { to = [], lift = false } = options
+      if (to.length === 0 && !lift) misused('name the allowed regions with --to, or remove the rule with --lift')
+      const order = {
+        tenant: tenantIn(path),
+        owner: '',
+        standbys: orderedList(options.standbys),
+        residency: orderedList(to),
+        line: 0,
+      }
+      return place(contextOf(self), path.keyspace, [order], options)
+    },
+  )
+  withExamples(
+    command,
+    'meridian tenant restrict shop/42 --to eu-west,eu-central',
+    'meridian tenant restrict shop/42 --lift',
+  )
+}
+
+/** Begins the job. Without an operation id, it only checks. */
+export function sendOrders(
+  context: CommandContext,
+  { calls }: Pick<MeridianClient, 'calls'>,
+  keyspace: KeyspaceName,
+  tenants: TenantOrder[],
+  id?: OperationId,
+): Promise<PlaceTenantsResponse> {
+  const request = {
+    operation: id ?? '',
+    validateOnly: id === undefined,
+    keyspace,
+    tenants,
+    reason: context.options.reason,
+    requester: requester(),
+  }
+  return persistently(context, () => calls.of(TenantServiceDefinition, callOptions(context)).placeTenants(request))
+}
+
+async function place(
+  context: CommandContext,
+  keyspace: KeyspaceName,
+  orders: TenantOrder[],
+  options: PlaceOptions,
+): Promise<void> {
+  const { terminal, clock } = context
+  const { dryRun = false, wait } = options
+  await using connection = await connect(context, { need: 'nothing' })
+  const { client } = connection
+  const beganMs = clock.nowMs()
+  const send = (id?: OperationId) => sendOrders(context, client, keyspace, orders, id)
+  const { operation: begun, ...plan } = dryRun ? await send() : (await mutate(context, options, send)).result
+  for (const warning of plan.warnings) terminal.note(printable(warning))
+  const job = begun && wait ? await untilDone(context, client.operations, operationId(begun.operation)) : begun
+  const tookMs = Math.round(clock.nowMs() - beganMs)
+  const outcome = (): string => {
+    if (job?.ended === false)
+      return `begun; wait: meridian ops wait ${job.operation}; stop: meridian ops abort ${job.operation}`
+    if (job !== undefined) return `${job.phase} in ${formatMs(tookMs)}: ${job.note}`
+    const all = counted(orders.length, 'tenant')
+    return plan.changed === 0 ? `nothing to do: ${all} in place already` : `${plan.changed} of ${all} would change`
+  }
+  terminal.show(
+    () => ({ operation: job === undefined ? null : operationJson(job), dryRun, ...plan, tookMs }),
+    () => [
+      ...changeLines(plan, dryRun, terminal.layout),
+      ...[...plan.obstacles.map((text) => `prevented: ${text}`), outcome()].map(printable),
+    ],
+  )
+  if (dryRun) terminal.note(DRY_RUN_NOTE)
+  if (plan.obstacles.length > 0) context.exitWith(EXIT_CODES.findings)
+}

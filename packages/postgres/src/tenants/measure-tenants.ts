@@ -1,0 +1,80 @@
+import type { MeasuredTenant, MeasureTenantsRequest } from '@meridian/protocol'
+import { codeOf, keyOfBytes, MeridianError, soleTenantOf } from '@meridian/topology'
+import type { KeyType } from '@meridian/topology'
+import { rows, transaction, value } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { readInstallation } from '../install/installation.ts'
+import { tenantsIn } from '../keys.ts'
+import { firstTenants, largestTenants } from './find-tenants.ts'
+import { inKeyOrder, sampleOf, tenantTables } from './tenant-tables.ts'
+import type { TenantTable } from './tenant-tables.ts'
+
+/** Rows that one request counts through indexes. Each tenant and table gets an equal part. */
+const COUNTED_MAX = 1_000_000
+const QUERY_CANCELED = '57014'
+// A row policy must fail the search, and not hide rows from it.
+const SETTINGS = { row_security: 'off', jit: 'off', statement_timeout: '5s', max_parallel_workers_per_gather: '0' }
+
+/** Tenants with rows, and their sizes. @throws MeridianError UNAVAILABLE if that takes too long */
+export async function measureTenants(db: Database, request: MeasureTenantsRequest): Promise<MeasuredTenant[]> {
+  const { keyspace, keyType: type } = await readInstallation(db)
+  if (keyspace !== request.keyspace) throw new MeridianError('KEYSPACE_UNKNOWN', `its database serves ${keyspace}`)
+  const keys = request.spans.map(({ start, end }) => ({ start: keyOfBytes(start), end: keyOfBytes(end) }))
+  const spans = keys.flatMap((each) => tenantsIn(type, each) ?? [])
+  const sole = keys.length === 1 && keys[0] ? soleTenantOf(type, keys[0]) : undefined
+  let tables: TenantTable[] = []
+  const measure = async (): Promise<MeasuredTenant[]> => {
+    tables = await tenantTables(db)
+    if (tables.length === 0 || spans.length === 0) return []
+    if (sole !== undefined) return (await hasRows(db, type, tables, sole)) ? sizesOf(db, type, tables, [sole]) : []
+    const find = request.largest ? largestTenants : firstTenants
+    return sizesOf(db, type, tables, await find(db, { type, tables, spans, limit: request.limit }))
+  }
+  try {
+    return await transaction(db, measure, SETTINGS)
+  } catch (error) {
+    const slow = tables.findLast(({ isOrdered, share }) => !isOrdered && share < 1)
+    if (codeOf(error) !== QUERY_CANCELED || slow === undefined) throw error
+    const index = `an index that begins with the tenant${type === 'text' ? ', with COLLATE "C"' : ''}`
+    throw new MeridianError('UNAVAILABLE', `the search took too long. Give ${slow.name} ${index}, or sort by size`)
+  }
+}
+
+async function hasRows(db: Database, type: KeyType, tables: readonly TenantTable[], tenant: string): Promise<boolean> {
+  const tests = tables.map(
+    ({ name, column, indexed }) => `exists (select from ${name} t where ${indexed ?? column} = $1::${type})`,
+  )
+  return (await value(db, `select ${tests.join(' or ')}`, [tenant])) === true
+}
+
+/** A small table is counted. So are a tenant's rows in a large one, up to a limit, if an index finds them. */
+async function sizesOf(
+  db: Database,
+  type: KeyType,
+  tables: readonly TenantTable[],
+  tenants: readonly string[],
+): Promise<MeasuredTenant[]> {
+  if (tenants.length === 0) return []
+  const most = Math.ceil(COUNTED_MAX / tenants.length / tables.length)
+  const parts = tables.map((table) => {
+    const { name, indexed, share, bytes } = table
+    // The order keeps the planner from scanning the table for each tenant.
+    const counted =
+      share === 1 || indexed === undefined
+        ? 'null::bigint'
+        : `(select count(*) from (select from ${name} t where ${indexed} between asked and asked order by ${indexed} limit ${most}) own)`
+    return `(with sample as (${sampleOf(type, table)}),
+      seen as materialized (select asked, coalesce(rows, 0) / ${share} as sampled, ${counted} as counted
+        from unnest($1::${type}[]) asked left join sample on tenant = ${inKeyOrder(type, 'asked')}),
+      judged as (select asked, coalesce(counted < ${most}, ${share === 1}) as exact,
+        case when counted < ${most} then counted else greatest(counted, sampled) end as rows from seen)
+      select *, rows * ${bytes} / greatest((select total from sample limit 1) / ${share}, sum(rows) over (), 1) as bytes from judged)`
+  })
+  const sizes = await rows<{ tenant: string; rows: number; rowsExact: boolean; bytes: number }>(
+    db,
+    `select asked::text as tenant, greatest(round(sum(rows)), 1) as rows, bool_and(exact) as "rowsExact", greatest(round(sum(bytes)), 1) as bytes
+     from (${parts.join(' union all ')}) parts group by asked order by ${inKeyOrder(type, 'asked')}`,
+    [tenants],
+  )
+  return sizes.map(({ tenant, ...size }) => ({ tenant, size }))
+}

@@ -1,0 +1,86 @@
+import type { KeyType } from '@meridian/topology'
+import { rows } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { quoteName, quoteTable } from '../quoting.ts'
+
+/** Pages that the samples of all tables read together, and at least of each. */
+const SAMPLE_PAGES = { all: 2048, each: 32 }
+
+/** A sharded table, with its partitions. Names are quoted. */
+export interface TenantTable {
+  readonly name: string
+  readonly column: string
+  /** With indexes. */
+  readonly bytes: number
+  /** The part of it that a sample reads: up to 1. */
+  readonly share: number
+  /** The column as an index begins with it. Undefined: none does. */
+  readonly indexed: string | undefined
+  /** That index has the order of keys. */
+  readonly isOrdered: boolean
+}
+
+/** An expression that sorts as keys do. */
+export const inKeyOrder = (type: KeyType, value: string): string =>
+  `(${value})::${type}${type === 'text' ? ' collate "C"' : ''}`
+
+// The built-in provider of collations, "b", sorts by bytes.
+const TABLES = `
+  select n.nspname as schema, c.relname as name, t.tenant_column as column, size.pages, size.bytes, best.collation, best.ordered
+  from meridian.listed_table t
+  join pg_class c on c.oid = t.relation
+  join pg_namespace n on n.oid = c.relnamespace
+  join pg_attribute a on a.attrelid = c.oid and a.attname = t.tenant_column
+  cross join lateral (
+    select sum(pg_relation_size(part))::float8 / current_setting('block_size')::int as pages,
+           sum(pg_total_relation_size(part))::float8 as bytes
+    from (select relid as part from pg_partition_tree(c.oid) union select c.oid::regclass) parts) size
+  left join lateral (
+    select nullif(i.indcollation[0], 0)::regcollation::text as collation,
+           case when l.oid is null then true
+                when l.collprovider = 'd' then d.datlocprovider = 'b' or d.datlocprovider = 'c' and d.datcollate in ('C', 'POSIX')
+                else l.collprovider = 'b' or l.collprovider = 'c' and l.collcollate in ('C', 'POSIX') end as ordered
+    from pg_index i
+    join pg_opclass o on o.oid = i.indclass[0] and o.opcdefault
+    join pg_am m on m.oid = o.opcmethod and m.amname = 'btree'
+    join pg_database d on d.datname = current_database()
+    left join pg_collation l on l.oid = i.indcollation[0]
+    where i.indrelid = c.oid and i.indkey[0] = a.attnum and i.indisvalid and i.indpred is null and l.collisdeterministic is not false
+    order by ordered desc limit 1) best on true
+  where size.pages > 0
+  order by size.pages`
+
+interface Row {
+  readonly schema: string
+  readonly name: string
+  readonly column: string
+  readonly pages: number
+  readonly bytes: number
+  readonly collation: string | null
+  readonly ordered: boolean | null
+}
+
+/** The sharded tables that may have rows. */
+export async function tenantTables(db: Database): Promise<TenantTable[]> {
+  const found = await rows<Row>(db, TABLES)
+  let left = SAMPLE_PAGES.all
+  return found.map(({ pages, bytes, collation, ordered, ...table }, at) => {
+    const sampled = Math.min(pages, Math.max(SAMPLE_PAGES.each, left / (found.length - at)))
+    left -= sampled
+    const column = `t.${quoteName(table.column)}`
+    const indexed = collation === null ? column : `${column} collate ${collation}`
+    return {
+      name: quoteTable(table),
+      column,
+      bytes,
+      share: sampled / pages,
+      indexed: ordered === null ? undefined : indexed,
+      isOrdered: ordered === true,
+    }
+  })
+}
+
+/** A query for `tenant` and its `rows` in the sample, and the `total` of all. The same pages are read each time. */
+export const sampleOf = (type: KeyType, { name, column, share }: TenantTable): string =>
+  `select ${inKeyOrder(type, column)} as tenant, count(*)::float8 as rows, sum(count(*)) over ()::float8 as total
+   from ${name} t tablesample system (${100 * share}) repeatable (0) group by 1`

@@ -1,0 +1,45 @@
+import { TenantRowsServiceDefinition } from '@meridian/protocol'
+import type { MeasuredTenant, MeasureTenantsRequest, UnaskedOwner } from '@meridian/protocol'
+import { clientOf } from '@meridian/rpc'
+import { keyOfTenant, messageOf, nodesIn, soleTenantOf } from '@meridian/topology'
+import type { Key, RangeDescriptor, RegionId } from '@meridian/topology'
+import { spanOf } from '../residency/find-copies.ts'
+import type { ServerParts } from '../server-parts.ts'
+import type { TenantKeyspace } from './keyspace.ts'
+
+/** Below the usual limit of a call, so that a silent owner costs only its own answer, ms. */
+const WAIT_MS = 6500
+
+export interface FoundTenant extends MeasuredTenant {
+  readonly key: Key
+}
+
+/** Asks the database of each owner for its tenants in these ranges. Of a silent one, the map tells some, without a size. */
+export async function askOwners(
+  { nodesOf, pool }: ServerParts,
+  { keyspace, type }: TenantKeyspace,
+  ranges: readonly RangeDescriptor[],
+  which: Pick<MeasureTenantsRequest, 'limit' | 'largest'>,
+  signal: AbortSignal,
+): Promise<{ found: FoundTenant[]; unasked: UnaskedOwner[] }> {
+  const unasked: UnaskedOwner[] = []
+  const ask = async (region: RegionId, own: readonly RangeDescriptor[]): Promise<MeasuredTenant[]> => {
+    try {
+      const node = nodesIn(nodesOf(region) ?? [], own[0]).find(
+        ({ status, duty }) => status !== 'down' && duty !== 'decommissioned',
+      )
+      if (node === undefined) throw new Error('no agent is known to be up')
+      const agent = clientOf(TenantRowsServiceDefinition, pool.channel(node.address))
+      return (
+        await agent.measureTenants({ keyspace, spans: own.map(spanOf), ...which }, { timeoutMs: WAIT_MS, signal })
+      ).tenants
+    } catch (error) {
+      unasked.push({ region, reason: messageOf(error) })
+      return own.flatMap((range) => soleTenantOf(type, range) ?? []).map((tenant) => ({ tenant, size: undefined }))
+    }
+  }
+  const answers = await Promise.all(
+    [...Map.groupBy(ranges, ({ owner }) => owner)].map(([region, own]) => ask(region, own)),
+  )
+  return { found: answers.flat().map((each) => ({ ...each, key: keyOfTenant(type, each.tenant) })), unasked }
+}

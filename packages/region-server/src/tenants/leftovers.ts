@@ -1,0 +1,50 @@
+import { allowedRegions, formatTenant } from '@meridian/topology'
+import type { KeyspaceName } from '@meridian/topology'
+import { askRegions, PAGE_MAX } from '../residency/handlers.ts'
+import { judgeResidency } from '../residency/report.ts'
+import type { ServerParts } from '../server-parts.ts'
+import type { Goal } from './goals.ts'
+
+export interface Leftover {
+  readonly text: string
+  /** No agent removes it. */
+  readonly needsPerson: boolean
+}
+
+/** Why it is not yet certain that these tenants are only where their rules allow. Undefined: it is. */
+export async function findLeftover(
+  server: ServerParts,
+  keyspace: KeyspaceName,
+  goals: readonly Goal[],
+  signal: AbortSignal,
+): Promise<Leftover | undefined> {
+  const ruled = goals.flatMap(({ tenant, key, start, end }) => {
+    const range = server.globalView.ranges.find(keyspace, key)
+    return range && allowedRegions(range) ? [{ ...range, start, end, tenant }] : []
+  })
+  while (ruled.length > 0) {
+    const page = ruled.splice(0, PAGE_MAX)
+    const answers = await askRegions(server, page, signal)
+    const unasked = [...answers.values()].flatMap((answer) => answer.unasked)
+    const judged = judgeResidency(page, answers, unasked)
+    const at = judged.findIndex(({ state }) => state !== 'met')
+    if (at < 0) continue
+    const name = formatTenant(page[at]?.tenant ?? '')
+    const forbidden = judged[at]?.copies.filter((copy) => copy.forbidden) ?? []
+    const old = forbidden.find(({ kind }) => kind === 'leftover')
+    if (old !== undefined)
+      return {
+        text: `${old.region} still has rows of ${name}; its agent deletes them after timing.deleteAfter`,
+        needsPerson: false,
+      }
+    const [kept] = forbidden
+    if (kept !== undefined)
+      return {
+        text: `${kept.region} has data of ${name} (${kept.kind}) that only you can remove: meridian residency report ${keyspace}`,
+        needsPerson: true,
+      }
+    const silent = unasked.map(({ region, name: holder, reason }) => `${holder || region}: ${reason}`)
+    return { text: `not known whether rows of ${name} are elsewhere; ${silent.join('; ')}`, needsPerson: false }
+  }
+  return undefined
+}

@@ -1,0 +1,218 @@
+import { hash } from 'node:crypto'
+import { hasEnded } from '@meridian/global'
+import type { JobRecord, JournalEntry } from '@meridian/global'
+import {
+  counted,
+  cutText,
+  formatTenant,
+  getOrInsert,
+  isMeridianError,
+  operationId,
+  OWNERSHIP_BATCH_MAX,
+} from '@meridian/topology'
+import type { KeyspaceName, OperationId, OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
+import { REASON_CHARS_MAX } from '@meridian/protocol'
+import type { ServerParts } from '../server-parts.ts'
+import type { Goal } from './goals.ts'
+import { nextStep, withRuns } from './next-step.ts'
+import type { GoalInRun, Step } from './next-step.ts'
+
+/** Ranges that one job works on at a time. */
+const RANGES_MAX = 1000
+/** Changes of rules at a time: each is a commit. */
+const RULES_MAX = 32
+/** A tenant is given up when its next step has failed for so long, ms. */
+const PATIENCE_MS = 60_000
+const PAUSE_MS = { least: 25, most: 250, afterError: 500 }
+
+/** The next step of one range, and the tenants in it. */
+interface Task {
+  readonly range: RangeDescriptor
+  readonly step: Step
+  readonly goal: GoalInRun
+  readonly goals: GoalInRun[]
+}
+
+/** Brings the tenants of one job to their goals. It reads all progress from the ranges, so any server can go on. */
+export class Mover {
+  /** Why tenants were given up. */
+  readonly failed = new Map<string, string>()
+  readonly #server: ServerParts
+  readonly #job: JobRecord
+  readonly #keyspace: KeyspaceName
+  readonly #signal: AbortSignal
+  /** The ids of its transfers and changes begin with this. */
+  readonly #prefix: string
+  readonly #troubles = new Map<Goal, { readonly sinceMs: number; readonly why: string }>()
+  #pending = new Set<GoalInRun>()
+  #hasErred = false
+
+  constructor(server: ServerParts, job: JobRecord, keyspace: KeyspaceName, signal: AbortSignal) {
+    this.#server = server
+    this.#job = job
+    this.#keyspace = keyspace
+    this.#signal = signal
+    this.#prefix = `${job.operation.slice(0, 30)}:${hash('sha256', `${job.operation} ${job.startedWallMs}`).slice(0, 8)}:`
+  }
+
+  /** Until each goal is reached or given up, or `isStopped`. @param tell gets a line of progress */
+  async reach(goals: readonly Goal[], tell: (note: string) => void, isStopped = (): boolean => false): Promise<void> {
+    this.#pending = new Set(withRuns(goals))
+    this.#troubles.clear()
+    while (!isStopped()) {
+      const tasks = this.#tasks()
+      if (tasks.length === 0) return
+      tell(this.#progress(goals.length, tasks))
+      this.#hasErred = false
+      await this.#carryOut(tasks)
+      const pauseMs = Math.min(PAUSE_MS.most, PAUSE_MS.least + this.#pending.size / 10)
+      await this.#server.clock.sleep(this.#hasErred ? PAUSE_MS.afterError : pauseMs, this.#signal)
+    }
+  }
+
+  /** Its transfers that have not ended. */
+  transfers(): JournalEntry[] {
+    const { journal } = this.#server.globalView
+    return [...journal.values()].filter((entry) => entry.operation.startsWith(this.#prefix) && !hasEnded(entry))
+  }
+
+  #tasks(): Task[] {
+    const { ranges } = this.#server.globalView
+    const tasks = new Map<string, Task>()
+    for (const goal of this.#pending) {
+      if (tasks.size >= RANGES_MAX) break
+      const range = ranges.find(this.#keyspace, goal.key)
+      if (range === undefined || range.status === 'vacant') {
+        this.#giveUp(goal, 'its range was deleted or marked as lost')
+        continue
+      }
+      const step = this.#stepOf(range, goal)
+      if (step.kind === 'done') this.#pending.delete(goal)
+      else
+        getOrInsert(tasks, `${range.rangeId} ${goal.run.start}`, () => ({ range, step, goal, goals: [] })).goals.push(
+          goal,
+        )
+    }
+    return [...tasks.values()]
+  }
+
+  #stepOf(range: RangeDescriptor, goal: GoalInRun): Step {
+    const { globalView, copies } = this.#server
+    // The old owner stays a standby until the new one serves.
+    const last = globalView.journal.get(range.operation)
+    if (last?.kind === 'transfer' && !hasEnded(last)) return { kind: 'busy' }
+    return nextStep(range, goal, (region) => {
+      const { hasPage, unfinished, trouble } = copies.standbyFacts(range.rangeId, region)
+      return hasPage && unfinished !== true && trouble === undefined
+    })
+  }
+
+  async #carryOut(tasks: readonly Task[]): Promise<void> {
+    const keyspace = this.#keyspace
+    const work: Promise<void>[] = []
+    const assigned: (Task & { readonly standbys: readonly RegionId[] })[] = []
+    let rules = 0
+    for (const task of tasks) {
+      const { range, step } = task
+      if (step.kind === 'busy') this.#note(task, undefined)
+      if (step.kind === 'transfer') work.push(this.#attempt([task], () => this.#transfer(task)))
+      if (step.kind === 'standbys') assigned.push({ ...task, standbys: step.standbys })
+      if (step.kind === 'copy') {
+        const { trouble } = this.#server.copies.standbyFacts(range.rangeId, step.region)
+        this.#note(task, trouble && `its copy in ${step.region}: ${trouble.why}`)
+      }
+      if (step.kind === 'rule' && rules++ < RULES_MAX) {
+        const { regions } = step
+        work.push(
+          this.#change([task], { kind: 'set-residency', keyspace, key: range.start, ...(regions && { regions }) }),
+        )
+      }
+    }
+    while (assigned.length > 0) {
+      const batch = assigned.splice(0, OWNERSHIP_BATCH_MAX)
+      const assignments = batch.map(({ range: { start, owner }, standbys }) => ({ start, owner, standbys }))
+      work.push(this.#change(batch, { kind: 'assign', keyspace, assignments }))
+    }
+    const uncut = tasks.filter(({ step }) => step.kind === 'cut')
+    const keys = uncut.flatMap(({ goal: { run } }) => [run.start, run.end])
+    if (keys.length > 0)
+      work.push(this.#attempt(uncut, () => this.#server.bounds.cut(keyspace, keys, this.#job.operation, this.#signal)))
+    await Promise.all(work)
+  }
+
+  /** A transfer that was aborted is not tried again: it has waited already, and failures make its target suspect. */
+  async #transfer({ range, goal, goals }: Task): Promise<void> {
+    const { keyspace, start: key, rangeId, generation } = range
+    const { reason, requester } = this.#job
+    const { phase, note } = await this.#server.transfers.begin(
+      {
+        operation: this.#idOf([rangeId, generation].join()),
+        keyspace,
+        key,
+        target: goal.to.owner,
+        reason: cutText(`for ${requester}${reason && `: ${reason}`}`, REASON_CHARS_MAX),
+        expectedGeneration: generation,
+      },
+      this.#signal,
+    )
+    if (phase === 'aborted') for (const each of goals) this.#giveUp(each, `its transfer was aborted: ${note}`)
+  }
+
+  /** It is refused if a range has other bounds by now, so it never reaches a neighbour. */
+  #change(
+    tasks: readonly Task[],
+    command: Extract<OwnershipCommand, { kind: 'assign' | 'set-residency' }>,
+  ): Promise<void> {
+    const { ownership, globalView } = this.#server
+    const expected = tasks.map(({ range: { start, generation } }) => ({ start, generation }))
+    const operation = this.#idOf(JSON.stringify([command, String(globalView.revision)]))
+    return this.#attempt(tasks, async () => {
+      const { revision } = await ownership.mutate(operation, { ...command, expected }, this.#signal)
+      await globalView.mirror.waitFor(revision, this.#signal)
+    })
+  }
+
+  #idOf(what: string): OperationId {
+    return operationId(this.#prefix + hash('sha256', what).slice(0, 12))
+  }
+
+  async #attempt(tasks: readonly Task[], work: () => Promise<void>): Promise<void> {
+    let why: string | undefined
+    try {
+      await work()
+    } catch (error) {
+      if (this.#signal.aborted || !isMeridianError(error)) throw error
+      this.#hasErred = true
+      why = error.message
+    }
+    for (const task of tasks) this.#note(task, why)
+  }
+
+  #note({ goal, goals }: Task, why: string | undefined): void {
+    if (why === undefined) return void this.#troubles.delete(goal)
+    const nowMs = this.#server.clock.nowMs()
+    const sinceMs = this.#troubles.get(goal)?.sinceMs ?? nowMs
+    this.#troubles.set(goal, { sinceMs, why })
+    if (nowMs - sinceMs >= PATIENCE_MS) for (const each of goals) this.#giveUp(each, why)
+  }
+
+  #giveUp(goal: GoalInRun, why: string): void {
+    this.#pending.delete(goal)
+    getOrInsert(this.failed, goal.tenant, () => why)
+  }
+
+  #progress(all: number, tasks: readonly Task[]): string {
+    const task = tasks.find(({ goal }) => this.#troubles.has(goal)) ?? tasks[0]
+    const failed = this.failed.size > 0 ? `, ${this.failed.size} failed` : ''
+    const doing = task === undefined ? '' : `; ${formatTenant(task.goal.tenant)}: ${this.#doing(task)}`
+    return `${this.#pending.size} of ${counted(all, 'tenant')} left${failed}${doing}`
+  }
+
+  #doing({ range, step, goal }: Task): string {
+    const trouble = this.#troubles.get(goal)
+    if (trouble !== undefined) return trouble.why
+    if (step.kind === 'copy') return `copying to ${step.region}`
+    const entry = step.kind === 'busy' ? this.#server.globalView.journal.get(range.operation) : undefined
+    return entry === undefined ? step.kind : `transfer in phase ${entry.phase}${entry.note && ` (${entry.note})`}`
+  }
+}

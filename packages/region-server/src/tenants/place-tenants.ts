@@ -1,0 +1,110 @@
+import { hash } from 'node:crypto'
+import { checkPermission, isRunning, toWireJob } from '@meridian/global'
+import type { PlaceTenantsRequest, PlaceTenantsResponse, TenantPlacement } from '@meridian/protocol'
+import type { Call } from '@meridian/rpc'
+import {
+  counted,
+  cutText,
+  formatTenant,
+  invalidField,
+  jobInputKey,
+  MeridianError,
+  TENANT_ORDERS_MAX,
+} from '@meridian/topology'
+import type { Key, KeyspaceName, OperationId } from '@meridian/topology'
+import { askedBy } from '../jobs/job-request.ts'
+import type { ServerParts } from '../server-parts.ts'
+import { encodeGoals, readGoals } from './goals.ts'
+import type { Goal } from './goals.ts'
+import { tenantKeyspace } from './keyspace.ts'
+import { PLACE_TENANTS } from './place-job.ts'
+import { sameList, samePlacement } from './placement.ts'
+import type { Placement } from './placement.ts'
+import { obstaclesTo, permissionsFor, planGoals } from './plan.ts'
+
+const LISTED_MAX = 1000
+const SUBJECT_CHARS_MAX = 200
+
+/** Checks all orders, and begins their job. */
+export async function placeTenants(
+  server: ServerParts,
+  request: PlaceTenantsRequest,
+  { caller, signal }: Call,
+): Promise<PlaceTenantsResponse> {
+  const { globalView, ownership } = server
+  const { tenants, validateOnly } = request
+  if (tenants.length === 0) throw invalidField('tenants', 'no tenant is named')
+  if (tenants.length > TENANT_ORDERS_MAX)
+    throw new MeridianError('REQUEST_TOO_LARGE', `${tenants.length} tenants; a job takes at most ${TENANT_ORDERS_MAX}`)
+  const asked = validateOnly ? undefined : askedBy(request, caller)
+  await ownership.catchUp(signal)
+  const { keyspace, type } = tenantKeyspace(server, request.keyspace)
+  const digest = hash(
+    'sha256',
+    JSON.stringify([keyspace, tenants.map((each) => [each.tenant, each.owner, each.standbys, each.residency])]),
+  ).slice(0, 16)
+  const known = asked && globalView.jobs.get(asked.operation)
+  if (known?.order['digest'] === digest)
+    return { operation: toWireJob(known), changed: 0, changes: [], obstacles: [], warnings: [] }
+  if (known !== undefined)
+    throw new MeridianError('OPERATION_REUSED', `operation id ${known.operation} was used before for another operation`)
+
+  server.bounds.checkCanCut(keyspace)
+  const goals = planGoals(server, { keyspace, type }, tenants, await busyTenants(server, keyspace, signal))
+  const changing = goals.filter(({ from, to }) => !samePlacement(from, to))
+  for (const permission of permissionsFor(server, keyspace, changing))
+    checkPermission(globalView.access, caller, permission)
+  const value = encodeGoals(type, goals)
+  if (validateOnly)
+    await server.copies.refresh?.([...new Set(changing.map(({ key }) => ownership.lookupLocal(keyspace, key)))], signal)
+  const obstacles = obstaclesTo(server, keyspace, changing)
+  const answer = { ...described(changing), operation: undefined, obstacles: obstacles.map(({ text }) => text) }
+  if (asked === undefined || goals.length === 0) return answer
+
+  const blocking = obstacles.find(({ blocks }) => blocks)
+  if (blocking !== undefined) throw new MeridianError('RANGE_BUSY', blocking.text)
+  const purge = String(tenants.some(({ residency }) => residency.length > 0 && !sameList(residency, ['none'])))
+  const job = await server.jobs.begin(
+    { ...asked, kind: PLACE_TENANTS, order: { keyspace, digest, purge }, subject: subjectOf(keyspace, goals) },
+    () => ({ phase: 'move', operations: [{ kind: 'put', key: jobInputKey(asked.operation), value }] }),
+    signal,
+  )
+  return { ...answer, operation: toWireJob(job), obstacles: [] }
+}
+
+async function busyTenants(
+  { globalView, globalStore }: ServerParts,
+  keyspace: KeyspaceName,
+  signal: AbortSignal,
+): Promise<Map<Key, OperationId>> {
+  const busy = new Map<Key, OperationId>()
+  for (const job of [...globalView.jobs.values()].filter(isRunning)) {
+    if (job.kind !== PLACE_TENANTS || job.order['keyspace'] !== keyspace) continue
+    for (const { key } of (await readGoals(globalStore, job.operation, signal)) ?? []) busy.set(key, job.operation)
+  }
+  return busy
+}
+
+const toWire = ({ owner, standbys, residency = [] }: Placement): TenantPlacement => ({
+  owner,
+  standbys: [...standbys],
+  residency: [...residency],
+})
+
+function described(goals: readonly Goal[]): Pick<PlaceTenantsResponse, 'changed' | 'changes' | 'warnings'> {
+  const alone = goals.filter(({ to }) => to.standbys.length === 0).length
+  return {
+    changed: goals.length,
+    changes: goals.slice(0, LISTED_MAX).map(({ tenant, from, to }) => ({ tenant, from: toWire(from), to: toWire(to) })),
+    warnings: alone === 0 ? [] : [`${counted(alone, 'tenant')} without a standby: unavailable while the owner is lost`],
+  }
+}
+
+function subjectOf(keyspace: KeyspaceName, goals: readonly Goal[]): string {
+  const [first] = goals
+  const who =
+    first && goals.length === 1
+      ? `${keyspace}/${formatTenant(first.tenant)}`
+      : `${counted(goals.length, 'tenant')} of ${keyspace}`
+  return cutText(`place ${who} in ${[...new Set(goals.map(({ to }) => to.owner))].join(', ')}`, SUBJECT_CHARS_MAX)
+}

@@ -1,0 +1,148 @@
+import { checkPoolIn, knownRegion, planTransfer, planWorldOf } from '@meridian/global'
+import type { Permission, TenantOrder } from '@meridian/protocol'
+import {
+  checkRegions,
+  counted,
+  formatTenant,
+  getOrInsert,
+  isMeridianError,
+  keyOfTenant,
+  MeridianError,
+  poolObjection,
+  quoted,
+  residencyObjection,
+  tenantAtOrAbove,
+} from '@meridian/topology'
+import type { Key, KeyspaceName, OperationId, RangeDescriptor, RegionId } from '@meridian/topology'
+import type { ServerParts } from '../server-parts.ts'
+import { goalOf } from './goals.ts'
+import type { Goal } from './goals.ts'
+import type { TenantKeyspace } from './keyspace.ts'
+import { isWithin, withRuns } from './next-step.ts'
+import { placementOf, placer, regionsOf, sameList, samePlacement, standbysUnder } from './placement.ts'
+import type { Wish } from './placement.ts'
+
+/** Refused orders that an error names. */
+const NAMED_MAX = 5
+const OBSTACLES_MAX = 20
+
+function refuse(message: string): never {
+  throw new MeridianError('INVALID_ARGUMENT', message)
+}
+
+/**
+ * The goals of the tenants that change or get a rule, in key order.
+ *
+ * @param busy the tenants of running jobs
+ * @throws MeridianError with the code of the first wrong order, and the lines of several
+ */
+export function planGoals(
+  server: ServerParts,
+  { keyspace, type }: TenantKeyspace,
+  orders: readonly TenantOrder[],
+  busy: ReadonlyMap<Key, OperationId>,
+): Goal[] {
+  const { globalView, ownership, nodesOf } = server
+  const ranges = globalView.ranges.list(keyspace)
+  const { illness, drained } = planWorldOf(server)
+  const isFit = (region: RegionId): boolean =>
+    !drained.has(region) && (illness(region) ?? poolObjection(nodesOf(region), ranges[0] ?? {})) === undefined
+  const place = placer(ranges, isFit)
+  const named = new Map<Key, string>()
+  const plan = (order: TenantOrder, where: string): Goal[] => {
+    if (order.tenant === '') refuse('the tenant is missing')
+    const key = keyOfTenant(type, order.tenant)
+    const tenant = tenantAtOrAbove(type, key) ?? order.tenant
+    if (named.has(key)) refuse(`${quoted(tenant)} is named twice, first in ${named.get(key)}`)
+    named.set(key, where)
+    const range = ownership.lookupLocal(keyspace, key)
+    const wish = wishOf(server, order)
+    const goal = goalOf(type, { tenant, from: placementOf(range), to: place(range, wish) })
+    checkGoal(server, range, goal, busy.get(key))
+    return samePlacement(goal.from, goal.to) && (wish.residency ?? []).length === 0 ? [] : [goal]
+  }
+  const refused: { error: MeridianError; text: string; at: number }[] = []
+  const goals = orders.flatMap((order, at) => {
+    const where = order.line > 0 ? `line ${order.line}` : `tenants[${at}]`
+    try {
+      return plan(order, where)
+    } catch (error) {
+      if (!isMeridianError(error)) throw error
+      refused.push({
+        error,
+        at,
+        text: order.line > 0 || orders.length > 1 ? `${where}: ${error.message}` : error.message,
+      })
+      return []
+    }
+  })
+  const [first] = refused
+  if (first === undefined) return goals.toSorted((a, b) => (a.key < b.key ? -1 : 1))
+  const lines = refused.slice(0, NAMED_MAX).map(({ text }) => text)
+  if (orders.length > 1) lines.unshift(`${refused.length} of ${orders.length} tenants refused, so nothing moves:`)
+  throw new MeridianError(first.error.code, lines.join('\n'), { details: { field: `tenants[${first.at}]` } })
+}
+
+function wishOf(server: ServerParts, { owner, standbys, residency }: TenantOrder): Wish {
+  if (owner === '' && standbys.length + residency.length === 0) refuse('give an owner, standbys or a residency')
+  const regions = (names: readonly string[]): RegionId[] | undefined => {
+    if (names.length === 0) return undefined
+    return sameList(names, ['none']) ? [] : [...new Set(names)].map((name) => knownRegion(server, name))
+  }
+  return {
+    owner: owner === '' ? undefined : knownRegion(server, owner),
+    standbys: regions(standbys),
+    residency: regions(residency),
+  }
+}
+
+function checkGoal({ nodesOf }: ServerParts, range: RangeDescriptor, { tenant, to }: Goal, job?: OperationId): void {
+  const path = `${range.keyspace}/${formatTenant(tenant)}`
+  if (job !== undefined) throw new MeridianError('RANGE_BUSY', `${path} is in a running job: meridian ops wait ${job}`)
+  if (range.status === 'vacant')
+    throw new MeridianError('RANGE_NOT_ACTIVE', `the range of ${path} is vacant: open it with meridian range open`)
+  checkRegions(to.owner, to.standbys)
+  const { residency: _, ...others } = range
+  for (const region of regionsOf(to)) {
+    const objection = residencyObjection(others, region) ?? residencyObjection(to, region)
+    if (objection !== undefined) throw new MeridianError('RESIDENCY_VIOLATION', `${path}: ${region} ${objection}`)
+    if (!regionsOf(range).includes(region)) checkPoolIn(nodesOf, range, [region])
+  }
+}
+
+/** What the same changes of ranges would need, besides range:transfer. */
+export function permissionsFor(
+  { ownership }: ServerParts,
+  keyspace: KeyspaceName,
+  goals: readonly Goal[],
+): Set<Permission> {
+  const needed = new Set<Permission>()
+  for (const { key, run, from, to } of withRuns(goals)) {
+    const isCut = !isWithin(ownership.lookupLocal(keyspace, key), run)
+    const isSwap = regionsOf(from).includes(to.owner) && sameList(standbysUnder(to.owner, from), to.standbys)
+    if (isCut || !isSwap) needed.add('range:change')
+    if (!sameList(from.residency, to.residency)) needed.add('residency:change')
+  }
+  return needed
+}
+
+/** What is against the transfers now. A job waits for a busy range, so that is none. */
+export function obstaclesTo(
+  server: ServerParts,
+  keyspace: KeyspaceName,
+  goals: readonly Goal[],
+): { text: string; blocks: boolean }[] {
+  const world = planWorldOf(server)
+  const plans = new Map<string, ReturnType<typeof planTransfer>>()
+  const found = new Map<string, { tenant: string; count: number; blocks: boolean }>()
+  for (const { tenant, key, to } of goals.filter((goal) => goal.from.owner !== goal.to.owner)) {
+    const { residency: _, ...range } = server.ownership.lookupLocal(keyspace, key)
+    const plan = () => planTransfer({ ...range, status: 'active' }, to.owner, world)
+    for (const { text, blocks, stalls } of getOrInsert(plans, `${range.rangeId} ${to.owner}`, plan).obstacles)
+      if (blocks || stalls === true) getOrInsert(found, text, () => ({ tenant, count: 0, blocks })).count += 1
+  }
+  return [...found].slice(0, OBSTACLES_MAX).map(([text, { tenant, count, blocks }]) => ({
+    text: `${keyspace}/${formatTenant(tenant)}${count > 1 ? ` and ${counted(count - 1, 'other')}` : ''}: ${text}`,
+    blocks,
+  }))
+}
