@@ -1,3 +1,5 @@
+import { Scene } from '@meridian/drill/run/scene'
+import type { SceneOptions } from '@meridian/drill/run/scene'
 import { waitUntil } from '@meridian/drill/wait-until'
 import { SlotWriter } from '@meridian/drill/workload/slot-writer'
 import type { World } from '@meridian/lab'
@@ -66,7 +68,8 @@ export async function runFailover(
   const [home, next] = world.world.regions
   if (home === undefined || next === undefined) throw new Error('assertion: a cluster of one region')
   await world.createRanges(home.id, next.id, 1, SHARDS)
-  const client = world.client(home.id)
+  const region = home.id
+  const client = world.client(region)
   const slots = Array.from({ length: SHARDS }, (_, shard) => shard)
   const route = (shard: number) => client.router.route(KEYSPACE, keyIn(0, shard, 'route'))
   const routed = () => slots.every((shard) => route(shard).ok)
@@ -103,23 +106,23 @@ export async function runFailover(
     const node = home?.nodes.find(({ id }) => id === most?.[0])
     if (most === undefined || node === undefined) throw new Error('assertion: nobody leads')
     const [, led] = most
-    const struckMs = clock.nowMs()
-    const ended = by === 'SIGKILL' ? world.world.kill(node.processName) : terminate(world.world, node.processName)
-    await waitUntil(options, `new leaders for the shards of ${node.id}`, () =>
-      led.every((shard) => ![node.id, ''].includes(leaderOf(shard))),
-    )
-    const movedMs = clock.nowMs()
-    await waitUntil(options, `the shards of ${node.id} to be served again`, () =>
-      led.every((shard) => writer.servedSince(movedMs)[shard] !== undefined),
-    )
-    if (by === 'SIGKILL') calmMs = movedMs + nodeWaitMs
-    const [served, gaps] = [writer.servedSince(struckMs), writer.gapsMs(struckMs - BEFORE_MS, clock.nowMs())]
-    await ended
-    await world.world.restart(node.processName)
-    await waitUntil(options, `${node.id} to be back`, async () => {
-      const { nodes } = await client.control.status(undefined, { signal })
-      return nodes.some(({ nodeId, status }) => nodeId === node.id && status === 'up')
+    const scene = await Scene.open('kill-leader', {
+      clock,
+      signal,
+      client,
+      region,
+      keyspace: KEYSPACE,
+      keys: led.map((shard) => keyIn(0, shard, 'route')),
+      unserved: (sinceMs) =>
+        writer.servedSince(sinceMs).filter((ms, shard) => ms === undefined && led.includes(shard)).length,
+      faults: by === 'SIGKILL' ? world.world.faults : terminating(world.world, node.processName),
     })
+    await scene.playTo('new-leader')
+    if (by === 'SIGKILL') calmMs = clock.nowMs() + nodeWaitMs
+    await scene.playTo('writes-again')
+    const struckMs = scene.begunMs
+    const [served, gaps] = [writer.servedSince(struckMs), writer.gapsMs(struckMs - BEFORE_MS, clock.nowMs())]
+    await scene.playTo('standby-again')
     const afterMs = led.map((shard) => (served[shard] ?? 0) - struckMs)
     return { node: node.id, afterMs, gapsMs: led.map((shard) => gaps[shard] ?? 0) }
   }
@@ -163,6 +166,14 @@ export async function runFailover(
   }
   return { lines, result }
 }
+
+/** Takes the place of a kill. The scene goes on while the process hands its shards over. */
+const terminating = (world: World, name: string): SceneOptions['faults'] => ({
+  begin: async () => {
+    const ended = terminate(world, name)
+    return { end: () => ended.then(() => world.restart(name)) }
+  },
+})
 
 /** Sends SIGTERM. The process stays away, as a killed one does: its start would take CPU time from the failover. */
 async function terminate(world: World, name: string): Promise<void> {

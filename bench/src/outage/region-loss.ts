@@ -1,3 +1,4 @@
+import { Scene } from '@meridian/drill/run/scene'
 import { waitUntil } from '@meridian/drill/wait-until'
 import { SlotWriter } from '@meridian/drill/workload/slot-writer'
 import { globalLeader } from '@meridian/lab'
@@ -81,29 +82,22 @@ export async function runRegionLoss(options: RegionLossOptions): Promise<RegionL
     writer.servedSince(0).every((served) => served !== undefined),
   )
   await world.ledFrom(leads)
-  const lostMs = clock.nowMs()
-  await world.world.faults.begin({ kind: 'kill', region: regionId(lost.id) })
-  const owned = () => client.router.map.global.ranges.list(KEYSPACE).filter(({ owner }) => owner === lost.id).length
-  await waitUntil(options, 'the first range to be taken', () => owned() < ranges)
-  const firstTakenMs = clock.nowMs() - lostMs
-  await waitUntil(options, 'the last range to be taken', async () => {
-    const left = owned()
-    progress(`${ranges - left} of ${ranges} ranges taken over after ${Math.round(clock.nowMs() - lostMs)} ms`)
-    if (left > 0) await clock.sleep(100, signal)
-    return left === 0
+  const scene: Scene = await Scene.open('kill-region', {
+    clock,
+    signal,
+    client,
+    region: lost.id,
+    keyspace: KEYSPACE,
+    keys: all.map((range) => keyIn(range, 0, 'route')),
+    unserved: () => writer.servedSince(scene.begunMs).filter((ms) => ms === undefined).length,
+    faults: world.world.faults,
   })
-  const lastTakenMs = clock.nowMs() - lostMs
-  await waitUntil(options, 'a leader for every shard', async () => {
-    const led = ledIn(heir.id)
-    progress(`${led} of ${ranges} ranges have leaders in ${heir.id} after ${Math.round(clock.nowMs() - lostMs)} ms`)
-    if (led < ranges) await clock.sleep(100, signal)
-    return led === ranges
-  })
-  const allLedMs = clock.nowMs() - lostMs
-  await waitUntil(options, 'writes to every range that is written to', () =>
-    writer.servedSince(lostMs).every((served) => served !== undefined),
-  )
-  const served = writer.servedSince(lostMs).map((ms) => (ms ?? Infinity) - lostMs)
+  progress(`killing ${lost.id}`)
+  const { firstMs: firstTakenMs, lastMs: lastTakenMs } = await scene.playTo('taken-over')
+  progress(`${ranges} ranges taken over after ${Math.round(lastTakenMs)} ms`)
+  const { lastMs: allLedMs } = await scene.playTo('new-leader')
+  await scene.playTo('writes-again')
+  const served = writer.servedSince(scene.begunMs).map((ms) => (ms ?? Infinity) - scene.begunMs)
   await writer.stop()
   return {
     bench: 'region-loss',

@@ -1,3 +1,4 @@
+import { Scene } from '@meridian/drill/run/scene'
 import { waitUntil } from '@meridian/drill/wait-until'
 import { SlotWriter } from '@meridian/drill/workload/slot-writer'
 import { commitFloorMs } from '@meridian/tax'
@@ -5,7 +6,7 @@ import { speedLine } from '../speed-line.ts'
 import type { SpeedLine } from '../speed-line.ts'
 import { distributionOf } from '../distribution.ts'
 import type { Distribution } from '../distribution.ts'
-import { MeridianError, regionId } from '@meridian/topology'
+import { regionId } from '@meridian/topology'
 import { round, rounded } from './failover.ts'
 import { KEYSPACE, keyIn, OutageWorld, rangeStart } from './outage-world.ts'
 import type { OutageOptions } from './outage-world.ts'
@@ -44,8 +45,6 @@ export interface TransferResult {
 }
 
 const SHARDS = 8
-const TRANSFER_MS_MAX = 120_000
-const POLL_MS = 100
 const WARM_UP_MS = 1000
 const QUIET_MS = 2000
 /** For disks and calls inside the regions. */
@@ -121,23 +120,22 @@ async function measure(options: TransferOptions, world: OutageWorld, source: str
   await using writer = new SlotWriter({ keyspace: KEYSPACE, client, slots: SHARDS, keyOf, writesPerS, clock, signal })
   writer.start()
   await clock.sleep(WARM_UP_MS + QUIET_MS, signal)
-  const begunMs = clock.nowMs()
-  const id = world.operation('transfer')
-  const order = { keyspace: KEYSPACE, key: rangeStart(0), target: regionId(target), reason: 'bench' }
-  await client.operations.transfer(id, order, { signal })
-  for (; ; await clock.sleep(POLL_MS, signal)) {
-    const { ended, phase, note } = await client.operations.get(id, { signal })
-    if (ended && phase !== 'done') throw new MeridianError('TRANSFER_ENDED', `transfer ${id} ${phase}: ${note}`)
-    if (ended) break
-    if (clock.nowMs() - begunMs > TRANSFER_MS_MAX)
-      throw new MeridianError('UNAVAILABLE', `transfer ${id} is still at ${phase}: ${note}`)
-  }
-  const endedMs = clock.nowMs()
-  await waitUntil(options, 'writes after the transfer', () =>
-    writer.servedSince(endedMs).every((ms) => ms !== undefined),
-  )
+  const scene = await Scene.open('transfer-range', {
+    clock,
+    signal,
+    client,
+    region: source,
+    heir: target,
+    keyspace: KEYSPACE,
+    keys: [rangeStart(0)],
+    unserved: (sinceMs) => writer.servedSince(sinceMs).filter((ms) => ms === undefined).length,
+    faults: world.world.faults,
+  })
+  const { lastMs: tookMs } = await scene.playTo('transfer')
+  await scene.playTo('writes-again')
+  const { begunMs } = scene
   await writer.stop()
   const { failed, unknown } = writer
   const [quiet, gaps] = [writer.gapsMs(begunMs - QUIET_MS, begunMs), writer.gapsMs(begunMs, clock.nowMs())]
-  return { quiet, gaps, tookMs: endedMs - begunMs, failed, unknown }
+  return { quiet, gaps, tookMs, failed, unknown }
 }

@@ -4,15 +4,16 @@ import { eventsOf, valueMark } from '@meridian/history'
 import type { EventOf } from '@meridian/history'
 import { NS_PER_MS } from '@meridian/history/checkers'
 import { ChannelPool } from '@meridian/rpc'
-import { formatKey, MeridianError, regionId } from '@meridian/topology'
+import { formatKey, MeridianError } from '@meridian/topology'
 import { formatCount, formatMs } from '../../report/figures.ts'
 import { clientIn, regionIn } from '../demo-context.ts'
 import type { Act, DemoContext } from '../demo-context.ts'
+import { demoScene } from '../demo-scene.ts'
 import { DirectNode } from '../direct-node.ts'
 import { demoRegisters, demoWriter } from '../demo-writer.ts'
 import { diallingOf } from '@meridian/drill/workload/recorded-client'
 import { sampleOf } from '@meridian/drill/workload/seeded-random'
-import { ServedWatch } from '../served-watch.ts'
+import type { ServedWatch } from '../served-watch.ts'
 import { besideKey, busiestLeader, routeNow } from '../shards.ts'
 import type { KnownShard } from '../shards.ts'
 import { waitUntil } from '@meridian/drill/wait-until'
@@ -29,7 +30,7 @@ export const failoverAct: Act = {
   shows:
     'Kills (SIGKILL) a node that leads shards, under load. Its shards get new leaders with the next epoch. No acknowledged write is lost or applied twice.',
   play: async (context) => {
-    const { world, recorder, printer, clock } = context
+    const { world, recorder, printer } = context
     const region = (world.regions[1] ?? world.regions[0])?.id ?? ''
     const victim = busiestLeader(context, region)
     const shards = sampleOf(victim.shards, SHARDS_MAX, context.random)
@@ -53,18 +54,8 @@ export const failoverAct: Act = {
       await waitUntil(context, what, () => writer.acknowledged >= target)
     }
     await more('writes before the kill')
-    const killedNs = recorder.now()
-    const killedMs = clock.nowMs()
-    const watch = new ServedWatch(recorder, shards, killedNs)
-    recorder.record({ kind: 'fault', fault: 'kill', target: victim.processName })
-    const kill = await world.faults.begin({ kind: 'kill', region: regionId(region), id: victim.node })
-    await waitUntil(context, 'every shard to be served again', () => {
-      const pending = watch.poll()
-      printer.progress(
-        `${shards.length - pending} of ${shards.length} shards accept writes again after ${formatMs(clock.nowMs() - killedMs)}`,
-      )
-      return pending === 0
-    })
+    const { scene, watch, begunNs: killedNs } = await demoScene(context, 'kill-leader', shards, { region })
+    await scene.playTo('writes-again')
     await more('writes after the failover')
     await writer.stop()
     await registers.stop()
@@ -72,10 +63,8 @@ export const failoverAct: Act = {
     const writes = eventsOf(recorder.events.slice(first), 'write').filter(own)
     const resends = await resend(context, region, shards, writes, killedNs)
     const found = await readShards(context, region, shards, writes)
-    recorder.record({ kind: 'fault', fault: 'restart', target: victim.processName })
-    await kill.end(context.signal)
-    await rejoined(context, region, victim.node)
-    const figures = { ...outage(writer, watch, writes, killedNs, killedMs), ...resends, ...found }
+    await scene.playTo('standby-again')
+    const figures = { ...outage(writer, watch, writes, killedNs, scene.begunMs), ...resends, ...found }
     tell(context, figures)
     const { reads: registerReads, writes: registerWrites } = registers.counts
     printer.text(
@@ -212,15 +201,6 @@ async function readShards(
     failedPresent: writes.filter((write) => write.status === 'failed' && there(write)).length,
     unknownPresent: writes.filter((write) => write.status === 'unknown' && there(write)).length,
   }
-}
-
-async function rejoined(context: DemoContext, region: string, node: string): Promise<void> {
-  const { signal } = context
-  const { control } = clientIn(context, region).client
-  await waitUntil(context, `${node} to be up again`, async () => {
-    const status = await control.status(undefined, { signal })
-    return status.nodes.some(({ nodeId, status: each }) => nodeId === node && each === 'up')
-  })
 }
 
 function tell({ printer }: DemoContext, figures: Outage): void {

@@ -2,14 +2,14 @@ import type { OpenLoopWriter } from '@meridian/drill/workload/open-loop-writer'
 import { eventsOf } from '@meridian/history'
 import { globalLeader } from '@meridian/lab'
 import { ChannelPool } from '@meridian/rpc'
-import { MeridianError, regionId } from '@meridian/topology'
+import { MeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { formatCount, formatMs } from '../../report/figures.ts'
 import { clientIn, regionIn } from '../demo-context.ts'
 import type { Act, DemoContext } from '../demo-context.ts'
+import { demoScene } from '../demo-scene.ts'
 import { demoWriter } from '../demo-writer.ts'
 import { sampleOf } from '@meridian/drill/workload/seeded-random'
-import { ServedWatch } from '../served-watch.ts'
 import { diallingOf } from '@meridian/drill/workload/recorded-client'
 import { quarantineAt, recordQuarantine } from '@meridian/drill/workload/stored'
 import { caughtUp } from '../replica-reports.ts'
@@ -57,19 +57,11 @@ export const lossAct: Act = {
     }
     await Promise.all([more('writes before the loss', near), more('writes before the loss', far)])
 
-    const lostNs = recorder.now()
-    const lostMs = clock.nowMs()
-    const watch = new ServedWatch(recorder, shards, lostNs)
-    recorder.record({ kind: 'fault', fault: 'kill', target: lost })
-    const kill = await world.faults.begin({ kind: 'kill', region: regionId(lost) })
+    const { scene, watch } = await demoScene(context, 'kill-region', shards, { region: lost, heir })
+    await scene.playTo('kill')
     const stopped = near.stop()
-    await waitUntil(context, 'the ranges to be taken over', () => {
-      const left = ownedBy(context, heir, lost)
-      printer.progress(`${before - left} of ${before} ranges taken over after ${formatMs(clock.nowMs() - lostMs)}`)
-      return left === 0
-    })
-    const takenMs = clock.nowMs() - lostMs
-    await waitUntil(context, 'every shard to be served again', () => watch.poll() === 0)
+    const { lastMs: takenMs } = await scene.playTo('taken-over')
+    await scene.playTo('writes-again')
     await more('writes after the takeover', far)
     await far.stop()
     const firstServedMs = Math.min(...watch.afterMs)
@@ -79,8 +71,7 @@ export const lossAct: Act = {
     )
 
     const backMs = clock.nowMs()
-    recorder.record({ kind: 'fault', fault: 'restart', target: lost })
-    await kill.end(signal)
+    await scene.playTo('heal')
     await stopped
     await using pool = new ChannelPool(diallingOf(regionIn(world, heir)))
     const replicas = (world.regions.find(({ id }) => id === lost)?.nodes ?? []).map(({ address }) => address)

@@ -1,21 +1,19 @@
 import { valueMark } from '@meridian/history'
 import type { ProbeEvent } from '@meridian/history'
 import { ChannelPool } from '@meridian/rpc'
-import { compareTokens, formatKey, formatToken, MeridianError, regionId } from '@meridian/topology'
-import type { Token } from '@meridian/topology'
+import { formatKey, formatToken, MeridianError } from '@meridian/topology'
 import { placeKey } from '../../cities/place.ts'
 import { formatMs } from '../../report/figures.ts'
 import { formatTable } from '../../report/table.ts'
 import { clientIn, regionIn } from '../demo-context.ts'
 import type { Act, DemoContext } from '../demo-context.ts'
+import { demoScene } from '../demo-scene.ts'
 import { DirectNode } from '../direct-node.ts'
 import type { DirectOutcome } from '../direct-node.ts'
 import { diallingOf } from '@meridian/drill/workload/recorded-client'
 import { sampleOf } from '@meridian/drill/workload/seeded-random'
-import { ServedWatch } from '../served-watch.ts'
-import { besideKey, busiestLeader, routeNow } from '../shards.ts'
+import { besideKey, busiestLeader } from '../shards.ts'
 import type { KnownShard } from '../shards.ts'
-import { waitUntil } from '@meridian/drill/wait-until'
 
 const NAME = 'pause'
 const SHARDS_MAX = 8
@@ -37,7 +35,7 @@ export const pauseAct: Act = {
   shows:
     'Stops a leader (SIGSTOP) during a failover and lets it continue afterwards. It refuses every write and read with its old token, also those that waited in its sockets.',
   play: async (context) => {
-    const { world, recorder, printer, signal, clock } = context
+    const { world, printer, signal, clock } = context
     const region = (world.regions[2] ?? world.regions[0])?.id ?? ''
     const sleeper = busiestLeader(context, region)
     const shards = sampleOf(sleeper.shards, SHARDS_MAX, context.random)
@@ -53,29 +51,21 @@ export const pauseAct: Act = {
     if (warm.some(({ outcome }) => outcome !== 'answered'))
       throw new MeridianError('NOT_SERVING', `${sleeper.node} does not serve`)
 
-    const pausedMs = clock.nowMs()
-    const watch = new ServedWatch(recorder, shards, recorder.now())
-    recorder.record({ kind: 'fault', fault: 'pause', target: sleeper.processName })
-    const pause = await world.faults.begin({ kind: 'pause', region: regionId(region), id: sleeper.node })
-    await waitUntil(context, 'the map to show new leaders', () => {
-      printer.progress(`${sleeper.node} has been stopped for ${formatMs(clock.nowMs() - pausedMs)}`)
-      return shards.every((shard) => tokenNow(context, shard) !== undefined)
-    })
-    const mappedMs = clock.nowMs() - pausedMs
+    const { scene, watch } = await demoScene(context, 'pause-leader', shards, { region })
+    const { lastMs: mappedMs } = await scene.playTo('new-leader')
     await Promise.all(
       shards.map(({ anchor }, i) => {
         const write = { key: besideKey(anchor, `${NAME}-new-${i}`), value: Buffer.from(`new leader ${i}`) }
         return client.write(context.keyspace, [write], { signal })
       }),
     )
-    await waitUntil(context, 'writes at the new leaders', () => watch.poll() === 0)
+    await scene.playTo('writes-again')
     printer.text(
       `${sleeper.node} stopped. The map had new leaders for its ${sleeper.shards.length} shards after ${formatMs(mappedMs)}, and they acknowledged writes after ${formatMs(Math.max(...watch.afterMs))}.`,
     )
     const waiting = round(context, old, sleeper.node, shards, 0, 'waiting', WAITING_ROUNDS)
     await clock.sleep(WAITING_MS, signal)
-    recorder.record({ kind: 'fault', fault: 'resume', target: sleeper.processName })
-    await pause.end(signal)
+    await scene.playTo('heal')
     const answers = [...(await waiting), ...(await untilItKnows(context, old, sleeper.node, shards))]
     const rows = tally(answers)
     printer.lines([
@@ -108,11 +98,6 @@ export const pauseAct: Act = {
       answers: rows,
     }
   },
-}
-
-function tokenNow(context: DemoContext, shard: KnownShard): Token | undefined {
-  const route = routeNow(context, shard)
-  return route !== undefined && compareTokens(route.token, shard.route.token) > 0 ? route.token : undefined
 }
 
 /** Sends one write and both kinds of read to every shard at the same time, `times` times. */

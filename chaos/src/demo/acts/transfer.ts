@@ -1,17 +1,17 @@
 import { distributionOf } from '@meridian/bench'
+import type { Scene } from '@meridian/drill/run/scene'
 import { eventsOf } from '@meridian/history'
 import type { EventOf } from '@meridian/history'
 import { NS_PER_MS } from '@meridian/history/checkers'
-import type { Operation } from '@meridian/protocol'
 import { MeridianError } from '@meridian/topology'
 import type { RangeDescriptor } from '@meridian/topology'
 import { formatCount, formatMs } from '../../report/figures.ts'
 import { formatTable } from '../../report/table.ts'
 import { clientIn } from '../demo-context.ts'
 import type { Act, DemoContext } from '../demo-context.ts'
+import { demoScene } from '../demo-scene.ts'
 import { demoWriter } from '../demo-writer.ts'
 import { sampleOf } from '@meridian/drill/workload/seeded-random'
-import { ServedWatch } from '../served-watch.ts'
 import { knownShards } from '../shards.ts'
 import type { KnownShard } from '../shards.ts'
 import { waitUntil } from '@meridian/drill/wait-until'
@@ -35,7 +35,7 @@ export const transferAct: Act = {
   shows:
     'Transfers a country to another region while clients in both regions write to it. Writes pause when the copies have caught up, one commit changes the owner, and no request fails.',
   play: async (context) => {
-    const { recorder, printer, clock, signal, keyspace } = context
+    const { recorder, printer } = context
     const { country, range, shards } = choose(context)
     const [target] = range.standbys
     if (target === undefined) throw new MeridianError('NO_ROUTE', `no region holds a copy of ${country}`)
@@ -60,14 +60,9 @@ export const transferAct: Act = {
       await waitUntil(context, what, () => goals.every(({ writer, target: goal }) => writer.acknowledged >= goal))
     }
     await more('writes before the transfer')
-    const { operations } = clientIn(context, target).client
-    const id = context.operation(NAME)
-    const begunMs = clock.nowMs()
-    const watch = new ServedWatch(recorder, shards, recorder.now())
-    const order = { keyspace, key: range.start, target, reason: 'demo' }
-    await operations.transfer(id, order, { signal })
-    const phases = await follow(context, begunMs, () => operations.get(id, { signal }))
-    await waitUntil(context, 'every shard to be served by its new region', () => watch.poll() === 0)
+    const { scene } = await demoScene(context, 'transfer-range', shards, { region: range.owner, heir: target })
+    await scene.playTo('writes-again')
+    const { phases } = scene
     await more('writes after the transfer')
     printer.progress('waiting for the last writes')
     for (const writer of writers) await writer.stop()
@@ -113,33 +108,7 @@ function choose(context: DemoContext): Moving {
 
 const bySize = (candidates: readonly Moving[]) => candidates.toSorted((a, b) => b.shards.length - a.shards.length)
 
-interface Phase {
-  readonly phase: string
-  /** Since the start of the transfer. */
-  readonly atMs: number
-}
-
-/** The phases as seen, until the operation ends. @throws MeridianError TRANSFER_ENDED when it was aborted */
-async function follow(
-  context: DemoContext,
-  begunMs: number,
-  look: () => Promise<Operation>,
-): Promise<readonly Phase[]> {
-  const { clock, printer } = context
-  const phases: Phase[] = []
-  await waitUntil(context, 'the transfer to end', async () => {
-    const operation = await look()
-    const atMs = clock.nowMs() - begunMs
-    if (phases.at(-1)?.phase !== operation.phase) phases.push({ phase: operation.phase, atMs })
-    printer.progress(`${operation.phase} ${operation.note}, ${formatMs(atMs)}`)
-    if (operation.ended && operation.phase !== 'done')
-      throw new MeridianError('TRANSFER_ENDED', `the transfer was ${operation.phase}: ${operation.note}`)
-    return operation.ended
-  })
-  return phases
-}
-
-function phaseTable(phases: readonly Phase[]): readonly string[] {
+function phaseTable(phases: Scene['phases']): readonly string[] {
   return formatTable(
     [{ title: 'phase' }, { title: 'first seen after', align: 'right' }],
     phases.map(({ phase, atMs }) => [phase, formatMs(atMs)]),
