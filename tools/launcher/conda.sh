@@ -45,11 +45,11 @@ fill_folder() {
 # hand_over_driver_tools: what the tests of drivers are built and run with. A failure shows again in those tests.
 hand_over_driver_tools() {
   local pair program package
-  for pair in mvn:maven javac:openjdk go:go-nocgo pip3:pip; do
+  for pair in mvn:maven javac:openjdk go:go-nocgo pip3:python=3.13; do
     program=${pair%:*} package=${pair#*:}
     if command -v "$program" >/dev/null 2>&1; then continue; fi
-    if obtain_in_place "$program" "$cache/conda-$package" "install $program" from_conda "$package"; then
-      PATH=$cache/conda-$package/bin:$PATH
+    if obtain_in_place "$program" "$cache/conda-$program" "install $program" from_conda "$package"; then
+      PATH=$cache/conda-$program/bin:$PATH
     fi
   done
 }
