@@ -126,6 +126,7 @@ async function measure(options: TransferOptions, world: OutageWorld, source: str
     client,
     region: source,
     heir: target,
+    restMs: 80,
     keyspace: KEYSPACE,
     keys: [rangeStart(0)],
     unserved: (sinceMs) => writer.servedSince(sinceMs).filter((ms) => ms === undefined).length,

@@ -24,6 +24,8 @@ export interface SceneOptions extends Waiting {
   readonly region: string
   /** The target of a transfer. */
   readonly heir?: string
+  /** A pause after each question about a transfer, so that they do not disturb a measurement, ms. */
+  readonly restMs?: number
   /** In a region that stays up. */
   readonly client: MeridianClient
   readonly keyspace: KeyspaceName
@@ -128,7 +130,7 @@ export class Scene {
 
   /** @throws MeridianError TRANSFER_ENDED if it is aborted */
   async #transfer(): Promise<void> {
-    const { client, keyspace, keys, heir = '', signal } = this.#options
+    const { client, keyspace, keys, heir = '', restMs = 0, clock, signal } = this.#options
     const id = operationId(`scene-${randomUUID()}`)
     const order = { keyspace, key: keys[0] ?? EMPTY_KEY, target: regionId(heir), reason: this.#drill.name }
     await client.operations.transfer(id, order, { signal })
@@ -136,6 +138,7 @@ export class Scene {
       const { phase, ended, note } = await client.operations.get(id, { signal })
       if (this.phases.at(-1)?.phase !== phase) this.phases.push({ phase, atMs: this.#elapsedMs() })
       if (ended && phase !== 'done') throw new MeridianError('TRANSFER_ENDED', `the transfer was ${phase}: ${note}`)
+      if (!ended) await clock.sleep(restMs, signal)
       return ended
     })
   }
