@@ -1,68 +1,70 @@
-import type { MeridianClient } from '@meridian/client'
-import {
-  decideOwnership,
-  inability,
-  MeridianError,
-  operationId,
-  poolCan,
-  poolObjection,
-  RangeMap,
-} from '@meridian/topology'
-import type { OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
+import type { CallOptions, MeridianClient } from '@meridian/client'
+import { fromWireRange, PreviewServiceDefinition, toWireLoadPolicy } from '@meridian/protocol'
+import type { PreviewRangesRequest } from '@meridian/protocol'
+import { isMeridianError, keyBytes, MeridianError } from '@meridian/topology'
+import type { Key, OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { RouteMap } from './map-view.ts'
-
-// These dry runs are computed from reads. A flag in the request would not be safe: an older server ignores a field that it
-// does not know, and makes the change.
+import { changedRanges } from './older-dry-runs.ts'
 
 export const DRY_RUN_NOTE = 'dry run: nothing was changed'
 
 export type Change = Extract<OwnershipCommand, { kind: 'assign' | 'set-replication' }>
 
+/** @param older answers in place of a server that does not know the call */
+export async function previewed<T>(asked: Promise<T>, older: () => T): Promise<T> {
+  try {
+    return await asked
+  } catch (error) {
+    if (!isMeridianError(error, 'VERSION_MISMATCH')) throw error
+    return older()
+  }
+}
+
 /**
- * What a server would make of these ranges, by the rules that it decides with. Operation and stamp stay as they are.
+ * Those of `ranges` that would change, as they would be. Operation and stamp stay as they are.
  *
- * @throws MeridianError with which it would refuse
+ * @throws MeridianError with which the server would refuse
  */
-export function foreseen(
-  router: MeridianClient['router'],
+export async function foreseen(
+  { calls, router }: MeridianClient,
   ranges: readonly RangeDescriptor[],
-  command: Change,
-): readonly RangeDescriptor[] {
-  const [first] = ranges
-  if (first === undefined) return []
-  // Neither kind of command takes a new range id.
-  const context = { operation: operationId('dry-run'), stamp: first.stamp, nextRangeId: first.rangeId }
-  const before = RangeMap.empty.apply(ranges)
-  const decision = decideOwnership(before, command, context)
-  if (!decision.ok) throw decision.error
-  return decision.puts.map((put) => {
-    const old = before.get(put.keyspace, put.start) ?? put
-    checkPool(router, old, put, command)
-    const { operation, stamp } = old
-    return { ...put, operation, stamp }
+  change: Change,
+  call: CallOptions,
+): Promise<readonly RangeDescriptor[]> {
+  const asked = calls.of(PreviewServiceDefinition, call).previewRanges({ change: toWireChange(change) })
+  const changed = await previewed<readonly RangeDescriptor[]>(
+    asked.then((answer) => answer.ranges.map(fromWireRange)),
+    () => changedRanges(router, ranges, change),
+  )
+  return changed.map((range) => {
+    const { operation, stamp, standbys } = ranges.find(({ rangeId }) => rangeId === range.rangeId) ?? range
+    // The standbys may be those of an earlier dry run, of which the server knows nothing.
+    return { ...range, operation, stamp, ...(change.kind === 'set-replication' && { standbys }) }
   })
 }
 
-/** What the servers ask of the nodes of a range. */
-function checkPool(
-  router: MeridianClient['router'],
-  old: RangeDescriptor,
-  range: RangeDescriptor,
-  command: Change,
-): void {
-  const regions = [range.owner, ...range.standbys]
-  const nodesOf = (region: RegionId) => router.knownMap(region)?.nodes.values()
-  for (const region of regions) {
-    const isNew = region !== old.owner && (region === range.owner || !old.standbys.includes(region))
-    const objection = isNew ? poolObjection(nodesOf(region), range) : undefined
-    if (objection !== undefined) throw new MeridianError('NOT_ENOUGH_NODES', `${region} ${objection}`)
+function toWireChange(change: Change): PreviewRangesRequest['change'] {
+  const named = { operation: '', keyspace: change.keyspace }
+  const bytes = (key: Key): Buffer => Buffer.from(keyBytes(key))
+  if (change.kind === 'assign') {
+    const assignments = change.assignments.map(({ start, owner, standbys }) => ({
+      start: bytes(start),
+      owner,
+      standbys: [...standbys],
+    }))
+    const expected = (change.expected ?? []).map(({ start, generation }) => ({ start: bytes(start), generation }))
+    return { $case: 'assign', value: { ...named, assignments, expected } }
   }
-  if (command.kind === 'assign' || range.pool === undefined) return
-  const { replicas = 1, splitBytes, splitRequests, mergeBytes } = command.policy
-  const needs = { replicas: replicas > 1, split: splitBytes || splitRequests, merge: mergeBytes }
-  const nodes = regions.flatMap((region) => nodesOf(region) ?? [])
-  for (const ability of ['replicas', 'split', 'merge'] as const)
-    if (needs[ability] && !poolCan(nodes, range, ability)) throw inability(range, ability)
+  const { replicas = 0, leaderZones, spares, spread, ...load } = change.policy
+  const lists = {
+    leaderZones: leaderZones && { zones: [...leaderZones] },
+    spares: spares && { regions: [...spares] },
+    spread: spread && { labels: [...spread] },
+  }
+  return {
+    $case: 'replication',
+    value: { ...named, ...lists, starts: change.starts.map(bytes), replicas, load: toWireLoadPolicy(load) },
+  }
 }
 
 /** @throws MeridianError REGION_UNKNOWN */

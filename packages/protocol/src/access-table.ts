@@ -293,6 +293,11 @@ export const ACCESS: AccessTable = {
     describeRegion: { permission: 'status:read' },
     searchAudit: { permission: 'audit:read' },
   },
+  PreviewService: {
+    previewRanges: { permission: 'map:read' },
+    previewDrain: { permission: 'map:read' },
+    previewMove: { permission: 'map:read' },
+  },
   LedgerService: {
     getConsumers: { permission: 'status:read' },
   },

@@ -1,17 +1,20 @@
 import type { MeridianClient } from '@meridian/client'
-import { canGetReplicas, counted, inability, MeridianError, nodeCan } from '@meridian/topology'
+import { PreviewServiceDefinition } from '@meridian/protocol'
+import { counted, MeridianError } from '@meridian/topology'
 import type { NodeDuty, NodeId } from '@meridian/topology'
 import { connect } from '../connection.ts'
-import { DRY_RUN_NOTE } from '../dry-run.ts'
+import { DRY_RUN_NOTE, previewed } from '../dry-run.ts'
 import { nodesIn } from '../node-view.ts'
 import type { NodeView, RegionNodes } from '../node-view.ts'
+import { checkDuty } from '../older-dry-runs.ts'
 import type { CommandContext } from '../program.ts'
 import { silentRegions, silentText } from '../silent-regions.ts'
+import { callOptions } from './range-results.ts'
 
 type Wanted = Exclude<NodeDuty, 'serving'>
 
 /**
- * Says what would follow if a node got this duty. It reads only the map.
+ * Says what would follow if a node got this duty.
  *
  * @throws MeridianError with which the controller would refuse; UNAVAILABLE if the map of the region is missing
  */
@@ -21,20 +24,10 @@ export async function dryRunDuty(context: CommandContext, id: NodeId, wanted: Wa
   if ((await silentRegions(context, connection.client)).includes(node.region))
     throw new MeridianError('UNAVAILABLE', silentText(node.region))
   const { duty, shardsLed, shardsHeld } = node
-  if (duty === 'decommissioned' && wanted === 'draining')
-    throw new MeridianError('NODE_DECOMMISSIONED', `Node ${id} was decommissioned. This cannot be undone.`)
-  const already = duty === wanted || duty === 'decommissioned'
-  const others = region.nodes.filter(
-    (other) => other !== node && other.pool === node.pool && canGetReplicas(other),
-  ).length
-  const isSpare = node.pool !== undefined && shardsHeld === 0
-  const leaving = region.mostReplicas.get(node.pool) ?? 1
-  const needed = already || isSpare ? 0 : { draining: 1, leaving, decommissioned: 0 }[wanted]
-  if (needed > 0 && shardsLed > 0 && !nodeCan(node, 'replicas')) throw inability(node, 'replicas')
-  if (others < needed) {
-    throw new MeridianError('NOT_ENOUGH_NODES', `At least ${needed} other nodes must serve; ${others} do.`, {
-      details: { needed: String(needed), up: String(others) },
-    })
+  const already = duty === wanted || (duty === 'decommissioned' && wanted === 'leaving')
+  if (!already) {
+    const server = connection.client.calls.of(PreviewServiceDefinition, callOptions(context), node.region)
+    await previewed<unknown>(server.previewDrain({ nodeId: id, duty: wanted }), () => checkDuty(region, node, wanted))
   }
   const [leaders, replicas] = [counted(shardsLed, 'leader'), counted(shardsHeld, 'replica')]
   const effect = {

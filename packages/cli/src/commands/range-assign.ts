@@ -4,7 +4,7 @@ import { regionId } from '@meridian/topology'
 import type { Generation, RangeDescriptor, RegionId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
-import { checkRegionsKnown, DRY_RUN_NOTE, foreseen } from '../dry-run.ts'
+import { DRY_RUN_NOTE, foreseen } from '../dry-run.ts'
 import { parseKeyPath } from '../key-path.ts'
 import type { KeyPath } from '../key-path.ts'
 import { expectOption, operationOption } from '../mutation.ts'
@@ -64,11 +64,11 @@ function requestFor(range: RangeDescriptor, options: AssignOptions) {
 async function dryRun(context: CommandContext, { keyspace, key }: KeyPath, options: AssignOptions): Promise<void> {
   const { terminal } = context
   await using connection = await connect(context, { need: 'map' })
-  const { control, router } = connection.client
-  const range = await control.lookup(keyspace, key, false, callOptions(context))
+  const { client } = connection
+  const range = await client.control.lookup(keyspace, key, false, callOptions(context))
   const { assignment, expected } = requestFor(range, options)
-  checkRegionsKnown(router.map, [assignment.owner, ...assignment.standbys])
-  const [after] = foreseen(router, [range], { kind: 'assign', keyspace, assignments: [assignment], expected })
+  const change = { kind: 'assign', keyspace, assignments: [assignment], expected } as const
+  const [after] = await foreseen(client, [range], change, callOptions(context))
   terminal.show(
     () => ({ dryRun: true, ranges: [rangeJson(after ?? range)], already: after === undefined }),
     () => [

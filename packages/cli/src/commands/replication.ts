@@ -224,7 +224,7 @@ function addSet(group: Command): void {
           const batch = some.slice(at, at + OWNERSHIP_BATCH_MAX).map((range) => changed.get(range.rangeId) ?? range)
           const order = commandFor(batch)
           const after = dryRun
-            ? foreseen(router, batch, order)
+            ? await foreseen(connection.client, batch, order, call)
             : (await mutate(context, {}, (operation) => send(control, operation, order, call))).result.ranges
           for (const range of after) changed.set(range.rangeId, range)
         }

@@ -2,20 +2,22 @@ import type { Command } from 'commander'
 import { Option } from 'commander'
 import type { MeridianClient } from '@meridian/client'
 import { pollUntil } from '@meridian/loop'
+import { PreviewServiceDefinition } from '@meridian/protocol'
 import type { ReplicaMove } from '@meridian/protocol'
 import { MeridianError, nodeId, operationId, parseShardId } from '@meridian/topology'
 import type { OperationId, ShardId } from '@meridian/topology'
 import { changedOrPresent } from '../already-true.ts'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
-import { DRY_RUN_NOTE } from '../dry-run.ts'
+import { DRY_RUN_NOTE, previewed } from '../dry-run.ts'
 import { persistently } from '../following.ts'
 import { knownShard } from '../map-view.ts'
-import type { RouteMap, ShardView } from '../map-view.ts'
-import { isMoved, moveTargets } from '../move-check.ts'
+import type { ShardView } from '../map-view.ts'
+import { isMoved } from '../move-check.ts'
 import type { MoveOrder } from '../move-check.ts'
 import { mutate, operationOption } from '../mutation.ts'
 import type { MutationOptions } from '../mutation.ts'
+import { moveTargets } from '../older-dry-runs.ts'
 import { moveJson, moveLines } from '../print/moves.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
@@ -51,17 +53,28 @@ export function addShardMove(group: Command): void {
       await using connection = await connect(context, { need: 'map' })
       const { client } = connection
       const known = knownShard(client.router.map, shard)
-      if (options.dryRun === true) dryRun(context, client.router.map, known, options)
+      if (options.dryRun === true) await dryRun(context, client, known, options)
       else await move(context, client, known, options)
     })
   withExamples(command, 'meridian shard move 12.0 --from us-east-n1 --to us-east-n4')
 }
 
-function dryRun(context: CommandContext, map: RouteMap, shard: ShardView, options: MoveOptions): void {
+async function dryRun(
+  context: CommandContext,
+  { calls, router: { map } }: MeridianClient,
+  shard: ShardView,
+  options: MoveOptions,
+): Promise<void> {
   if (isMoved(map, shard, options)) return showMoved(context, shard, options)
   const { shardId } = shard
-  const { from } = options
-  const targets = moveTargets(map, shard, options)
+  const { from, to = '' } = options
+  const asked = calls
+    .of(PreviewServiceDefinition, callOptions(context), shard.region)
+    .previewMove({ shardId, from, to })
+  const targets = await previewed<readonly string[]>(
+    asked.then((answer) => [answer.to]),
+    () => moveTargets(map, shard, options),
+  )
   const target = targets.length === 1 ? targets.join() : `one of ${targets.length} nodes, which the controller chooses`
   context.terminal.show(
     () => ({ dryRun: true, shardId, from, targets, handsOver: shard.leader === from }),

@@ -1,6 +1,6 @@
 import type { GlobalView } from '@meridian/global'
 import type { ClusterServiceDefinition } from '@meridian/protocol'
-import type { RegionView } from '@meridian/region'
+import type { RegionController, RegionView } from '@meridian/region'
 import type { HandlersOf } from '@meridian/rpc'
 import type { StampedWriter } from '@meridian/store'
 import { keyspaceName, MeridianError, regionId } from '@meridian/topology'
@@ -13,6 +13,7 @@ export interface ClusterParts {
   readonly globalView: Pick<GlobalView, 'ranges' | 'regions' | 'clusterVersion'>
   readonly regionView: Pick<RegionView, 'moves' | 'pages' | 'expected' | 'waitFor'>
   readonly regionWriter: Pick<StampedWriter, 'commit'>
+  readonly controller: Pick<RegionController, 'acting'>
   readonly inventory: Inventory
 }
 

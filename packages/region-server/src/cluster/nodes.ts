@@ -1,25 +1,20 @@
 import type { NodeOperationServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import {
-  canGetReplicas,
   checkClusterVersion,
   counted,
   EXPECTED_NODES_VERSION,
   expectedKey,
   expectedNodeCodec,
-  factsOf,
-  inability,
   isAddress,
   MeridianError,
-  nodeCan,
   nodeId,
   nodeKey,
-  nodesIn,
   quoted,
   revision,
   zoneId,
 } from '@meridian/topology'
-import type { ExpectedNode, NodeId, NodeRecord } from '@meridian/topology'
+import type { ExpectedNode, NodeId } from '@meridian/topology'
 import { badField, field } from '../request-fields.ts'
 import { namedRegion, requireHere, succeeded, validated } from './cluster-parts.ts'
 import type { ClusterHandlers, ClusterParts } from './cluster-parts.ts'
@@ -68,7 +63,8 @@ export function nodeHandlers(
         throw new MeridianError('NODE_UNKNOWN', `no node ${id} is known; GET /cluster/nodes lists all`)
       requireHere(server, `node ${id}`, known.region)
       if (request.validateOnly) {
-        if ('duty' in known.node) checkCanLeave(server, known.node)
+        if ('duty' in known.node && known.node.duty !== 'decommissioned')
+          await server.controller.acting(async ({ commands }) => commands.checkDuty(id, 'leaving', false))
         const shards = server.inventory.holdings(known.region, id).held
         return { ...validated(`Node ${id} would give up ${counted(shards, 'replica')}`), shards }
       }
@@ -81,23 +77,6 @@ export function nodeHandlers(
       return { ...succeeded(`Node ${id} ${state}`), shards: shardsHeld }
     },
   }
-}
-
-/** @throws MeridianError with which the controller would refuse */
-function checkCanLeave({ inventory, region, regionView }: ClusterParts, node: NodeRecord): void {
-  const { led, held } = inventory.holdings(region, node.nodeId)
-  if (node.duty === 'leaving' || node.duty === 'decommissioned' || (node.pool !== undefined && held === 0)) return
-  if (led > 0 && !nodeCan(node, 'replicas')) throw inability(node, 'replicas')
-  const pool = nodesIn(inventory.nodes(region), node)
-  const ids = new Set(pool.map((each) => each.nodeId))
-  const others = pool.filter((other) => other.nodeId !== node.nodeId && canGetReplicas(other)).length
-  let needed = 1
-  for (const { page } of regionView.pages.values()) {
-    const facts = factsOf(page)
-    if (facts.held.keys().some((id) => ids.has(id))) needed = Math.max(needed, ...facts.replicaCounts)
-  }
-  if (others < needed)
-    throw new MeridianError('NOT_ENOUGH_NODES', `At least ${needed} other nodes must serve; ${others} do.`)
 }
 
 function addressOf({ host, port }: { readonly host: string; readonly port: number }): string {

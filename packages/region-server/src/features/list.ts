@@ -4,6 +4,7 @@ import { events } from './events.ts'
 import type { Feature } from './feature.ts'
 import { maintenance } from './maintenance.ts'
 import { nodes } from './nodes.ts'
+import { previews } from './previews.ts'
 import { ranges } from './ranges.ts'
 import { regions } from './regions.ts'
 import { residency } from './residency.ts'
@@ -16,6 +17,7 @@ export const FEATURES: readonly Feature[] = [
   ranges,
   regions,
   nodes,
+  previews,
   takeoverPause,
   access,
   residency,

@@ -25,7 +25,7 @@ import type { NodeHoldings } from '../pages/shard-counts.ts'
 import type { OwnedRanges } from '../owned-ranges.ts'
 import { vacate } from '../pages/page-leaders.ts'
 import type { PageTxn } from '../pages/page-world.ts'
-import type { RegionView } from '../region-view.ts'
+import type { RegionView, StoredNode } from '../region-view.ts'
 import type { TermWriter } from './term-writer.ts'
 import type { Turns } from './turns.ts'
 
@@ -147,35 +147,9 @@ export class ControllerCommands {
   setDuty(id: NodeId, duty: NodeDuty, forced: boolean, signal: AbortSignal): Promise<NodeHoldings> {
     const { view, writer, turns, ring, journal } = this.#options
     return turns.take(signal, async (either) => {
-      const stored = view.nodes.get(id)
-      if (stored === undefined) throw new MeridianError('NODE_UNKNOWN', `There is no node ${id}.`)
-      const { node, modRevision } = stored
+      const { node, modRevision } = this.checkDuty(id, duty, forced)
       const holdings = view.counts.holdings(id)
       if (node.duty === duty) return holdings
-      if (node.duty === 'decommissioned')
-        throw new MeridianError('NODE_DECOMMISSIONED', `Node ${id} was decommissioned. This cannot be undone.`)
-      const isRelieved = duty === 'draining' || duty === 'leaving'
-      if (isRelieved && holdings.led > 0 && !nodeCan(node, 'replicas')) throw inability(node, 'replicas')
-      const others = nodesIn(view.nodeRecords(), node).filter(
-        (other) => other.nodeId !== id && canGetReplicas(other),
-      ).length
-      // The last node of a named pool may go once the pool's ranges have left the region.
-      const isSpare = node.pool !== undefined && holdings.held === 0
-      const needed = !isRelieved || isSpare ? 0 : duty === 'draining' ? 1 : mostReplicas(this.#options, node)
-      if (others < needed) {
-        throw new MeridianError('NOT_ENOUGH_NODES', `At least ${needed} other nodes must serve; ${others} do.`, {
-          details: { needed: String(needed), up: String(others) },
-        })
-      }
-      if (duty === 'decommissioned' && holdings.held > 0 && !forced) {
-        throw new MeridianError(
-          'NODE_BUSY',
-          `Node ${id} still holds ${holdings.held} replicas. Wait until they have moved.`,
-          {
-            details: { held: String(holdings.held) },
-          },
-        )
-      }
       const guards = [{ kind: 'mod-revision' as const, key: nodeKey(id), equals: modRevision }]
       const put = { kind: 'put' as const, key: nodeKey(id), value: encodeNode({ ...node, duty }) }
       if (!(await writer.commit(guards, [put], either)))
@@ -184,6 +158,41 @@ export class ControllerCommands {
       ring()
       return holdings
     })
+  }
+
+  /** Changes nothing. @returns the node as it is @throws MeridianError as `setDuty` */
+  checkDuty(id: NodeId, duty: NodeDuty, forced: boolean): StoredNode {
+    const { view } = this.#options
+    const stored = view.nodes.get(id)
+    if (stored === undefined) throw new MeridianError('NODE_UNKNOWN', `There is no node ${id}.`)
+    const { node } = stored
+    const holdings = view.counts.holdings(id)
+    if (node.duty === duty) return stored
+    if (node.duty === 'decommissioned')
+      throw new MeridianError('NODE_DECOMMISSIONED', `Node ${id} was decommissioned. This cannot be undone.`)
+    const isRelieved = duty === 'draining' || duty === 'leaving'
+    if (isRelieved && holdings.led > 0 && !nodeCan(node, 'replicas')) throw inability(node, 'replicas')
+    const others = nodesIn(view.nodeRecords(), node).filter(
+      (other) => other.nodeId !== id && canGetReplicas(other),
+    ).length
+    // The last node of a named pool may go once the pool's ranges have left the region.
+    const isSpare = node.pool !== undefined && holdings.held === 0
+    const needed = !isRelieved || isSpare ? 0 : duty === 'draining' ? 1 : mostReplicas(this.#options, node)
+    if (others < needed) {
+      throw new MeridianError('NOT_ENOUGH_NODES', `At least ${needed} other nodes must serve; ${others} do.`, {
+        details: { needed: String(needed), up: String(others) },
+      })
+    }
+    if (duty === 'decommissioned' && holdings.held > 0 && !forced) {
+      throw new MeridianError(
+        'NODE_BUSY',
+        `Node ${id} still holds ${holdings.held} replicas. Wait until they have moved.`,
+        {
+          details: { held: String(holdings.held) },
+        },
+      )
+    }
+    return stored
   }
 }
 

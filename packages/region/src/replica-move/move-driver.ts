@@ -114,7 +114,7 @@ export class MoveDriver {
    *   OVERLOADED
    */
   begin(order: MoveOrder, signal: AbortSignal): Promise<ReplicaMove> {
-    const { view, turns, wallMs, ring } = this.#options
+    const { view, turns, ring } = this.#options
     return turns.take(signal, async (either) => {
       const known = view.moves.get(order.operation)?.move
       if (known !== undefined) {
@@ -128,36 +128,41 @@ export class MoveDriver {
       // The balancer may have planned this move just before the pause.
       if (order.operation.startsWith(BALANCE_MOVE) && view.balance?.record.paused === true)
         throw new MeridianError('REGION_BUSY', 'Balancing is paused.')
-      const found = view.shard(order.shardId)
-      if (found === undefined) throw new MeridianError('SHARD_UNKNOWN', `No page here has shard ${order.shardId}.`)
-      if (!found.shard.replicas.includes(order.from)) {
-        throw invalidField('from', `Node ${order.from} is no replica of shard ${order.shardId}.`)
-      }
-      if (order.to !== undefined && found.shard.replicas.includes(order.to)) {
-        throw invalidField('to', `Node ${order.to} is a replica of shard ${order.shardId} already.`)
-      }
-      const moves = this.#moves()
-      const nodes = view.nodeRecords()
-      const running = moves.filter((move) => !isOver(move)).length
-      if (running >= movesAtOnce(nodes))
-        throw new MeridianError('OVERLOADED', `${running} replicas are moving already.`)
-      const pool = poolOfShard(nodes, found.shard)
-      if (!poolCan(nodes, pool, 'replicas')) throw inability(pool, 'replicas')
-      const { load } = view
-      const spread = spreadWanted(this.#options.ranges, found.stored.page)
-      const to = order.to ?? targetOf(found.shard, order.from, { nodes, moves, load, wallMs: wallMs() }, spread)
-      if (to === undefined) throw new MeridianError('NOT_ENOUGH_NODES', 'No node is there to take the replica.')
-      if (suspectsOf(moves, wallMs()).has(to))
-        throw new MeridianError(
-          'UNAVAILABLE',
-          `Moves to node ${to} failed lately; try again in some minutes, or choose another node.`,
-        )
       const batch = new MoveBatch(this.#options)
-      const move = this.#begin({ ...order, to }, order.operation, batch)
+      const move = this.plan(order, batch)
       await batch.commit(either)
       ring()
       return move
     })
+  }
+
+  /** The move that `begin` would make. Nothing changes unless `batch` is committed. @throws MeridianError as `begin` */
+  plan(order: MoveOrder, batch = new MoveBatch(this.#options)): ReplicaMove {
+    const { view, wallMs } = this.#options
+    const found = view.shard(order.shardId)
+    if (found === undefined) throw new MeridianError('SHARD_UNKNOWN', `No page here has shard ${order.shardId}.`)
+    if (!found.shard.replicas.includes(order.from)) {
+      throw invalidField('from', `Node ${order.from} is no replica of shard ${order.shardId}.`)
+    }
+    if (order.to !== undefined && found.shard.replicas.includes(order.to)) {
+      throw invalidField('to', `Node ${order.to} is a replica of shard ${order.shardId} already.`)
+    }
+    const moves = this.#moves()
+    const nodes = view.nodeRecords()
+    const running = moves.filter((move) => !isOver(move)).length
+    if (running >= movesAtOnce(nodes)) throw new MeridianError('OVERLOADED', `${running} replicas are moving already.`)
+    const pool = poolOfShard(nodes, found.shard)
+    if (!poolCan(nodes, pool, 'replicas')) throw inability(pool, 'replicas')
+    const { load } = view
+    const spread = spreadWanted(this.#options.ranges, found.stored.page)
+    const to = order.to ?? targetOf(found.shard, order.from, { nodes, moves, load, wallMs: wallMs() }, spread)
+    if (to === undefined) throw new MeridianError('NOT_ENOUGH_NODES', 'No node is there to take the replica.')
+    if (suspectsOf(moves, wallMs()).has(to))
+      throw new MeridianError(
+        'UNAVAILABLE',
+        `Moves to node ${to} failed lately; try again in some minutes, or choose another node.`,
+      )
+    return this.#begin({ ...order, to }, order.operation, batch)
   }
 
   /** Takes a move back. @throws MeridianError OPERATION_UNKNOWN; RANGE_BUSY if the move is `joint` already */
