@@ -622,9 +622,6 @@ importers:
       '@meridian/history':
         specifier: workspace:*
         version: link:../history
-      '@meridian/hlc':
-        specifier: workspace:*
-        version: link:../hlc
       '@meridian/loop':
         specifier: workspace:*
         version: link:../loop
@@ -637,9 +634,6 @@ importers:
       '@meridian/rpc':
         specifier: workspace:*
         version: link:../rpc
-      '@meridian/store':
-        specifier: workspace:*
-        version: link:../store
       '@meridian/tax':
         specifier: workspace:*
         version: link:../tax
