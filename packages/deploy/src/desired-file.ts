@@ -55,6 +55,11 @@ const range = z.strictObject({
   maxLag: duration.optional().describe('Such as 30s, or none.'),
 })
 
+const tenant = z.strictObject({
+  tenant: z.string().min(1).describe('The value of its tenant column.'),
+  ...range.pick({ owner: true, standbys: true, residency: true }).shape,
+})
+
 const desiredFile = z.strictObject({
   settings: z
     .strictObject({
@@ -88,6 +93,10 @@ const desiredFile = z.strictObject({
         pool: parsed(poolName).optional(),
         residency,
         ranges: z.array(range).min(1),
+        tenants: z
+          .array(tenant)
+          .optional()
+          .describe('On PostgreSQL: tenants that are placed otherwise than their range.'),
       }),
     )
     .optional(),

@@ -13,7 +13,18 @@ export const TOKENS_MAX = 200_000
 export const PROBLEMS_MAX = 100
 const PLACED_MAX = 1_000
 /** Keys under which every value is a name, or an argument of a program. */
-const NAMES = new Set<unknown>(['name', 'id', 'region', 'zone', 'zones', 'displayName', 'labels', 'command', 'undo'])
+const NAMES = new Set<unknown>([
+  'name',
+  'id',
+  'region',
+  'zone',
+  'zones',
+  'displayName',
+  'labels',
+  'command',
+  'undo',
+  'tenant',
+])
 
 /** A problem at a place of the document. `path` leads to the value; `key` names an entry of the mapping there. */
 export interface Problem {

@@ -3,12 +3,13 @@ import type { Command } from 'commander'
 import type { MeridianClient } from '@meridian/client'
 import { EXIT_CODES, OwnershipServiceDefinition, ResidencyServiceDefinition } from '@meridian/protocol'
 import { counted, isMeridianError, keyBytes, MeridianError, operationId } from '@meridian/topology'
-import type { KeyspaceName, OperationId, RangeDescriptor } from '@meridian/topology'
+import type { KeyspaceName, NodeRecord, OperationId, RangeDescriptor } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { confirm } from '../confirm.ts'
 import { connect } from '../connection.ts'
 import type { Action } from '../desired/cluster-state.ts'
-import { exported, planOf } from '../desired/plan.ts'
+import { exported } from '../desired/exported.ts'
+import { planOf } from '../desired/plan.ts'
 import type { Change } from '../desired/plan.ts'
 import { unlistedIn } from '../desired/unlisted.ts'
 import { DRY_RUN_NOTE } from '../dry-run.ts'
@@ -19,6 +20,7 @@ import type { CommandContext } from '../program.ts'
 import { requester } from '../requester.ts'
 import { untilDone } from './ops-wait.ts'
 import { callOptions } from './range-results.ts'
+import { orderedList, sendOrders } from './tenant/place.ts'
 
 const SETTLE_MS_MAX = 60_000
 const AGAIN_AFTER_MS = 500
@@ -68,7 +70,10 @@ export function addApply(program: Command): void {
       await using connection = await connect(context, { need: 'nothing' })
       const { exportedCluster } = await import('../desired/cluster-state.ts')
       const ranges = await describedRanges(context, connection.client)
-      const file = { ...exported(ranges), ...(await exportedCluster(context, connection.client)) }
+      const file = {
+        ...(await exportedKeyspaces(context, ranges)),
+        ...(await exportedCluster(context, connection.client)),
+      }
       let excess: string | undefined
       context.terminal.show(
         () => file,
@@ -96,12 +101,8 @@ async function run(context: CommandContext, options: Options, isDiff: boolean): 
   const desired = parseDesired(text, file)
   await using connection = await connect(context, { need: 'map' })
   const { client } = connection
-  const { map } = client.router
-  const ranges = (await describedRanges(context, client)).map((range) =>
-    withReturnTo(range, map.global.ranges.find(range.keyspace, range.start)),
-  )
-  const regions = [...map.global.regions.keys()]
-  const nodes = regions.flatMap((region) => [...map.region(region).nodes.values()])
+  const { ranges, nodes } = withMap(client, await describedRanges(context, client))
+  const regions = [...client.router.map.global.regions.keys()]
   const plan = planOf(desired, ranges, regions, { failBack, nodes })
   const access = await accessActions(context, client, desired, { regions, revoke, prune })
   const problems = [...plan.problems, ...access.problems]
@@ -158,6 +159,29 @@ async function run(context: CommandContext, options: Options, isDiff: boolean): 
   )
   if (dryRun && !isDiff) terminal.note(DRY_RUN_NOTE)
   if (held.length > 0 || (isDiff && steps.length > 0)) context.exitWith(EXIT_CODES.findings)
+}
+
+/** Only tenants need the map. */
+async function exportedKeyspaces(context: CommandContext, listed: readonly RangeDescriptor[]): Promise<object> {
+  if (listed.every(({ pool }) => pool === undefined)) return exported(listed)
+  await using connection = await connect(context, { need: 'map' })
+  const { ranges, nodes } = withMap(connection.client, listed)
+  return exported(ranges, nodes)
+}
+
+/** Adds what only the map has. */
+function withMap(
+  { router: { map } }: MeridianClient,
+  listed: readonly RangeDescriptor[],
+): { ranges: RangeDescriptor[]; nodes: NodeRecord[] } {
+  const { ranges, regions } = map.global
+  return {
+    ranges: listed.map((range) => {
+      const cutFor = ranges.get(range.keyspace, range.start)?.cutFor
+      return { ...withReturnTo(range, ranges.find(range.keyspace, range.start)), ...(cutFor && { cutFor }) }
+    }),
+    nodes: [...regions.keys()].flatMap((region) => [...map.region(region).nodes.values()]),
+  }
 }
 
 /** A listing lacks `returnTo`, and the map has it. If the map is behind, a move that it has not seen may be a takeover. */
@@ -252,6 +276,17 @@ async function carryOut(
           call,
         ),
       )
+    case 'place-tenants': {
+      const orders = change.tenants.map(({ tenant, owner, standbys, residency = [] }) => ({
+        tenant,
+        owner,
+        standbys: orderedList(standbys),
+        residency: [residency].flat(),
+        line: 0,
+      }))
+      const { operation } = await sendOrders(context, { calls }, keyspace, orders, id)
+      return operation && untilDone(context, operations, id)
+    }
     case 'transfer': {
       const order = { keyspace, key: change.start, target: change.target, reason: context.options.reason }
       const begun = await send(() => operations.transfer(id, order, call))

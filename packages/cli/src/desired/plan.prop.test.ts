@@ -2,7 +2,8 @@ import { parseDesired, yamlText } from '@meridian/deploy/desired'
 import { allowedRegions, RangeMap, STANDBYS_MAX } from '@meridian/topology'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { changed, exported, planOf } from './plan.ts'
+import { exported } from './exported.ts'
+import { changed, planOf } from './plan.ts'
 import type { Step } from './plan.ts'
 
 const REGIONS = Array.from({ length: STANDBYS_MAX + 2 }, (_, at) => `r${at}`)

@@ -2,7 +2,8 @@ import { readFileSync } from 'node:fs'
 import { desiredExcess, parseDesired, yamlText } from '@meridian/deploy/desired'
 import { keyspaceName, RangeMap, regionId } from '@meridian/topology'
 import { expect, test } from 'vitest'
-import { changed, exported, planOf } from './plan.ts'
+import { exported } from './exported.ts'
+import { changed, planOf } from './plan.ts'
 import { unlistedIn } from './unlisted.ts'
 
 const REGIONS = ['us-east', 'eu-west']

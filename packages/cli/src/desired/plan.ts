@@ -4,16 +4,17 @@ import {
   asIntegerKey,
   decideOwnership,
   EMPTY_KEY,
-  formatKey,
+  checkRegions,
+  formatPlace,
   lastAtOrBelow,
   operationId,
   poolCan,
   rangeId,
   RangeMap,
-  replicasOf,
   residencyRule,
   sameReplication,
   STANDBYS_MAX,
+  tenantTypeOf,
   withResidency,
 } from '@meridian/topology'
 import type {
@@ -29,11 +30,14 @@ import type {
 import { checkKnown, collecting, refuse } from './problems.ts'
 import { copiesOutside, ruleName, ruleStep, stepBeforeMoves } from './residency-plan.ts'
 import type { WantedRule } from './residency-plan.ts'
+import { checkWithin, WantedTenants } from './tenant-plan.ts'
+import type { PlaceTenants, TenantEntry } from './tenant-plan.ts'
 
 type Entry = NonNullable<Desired['keyspaces']>[number]['ranges'][number]
 type Ordinary = 'set-residency' | 'create-keyspace' | 'split' | 'assign' | 'activate' | 'set-policy' | 'set-replication'
 export type Change =
   | Extract<OwnershipCommand, { kind: Ordinary }>
+  | PlaceTenants
   | { readonly kind: 'transfer'; readonly keyspace: KeyspaceName; readonly start: Key; readonly target: RegionId }
 
 export interface Step {
@@ -48,7 +52,7 @@ export interface Plan {
   readonly problems: Problem[]
 }
 
-const REPLICATION = [
+export const REPLICATION = [
   'replicas',
   'spread',
   'leaderZones',
@@ -73,6 +77,7 @@ export function changed(map: RangeMap, change: Change): RangeMap {
       map,
     )
   }
+  if (change.kind === 'place-tenants') return map.apply(change.ranges)
   // The servers repeat this change until every batch of ranges has it.
   if (change.kind === 'set-residency') return map.apply(withResidency(map, change))
   return decided(map, change)
@@ -118,7 +123,7 @@ export function planOf(
       list.filter((each) => !named.has(each)),
       regions,
     )
-  for (const [index, { name: keyspace, pool, residency, ranges: given }] of keyspaces.entries()) {
+  for (const [index, { name: keyspace, pool, residency, ranges: given, tenants = [] }] of keyspaces.entries()) {
     at(['keyspaces', index], () => {
       if (keyspaces.findIndex(({ name }) => name === keyspace) < index) refuse(`${keyspace} is named twice`)
       const shared = residency === 'none' ? undefined : residency
@@ -134,7 +139,11 @@ export function planOf(
         refuse(`no node of pool ${pool} is known: start its nodes first`)
       if (present === undefined) {
         const { owner, standbys = [] } = first
-        const placement = { ...(pool && { pool }), ...(shared && { keyspaceResidency: residencyRule(shared) }) }
+        const placement = {
+          ...(pool && { pool }),
+          ...(integerKeys && { integerKeys }),
+          ...(shared && { keyspaceResidency: residencyRule(shared) }),
+        }
         const facts = [
           pool && `pool ${pool}`,
           standbys.length > 0 && `standbys ${standbys.join()}`,
@@ -157,18 +166,50 @@ export function planOf(
           for (const rule of [entry.residency, residency]) {
             if (rule === undefined || rule === 'none') continue
             checkNamed(rule)
-            const forbidden = [owner, ...standbys].find((region) => !rule.includes(region))
-            if (forbidden !== undefined) refuse(`${forbidden} is outside the residency ${rule.join(', ')}`)
+            checkWithin([owner, ...standbys], rule)
           }
           if (number > 0 && start <= (entries[number - 1]?.start ?? '')) refuse('starts must rise in byte order')
           if (map.get(keyspace, start) === undefined)
-            add(`${keyspace}/${formatKey(start)}: split here`, { kind: 'split', keyspace, at: [start] })
+            add(`${formatPlace({ keyspace, start, integerKeys })}: split here`, {
+              kind: 'split',
+              keyspace,
+              at: [start],
+            })
         })
       }
-      if (plan.problems.length === problemsBefore) planKeyspace(['keyspaces', index], keyspace, residency, entries)
+      const wanted = wantedTenants(['keyspaces', index, 'tenants'], keyspace, residency, entries, tenants)
+      if (plan.problems.length === problemsBefore)
+        planKeyspace(['keyspaces', index], keyspace, residency, entries, wanted)
     })
   }
   return plan
+
+  function wantedTenants(
+    path: Problem['path'],
+    keyspace: KeyspaceName,
+    residency: Entry['residency'],
+    entries: readonly Entry[],
+    tenants: readonly TenantEntry[],
+  ): WantedTenants {
+    const wanted = new WantedTenants(keyspace, tenantTypeOf(nodes, map.list(keyspace)[0] ?? {}))
+    const restricted: { number: number; key: Key; rule: readonly RegionId[] }[] = []
+    for (const [number, tenant] of tenants.entries())
+      at([...path, number], () => {
+        const { owner, standbys = [], residency: rule = 'none' } = tenant
+        checkKnown([owner, ...standbys], regions)
+        checkRegions(owner, standbys)
+        checkWithin([owner, ...standbys], residency)
+        const key = wanted.add(tenant, entries)
+        if (rule === 'none') return
+        checkNamed(rule)
+        restricted.push({ number, key, rule })
+      })
+    for (const { number, key, rule } of restricted) {
+      const [range, entry] = [map.find(keyspace, key), entries[lastAtOrBelow(entries, key)]]
+      if (range && entry && !wanted.covers(range)) at([...path, number], () => checkStaysHome(range, entry, rule))
+    }
+    return wanted
+  }
 
   /** Rules that admit the new regions, then the moves, then the final rules. */
   function planKeyspace(
@@ -176,10 +217,17 @@ export function planOf(
     keyspace: KeyspaceName,
     residency: Entry['residency'],
     entries: readonly Entry[],
+    tenants: WantedTenants,
   ): void {
+    const [before, firstStep] = [map, plan.steps.length]
     const parts = map.list(keyspace).map((range) => {
       const number = lastAtOrBelow(entries, range.start)
-      return { range, entry: entries[number] as Entry, place: [...path, 'ranges', number] }
+      const given = entries[number] as Entry
+      if (given.start !== range.start) tenants.takeBack(range, given)
+      const entry = tenants.covers(range)
+        ? { ...given, owner: range.owner, standbys: undefined, residency: undefined }
+        : given
+      return { range, entry, place: [...path, 'ranges', number] }
     })
     const rules: { place: Problem['path']; rule: WantedRule }[] = [
       ...parts.flatMap(({ range, entry, place }) =>
@@ -196,7 +244,23 @@ export function planOf(
       })
     const problemsBefore = plan.problems.length
     for (const { place, range, entry } of parts) at(place, () => planRange(range, entry))
-    if (plan.problems.length === problemsBefore) for (const { place, rule } of rules) at(place, () => finishRule(rule))
+    if (plan.problems.length > problemsBefore) return
+    // The job cuts ranges, so their rules come before it.
+    for (const { place, rule } of rules) if (rule.key !== undefined) at(place, () => finishRule(rule))
+    plan.steps.splice(firstStep, 0, ...keptBounds(before, map, keyspace, entries))
+    at([...path, 'tenants'], () => {
+      for (const { text, change } of tenants.steps(map, isHeld)) add(text, change)
+    })
+    for (const { place, rule } of rules) if (rule.key === undefined) at(place, () => finishRule(rule))
+  }
+
+  function isHeld(range: RangeDescriptor, owner: RegionId, name: string): boolean {
+    if (range.owner !== owner && range.returnTo === owner && !failBack)
+      hold(
+        range,
+        `${name} left ${owner} by a takeover or an evacuation, and stays in ${range.owner}; --fail-back moves it back`,
+      )
+    return heldRanges.has(range.rangeId)
   }
 
   function finishRule(rule: WantedRule): void {
@@ -204,26 +268,21 @@ export function planOf(
     const stray = outside.find(({ range }) => !heldRanges.has(range.rangeId))
     if (stray !== undefined)
       refuse(
-        `${stray.region} would stay a standby of ${rule.keyspace}/${formatKey(stray.range.start)}, outside the residency; list its standbys`,
+        `${stray.region} would stay a standby of ${formatPlace(stray.range)}, outside the residency; list its standbys`,
       )
     if (outside.length > 0)
-      return void plan.held.push(`the residency of ${ruleName(rule)} waits for a range that is left alone`)
+      return void plan.held.push(`the residency of ${ruleName(map, rule)} waits for a range that is left alone`)
     const step = ruleStep(map, rule)
     if (step !== undefined) add(step.text, step.change)
   }
 
   function planRange(range: RangeDescriptor, entry: Entry): void {
     const { keyspace, start } = range
-    const name = `${keyspace}/${formatKey(start)}`
+    const name = formatPlace(range)
     const { owner, failover = range.failover, maxLag: maxLagMs = range.maxLagMs ?? 0 } = entry
     if (range.status === 'moving' || range.status === 'frozen')
       return hold(range, `${name} is ${range.status}; apply again after: meridian ops wait ${range.operation}`)
-    if (range.owner !== owner && range.returnTo === owner && !failBack) {
-      hold(
-        range,
-        `${name} left ${owner} by a takeover or an evacuation, and stays in ${range.owner}; --fail-back moves it back`,
-      )
-    } else {
+    if (!isHeld(range, owner, name)) {
       if (range.owner !== owner && range.status !== 'vacant') {
         // The target is a standby during the transfer, so it needs a free place.
         if (entry.standbys && range.standbys.length >= STANDBYS_MAX && !range.standbys.includes(owner)) {
@@ -274,6 +333,25 @@ export function planOf(
   }
 }
 
+/** Ranges move before tenants. That must not carry a tenant's rows to a region that its new rule forbids. */
+function checkStaysHome(range: RangeDescriptor, entry: Entry, rule: readonly RegionId[]): void {
+  if (range.status === 'vacant') return
+  const known = new Set([range.owner, ...range.standbys, ...rule])
+  const abroad = [entry.owner, ...(entry.standbys ?? [])].find((region) => !known.has(region))
+  if (abroad !== undefined)
+    refuse(`its range would copy it to ${abroad} first: restrict the tenant before you change that range`)
+}
+
+/** A bound that a job has made vanishes once both sides are equal. Between two steps, a later one would then hit both entries. */
+function keptBounds(before: RangeMap, after: RangeMap, keyspace: KeyspaceName, entries: readonly Entry[]): Step[] {
+  const changes = (range: RangeDescriptor | undefined): boolean => range !== (range && after.get(keyspace, range.start))
+  return entries.flatMap(({ start }) => {
+    const range = before.get(keyspace, start)
+    if (range?.cutFor === undefined || !(changes(range) || changes(before.before(range)))) return []
+    return { text: `${formatPlace(range)}: keep this bound`, change: { kind: 'split', keyspace, at: [start] } }
+  })
+}
+
 const regionsNamedBy = ({
   residency = [],
   keyspaceResidency = [],
@@ -281,28 +359,4 @@ const regionsNamedBy = ({
   demandRegions = [],
 }: RangeDescriptor): RegionId[] => [...residency, ...keyspaceResidency, ...spares, ...demandRegions]
 
-const durationText = (ms: number): string => (ms === 0 ? 'none' : ms % 1000 === 0 ? `${ms / 1000}s` : `${ms}ms`)
-
-/** The content of a file for which the plan is empty. */
-export const exported = (ranges: readonly RangeDescriptor[]) => ({
-  keyspaces: [...Map.groupBy(ranges, ({ keyspace }) => keyspace)].map(([name, own]) => ({
-    name,
-    ...(own[0]?.pool && { pool: own[0].pool }),
-    ...(own[0]?.keyspaceResidency && { residency: own[0].keyspaceResidency }),
-    ranges: own.map((range) => ({
-      start: formatKey(range.start),
-      owner: range.owner,
-      standbys: range.standbys,
-      ...(range.residency && { residency: range.residency }),
-      open: range.status !== 'vacant',
-      ...Object.fromEntries(
-        REPLICATION.flatMap((field) => (range[field] === undefined ? [] : [[field, range[field]]])),
-      ),
-      replicas: replicasOf(range),
-      failover: range.failover,
-      // Other ranges cannot have them.
-      ...(range.failover === 'manual' && { budget: durationText(range.budgetMs) }),
-      ...(range.pool !== undefined && { maxLag: durationText(range.maxLagMs ?? 0) }),
-    })),
-  })),
-})
+export const durationText = (ms: number): string => (ms === 0 ? 'none' : ms % 1000 === 0 ? `${ms / 1000}s` : `${ms}ms`)

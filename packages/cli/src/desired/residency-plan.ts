@@ -1,4 +1,4 @@
-import { formatKey, residencyRule } from '@meridian/topology'
+import { formatPlace, residencyRule } from '@meridian/topology'
 import type { Key, KeyspaceName, RangeDescriptor, RangeMap, RegionId, SetResidencyCommand } from '@meridian/topology'
 
 /** A rule as the file has it. Without a key, it is that of the keyspace. */
@@ -13,8 +13,8 @@ export interface RuleStep {
   readonly text: string
 }
 
-export const ruleName = ({ keyspace, key }: WantedRule): string =>
-  key === undefined ? keyspace : `${keyspace}/${formatKey(key)}`
+export const ruleName = (map: RangeMap, { keyspace, key }: WantedRule): string =>
+  key === undefined ? keyspace : formatPlace({ ...map.find(keyspace, key), keyspace, start: key })
 
 function rangesUnder(map: RangeMap, { keyspace, key }: WantedRule): readonly RangeDescriptor[] {
   if (key === undefined) return map.list(keyspace)
@@ -41,7 +41,7 @@ export function ruleStep(map: RangeMap, rule: WantedRule): RuleStep | undefined 
   if (presentRules(map, rule).every((present) => present?.join() === regions?.join())) return undefined
   return {
     change: { kind: 'set-residency', ...scope, ...(regions && { regions }) },
-    text: `${ruleName(rule)}: residency ${regions?.join() ?? 'none'}`,
+    text: `${ruleName(map, rule)}: residency ${regions?.join() ?? 'none'}`,
   }
 }
 
