@@ -9,7 +9,8 @@ const HARMLESS = `
   transferRange mergeShards splitShard preferLeader abortMove dropQuarantine drainNode undrainNode balanceRegion abortOperation
   approveOperation drainRegion undrainRegion readmitRegion changeSettings handOverShard moveReplica finalizeUpgrade setRole
   decommissionNode rebalanceShards moveShard updateReplicationConfig electShardLeader setResidency clearResidency pauseTakeovers
-  resumeTakeovers applyParameters rollBackParameters startRollout pauseRollout resumeRollout retryRollout rollBackRollout putTexts`
+  resumeTakeovers applyParameters rollBackParameters startRollout pauseRollout resumeRollout retryRollout rollBackRollout putTexts
+  placeTenants`
   .trim()
   .split(/\s+/)
 

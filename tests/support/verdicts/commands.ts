@@ -41,6 +41,10 @@ export const COMMANDS: readonly Question[] = [
     { dead: ['ap-southeast silent', 'its map was last heard of'] },
   ],
   ['node list', ['exit 6', 'the nodes of ap-southeast are not known'], { dead: ['exit 6', 'ap-southeast-a unknown'] }],
+  ['tenant list shop', [...NOT_REACHED, /1 us-east eu-west 1 ~[\d.]+ KiB stopped/], { dead: NOT_REACHED }],
+  ['tenant show shop/20', [...NOT_REACHED, 'rows unknown'], { stopped: ['exit 0', 'rows 0'] }],
+  ['tenant move shop/1 --to eu-west --dry-run', ['exit 6', THE_ROW], { stopped: ['exit 6', THE_ROW] }],
+  ['tenant restrict shop/20 --to us-east --dry-run', ['exit 6', 'prevented: shop/20: ap-southeast']],
   ['shard list', ['the shards of 1 open range are not known'], { dead: [SILENT] }],
   ['route shop/20', ['exit 1', 'NO_ROUTE'], { dead: [SILENT] }],
   [

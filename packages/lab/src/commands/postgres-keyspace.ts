@@ -67,7 +67,7 @@ export function postgresLines(
   return [
     `Connect to tenant 42 through the proxy of ${first?.id}:`,
     `  ${psql} -h 127.0.0.1 -p ${first?.database?.proxyPort} -U app ${keyspace}/42`,
-    command('Move the tenants meanwhile', `range transfer ${keyspace}/42 --to ${second?.id}`),
+    command('Move the tenant meanwhile', `tenant move ${keyspace}/42 --to ${second?.id}`),
   ]
 }
 
