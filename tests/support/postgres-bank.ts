@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
-import { connect, keyOfTenant } from '@meridian/postgres'
+import { connect } from '@meridian/postgres'
 import type { DatabaseAddress } from '@meridian/postgres'
 import { codeOf } from '@meridian/topology'
 import type { Client } from 'pg'
@@ -18,7 +18,7 @@ export const BANK = {
 }
 
 /** `shop/KEY` */
-export const at = (tenant: number): string => `shop/${keyOfTenant('bigint', String(tenant))}`
+export const at = (tenant: number): string => `shop/${tenant}`
 
 export interface Sessions {
   readonly sql: Site['sql']

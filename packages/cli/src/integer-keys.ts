@@ -50,7 +50,7 @@ export function readIntegerKeys(program: Command): void {
     const given: readonly unknown[] = [...command.processedArgs, ...Object.values(command.opts())]
     for (const path of given.filter(isKeyPath)) {
       const [key] = await meantKeys(contextOf(command), path.keyspace, [path.key])
-      Object.assign(path, { key })
+      if (key !== path.key) Object.assign(path, { key, integerKeys: true })
     }
   })
 }

@@ -14,6 +14,8 @@ import type { Key, KeyRange, KeyspaceName } from '@meridian/topology'
 export interface KeyPath {
   readonly keyspace: KeyspaceName
   readonly key: Key
+  /** It was typed as an integer, and got its leading zeros. */
+  readonly integerKeys?: boolean
 }
 
 /** The first `/` separates them; the rest is the key, with its slashes, in the text form of `parseKey`. */

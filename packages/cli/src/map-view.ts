@@ -26,7 +26,7 @@ import type {
 export type RouteMap = MeridianClient['router']['map']
 
 /** A shard as the map has it. */
-export interface ShardView {
+export interface ShardView extends Pick<RangeDescriptor, 'integerKeys'> {
   readonly shardId: ShardId
   readonly rangeId: RangeId
   readonly keyspace: KeyspaceName
@@ -42,7 +42,7 @@ export interface ShardView {
 }
 
 /** The page under which a region leads a range. */
-export interface PageView {
+export interface PageView extends Pick<RangeDescriptor, 'integerKeys'> {
   readonly page: Page
   readonly region: RegionId
   readonly addressOf: (node: NodeId) => string | undefined
@@ -66,7 +66,12 @@ export function viewOf(map: RouteMap, keyspace?: KeyspaceName): MapView {
     const regional = map.region(range.owner)
     const page = regional.pages.get(range.rangeId)
     if (page?.role === 'owner' && page.generation === range.generation)
-      pages.set(range.rangeId, { page, region: range.owner, addressOf: (node) => regional.nodes.get(node)?.address })
+      pages.set(range.rangeId, {
+        page,
+        ...(range.integerKeys && { integerKeys: true }),
+        region: range.owner,
+        addressOf: (node) => regional.nodes.get(node)?.address,
+      })
     else if (rangeIsOpen(range)) unseen.push(range.rangeId)
   }
   return { ranges, pages, unseen }
@@ -101,13 +106,14 @@ export function knownShard(map: RouteMap, id: ShardId): ShardView {
 export const unseenText = (unseen: MapView['unseen']): string =>
   `the shards of ${counted(unseen.length, 'open range')} are not known: they are changing or lost, or their region gave no answer`
 
-function shardIn({ page, region, addressOf }: PageView, index: number): ShardView {
+function shardIn({ page, region, addressOf, integerKeys }: PageView, index: number): ShardView {
   const shard = shardAt(page, index)
   const leader = shard.status === 'assigned' ? shard.leader : undefined
   return {
     shardId: shard.shardId,
     rangeId: page.rangeId,
     keyspace: page.keyspace,
+    ...(integerKeys && { integerKeys }),
     start: shard.start,
     end: shardEnd(page, index),
     region,

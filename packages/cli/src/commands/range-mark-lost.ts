@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { formatKeyRange, operationId } from '@meridian/topology'
+import { formatBounds, operationId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { confirm } from '../confirm.ts'
 import { connect } from '../connection.ts'
@@ -45,7 +45,7 @@ export function addRangeMarkLost(group: Command): void {
         showRange(context, range)
         return
       }
-      const question = `All data of range ${range.rangeId} ${formatKeyRange(range)} of ${keyspace} will be given up.`
+      const question = `All data of range ${range.rangeId} ${formatBounds(range)} of ${keyspace} will be given up.`
       await confirm(context, options.yes ?? false, question, keyspace)
       const done = await mutate(context, options, (id) =>
         control.markLost(id, keyspace, key, false, callOptions(context)),

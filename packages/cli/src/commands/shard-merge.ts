@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { formatKey } from '@meridian/topology'
+import { formatBound } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
 import { parseKeyPath } from '../key-path.ts'
@@ -17,21 +17,27 @@ export function addShardMerge(group: Command): void {
     )
     .argument('<keyspace/key>', 'the bound that vanishes: first key of the right shard', parseKeyPath)
     .option('--dry-run', 'only say which shards would be merged, and whether that is possible now')
-    .action(async ({ keyspace, key }: KeyPath, { dryRun = false }: { dryRun?: boolean }, self: Command) => {
-      const context = contextOf(self)
-      await using connection = await connect(context, { need: 'regions' })
-      const { parts, shardId } = await connection.client.control.mergeShards(
-        keyspace,
-        key,
-        dryRun,
-        callOptions(context),
-      )
-      const both = `shards ${parts.join(' and ')}`
-      const change = dryRun ? `would merge ${both}` : `${both} -> ${shardId}`
-      context.terminal.show(
-        () => ({ dryRun, parts, shardId }),
-        () => [parts.length > 0 ? change : `nothing to merge: ${formatKey(key)} lies inside shard ${shardId}`],
-      )
-    })
+    .action(
+      async ({ keyspace, key, integerKeys }: KeyPath, { dryRun = false }: { dryRun?: boolean }, self: Command) => {
+        const context = contextOf(self)
+        await using connection = await connect(context, { need: 'regions' })
+        const { parts, shardId } = await connection.client.control.mergeShards(
+          keyspace,
+          key,
+          dryRun,
+          callOptions(context),
+        )
+        const both = `shards ${parts.join(' and ')}`
+        const change = dryRun ? `would merge ${both}` : `${both} -> ${shardId}`
+        context.terminal.show(
+          () => ({ dryRun, parts, shardId }),
+          () => [
+            parts.length > 0
+              ? change
+              : `nothing to merge: ${formatBound({ integerKeys }, key)} lies inside shard ${shardId}`,
+          ],
+        )
+      },
+    )
   withExamples(command, 'meridian shard merge cities/FR', 'meridian shard merge cities/FR --dry-run')
 }

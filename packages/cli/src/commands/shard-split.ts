@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { formatKey, isMeridianError } from '@meridian/topology'
+import { formatBound, isMeridianError } from '@meridian/topology'
 import type { OperationId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
@@ -23,33 +23,41 @@ export function addShardSplit(group: Command): void {
     .argument('<keyspace/key>', 'first key of the right part', parseKeyPath)
     .option('--dry-run', 'only say which shard would be cut, and whether that is possible now')
     .addOption(operationOption())
-    .action(async ({ keyspace, key }: KeyPath, options: MutationOptions & { dryRun?: boolean }, self: Command) => {
-      const context = contextOf(self)
-      await using connection = await connect(context, { need: 'regions' })
-      const { control } = connection.client
-      const { dryRun = false } = options
-      const split = (id: OperationId) => control.splitShard(id, keyspace, key, dryRun, callOptions(context))
-      const outcome = await mutate(context, options, split).catch((error: unknown) => {
-        const startsThere = isMeridianError(error, 'INVALID_ARGUMENT') ? error.details['startsThere'] : undefined
-        if (startsThere === undefined) throw error
-        return startsThere
-      })
-      if (typeof outcome === 'string')
-        return context.terminal.show(
-          () => ({ dryRun, shardId: null, parts: [], ranges: [] }),
-          () => [`nothing to split: shard ${printable(outcome)} starts at ${formatKey(key)} already`],
+    .action(
+      async (
+        { keyspace, key, integerKeys }: KeyPath,
+        options: MutationOptions & { dryRun?: boolean },
+        self: Command,
+      ) => {
+        const context = contextOf(self)
+        await using connection = await connect(context, { need: 'regions' })
+        const { control } = connection.client
+        const { dryRun = false } = options
+        const split = (id: OperationId) => control.splitShard(id, keyspace, key, dryRun, callOptions(context))
+        const outcome = await mutate(context, options, split).catch((error: unknown) => {
+          const startsThere = isMeridianError(error, 'INVALID_ARGUMENT') ? error.details['startsThere'] : undefined
+          if (startsThere === undefined) throw error
+          return startsThere
+        })
+        if (typeof outcome === 'string')
+          return context.terminal.show(
+            () => ({ dryRun, shardId: null, parts: [], ranges: [] }),
+            () => [
+              `nothing to split: shard ${printable(outcome)} starts at ${formatBound({ integerKeys }, key)} already`,
+            ],
+          )
+        const { operation, result } = outcome
+        const { ranges, revision, shardId, parts } = result
+        const [left, right] = parts
+        context.terminal.show(
+          () => ({ operation, dryRun, shardId: shardId || null, parts, ranges: ranges.map(rangeJson), revision }),
+          () => [
+            dryRun
+              ? `would cut shard ${shardId} at ${formatBound({ integerKeys }, key)}`
+              : `shard ${shardId || 'before'} -> ${left} and ${right}, which starts at ${formatBound({ integerKeys }, key)}`,
+          ],
         )
-      const { operation, result } = outcome
-      const { ranges, revision, shardId, parts } = result
-      const [left, right] = parts
-      context.terminal.show(
-        () => ({ operation, dryRun, shardId: shardId || null, parts, ranges: ranges.map(rangeJson), revision }),
-        () => [
-          dryRun
-            ? `would cut shard ${shardId} at ${formatKey(key)}`
-            : `shard ${shardId || 'before'} -> ${left} and ${right}, which starts at ${formatKey(key)}`,
-        ],
-      )
-    })
+      },
+    )
   withExamples(command, 'meridian shard split cities/FR', 'meridian shard split cities/FR --dry-run')
 }

@@ -1,5 +1,5 @@
 import type { EvacuatedRange, GetEvacuationResponse } from '@meridian/protocol'
-import { counted, formatKey, formatMs, keyOfBytes } from '@meridian/topology'
+import { counted, formatBound, formatKey, formatMs, keyOfBytes } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { printable } from '../printable.ts'
 import { operationJson } from './operations.ts'
@@ -43,7 +43,7 @@ export function evacuationLines({ operation, staying }: GetEvacuationResponse, t
       shown.map((range) => [
         String(range.rangeId),
         printable(range.keyspace),
-        placeOf(range).start,
+        formatBound(range, keyOfBytes(range.start)),
         printable(range.source),
         { text: printable(range.reason), tone: 'bad' },
       ]),

@@ -1,10 +1,10 @@
-import { formatKeyRange, formatToken } from '@meridian/topology'
+import { formatBounds, formatToken } from '@meridian/topology'
 import type { KeyRange, RangeDescriptor } from '@meridian/topology'
 import type { MapChange } from '../map-changes.ts'
 import { policyText, rangeJson } from './ranges.ts'
 import { shardJson } from './shards.ts'
 
-const where = (item: KeyRange & { keyspace: string }): string => `${item.keyspace} ${formatKeyRange(item)}`
+const where = (item: KeyRange & { keyspace: string }): string => `${item.keyspace} ${formatBounds(item)}`
 
 /** One line, without the time. */
 export function changeLine(change: MapChange): string {
@@ -46,7 +46,7 @@ function differences(before: RangeDescriptor, after: RangeDescriptor): string[] 
   compare('owner', before.owner, after.owner)
   compare('generation', String(before.generation), String(after.generation))
   compare('status', before.status, after.status)
-  if (before.start !== after.start || before.end !== after.end) said.push(`was ${formatKeyRange(before)}`)
+  if (before.start !== after.start || before.end !== after.end) said.push(`was ${formatBounds(before)}`)
   compare('failover', policyText(before), policyText(after))
   compare('standbys', before.standbys.join(' ') || 'none', after.standbys.join(' ') || 'none')
   return said

@@ -1,6 +1,6 @@
 import { fromWireRange } from '@meridian/protocol'
 import type { PlannedTransfer } from '@meridian/protocol'
-import { formatKey, formatMs } from '@meridian/topology'
+import { formatBound, formatMs } from '@meridian/topology'
 import type { RangeDescriptor } from '@meridian/topology'
 import { printable } from '../printable.ts'
 import { millis } from './milliseconds.ts'
@@ -71,7 +71,7 @@ export function plannedLines(plan: readonly Planned[], layout: Layout): string[]
     shown.map((planned) => [
       String(planned.range.rangeId),
       planned.range.keyspace,
-      formatKey(planned.range.start),
+      formatBound(planned.range, planned.range.start),
       planned.range.owner,
       planned.target === undefined
         ? { text: 'nowhere', tone: 'bad' }

@@ -3,6 +3,7 @@ import {
   allowedRegions,
   counted,
   EMPTY_KEY,
+  formatBound,
   formatKey,
   formatMs,
   loadPolicyOf,
@@ -15,7 +16,8 @@ import { tableLines } from './table.ts'
 import type { Layout } from './table.ts'
 
 /** The end of an interval: text for people; null in JSON when there is no end. */
-export const endText = (end: Key): string => (end === EMPTY_KEY ? '∞' : formatKey(end))
+export const endText = (range: Pick<RangeDescriptor, 'end' | 'integerKeys'>): string =>
+  range.end === EMPTY_KEY ? '∞' : formatBound(range, range.end)
 export const endJson = (end: Key): string | null => (end === EMPTY_KEY ? null : formatKey(end))
 
 /** Null stands for no rule. */
@@ -106,8 +108,8 @@ export function rangeLines(ranges: readonly RangeDescriptor[], layout: Layout, l
     ranges.map((range) => [
       String(range.rangeId),
       range.keyspace,
-      formatKey(range.start),
-      endText(range.end),
+      formatBound(range, range.start),
+      endText(range),
       range.owner,
       range.standbys.join(' '),
       String(range.generation),

@@ -1,6 +1,6 @@
 import { fromWireRange } from '@meridian/protocol'
 import type { PredictRegionLossResponse, RangeLoss } from '@meridian/protocol'
-import { counted, formatKey, formatMs } from '@meridian/topology'
+import { counted, formatBound, formatMs } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { printable } from '../printable.ts'
 import { rangeJson } from './ranges.ts'
@@ -54,7 +54,7 @@ export function regionLossLines(region: RegionId, loss: PredictRegionLossRespons
       shown.map((each) => [
         String(each.range?.rangeId ?? ''),
         printable(each.range?.keyspace ?? ''),
-        each.range === undefined ? '' : formatKey(fromWireRange(each.range).start),
+        each.range === undefined ? '' : formatBound(each.range, fromWireRange(each.range).start),
         targetCell(each),
         each.unavailableMs === undefined ? 'not known' : `${formatMs(Number(each.unavailableMs))} or more`,
         lackText(each),

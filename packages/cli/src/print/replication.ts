@@ -1,4 +1,4 @@
-import { counted, formatKey, spreadOf } from '@meridian/topology'
+import { counted, formatBound, formatKey, spreadOf } from '@meridian/topology'
 import type { RangeDescriptor } from '@meridian/topology'
 import { printable } from '../printable.ts'
 import type { RangeReplicas, RegionReplicas } from '../replication-view.ts'
@@ -37,7 +37,7 @@ export function replicationLines(ranges: readonly RangeReplicas[], layout: Layou
       regions.map((replicas) => [
         String(range.rangeId),
         range.keyspace,
-        formatKey(range.start),
+        formatBound(range, range.start),
         replicas.region,
         replicas.role,
         String(wanted),

@@ -1,6 +1,6 @@
 import { fromWireRange } from '@meridian/protocol'
 import type { RangeResidency, UnaskedPlace } from '@meridian/protocol'
-import { allowedRegions, counted, formatKey } from '@meridian/topology'
+import { allowedRegions, counted, formatBound, formatKey, formatPlace } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
 import { printable } from '../printable.ts'
 import type { Tone } from './paint.ts'
@@ -9,7 +9,7 @@ import { tableLines } from './table.ts'
 import type { Layout } from './table.ts'
 
 const KEY_COLUMNS = [{ title: 'keyspace' }, { title: 'from' }, { title: 'to' }]
-const keyCells = ({ keyspace, start, end }: RangeDescriptor): string[] => [keyspace, formatKey(start), endText(end)]
+const keyCells = (range: RangeDescriptor): string[] => [range.keyspace, formatBound(range, range.start), endText(range)]
 const listText = (regions: readonly RegionId[] | undefined, none: string): string => regions?.join(', ') || none
 
 export const ruleJson = (range: RangeDescriptor) => ({
@@ -93,7 +93,7 @@ export function reportLines(report: ResidencyReport, layout: Layout): string[] {
   const findings = [
     ...forbidden.map(({ range, region, kind, holders, holderCount }) => {
       const more = holderCount > holders.length ? ` and ${holderCount - holders.length} more` : ''
-      return `forbidden: ${kind} of ${range.keyspace}/${formatKey(range.start)} in ${region}: ${holders.join(', ')}${more}`
+      return `forbidden: ${kind} of ${formatPlace(range)} in ${region}: ${holders.join(', ')}${more}`
     }),
     ...report.unasked.map(({ region, name, reason }) => `not asked: ${name || region || 'the global tier'}: ${reason}`),
   ]

@@ -1,7 +1,6 @@
 import type { MeridianClient } from '@meridian/client'
-import { formatKey, formatKeyRange, formatToken } from '@meridian/topology'
+import { formatBound, formatBounds, formatKey, formatToken } from '@meridian/topology'
 import { formatShortMs } from '../duration.ts'
-import { formatKeyPath } from '../key-path.ts'
 import type { KeyPath } from '../key-path.ts'
 import { printable } from '../printable.ts'
 import { endJson } from './ranges.ts'
@@ -35,10 +34,10 @@ export function routeJson(path: KeyPath, route: RouteFound, time: LookupTime) {
 
 export function routeLines(path: KeyPath, route: RouteFound, time: LookupTime): string[] {
   return [
-    `key      ${formatKeyPath(path)}`,
+    `key      ${path.keyspace}/${formatBound(path, path.key)}`,
     `region   ${route.region}`,
     `range    ${route.rangeId}`,
-    `shard    ${route.shardId} ${formatKeyRange(route)}`,
+    `shard    ${route.shardId} ${formatBounds({ ...path, start: route.start, end: route.end })}`,
     `leader   ${route.leader} at ${printable(route.address)}`,
     ...(route.clientAddress === undefined ? [] : [`database ${printable(route.clientAddress)}`]),
     `token    ${formatToken(route.token)}${route.frozen === true ? ', frozen' : ''}`,

@@ -1,4 +1,4 @@
-import { formatKey, formatToken } from '@meridian/topology'
+import { formatBound, formatKey, formatToken } from '@meridian/topology'
 import type { ShardView } from '../map-view.ts'
 import { endJson, endText } from './ranges.ts'
 import { tableLines } from './table.ts'
@@ -36,8 +36,8 @@ export function shardLines(shards: readonly ShardView[], layout: Layout): string
     shards.map((shard) => [
       shard.shardId,
       shard.keyspace,
-      formatKey(shard.start),
-      endText(shard.end),
+      formatBound(shard, shard.start),
+      endText(shard),
       shard.region,
       shard.leader === undefined ? { text: 'none', tone: 'bad' } : shard.leader,
       formatToken(shard.token),

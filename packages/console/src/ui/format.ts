@@ -40,4 +40,9 @@ export const sentence = (text: string): string =>
   text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/(?<![.!?])$/, '.')
 
 /** The bounds of a range as the command line prints them. */
-export const bounds = (start: string, end: string): string => `[${start}, ${end === '' ? '∞' : end})`
+export const bounds = (start: string, end: string, integerKeys = false): string =>
+  `[${keyText(start, integerKeys)}, ${end === '' ? '∞' : keyText(end, integerKeys)})`
+
+/** In a keyspace of integers, without leading zeros. */
+export const keyText = (key: string, integerKeys = false): string =>
+  integerKeys && /^\d{19}$/.test(key) ? String(BigInt(key)) : key

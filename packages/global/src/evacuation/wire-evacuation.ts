@@ -65,8 +65,8 @@ export function toWireRanges(server: PlanParts, record: EvacuationRecord, movedK
 /** If a range was merged into another one, only its id is known. */
 function placeOf(rangeId: RangeId, range: RangeDescriptor | undefined): EvacuatedRange {
   const start = Buffer.from(range === undefined ? [] : keyBytes(range.start))
-  const { keyspace = '', owner: source = '' } = range ?? {}
-  return { rangeId, keyspace, start, source, target: '', operation: '', phase: '', reason: '' }
+  const { keyspace = '', owner: source = '', integerKeys } = range ?? {}
+  return { rangeId, keyspace, start, integerKeys, source, target: '', operation: '', phase: '', reason: '' }
 }
 
 const transferOf = ({ keyspace, source, target, operation, phase }: TransferEntry) => ({

@@ -1,5 +1,5 @@
 import type { StoreMember } from '@meridian/store'
-import { allowedRegions, counted, formatKey, MeridianError, OWNERSHIP_BATCH_MAX } from '@meridian/topology'
+import { allowedRegions, counted, formatPlace, MeridianError, OWNERSHIP_BATCH_MAX } from '@meridian/topology'
 import type { KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { RegionLeaseRecord } from '../region-lease/region-lease.ts'
 import { stepsWithout } from './member-steps.ts'
@@ -70,7 +70,7 @@ export function planRemoval(facts: RemovalFacts): readonly RemovalStep[] {
 }
 
 function rangesText(ranges: readonly RangeDescriptor[]): string {
-  const named = ranges.slice(0, NAMED_MAX).map(({ keyspace, start }) => `${keyspace}/${formatKey(start)}`)
+  const named = ranges.slice(0, NAMED_MAX).map(formatPlace)
   return `${counted(ranges.length, 'range')} (${named.join(', ')}${ranges.length > NAMED_MAX ? ', ...' : ''})`
 }
 
@@ -107,7 +107,7 @@ function unfollowing(region: RegionId, followed: readonly RangeDescriptor[]): Re
     Array.from({ length: Math.ceil(ranges.length / OWNERSHIP_BATCH_MAX) }, (_, at) => {
       const batch = ranges.slice(at * OWNERSHIP_BATCH_MAX, (at + 1) * OWNERSHIP_BATCH_MAX)
       const bare = batch.filter(({ standbys }) => standbys.length === 1)
-      const named = bare.slice(0, NAMED_MAX).map(({ start }) => `${keyspace}/${formatKey(start)}`)
+      const named = bare.slice(0, NAMED_MAX).map(formatPlace)
       const warning =
         bare.length === 0
           ? ''

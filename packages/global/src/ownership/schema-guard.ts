@@ -1,4 +1,4 @@
-import { formatKey, isUnfinished, MeridianError, rangeIsOpen, schemaSubject } from '@meridian/topology'
+import { formatPlace, isUnfinished, MeridianError, rangeIsOpen, schemaSubject } from '@meridian/topology'
 import type { OwnershipChange, OwnershipCommand, RangeDescriptor, RegionId, SubjectRecord } from '@meridian/topology'
 
 /** Why a region may not get the range because of its schema; follows the name of the region. Undefined: it may. */
@@ -35,10 +35,10 @@ export function schemaRefusal(heirs: readonly Heir[], objectionTo: HeirObjection
   for (const { range, region } of heirs) {
     const objection = objectionTo(range, region)
     if (objection === undefined) continue
-    const { keyspace, start, rangeId, minSchema } = range
+    const { keyspace, rangeId, minSchema } = range
     return new MeridianError(
       'SCHEMA_BEHIND',
-      `${region} cannot serve ${keyspace}/${formatKey(start)}: it ${objection}. ` +
+      `${region} cannot serve ${formatPlace(range)}: it ${objection}. ` +
         `Its nodes catch up by themselves; see what holds them up: meridian rollout status schema/${keyspace}`,
       { details: { keyspace, rangeId: String(rangeId), region, minSchema: String(minSchema?.version ?? 0) } },
     )

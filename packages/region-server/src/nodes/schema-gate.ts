@@ -5,9 +5,9 @@ import type { Guard, Store } from '@meridian/store'
 import {
   counted,
   factsOf,
-  formatKey,
-  nodeSchemaObjection,
+  formatPlace,
   nodesById,
+  nodeSchemaObjection,
   nodesIn,
   rangeIsOpen,
   rangeKey,
@@ -74,7 +74,7 @@ function uncoveredRanges(
     const nodes = nodesById([...(nodesOf(owner) ?? [])])
     return owned.flatMap((range) => {
       const gap = gapOf(range, pageOf(range.rangeId, owner), nodes, next)
-      return gap === undefined ? [] : `${range.keyspace}/${formatKey(range.start)} in ${owner}: ${gap}`
+      return gap === undefined ? [] : `${formatPlace(range)} in ${owner}: ${gap}`
     })
   })
   return gaps.length > 1 ? `${gaps[0]}; and ${counted(gaps.length - 1, 'other range')}` : gaps[0]

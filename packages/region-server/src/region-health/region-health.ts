@@ -2,7 +2,7 @@ import type { RegionSight } from '@meridian/global'
 import type { RegionHealth } from '@meridian/protocol'
 import { STOPPED_ADVICE } from '@meridian/region'
 import type { ControllerHealth, MissingReplicas } from '@meridian/region'
-import { counted, formatKey, formatMs, waitMsOf } from '@meridian/topology'
+import { counted, formatMs, formatPlace, waitMsOf } from '@meridian/topology'
 import type { Trouble } from '../nodes/copy-troubles.ts'
 import type { StoreSight } from '../space-keeper.ts'
 import type { RangeDescriptor, RangeId, RegionId, RegionStoreRecord } from '@meridian/topology'
@@ -149,7 +149,7 @@ export function regionWords(facts: WordFacts): Words {
     )
   }
   if (lost.length > 0) {
-    const named = lost.slice(0, LOST_MAX).map(({ keyspace, start }) => `${keyspace}/${formatKey(start)}`)
+    const named = lost.slice(0, LOST_MAX).map(formatPlace)
     const rest = lost.length > LOST_MAX ? ', ...' : ''
     impaired.push(
       impairment(
@@ -192,11 +192,12 @@ const TROUBLE_TEXTS = {
 function troubleWords({ region, troubleOf, own, sight }: WordFacts, pooled: readonly RangeDescriptor[]): Impairment[] {
   // Other lines say that nothing is heard of such a region.
   if (own === undefined && sight?.verdict !== 'renewing') return []
-  const found = pooled.flatMap(({ rangeId, owner, keyspace, start }) => {
+  const found = pooled.flatMap((range) => {
+    const { rangeId, owner } = range
     const trouble = troubleOf?.(rangeId)
     if (trouble === undefined) return []
     const kind = trouble.state === 'unknown' ? 'copy-unknown' : owner === region ? 'owner-blocked' : 'standby-stopped'
-    return { kind, why: trouble.why, name: `${keyspace}/${formatKey(start)}` } as const
+    return { kind, why: trouble.why, name: formatPlace(range) } as const
   })
   const causes = [...Map.groupBy(found, ({ kind, why }) => `${kind} ${why}`).values()]
   return causes.slice(0, LOST_MAX + 1).flatMap(([first, ...alike], at) => {
@@ -210,11 +211,12 @@ function troubleWords({ region, troubleOf, own, sight }: WordFacts, pooled: read
 
 /** The standby says it, because the owner may be gone. */
 function lagLimitWords({ lagMsOf }: WordFacts, limited: readonly RangeDescriptor[]): Impairment[] {
-  const beyond = limited.flatMap(({ rangeId, keyspace, start, maxLagMs = Infinity }) => {
+  const beyond = limited.flatMap((range) => {
+    const { rangeId, maxLagMs = Infinity } = range
     const lagMs = lagMsOf?.(rangeId)
     if (lagMs !== undefined && lagMs <= maxLagMs) return []
     const lag = lagMs === undefined ? 'lag not known' : `${formatMs(lagMs)} behind`
-    return [`${keyspace}/${formatKey(start)}: ${lag}, limit ${formatMs(maxLagMs)}`]
+    return [`${formatPlace(range)}: ${lag}, limit ${formatMs(maxLagMs)}`]
   })
   if (beyond.length === 0) return []
   const named = [...beyond.slice(0, LOST_MAX), ...(beyond.length > LOST_MAX ? ['...'] : [])].join('; ')

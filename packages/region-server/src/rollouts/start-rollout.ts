@@ -6,7 +6,7 @@ import type { Call } from '@meridian/rpc'
 import {
   deletedKey,
   durationMs,
-  formatKey,
+  formatPlace,
   isDigest,
   isMeridianError,
   isRollingOut,
@@ -214,7 +214,7 @@ function poolOfKeyspace(view: GlobalView, keyspace: KeyspaceName, request: Start
   if (busy !== undefined)
     throw new MeridianError(
       'RANGE_BUSY',
-      `${keyspace}/${formatKey(busy.start)} is being transferred or merged. Wait for that: meridian ops list`,
+      `${formatPlace(busy)} is being transferred or merged. Wait for that: meridian ops list`,
     )
   const pool = ranges[0]?.pool
   return { nodes: true, ...(pool && { pool }) }

@@ -88,6 +88,7 @@ function segmentOf({ copies }: ViewParts, ranges: Ranges): KeySegment {
         ? undefined
         : loads.reduce((sum, load) => sum + load.writesPerS, 0),
     moving: ranges.filter(isLeaving).length,
+    integerKeys: ranges[0]?.integerKeys,
   }
 }
 

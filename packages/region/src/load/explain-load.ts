@@ -1,4 +1,4 @@
-import { allowedRegions, counted, formatByteSize, formatKeyRange, formatMs, loadPolicyOf } from '@meridian/topology'
+import { allowedRegions, counted, formatBounds, formatByteSize, formatMs, loadPolicyOf } from '@meridian/topology'
 import type { NodeId, RangeDescriptor } from '@meridian/topology'
 import type { Finding } from '../explain/explain.ts'
 import type { RangeFigures } from './load-keeper.ts'
@@ -81,7 +81,7 @@ export function explainRange(
     Boolean,
   )
   const findings: Finding[] = [
-    { about: 'range', says: `${range.rangeId} of ${range.keyspace}, ${formatKeyRange(range)}` },
+    { about: 'range', says: `${range.rangeId} of ${range.keyspace}, ${formatBounds(range)}` },
     { about: 'owner', says: `${owner}, ${status}, generation ${generation}; last changed by ${operation}` },
     { about: 'standbys', says: standbys.join(', ') || 'none' },
     ...explainResidency(range),

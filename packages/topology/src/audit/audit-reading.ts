@@ -1,5 +1,6 @@
 import { JOURNAL_PREFIX } from '../records/records.ts'
-import { formatKey, keyOfBytes } from '../keys/key.ts'
+import { formatBound } from '../keys/integer-key.ts'
+import { keyOfBytes } from '../keys/key.ts'
 import { PAGE_PREFIX } from '../records/records.ts'
 import type { AuditGap } from './audit-gaps.ts'
 import type { AuditChange, AuditFields, AuditRecord } from './audit-record.ts'
@@ -57,7 +58,10 @@ function subjectOf(key: string, about: AuditFields | undefined): string {
   const [, kind = '', name = '', start = ''] = key.split('/')
   if (kind === 'page') return `page of range ${Number(name)}`
   if (kind !== 'range') return [kind, name].join(' ').trim()
-  const from = start === '' ? '' : ` from ${formatKey(keyOfBytes(Buffer.from(start, 'hex')))}`
+  const from =
+    start === ''
+      ? ''
+      : ` from ${formatBound({ integerKeys: about?.['integerKeys'] === 'true' }, keyOfBytes(Buffer.from(start, 'hex')))}`
   return `range ${about?.['rangeId'] ?? ''} of ${name}${from}`
 }
 

@@ -97,7 +97,7 @@ const UNTOLD = new Set([
   'losslessFrom',
   'losslessTo',
 ])
-const ABOUT = ['keyspace', 'rangeId', 'end', 'shardId', 'evacuation'] as const
+const ABOUT = ['keyspace', 'rangeId', 'end', 'shardId', 'evacuation', 'integerKeys'] as const
 /** More such fields, by the prefix of the key. Events are made of single records, which must say what has ended or returned. */
 const ALSO_ABOUT: Readonly<Record<string, readonly string[]>> = {
   [JOURNAL_PREFIX]: ['kind', 'region', 'source', 'target', 'ranges', 'left'],

@@ -3,7 +3,8 @@ import { MeridianError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
 import { rangeId } from '../ids.ts'
 import type { KeyspaceName, OperationId, RangeId, RegionId } from '../ids.ts'
-import { formatKey, formatKeyRange } from '../keys/key.ts'
+import { formatBounds } from '../keys/integer-key.ts'
+import { formatKey } from '../keys/key.ts'
 import type { Key } from '../keys/key.ts'
 import type { DeletedKeyspace } from './deleted-keyspace.ts'
 import { STANDBYS_MAX } from './range-descriptor.ts'
@@ -146,7 +147,7 @@ export function byStart(a: { readonly start: Key }, b: { readonly start: Key }):
 }
 
 export function named(range: RangeDescriptor): string {
-  return `range ${range.rangeId} ${formatKeyRange(range)}`
+  return `range ${range.rangeId} ${formatBounds(range)}`
 }
 
 export function refuse(code: ErrorCode, message: string, details?: Readonly<Record<string, string>>): never {

@@ -1,5 +1,6 @@
 import type { RegionId } from '../ids.ts'
-import { formatKey, rangesOverlap } from '../keys/key.ts'
+import { formatPlace } from '../keys/integer-key.ts'
+import { rangesOverlap } from '../keys/key.ts'
 import type { Key } from '../keys/key.ts'
 import { counted } from '../text/figures.ts'
 import { holderOf, named, OWNERSHIP_BATCH_MAX, refuse } from './ownership-rules.ts'
@@ -39,7 +40,10 @@ export function withResidency(map: RangeMap, { keyspace, key, regions }: SetResi
   const steps = broken.slice(0, ADVISED_MAX).flatMap(movesFirst)
   const more = broken.length > ADVISED_MAX ? `; and the same for ${broken.length - ADVISED_MAX} more` : ''
   const forbidden = [...new Set(broken.flatMap(forbiddenRegions))].toSorted()
-  const whole = key === undefined ? '' : '. That is for the whole range: split it first if you mean one tenant'
+  const whole =
+    key === undefined
+      ? ''
+      : '. That is for the whole range: split it first if you mean one tenant, or on PostgreSQL use meridian tenant restrict'
   return refuse(
     'RESIDENCY_VIOLATION',
     `the rule forbids ${forbidden.join(', ')}, with copies of ${counted(broken.length, 'range')}. First: ${steps.join('; then: ')}${more}${whole}`,
@@ -49,7 +53,7 @@ export function withResidency(map: RangeMap, { keyspace, key, regions }: SetResi
 
 /** The commands that bring a range within its rules. */
 function movesFirst(range: RangeDescriptor): string[] {
-  const path = `${range.keyspace}/${formatKey(range.start)}`
+  const path = formatPlace(range)
   const lawful = [range.owner, ...range.standbys].filter((region) => mayHold(range, region))
   const [owner = allowedRegions(range)?.[0], ...standbys] = lawful
   const kept = `--standbys ${standbys.join() || 'none'}`

@@ -1,6 +1,6 @@
 import { invalidField, MeridianError } from '../errors.ts'
 import type { RegionId } from '../ids.ts'
-import { formatKey } from '../keys/key.ts'
+import { formatPlace } from '../keys/integer-key.ts'
 import type { RangeDescriptor } from './range-descriptor.ts'
 
 /** The rules that say which regions may hold the data of a range. Both apply. Each is sorted, and absent if there is none. */
@@ -55,11 +55,11 @@ export function residencyRule(regions: readonly RegionId[], field = 'regions'): 
 export function checkResidency(range: Omit<RangeDescriptor, 'stamp'>): void {
   const forbidden = forbiddenRegions(range)
   if (forbidden.length === 0) return
-  const { keyspace, start, rangeId } = range
+  const { keyspace, rangeId } = range
   const allowed = allowedRegions(range) ?? []
   throw new MeridianError(
     'RESIDENCY_VIOLATION',
-    `${forbidden.join(', ')} may not hold ${keyspace}/${formatKey(start)}: its residency allows only ${allowed.join(', ')}`,
+    `${forbidden.join(', ')} may not hold ${formatPlace(range)}: its residency allows only ${allowed.join(', ')}`,
     { details: { keyspace, rangeId: String(rangeId), forbidden: forbidden.join(), allowed: allowed.join() } },
   )
 }

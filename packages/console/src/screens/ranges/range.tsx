@@ -6,7 +6,7 @@ import { ChangeButton } from '../../change/change-button.tsx'
 import { href, route } from '../../route.ts'
 import { can } from '../../state/identity.ts'
 import { MAP_OLD_MS } from '../../state/overview.ts'
-import { bounds, count, duration, figure, roughly } from '../../ui/format.ts'
+import { bounds, count, duration, figure, keyText, roughly } from '../../ui/format.ts'
 import { Card, Facts, Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Link } from '../../ui/link.tsx'
 import { FromTo, RegionName } from '../../ui/region-name.tsx'
@@ -35,10 +35,10 @@ export function RangeScreen({ keyspace }: { readonly keyspace: string }): JSX.El
       lead={
         range && (
           <>
-            The keys <code class="key">{bounds(range.start, range.end)}</code>
+            The keys <code class="key">{bounds(range.start, range.end, range.integerKeys)}</code>
             {key !== range.start && (
               <>
-                , including <code class="key">{key}</code>
+                , including <code class="key">{keyText(key, range.integerKeys)}</code>
               </>
             )}
             .
@@ -108,7 +108,7 @@ function Details({
       <Card title="Shards" hint="A token is the generation of the range and the epoch of the shard.">
         <Table
           label="Shards"
-          columns={shardColumns(isSearch)}
+          columns={shardColumns(isSearch, range.integerKeys)}
           rows={shards}
           keyOf={({ shardId }) => shardId}
           empty={
@@ -150,7 +150,7 @@ const COPIES: readonly Column<Schemas['RangeCopy']>[] = [
   { title: 'Replication lag', class: 'number', cell: lagOf },
 ]
 
-const shardColumns = (isSearch: boolean): Column<Schemas['ShardSummary']>[] => [
+const shardColumns = (isSearch: boolean, integerKeys?: boolean): Column<Schemas['ShardSummary']>[] => [
   {
     title: 'Shard',
     cell: ({ shardId, hasKey }) => (
@@ -159,7 +159,7 @@ const shardColumns = (isSearch: boolean): Column<Schemas['ShardSummary']>[] => [
       </>
     ),
   },
-  { title: 'Keys', cell: ({ start, end }) => <code class="key">{bounds(start, end)}</code> },
+  { title: 'Keys', cell: ({ start, end }) => <code class="key">{bounds(start, end, integerKeys)}</code> },
   {
     title: 'Token',
     class: 'optional',

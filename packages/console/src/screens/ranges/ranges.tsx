@@ -22,10 +22,10 @@ const STRIPS_MAX = 3
 const COLUMNS: readonly Column<Row>[] = [
   {
     title: 'Keys',
-    cell: ({ range: { keyspace, start, end } }) => (
+    cell: ({ range: { keyspace, start, end, integerKeys } }) => (
       <Link href={rangeHref(keyspace, start)}>
         <code class="key">
-          {keyspace} {bounds(start, end)}
+          {keyspace} {bounds(start, end, integerKeys)}
         </code>
       </Link>
     ),

@@ -4,7 +4,7 @@ import type { Schemas } from '../../api/client.ts'
 import { useQuery } from '../../api/use-query.ts'
 import { hrefWith, rangeHref, route } from '../../route.ts'
 import { regionOf } from '../../state/overview.ts'
-import { bounds, count, counted, figure } from '../../ui/format.ts'
+import { bounds, count, counted, figure, keyText } from '../../ui/format.ts'
 import { Card } from '../../ui/layout.tsx'
 import { Link } from '../../ui/link.tsx'
 import { hueOf, RegionName } from '../../ui/region-name.tsx'
@@ -48,9 +48,9 @@ function LoadedStrip({ keyspace, byLoad }: Omit<StripProps, 'segments'>): JSX.El
   )
 }
 
-function described({ start, end, ranges, owners, writesPerS }: Segment): string {
+function described({ start, end, integerKeys, ranges, owners, writesPerS }: Segment): string {
   const load = writesPerS === undefined ? '' : `, ${figure(writesPerS)} writes/s`
-  return `${bounds(start, end)}: ${counted(ranges, 'range')} of ${owners.map(({ region }) => region).join(', ')}${load}`
+  return `${bounds(start, end, integerKeys)}: ${counted(ranges, 'range')} of ${owners.map(({ region }) => region).join(', ')}${load}`
 }
 
 interface StripProps {
@@ -116,13 +116,13 @@ function Strip({ keyspace, segments, byLoad }: StripProps): JSX.Element {
         </div>
         <div class="strip-axis">
           {segments.map(
-            ({ start }, at) =>
+            ({ start, integerKeys }, at) =>
               at % every === 0 && (
                 <code
                   key={start}
                   style={{ width: `${(100 * Math.min(every, segments.length - at)) / segments.length}%` }}
                 >
-                  {start}
+                  {keyText(start, integerKeys)}
                 </code>
               ),
           )}

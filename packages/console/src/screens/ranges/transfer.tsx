@@ -83,7 +83,7 @@ function Planned({ planned }: { readonly planned: Schemas['PlannedTransfer'] }):
       ))}
       <Facts
         of={{
-          Keys: range && <code>{`${range.keyspace} ${bounds(range.start, range.end)}`}</code>,
+          Keys: range && <code>{`${range.keyspace} ${bounds(range.start, range.end, range.integerKeys)}`}</code>,
           Moves: `${counted(shards, 'shard')} from ${range?.owner} to ${target}${rate}`,
           'Replication lag': lagUnknown ? 'not known' : lagText(planned),
           'Global commits': commitMs > 0 ? `about ${duration(commitMs)}` : 'not known',

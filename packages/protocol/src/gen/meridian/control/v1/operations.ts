@@ -185,6 +185,8 @@ export interface EvacuatedRange {
   phase: string;
   /** Of one that stays: why. */
   reason: string;
+  /** As in `Range`. */
+  integerKeys?: boolean | undefined;
 }
 
 export interface FailOverRegionRequest {
@@ -2060,6 +2062,7 @@ function createBaseEvacuatedRange(): EvacuatedRange {
     operation: "",
     phase: "",
     reason: "",
+    integerKeys: undefined,
   };
 }
 
@@ -2088,6 +2091,9 @@ export const EvacuatedRange: MessageFns<EvacuatedRange> = {
     }
     if (message.reason !== "") {
       writer.uint32(66).string(message.reason);
+    }
+    if (message.integerKeys !== undefined) {
+      writer.uint32(72).bool(message.integerKeys);
     }
     return writer;
   },
@@ -2167,6 +2173,14 @@ export const EvacuatedRange: MessageFns<EvacuatedRange> = {
             }
 
             message.reason = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.integerKeys = reader.bool();
             continue;
           }
         }

@@ -180,6 +180,8 @@ export interface KeySegment {
     | undefined;
   /** Ranges that are changing their owner. */
   moving: number;
+  /** As in `Range`. */
+  integerKeys?: boolean | undefined;
 }
 
 export interface RegionShare {
@@ -1655,7 +1657,15 @@ export const GetKeyStripResponse: MessageFns<GetKeyStripResponse> = {
 };
 
 function createBaseKeySegment(): KeySegment {
-  return { start: Buffer.alloc(0), end: Buffer.alloc(0), ranges: 0, owners: [], writesPerS: undefined, moving: 0 };
+  return {
+    start: Buffer.alloc(0),
+    end: Buffer.alloc(0),
+    ranges: 0,
+    owners: [],
+    writesPerS: undefined,
+    moving: 0,
+    integerKeys: undefined,
+  };
 }
 
 export const KeySegment: MessageFns<KeySegment> = {
@@ -1677,6 +1687,9 @@ export const KeySegment: MessageFns<KeySegment> = {
     }
     if (message.moving !== 0) {
       writer.uint32(48).uint32(message.moving);
+    }
+    if (message.integerKeys !== undefined) {
+      writer.uint32(56).bool(message.integerKeys);
     }
     return writer;
   },
@@ -1740,6 +1753,14 @@ export const KeySegment: MessageFns<KeySegment> = {
             }
 
             message.moving = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.integerKeys = reader.bool();
             continue;
           }
         }
