@@ -1,5 +1,6 @@
 import { EMPTY_KEY, tenantAtOrAbove } from '@meridian/topology'
 import type { KeyRange, KeyType } from '@meridian/topology'
+import { union } from './key-sets.ts'
 import { quoteName, quoteText } from './quoting.ts'
 
 export { keyOfTenant, tenantAtOrAbove } from '@meridian/topology'
@@ -26,3 +27,35 @@ export function rangeCondition(type: KeyType, column: string, range: KeyRange): 
   const from = `${left} >= ${quoteText(tenants.low)}::${type}`
   return tenants.high === undefined ? `(${from})` : `(${from} and ${left} < ${quoteText(tenants.high)}::${type})`
 }
+
+/** Up to so many ranges are tested one by one, which an index can serve. */
+const LISTED_MAX = 8
+/** PostgreSQL finds an element of an array of texts by walking it. */
+const TEXT_BOUNDS_MAX = 64
+
+/** As {@link rangeCondition}, for any number of ranges. Its cost for a row grows with the logarithm of that number. */
+export function rangesCondition(type: KeyType, column: string, ranges: readonly KeyRange[]): string {
+  const joined = union(ranges)
+  const [first, last] = [joined[0], joined.at(-1)]
+  if (first === undefined || last === undefined) return '(false)'
+  if (joined.length <= LISTED_MAX) return `(${joined.map((range) => rangeCondition(type, column, range)).join(' or ')})`
+  const tenant = `${quoteName(column)}::${type}${type === 'text' ? ' collate "C"' : ''}`
+  // Bounds begin and end ranges in turn.
+  const search = (bounds: readonly string[]): string => {
+    if (type !== 'text' || bounds.length <= TEXT_BOUNDS_MAX) {
+      const array = `{${bounds.map((bound) => `"${bound.replaceAll(/["\\]/g, '\\$&')}"`).join(',')}}`
+      return `width_bucket(${tenant}, ${quoteText(array)}::${type}[]) % 2 = 1`
+    }
+    const half = 2 * Math.floor(bounds.length / 4)
+    const [below, above] = [search(bounds.slice(0, half)), search(bounds.slice(half))]
+    return `case when ${tenant} < ${quoteText(bounds[half] ?? '')}::text then ${below} else ${above} end`
+  }
+  const bounds = joined
+    .flatMap((range) => tenantsIn(type, range) ?? [])
+    .flatMap(({ low, high }) => (high === undefined ? [low] : [low, high]))
+  return `(${rangeCondition(type, column, { start: first.start, end: last.end })} and ${search(bounds)})`
+}
+
+/** SQL for {@link keyOfTenant}, as `bytea`. @param tenant an expression that gives the value as PostgreSQL prints it */
+export const keySql = (type: KeyType, tenant: string): string =>
+  `convert_to(${type === 'bigint' ? `lpad(${tenant}, 19, '0')` : tenant}, 'UTF8')`

@@ -1,20 +1,24 @@
+import { EventEmitter } from 'node:events'
 import { Membership, MEMBERSHIP_LIMITS, RegionApi, RolloutTarget } from '@meridian/agent'
 import type { Assignments, LagMeter } from '@meridian/agent'
 import { LeaseClock } from '@meridian/agent/fence'
-import type { RangeGeneration } from '@meridian/agent/fence'
 import type { ClockGuardLoop } from '@meridian/hlc'
 import { InterruptibleSleep, unlessAborted } from '@meridian/loop'
 import type { ChannelPool, FaultGate } from '@meridian/rpc'
 import { keyBytes, keyspaceName, MeridianError, RELEASE } from '@meridian/topology'
-import type { KeyRange, NodeEpoch } from '@meridian/topology'
+import type { KeyRange, NodeEpoch, ShardId } from '@meridian/topology'
+import { renewLeases } from '../fence/fence.ts'
+import { overlapping } from '../key-sets.ts'
 import { ParameterHandler } from '../parameters/parameter-handler.ts'
 import type { PostgresAgentConfig } from './agent-config.ts'
 import { shared } from './connections.ts'
-import { Duties, pairOf } from './duties.ts'
-import { passLeasesOn, stopWrites, WatchedLeases, writeMarks } from './heartbeat.ts'
+import { Duties, ledPairs, pairOf } from './duties.ts'
+import { gateDuties } from './gate-duties.ts'
+import { stopWrites, WatchedLeases, writeMarks } from './heartbeat.ts'
 import { countLost } from './lost/quarantine.ts'
 import { newId } from './names.ts'
 import { watchPartitions } from './new-partitions.ts'
+import { needsPeers } from './plan/owner.ts'
 import { AGENT_LIMITS } from './plan/step.ts'
 import type { Duty } from './plan/step.ts'
 import type { Reported } from './positions.ts'
@@ -24,8 +28,7 @@ import { Reconciler } from './reconciler.ts'
 import { SchemaTarget } from './schema/schema-target.ts'
 import type { Session } from './session.ts'
 import { Stalls } from './stall/stalls.ts'
-import { overlapping } from './state.ts'
-import type { Copy, DatabaseState, Term } from './state.ts'
+import type { Copy, DatabaseState } from './state.ts'
 
 /** The agent is the only node of its pool in its region, so this number decides nothing. */
 const CAPACITY = 1_000
@@ -55,6 +58,8 @@ export class AgentRun {
   /** The region has seen a later state of this database. */
   isRefused = false
   readonly nodeLease = new LeaseClock()
+  /** Emits `state` when the plan has read the database. Each change of a copy or a duty makes it do so. */
+  readonly readings: EventEmitter = new EventEmitter().setMaxListeners(0)
   readonly #parts: RunParts
   readonly #membership: Membership
   readonly #parameters: ParameterHandler
@@ -69,6 +74,7 @@ export class AgentRun {
   readonly #passLeasesOn: () => Promise<void>
   #lost: Reported['lost'] = new Map()
   #duties: Duties | undefined
+  #gateDuties: ReadonlyMap<ShardId, Duty | null> = new Map()
   #toldSchema: string | undefined
   /** Until a lease is granted or dropped, the fence keeps that of an earlier run. */
   #hasLeases = false
@@ -80,9 +86,8 @@ export class AgentRun {
     this.#parts = parts
     this.session = session
     this.#countLost = shared(async () => (this.#lost = await session.connections.use(countLost)))
-    this.#passLeasesOn = shared(() =>
-      passLeasesOn(session, (term) => (this.#hasLeases ? this.#leaseLeft(term) : undefined)),
-    )
+    this.#passLeasesOn = shared(() => this.#renewLeases())
+    session.onNews(() => this.reconciler.wake())
     this.#leaseSleep = new InterruptibleSleep(clock)
     this.#leases = new WatchedLeases(() => {
       this.#hasLeases = true
@@ -102,6 +107,7 @@ export class AgentRun {
       clock,
       log,
       random: Math.random,
+      onState: () => this.readings.emit('state'),
     })
     this.#stalls = new Stalls({ connections: session.forSteps, peers: this.reconciler.peers, clock, log, signal })
     this.#membership = this.#join()
@@ -130,13 +136,12 @@ export class AgentRun {
     return this.#duties?.life
   }
 
-  get duties(): Duty[] | undefined {
-    const nowMs = this.#parts.config.clock.nowMs()
-    return this.#duties?.of(this.session.state.keyspace, (pair) => this.#leases.check(pair, nowMs))
+  get duties(): readonly Duty[] | undefined {
+    return this.#duties?.all
   }
 
   get foreignKeyspaces(): string[] {
-    return this.#duties?.foreign(this.session.state.keyspace) ?? []
+    return this.#duties?.foreign ?? []
   }
 
   /** Each runs until the signal aborts. If one throws, the session is over. */
@@ -218,22 +223,30 @@ export class AgentRun {
     this.#toldSchema = digest
   }
 
-  #leaseLeft(of: Duty | Term): number {
+  /** Copies the region leases into the fence, which ends by itself when nobody does. */
+  async #renewLeases(): Promise<void> {
+    const { session } = this
+    this.#gateDuties = gateDuties((await session.observe()).gates, this.duties, this.#gateDuties)
+    if (!this.#hasLeases) return
+    await session.connections.use((db) =>
+      renewLeases(db, (shard) => {
+        const duty = this.#gateDuties.get(shard)
+        return duty === null ? 0 : duty && this.#leaseLeft(duty)
+      }),
+    )
+  }
+
+  #leaseLeft(duty: Duty): number {
     const { guard, config } = this.#parts
     guard.look()
-    if (!this.#leads(of) || this.session.state.standing !== 'resumed') return 0
-    return Math.max(0, this.#leases.validUntil(pairOf(of)) - config.clock.nowMs())
+    if (!this.#leads(duty) || this.session.state.standing !== 'resumed') return 0
+    return Math.max(0, this.#leases.validUntil(pairOf(duty)) - config.clock.nowMs())
   }
 
   /** Until the region has told a new life its duties, the fence stays as it is. */
   #leads(keys: KeyRange): boolean {
     const { duties } = this
     return duties === undefined || overlapping(duties, keys).some(({ role }) => role === 'leader')
-  }
-
-  #ledPairs(): RangeGeneration[] {
-    const led = (this.duties ?? []).filter(({ role }) => role === 'leader')
-    return [...new Map(led.map((duty) => [`${duty.rangeId}/${duty.generation}`, pairOf(duty)])).values()]
   }
 
   #api(): RegionApi {
@@ -257,7 +270,13 @@ export class AgentRun {
       clientAddress: hasMembers ? session.primary : config.clientAddress,
       member: {
         pool: config.pool,
-        abilities: ['split', 'lag', ...(session.state.keyType === 'bigint' ? (['integer-keys'] as const) : [])],
+        abilities: [
+          'split',
+          'relabel',
+          'lag',
+          ...(session.state.keyType === 'bigint' ? (['integer-keys'] as const) : []),
+          ...(session.state.keyType === 'uuid' ? (['uuid-keys'] as const) : []),
+        ],
       },
       capacity: CAPACITY,
       release: RELEASE,
@@ -274,13 +293,18 @@ export class AgentRun {
       regionLeases: this.#leases,
       leasesFromMs: () => gate.leasesFromMs,
       guard,
-      ledPairs: () => this.#ledPairs(),
+      ledPairs: () => ledPairs(this.duties ?? []),
       schemas: () => new Map([[keyspaceName(session.state.keyspace), session.state.schema]]),
       onLife: (epoch) => {
         // A repeated registration keeps its first address. The next session makes a new one.
         if (hasMembers && attempt !== '' && !attempt.endsWith(session.boot))
           throw new MeridianError('UNAVAILABLE', 'its registration may name a former primary')
-        this.#duties = new Duties(config.nodeId, epoch)
+        this.#duties = new Duties({
+          self: config.nodeId,
+          life: epoch,
+          keyspace: session.state.keyspace,
+          isLeased: (pair) => this.#leases.check(pair, config.clock.nowMs()),
+        })
       },
       onLifeLost: () => void (this.#duties = undefined),
       onOldDisk: async (nodeEpoch) => {
@@ -295,17 +319,18 @@ export class AgentRun {
 
   /** Returns true if the node led a shard before and does not lead it now. Then its fence takes no writes (N9). */
   #assign(message: Assignments): boolean | Promise<boolean> {
-    const before = this.duties ?? []
-    this.#duties?.apply(message)
-    const after = this.duties ?? []
-    const isIn = (duties: readonly Duty[], { shard, generation, role }: Duty): boolean =>
-      duties.some((each) => each.shard === shard && each.generation === generation && each.role === role)
-    if (after.some((duty) => !isIn(before, duty))) this.reconciler.reassigned()
-    if (message.complete || message.shards.length + message.removed.length > 0) this.reconciler.wake()
+    const { ended = [], given = [] } = this.#duties?.apply(message) ?? {}
+    const idOf = ({ shard, generation, role }: Duty): string => `${shard} ${generation} ${role}`
+    const [before, after] = [new Set(ended.map(idOf)), new Set(given.map(idOf))]
+    const added = given.filter((duty) => !before.has(idOf(duty)))
+    if (added.length > 0) this.reconciler.reassigned(added.some((duty) => needsPeers(this.session.state, duty)))
+    if (message.complete || ended.length + given.length > 0) this.reconciler.wake()
     const nowMs = this.#parts.config.clock.nowMs()
-    if (this.#ledPairs().some((pair) => !this.#leases.check(pair, nowMs, MEMBERSHIP_LIMITS.confirmReserveMs)))
+    if (
+      ledPairs(this.duties ?? []).some((pair) => !this.#leases.check(pair, nowMs, MEMBERSHIP_LIMITS.confirmReserveMs))
+    )
       this.#membership.confirmRegionLease()
-    const lost = before.filter((duty) => duty.role === 'leader' && !isIn(after, duty))
+    const lost = ended.filter((duty) => duty.role === 'leader' && !after.has(idOf(duty)))
     if (lost.every((duty) => this.#leads(duty))) return lost.length > 0
     this.#hasLeases = true
     return this.#passLeasesOn().then(() => true)

@@ -1,14 +1,11 @@
 import type { ShardPosition } from '@meridian/protocol'
 import { counted, formatKeyRange } from '@meridian/topology'
 import type { AgentRun } from './agent-run.ts'
-import { parseStreamName } from './names.ts'
+import { isStreamName } from './names.ts'
 import { heldDuties } from './plan/restored.ts'
-import { canSynchronize } from './plan/synchronous.ts'
+import { canSynchronize, isSynchronous } from './plan/synchronous.ts'
 import { positionsOf } from './positions.ts'
-import { ledTerms } from './state.ts'
-
-/** Each stream decodes all WAL of its database. Above this number, that costs more than the writes themselves. */
-export const STREAMS_ADVISED_MAX = 16
+import type { Reported } from './positions.ts'
 
 export interface AgentStatus {
   readonly isReady: boolean
@@ -35,9 +32,13 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
   const { local, duties, limits, synchronousStandby } = reported
   const positions = positionsOf(reported)
   const nodeLeaseMs = Math.max(0, run.nodeLease.validUntil - nowMs)
-  const streams = local.slots.filter(({ name }) => parseStreamName(name) !== undefined).length
+  const streams = local.slots.filter(({ name }) => isStreamName(name)).length
   const slotBytes = Math.max(local.spare?.retainedBytes ?? 0, ...local.slots.map(({ retainedBytes }) => retainedBytes))
-  const asynchronous = synchronousStandby === undefined ? [] : ledTerms(local).filter((term) => !term.synchronous)
+  const isCovered = ({ replicas }: ShardPosition): boolean =>
+    isSynchronous(local) &&
+    replicas.some(({ nodeId, copied, state }) => nodeId === synchronousStandby && (copied === 1 || state === 'offline'))
+  const asynchronous =
+    synchronousStandby === undefined ? [] : positions.filter((each) => each.role === 'serving' && !isCovered(each))
   const led = duties.filter(({ role }) => role === 'leader')
   const lacking = led.filter(({ leased }) => !leased).length
   const notes = [
@@ -50,15 +51,8 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     ...run.foreignKeyspaces.map(
       (name) => `the keyspace ${name} is not served: this database has the tables of ${local.keyspace}`,
     ),
-    ...positions.map(({ shardId, obstacle }) => obstacle !== undefined && `shard ${shardId}: ${obstacle}`),
-    ...reported.obstacles.map(({ on, obstacle }) =>
-      typeof on === 'string'
-        ? `${on}: ${obstacle}`
-        : !positions.some((each) => each.obstacle === obstacle) && `${formatKeyRange(on)}: ${obstacle}`,
-    ),
+    ...obstacleNotes(reported, positions),
     run.schema.note !== undefined && `the schema changes: it ${run.schema.note}`,
-    streams > STREAMS_ADVISED_MAX &&
-      `${streams} streams each decode all WAL of this database. Above ${STREAMS_ADVISED_MAX} that slows writes: use fewer ranges or standbys`,
     slotBytes > limits.slotBytesMax / 2 &&
       `a replication slot holds ${slotBytes} bytes of WAL back. The agent drops its own at ${limits.slotBytesMax}`,
     synchronousStandby !== undefined &&
@@ -81,4 +75,32 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     slotBytesMax: limits.slotBytesMax,
     asynchronousShards: asynchronous.length,
   }
+}
+
+const NOTES_MAX = 20
+
+/** Each obstacle once, with the first place that it concerns. */
+function obstacleNotes({ obstacles }: Reported, positions: readonly ShardPosition[]): string[] {
+  const ofShards = Map.groupBy(positions, ({ obstacle }) => obstacle)
+  const others = Map.groupBy(
+    obstacles.filter(({ obstacle }) => !ofShards.has(obstacle)),
+    ({ obstacle }) => obstacle,
+  )
+  const note = (text: string | undefined, [first, ...more]: readonly string[]): string[] =>
+    text === undefined ? [] : [`${first}${more.length > 0 ? ` and ${more.length} more` : ''}: ${text}`]
+  const notes = [
+    ...[...ofShards].flatMap(([text, some]) =>
+      note(
+        text,
+        some.map(({ shardId }) => `shard ${shardId}`),
+      ),
+    ),
+    ...[...others].flatMap(([text, some]) =>
+      note(
+        text,
+        some.map(({ on }) => (typeof on === 'string' ? on : formatKeyRange(on))),
+      ),
+    ),
+  ]
+  return notes.length > NOTES_MAX ? [...notes.slice(0, NOTES_MAX), `${notes.length - NOTES_MAX} more obstacles`] : notes
 }

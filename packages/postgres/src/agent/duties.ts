@@ -2,8 +2,10 @@ import type { Assignments } from '@meridian/agent'
 import type { RangeGeneration } from '@meridian/agent/fence'
 import { fromWireToken } from '@meridian/protocol'
 import type { ShardRecord } from '@meridian/protocol'
-import { generation, keyOfBytes, nodeId, operationId, parseShardId, rangeId } from '@meridian/topology'
-import type { NodeEpoch, NodeId } from '@meridian/topology'
+import { generation, keyOfBytes, nodeId, operationId, parseShardId, rangeId, rangesOverlap } from '@meridian/topology'
+import type { NodeEpoch, NodeId, ShardId } from '@meridian/topology'
+import { byStart } from '../key-sets.ts'
+import { memo } from './memo.ts'
 import type { Duty } from './plan/step.ts'
 
 export const pairOf = (of: Pick<Duty, 'rangeId' | 'generation'>): RangeGeneration => ({
@@ -11,51 +13,90 @@ export const pairOf = (of: Pick<Duty, 'rangeId' | 'generation'>): RangeGeneratio
   generation: generation(of.generation),
 })
 
+export const ledPairs = memo((duties: readonly Duty[]): RangeGeneration[] => {
+  const led = duties.filter(({ role }) => role === 'leader')
+  return [...new Map(led.map((duty) => [`${duty.rangeId}/${duty.generation}`, pairOf(duty)])).values()]
+})
+
+export const dutiesByShard = memo(
+  (duties: readonly Duty[]): ReadonlyMap<ShardId, Duty> => new Map(duties.map((duty) => [duty.shard, duty])),
+)
+
+/** While ranges are cut or merged, the old shards and the new may both be assigned. The later generation counts. */
+function withoutOverlaps(sorted: readonly Duty[]): Duty[] {
+  const kept: Duty[] = []
+  for (const duty of sorted) {
+    const last = kept.at(-1)
+    if (last === undefined || !rangesOverlap(last, duty)) kept.push(duty)
+    else if (last.generation < duty.generation) kept[kept.length - 1] = duty
+  }
+  return kept
+}
+
+interface DutiesOptions {
+  readonly self: NodeId
+  readonly life: NodeEpoch
+  /** That of the database. */
+  readonly keyspace: string
+  readonly isLeased: (pair: RangeGeneration) => boolean
+}
+
 /** What the region has told one life of the node. */
 export class Duties {
   readonly life: NodeEpoch
-  readonly #self: NodeId
-  #records: Map<string, ShardRecord> | undefined
+  /** As in `Facts.duties`. Undefined until the region has told them all. It stays the same object until they change. */
+  all: readonly Duty[] | undefined
+  readonly #options: DutiesOptions
+  #sorted: readonly Duty[] = []
+  /** By shard. */
+  readonly #foreign = new Map<string, string>()
 
-  constructor(self: NodeId, life: NodeEpoch) {
-    this.#self = self
-    this.life = life
+  constructor(options: DutiesOptions) {
+    this.#options = options
+    this.life = options.life
   }
 
-  apply({ complete, shards, removed }: Assignments): void {
-    if (complete) this.#records = new Map()
-    for (const shard of removed) this.#records?.delete(shard)
-    for (const record of shards) this.#records?.set(record.shardId, record)
+  /** @returns the duties that the message has ended or replaced, and those that it has brought */
+  apply({ complete, shards, removed }: Assignments): Readonly<Record<'ended' | 'given', readonly Duty[]>> {
+    const named = new Set<string>([...removed, ...shards.map(({ shardId }) => shardId)])
+    if (!complete && (this.all === undefined || named.size === 0)) return { ended: [], given: [] }
+    for (const shard of complete ? [...this.#foreign.keys()] : named) this.#foreign.delete(shard)
+    const { own = [], foreign = [] } = Object.groupBy(shards, ({ keyspace }) =>
+      keyspace === this.#options.keyspace ? 'own' : 'foreign',
+    )
+    for (const { shardId, keyspace } of foreign) this.#foreign.set(shardId, keyspace)
+    const { ended = [], kept = [] } = Object.groupBy(this.#sorted, ({ shard }) =>
+      complete || named.has(shard) ? 'ended' : 'kept',
+    )
+    const given = own.map((record) => this.#dutyOf(record))
+    this.#sorted = [...kept, ...given].toSorted(byStart)
+    this.all = withoutOverlaps(this.#sorted)
+    return { ended, given }
   }
 
   /** Keyspaces of shards that the node is given, but whose tables the database does not have. */
-  foreign(keyspace: string): string[] {
-    return [...new Set([...(this.#records?.values() ?? [])].map((record) => record.keyspace))].filter(
-      (name) => name !== keyspace,
-    )
+  get foreign(): string[] {
+    return [...new Set(this.#foreign.values())]
   }
 
-  /** Undefined until the region has told them all. */
-  of(keyspace: string, isLeased: (pair: RangeGeneration) => boolean): Duty[] | undefined {
-    if (this.#records === undefined) return undefined
-    return [...this.#records.values()]
-      .filter((record) => record.keyspace === keyspace)
-      .map((record) => {
-        const token = fromWireToken(record.token)
-        const leads = record.leader === this.#self && record.leaderNodeEpoch === this.life
-        const pair = { rangeId: rangeId(record.rangeId), generation: token.generation }
-        return {
-          shard: parseShardId(record.shardId),
-          rangeId: pair.rangeId,
-          start: keyOfBytes(record.start),
-          end: keyOfBytes(record.end),
-          generation: Number(token.generation),
-          epoch: Number(token.epoch),
-          role: record.role === 'standby' ? 'standby' : leads ? 'leader' : 'none',
-          freeze: record.freezeOperation === '' ? undefined : operationId(record.freezeOperation),
-          learners: record.learners.map((learner) => nodeId(learner.nodeId)),
-          leased: isLeased(pair),
-        }
-      })
+  #dutyOf(record: ShardRecord): Duty {
+    const { self, life, isLeased } = this.#options
+    const token = fromWireToken(record.token)
+    const leads = record.leader === self && record.leaderNodeEpoch === life
+    const pair = { rangeId: rangeId(record.rangeId), generation: token.generation }
+    return {
+      shard: parseShardId(record.shardId),
+      rangeId: pair.rangeId,
+      start: keyOfBytes(record.start),
+      end: keyOfBytes(record.end),
+      generation: Number(token.generation),
+      epoch: Number(token.epoch),
+      role: record.role === 'standby' ? 'standby' : leads ? 'leader' : 'none',
+      freeze: record.freezeOperation === '' ? undefined : operationId(record.freezeOperation),
+      learners: record.learners.map((learner) => nodeId(learner.nodeId)),
+      get leased() {
+        return isLeased(pair)
+      },
+    }
   }
 }

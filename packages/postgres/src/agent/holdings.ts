@@ -5,11 +5,11 @@ import type { Key, KeyRange } from '@meridian/topology'
 import { rows, transaction } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { readInstallation } from '../install/installation.ts'
-import { keyOfTenant, rangeCondition } from '../keys.ts'
+import { minus, overlapping, union } from '../key-sets.ts'
+import { keyOfTenant, rangesCondition } from '../keys.ts'
 import type { KeyType } from '../keys.ts'
 import { quoteName, quoteTable } from '../quoting.ts'
 import type { AgentRun } from './agent-run.ts'
-import { overlapping, without } from './state.ts'
 
 /** A quarantine with more tenants counts for all keys. */
 const TENANTS_MAX = 10_000
@@ -66,14 +66,13 @@ async function searched(run: AgentRun): Promise<KeyRange[]> {
 /** Tenants with rows that no record of the agent accounts for, such as restored ones. It ends above TENANTS_MAX. */
 async function strayKeys(run: AgentRun): Promise<KeyRange[]> {
   const { local } = await run.read(false)
-  let gaps: KeyRange[] = [EVERY_KEY]
-  for (const kept of [...local.copies, ...local.unclaimed]) gaps = gaps.flatMap((gap) => without(gap, kept))
+  const gaps = minus([EVERY_KEY], union([...local.copies, ...local.unclaimed]))
   if (gaps.length === 0) return []
   return run.session.forSteps.use(async (db) => {
     const { tables, keyType } = await readInstallation(db)
     const tenants = new Set<string>()
     for (const table of tables) {
-      const outside = gaps.map((gap) => rangeCondition(keyType, table.column, gap)).join(' or ')
+      const outside = rangesCondition(keyType, table.column, gaps)
       const select = `select distinct ${quoteName(table.column)}::text collate "C" as tenant from ${quoteTable(table)}
                       where ${outside} limit ${TENANTS_MAX + 1}`
       // A row policy must fail the search, and not hide rows from it.

@@ -1,16 +1,19 @@
 import { keyOfBytes, MeridianError } from '@meridian/topology'
-import type { Key } from '@meridian/topology'
+import type { Key, KeyRange } from '@meridian/topology'
 import type { Database } from '../connection.ts'
 import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
-import { ALL_ROWS } from './agent-sql.ts'
+import { readGates } from '../fence/fence.ts'
+import type { Gate } from '../fence/fence.ts'
+import { byStart, minus } from '../key-sets.ts'
+import { memo } from './memo.ts'
 import { SPARE_SQL } from './names.ts'
 import { BOOT_ID_SQL } from './proof/proof-sql.ts'
 import { UNFENCED } from './state.ts'
-import type { DatabaseState } from './state.ts'
+import type { Copy, DatabaseState, Filter, Overview } from './state.ts'
 
 const all = (select: string): string => `(select coalesce(json_agg(each), '[]') from (${select}) each)`
 
-/** One statement, so that the tables of the agent and of the catalog come from one snapshot. */
+/** One statement, so that the tables of the agent and of the catalog come from one snapshot. $1 is the version that is known; an upper bound makes PostgreSQL use its index. */
 const STATE = `
 with recursive listed as (
   select c.oid, format('%I.%I', n.nspname, c.relname) collate "C" as name, t.tenant_column
@@ -19,7 +22,7 @@ with recursive listed as (
 ), parts as (
   select oid from listed union all select inhrelid from parts join pg_inherits on inhparent = parts.oid
 ), streamed as (
-  select oid from listed union all select 'meridian.mark'::regclass
+  select oid from listed union all select 'meridian.signal'::regclass
 ), slots as (
   select slot_name::text as name, active, wal_status is not distinct from 'lost' as lost,
          confirmed_flush_lsn - '0/0' as confirmed, coalesce(pg_current_wal_lsn() - restart_lsn, 0) as "retainedBytes"
@@ -50,14 +53,20 @@ select json_build_object(
                     and has_function_privilege('pg_reload_conf()', 'execute')
                     and current_setting('allow_alter_system', true) is distinct from 'off',
   'standing', coalesce((select standing from meridian.boot where id = ${BOOT_ID_SQL}), 'unrecorded'),
-  'boots', ${all('select id, ended_ms as "endedMs", ended_lsn as "endedLsn" from meridian.boot')},
+  'boots', ${all('select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn" from meridian.boot')},
   'saved', ${all('select distinct shard, saved_at as at from meridian.lost where saved_at is not null')},
-  'copies', (select coalesce(json_agg(document order by start_key), '[]') from meridian.copy),
-  'terms', (select coalesce(json_agg(document), '[]') from meridian.term),
+  'changes', ${all(`
+    select encode(start_key, 'hex') as start, document, version,
+      coalesce((select encode(n.start_key, 'hex') from meridian.copy n where n.start_key > c.start_key order by n.start_key limit 1), '') as end
+    from meridian.copy c where version > $1 and version <= $1 + ${Number.MAX_SAFE_INTEGER}`)},
+  'filters', ${all(`
+    select name, version, case when version > $1 then json_build_object('name', name, 'reader', reader, 'keys', keys, 'settled', settled) end as filter
+    from meridian.filter order by name`)},
+  'streams', (select coalesce(json_agg(document order by name), '[]') from meridian.stream),
   'marks', ${all(`
-    select term, epoch, n, wall_ms as "wallMs", barrier, ended, tables, columns, synchronous, timeline, level, freezes,
-      frozen_at as "frozenAt", boot, has_hole as "hasHole", compared, difference
-    from meridian.mark left join meridian.proof using (term)`)},
+    select term as id, n, wall_ms as "wallMs", boot, lsn, barrier, tables, columns, synchronous, level, freezes,
+      frozen_at as "frozenAt", handover, has_hole as "hasHole", compared
+    from meridian.mark left join meridian.proof on id = term`)},
   'slots', ${all(`select * from slots where name <> ${SPARE_SQL}`)},
   'spare', (select to_json(slots) from slots where name = ${SPARE_SQL}),
   'subscriptions', ${all(`
@@ -72,26 +81,67 @@ select json_build_object(
        where w.subid = s.oid and w.relid is not null) as copying
     from pg_subscription s where subdbid = (select oid from pg_database where datname = current_database())`)},
   'publications', ${all(`
-    select pubname as name, current, coalesce(current and horizon < pg_snapshot_xmin(pg_current_snapshot()), false) as settled,
-      concat(p.xmin, ' ', (select sum(oid::bigint) from pg_publication_rel where prpubid = p.oid)) as version
-    from pg_publication p left join meridian.publication on name = pubname, lateral (
-      select horizon is not null and array(select prrelid from pg_publication_rel where prpubid = p.oid order by 1)
-        = array(select oid from streamed where pubname <> '${ALL_ROWS}' or oid <> 'meridian.mark'::regclass order by 1) as current) c
+    select pubname as name, case own when found then other else found end as version,
+      array(select prrelid from pg_publication_rel where prpubid = p.oid order by 1) = array(select oid from listed order by 1) as current
+    from pg_publication p left join meridian.stamp on name = pubname, meridian.stamp_of(pubname) found
     where pubname ~ '^meridian_([0-9a-f]{12}|all)$'`)},
-  'open', (select json_object_agg(id, token) from meridian.shard
-           where id is not null and meridian.gauge('meridian.open_', gate) = opening),
-  'unclaimed', ${all(`select encode(start_key, 'hex') as start, encode(end_key, 'hex') as end from meridian.shard where id is null`)}
+  'unclaimed', ${all(`select encode(start_key, 'hex') as start, encode(end_key, 'hex') as end from meridian.shard where id is null order by start_key`)}
 ) as state from meridian.installation`
 
 const keyOfHex = (hex: string): Key => keyOfBytes(Buffer.from(hex, 'hex'))
 
-/** Reads all that the agent decides by. It fails on a physical standby. */
-export async function observe(db: Database): Promise<DatabaseState> {
-  const { rows } = await db.query<{ state: DatabaseState }>({ name: 'meridian state', text: STATE })
+const rangeOfHex = ({ start, end }: KeyRange): KeyRange => ({ start: keyOfHex(start), end: keyOfHex(end) })
+
+interface Reading extends Overview {
+  /** Documents have no keys. */
+  readonly changes: readonly (KeyRange & { readonly document: Copy | null; readonly version: number })[]
+  /** `filter` is null if it is known. */
+  readonly filters: readonly { readonly name: string; readonly version: number; readonly filter: Filter | null }[]
+}
+
+type Known = Pick<DatabaseState, 'version' | 'copies' | 'filters'>
+
+/** By connection, because none outlives a crash or a restore, which take versions back. */
+const known = new WeakMap<Database, Known>()
+
+async function read(db: Database, version: number): Promise<Reading> {
+  const { rows } = await db.query<{ state: Reading }>({ name: 'meridian state', text: STATE, values: [version] })
   const state = rows[0]?.state
   if (state === undefined) throw new MeridianError('CONFIG_INVALID', 'the fence is not installed in this database')
+  return { ...state, unclaimed: state.unclaimed.map(rangeOfHex) }
+}
+
+export const readOverview = (db: Database): Promise<Overview> => read(db, Number.MAX_SAFE_INTEGER)
+
+function updated(before: Known, { changes, filters }: Reading): Known {
+  const changed = changes.map((each) => ({ ...rangeOfHex(each), document: each.document })).toSorted(byStart)
+  const added = changed.flatMap(({ document, ...keys }) => (document === null ? [] : [{ ...document, ...keys }]))
+  const hasSameFilters = filters.length === before.filters.length && filters.every(({ filter }) => filter === null)
   return {
-    ...state,
-    unclaimed: state.unclaimed.map(({ start, end }) => ({ start: keyOfHex(start), end: keyOfHex(end) })),
+    version: [...changes, ...filters].reduce((most, { version }) => Math.max(most, version), before.version),
+    copies: changed.length === 0 ? before.copies : [...minus(before.copies, changed), ...added].toSorted(byStart),
+    filters: hasSameFilters
+      ? before.filters
+      : filters.flatMap(({ name, filter }) => filter ?? before.filters.filter((each) => each.name === name)),
   }
+}
+
+/** Reads the state without the fence. After the first time, a connection reads only the copies that have changed. */
+export async function observe(db: Database): Promise<DatabaseState> {
+  const before = known.get(db) ?? { version: 0, copies: [], filters: [] }
+  const reading = await read(db, before.version)
+  const after = updated(before, reading)
+  known.set(db, after)
+  const { changes: _changes, ...overview } = reading
+  return { ...overview, ...after, gates: [], open: {} }
+}
+
+const openOf = memo((gates: readonly Gate[]): DatabaseState['open'] =>
+  Object.fromEntries(gates.filter(({ isOpen }) => isOpen).map(({ shard, token }) => [shard, token])),
+)
+
+/** Reads all that the agent decides by. It fails on a physical standby. */
+export async function observeOwn(db: Database): Promise<DatabaseState> {
+  const gates = await readGates(db)
+  return { ...(await observe(db)), gates, open: openOf(gates) }
 }

@@ -56,6 +56,11 @@ export class Peer {
   forget(): void {
     this.#readings += 1
     if (typeof this.state === 'object') this.state = undefined
+    this.wake()
+  }
+
+  /** Reads again now. */
+  wake(): void {
     this.#sleep.interrupt()
   }
 

@@ -1,28 +1,30 @@
 import type { Barrier, ReplicaSync, ShardPosition } from '@meridian/protocol'
-import { keyBytes, rangesOverlap } from '@meridian/topology'
+import { keyBytes } from '@meridian/topology'
 import type { KeyRange, NodeId, OperationId, ShardId } from '@meridian/topology'
+import { holds, overlapping } from '../key-sets.ts'
+import { dutiesByShard } from './duties.ts'
+import { obstacleFinder, troubleOf } from './obstacles.ts'
+import type { Obstacle } from './obstacles.ts'
+import { copiesOn, ownTerms } from './plan/copy-index.ts'
 import { debtOf } from './plan/last-copy.ts'
-import { isDutyOf, isFrozenFor, isOpenFor, isToFreeze } from './plan/owner.ts'
+import { isFrozenFor, isOpenFor, termsOf } from './plan/owner.ts'
 import { furthestAhead } from './plan/restored.ts'
 import { peerState } from './plan/step.ts'
 import type { Duty, Facts } from './plan/step.ts'
-import type { Obstacle } from './reconciler.ts'
 import {
-  covers,
   hasStream,
   isAheadOf,
+  isBefore,
   isDoubted,
-  ledTerms,
+  isTerm,
   markOf,
-  overlapping,
+  ownMark,
   positionOf,
-  subscriptionOf,
-  UNFENCED,
-} from './state.ts'
-import type { Copy, DatabaseState, FilledCopy, Mark, StreamCopy } from './state.ts'
+  steadyFrom,
+} from './state-queries.ts'
+import { UNFENCED } from './state.ts'
+import type { DatabaseState, FilledCopy, Position } from './state.ts'
 
-/** A stream that has brought nothing for so long is in trouble, ms. */
-const STALLED_MS = 5_000
 const IN_SYNC_MS = 1_000
 
 export interface Reported extends Facts {
@@ -33,37 +35,36 @@ export interface Reported extends Facts {
   readonly copiedBytes: ReadonlyMap<string, number>
 }
 
-const owesList = ({ state }: Copy): boolean => state === 'leading' || state === 'retired'
+const dutiesAmong = ({ duties }: Facts, asked: ReadonlySet<ShardId> | undefined): readonly Duty[] =>
+  asked === undefined ? duties : [...asked].flatMap((shard) => dutiesByShard(duties).get(shard) ?? [])
 
-function markOfDuty(local: DatabaseState, duty: Duty): Mark | undefined {
-  const term = ledTerms(local).find((each) => isDutyOf(duty, each))
-  return term && markOf(local, term.id)
-}
-
-export function barriersOf(facts: Facts, operation: OperationId): Barrier[] {
-  const { local, duties } = facts
-  return duties.flatMap((duty) => {
+export function barriersOf(facts: Facts, operation: OperationId, asked?: ReadonlySet<ShardId>): Barrier[] {
+  const { local } = facts
+  return dutiesAmong(facts, asked).flatMap((duty) => {
+    if (duty.freeze !== operation) return []
     if (local.standing !== 'resumed') {
       // It takes no writes, and its last ones are at a standby.
-      const last = local.standing === 'behind' && duty.freeze === operation && furthestAhead(facts, duty)?.position
+      const last = local.standing === 'behind' && furthestAhead(facts, duty)?.position
       return last ? [{ shardId: duty.shard, token: tokenOf(last), index: BigInt(last.n) }] : []
     }
-    const mark = markOfDuty(local, duty)
-    if (duty.role !== 'leader' || duty.freeze !== operation || mark === undefined || !isFrozenFor(mark, duty)) return []
-    return [{ shardId: duty.shard, token: tokenOf(duty), index: BigInt(mark.n) }]
+    const terms = termsOf(local, duty)
+    if (duty.role !== 'leader' || terms === undefined || !isFrozenFor(terms, duty)) return []
+    const index = terms.reduce((most, { position }) => Math.max(most, position.n), 0)
+    return [{ shardId: duty.shard, token: tokenOf(duty), index: BigInt(index) }]
   })
 }
 
 /** One for each shard that the node is given, for each that it still owes a list of, and for each with a quarantine. */
-export function positionsOf(reported: Reported): ShardPosition[] {
+export function positionsOf(reported: Reported, asked?: ReadonlySet<ShardId>): ShardPosition[] {
   const { local, duties, lost } = reported
-  const positions = new Map(duties.map((duty) => [duty.shard, assigned(reported, duty)]))
-  for (const copy of local.copies) {
-    if (copy.state === 'void' || !owesList(copy) || duties.some((duty) => covers(duty, copy))) continue
-    if (!positions.has(copy.shard))
-      positions.set(copy.shard, { ...blank(reported, copy.shard, copy), ...reached(local, copy) })
+  const positions = new Map(dutiesAmong(reported, asked).map((duty) => [duty.shard, assigned(reported, duty)]))
+  if (positions.size === asked?.size) return [...positions.values()]
+  const isMissing = (shard: ShardId): boolean => !positions.has(shard) && asked?.has(shard) !== false
+  for (const term of ownTerms(local.copies)) {
+    if (isMissing(term.shard) && !holds(duties, term))
+      positions.set(term.shard, { ...blank(reported, term.shard, term), ...reached(positionOf(local, term)) })
   }
-  for (const shard of lost.keys()) if (!positions.has(shard)) positions.set(shard, blank(reported, shard))
+  for (const shard of lost.keys()) if (isMissing(shard)) positions.set(shard, blank(reported, shard))
   return [...positions.values()]
 }
 
@@ -89,59 +90,85 @@ function blank(reported: Reported, shardId: ShardId, keys?: KeyRange): ShardPosi
       keyspace: keys === undefined ? '' : local.keyspace,
       start: Buffer.from(keys === undefined ? [] : keyBytes(keys.start)),
       end: Buffer.from(keys === undefined ? [] : keyBytes(keys.end)),
-      compared: keys === undefined || !overlapping(local.copies, keys).some(owesList),
+      compared: keys === undefined || !overlapping(local.copies, keys).some(isTerm),
       unchecked: false,
       debt: debtOf(reported, shardId, keys),
     },
-    obstacle: keys && obstacles.find(({ on }) => typeof on !== 'string' && rangesOverlap(on, keys))?.obstacle,
+    obstacle: keys && obstacleFinder(obstacles, local)(keys),
   }
 }
 
-function reached(
-  local: DatabaseState,
-  copy: FilledCopy,
-): Pick<ShardPosition, 'lastIndex' | 'lastToken' | 'commitIndex'> {
-  const position = positionOf(local, copy)
-  return { lastIndex: BigInt(position.n), commitIndex: BigInt(position.n), lastToken: tokenOf(position) }
+const reached = (at: Position): Pick<ShardPosition, 'lastIndex' | 'lastToken' | 'commitIndex'> => ({
+  lastIndex: BigInt(at.n),
+  commitIndex: BigInt(at.n),
+  lastToken: tokenOf(at),
+})
+
+/** A shard is as far as the least advanced of its copies. Undefined: it is not complete. */
+function leastOf(state: DatabaseState, keys: KeyRange): FilledCopy | undefined {
+  const complete = overlapping(state.copies, keys).filter(
+    (copy): copy is FilledCopy => copy.state !== 'void' && copy.state !== 'copying' && copy.state !== 'fetching',
+  )
+  if (!holds(complete, keys)) return undefined
+  if (complete.length === 1) return complete[0]
+  const doubted = complete.find((copy) => isDoubted(state, copy))
+  return doubted ?? complete.reduce((a, b) => (isBefore(positionOf(state, b), positionOf(state, a)) ? b : a))
 }
 
 function assigned(reported: Reported, duty: Duty): ShardPosition {
   const { local } = reported
   const role = duty.role === 'standby' ? 'follower' : duty.role === 'leader' ? 'sealing' : 'none'
   const position = { ...blank(reported, duty.shard, duty), promised: tokenOf(duty), role }
-  const copy = local.copies.find((each) => covers(each, duty))
-  if (copy === undefined || copy.state === 'void') return { ...position, installing: true }
-  if (copy.state === 'copying' || copy.state === 'fetching') {
-    const copiedBytes = BigInt(reported.copiedBytes.get(copy.stream) ?? 0)
-    return { ...position, installing: true, copiedBytes, obstacle: position.obstacle ?? troubleOf(local, copy) }
-  }
-  if (duty.role === 'standby') return following(reported, copy, { ...position, ...reached(local, copy) })
-  const mark = markOfDuty(local, duty)
-  const serves =
-    (duty.freeze === undefined && isOpenFor(local, duty)) || (isToFreeze(local, duty) && isFrozenFor(mark, duty))
+  const copy = leastOf(local, duty)
+  if (copy === undefined) return copying(reported, duty, position)
+  const at = positionOf(local, copy)
+  if (duty.role === 'standby') return following(reported, copy, { ...position, ...reached(at) })
+  const terms = termsOf(local, duty)
+  if (terms === undefined) return { ...position, ...reached(at) }
+  const isPaused = local.schema.isPaused && typeof ownMark(local)?.barrier === 'string'
+  const serves = duty.freeze === undefined ? isOpenFor(local, duty) || isPaused : isFrozenFor(terms, duty)
   return {
     ...position,
-    ...reached(local, copy),
+    ...reached(at),
     ...(duty.role === 'leader' && serves && { role: 'serving' }),
-    replicas: mark === undefined ? [] : duty.learners.map((node) => syncOf(reported, node, mark)),
+    replicas: duty.learners.map((node) => syncOf(reported, node, duty, at)),
+  }
+}
+
+function copying({ local, copiedBytes }: Reported, duty: Duty, position: ShardPosition): ShardPosition {
+  const copy = overlapping(local.copies, duty)
+    .filter(hasStream)
+    .find(({ state }) => state !== 'following')
+  if (copy === undefined) return { ...position, installing: true }
+  // PostgreSQL counts the bytes of a whole stream.
+  const share = Math.ceil((copiedBytes.get(copy.stream) ?? 0) / copiesOn(local, copy.stream).length)
+  return {
+    ...position,
+    installing: true,
+    copiedBytes: BigInt(share),
+    obstacle: position.obstacle ?? troubleOf(local, copy.stream),
   }
 }
 
 function following(reported: Reported, copy: FilledCopy, position: ShardPosition): ShardPosition {
   const { local, self, limits, peers } = reported
-  const behindMs = Math.max(0, local.nowMs - positionOf(local, copy).wallMs)
-  if (!hasStream(copy)) return copy.position.doubted ? { ...position, installing: true } : { ...position, behindMs }
-  const mark = markOf(local, copy.position.term)
-  if (isDoubted(local, copy)) return { ...position, installing: true, obstacle: mark?.difference ?? position.obstacle }
+  const at = positionOf(local, copy)
+  const behindMs = Math.max(0, local.nowMs - at.wallMs)
+  if (isDoubted(local, copy))
+    return { ...position, installing: true, obstacle: copy.unproven?.difference ?? position.obstacle }
   // The owner tells why this stream stands still. A transfer to this copy is the remedy.
-  if (isAheadOf(local, copy, peers.get(copy.source))) return { ...position, behindMs, obstacle: undefined }
-  const isUnfenced = mark?.columns === UNFENCED || local.columns === UNFENCED
-  if (mark !== undefined && (isUnfenced || mark.columns !== local.columns)) {
+  if (hasStream(copy) && isAheadOf(local, copy, peers.get(copy.source)))
+    return { ...position, behindMs, obstacle: undefined }
+  const stream = hasStream(copy) ? copy.stream : at.barrier && steadyFrom(local, at.node)?.name
+  const mark = markOf(local, stream)
+  if (stream === undefined || mark === undefined) return { ...position, behindMs }
+  const isUnfenced = mark.columns === UNFENCED || local.columns === UNFENCED
+  if (isUnfenced || mark.columns !== local.columns) {
     const obstacle = isUnfenced
       ? 'a table was dropped or has a new partition, here or at the owner. Run `meridian postgres install` in every region'
       : 'the tables have other columns than at the owner. Make the same change in every region'
     // So a transfer that is frozen already does not commit.
-    const lastIndex = position.lastIndex - (mark.barrier === null ? 0n : 1n)
+    const lastIndex = position.lastIndex - (at.barrier === undefined ? 0n : 1n)
     return {
       ...position,
       behindMs,
@@ -153,30 +180,17 @@ function following(reported: Reported, copy: FilledCopy, position: ShardPosition
   return {
     ...position,
     behindMs,
-    obstacle: position.obstacle ?? (behindMs > STALLED_MS ? troubleOf(local, copy) : undefined),
-    // After that time, the owner may have stopped waiting.
-    synchronous: mark?.synchronous === self && behindMs < limits.synchronousWaitMs,
+    obstacle: position.obstacle ?? (hasStream(copy) ? troubleOf(local, stream) : undefined),
+    // After that time, the owner may have stopped waiting. Sealed rows may have missed a thaw.
+    synchronous: hasStream(copy) && mark.synchronous === self && behindMs < limits.synchronousWaitMs,
   }
 }
 
-function troubleOf(local: DatabaseState, copy: StreamCopy): string | undefined {
-  const subscription = subscriptionOf(local, copy)
-  if (subscription?.enabled !== true) return undefined
-  const { name, errors, running } = subscription
-  // The count of errors never falls.
-  const works = running && (copy.state === 'following' || subscription.copying !== null)
-  if (errors > 0 && !works) return `the subscription ${name} has failed ${errors} times. The log of PostgreSQL says why`
-  if (running || local.nowMs - positionOf(local, copy).wallMs <= STALLED_MS || copy.state !== 'following')
-    return undefined
-  return `the subscription ${name} has no worker: it cannot reach the owner, or no logical replication worker is free`
-}
-
-function syncOf(facts: Facts, nodeId: NodeId, own: Mark): ReplicaSync {
+function syncOf(facts: Facts, nodeId: NodeId, duty: Duty, own: Position): ReplicaSync {
   const state = peerState(facts, nodeId)
-  const isComplete = state?.copies.some(
-    (copy) => copy.state === 'following' && copy.position.term === own.term && !isDoubted(state, copy),
-  )
-  const theirs = state && isComplete ? markOf(state, own.term) : undefined
+  const copy = state && leastOf(state, duty)
+  const theirs =
+    state && copy?.position.node === facts.self && !isDoubted(state, copy) ? positionOf(state, copy) : undefined
   // Its state is a moment old, so it is judged by its own time.
   const isClose = state && theirs && (theirs.n === own.n || state.nowMs - theirs.wallMs <= IN_SYNC_MS)
   return {

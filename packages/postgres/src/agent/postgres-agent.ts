@@ -13,6 +13,7 @@ import type { AgentStatus } from './agent-status.ts'
 import { newId } from './names.ts'
 import { AGENT_LIMITS } from './plan/step.ts'
 import { Session } from './session.ts'
+import { tenantService } from '../tenants/tenant-service.ts'
 import { shardService } from './shard-service.ts'
 
 const RECONNECT = { delayMsMin: 50, delayMsMax: 1_000 }
@@ -113,7 +114,11 @@ export class PostgresAgent implements AsyncDisposable {
     const { listen, clock, log, protoDir, authorize, services = [] } = this.#config
     this.#server = await this.#transport.serve({
       listen,
-      services: [...services, shardService(() => this.#current(), clock)],
+      services: [
+        ...services,
+        shardService(() => this.#current(), clock),
+        tenantService(() => this.#current().session.forSteps),
+      ],
       log,
       hlc: this.#hlc,
       drainMs: DRAIN_MS,

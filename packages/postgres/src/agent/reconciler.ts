@@ -1,17 +1,20 @@
 import { InterruptibleSleep, LinkedAbort } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import { formatKeyRange, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
-import type { KeyRange, NodeId } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
 import type { DatabaseAddress } from '../address.ts'
 import { connectUntil } from './connections.ts'
 import type { Connections } from './connections.ts'
+import type { Obstacle } from './obstacles.ts'
 import { Peer } from './peers.ts'
 import { plan } from './plan/plan.ts'
 import type { AgentLimits, Duty, Facts, Step, Wait } from './plan/step.ts'
 import { Schedule } from './schedule.ts'
+import type { Batch } from './schedule.ts'
 import type { DatabaseState } from './state.ts'
 import type { StepContext } from './steps/context.ts'
-import { runStep } from './steps/run-step.ts'
+import { isOutdatedPlan } from './steps/copies.ts'
+import { runSteps } from './steps/run-step.ts'
 import { StreamUpkeep } from './stream-upkeep.ts'
 
 const AT_REST_MS = 500
@@ -21,7 +24,7 @@ const HURRIED_MS = 50
 /** For so long after the server has refused the synchronous mode, the agent does without, ms. */
 const REFUSAL_KEPT_MS = 60_000
 /** Steps that run all the time. */
-const ROUTINE: ReadonlySet<Step['kind']> = new Set(['advance-spare', 'tidy', 'unfollow', 'release'])
+const ROUTINE: ReadonlySet<Step['kind']> = new Set(['advance-spare', 'remove-gate', 'unfollow', 'release'])
 
 export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft' | 'isReleased'> {
   readonly connections: Connections
@@ -34,12 +37,8 @@ export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft
   readonly clock: Clock
   readonly log: Logger
   readonly random: () => number
-}
-
-export interface Obstacle {
-  /** Keys, or the name of a thing of the whole database. */
-  readonly on: KeyRange | string
-  readonly obstacle: string
+  /** Called after each reading of the own database. */
+  readonly onState?: (local: DatabaseState) => void
 }
 
 /** Reads the state, plans, and starts the steps. It remembers nothing that a restart would need. */
@@ -80,10 +79,10 @@ export class Reconciler {
     this.#sleep.interrupt()
   }
 
-  /** The node has other shards or generations. */
-  reassigned(): void {
+  /** The node has other shards or generations. @param needsPeers what was read of the other databases is too old for them */
+  reassigned(needsPeers = true): void {
     this.#changedMs = this.#options.clock.nowMs()
-    for (const peer of this.peers.values()) peer.forget()
+    for (const peer of this.peers.values()) peer[needsPeers ? 'forget' : 'wake']()
   }
 
   factsOf(observed: DatabaseState, duties: readonly Duty[]): Facts {
@@ -100,6 +99,7 @@ export class Reconciler {
     for (;;) {
       const busy = this.#schedule.running
       const local = await observe()
+      this.#options.onState?.(local)
       const duties = dutiesNow()
       if (duties !== undefined) {
         const planned = plan(this.factsOf(local, duties))
@@ -108,9 +108,9 @@ export class Reconciler {
         // The end of a step wakes the loop. Only waits need polling.
         this.#isUnsettled = planned.some(
           (each) =>
-            each.kind === 'wait' || ((each.kind === 'retire' || each.kind === 'seal') && each.afterMs !== undefined),
+            each.kind === 'wait' || ((each.kind === 'begin' || each.kind === 'seal') && each.afterMs !== undefined),
         )
-        for (const step of this.#schedule.take(steps, busy, clock.nowMs())) void this.#carryOut(step, local, signal)
+        for (const batch of this.#schedule.take(steps, busy, clock.nowMs())) void this.#carryOut(batch, local, signal)
       }
       await this.#sleep.wait(this.#isHurried ? HURRIED_MS : AT_REST_MS, signal)
     }
@@ -122,7 +122,8 @@ export class Reconciler {
     return peer
   }
 
-  async #carryOut(step: Step, local: DatabaseState, ended: AbortSignal): Promise<void> {
+  async #carryOut(batch: Batch, local: DatabaseState, ended: AbortSignal): Promise<void> {
+    const [step] = batch
     const { self, connections, clock, log, leaseLeft, isReleased } = this.#options
     const peer = 'peer' in step ? this.peers.get(step.peer) : undefined
     // A step that hangs on a lost region must not keep its keys from a takeover.
@@ -134,6 +135,7 @@ export class Reconciler {
     const fields = {
       step: step.kind,
       on: typeof step.on === 'string' ? step.on : formatKeyRange(step.on),
+      ...(batch.length > 1 && { ranges: batch.length }),
       ...('why' in step && { why: step.why }),
     }
     const nodes = [self, ...this.peers.keys()].toSorted()
@@ -143,14 +145,11 @@ export class Reconciler {
     let failure: string | undefined
     try {
       log.debug(fields, 'step begun')
-      await connections.use(
-        (db) =>
-          runStep({ self, db, local, clock, log, signal, connectTo, addressOf, twin, leaseLeft, isReleased }, step),
-        signal,
-      )
-      const isLoss = step.kind === 'drop-slot' && step.overLimit
-      if (typeof step.on !== 'string' && step.afterMs === undefined) this.#changedMs = clock.nowMs()
-      const isWarning = isLoss || (step.kind === 'set-synchronous' && !step.synchronous)
+      const context = { self, local, clock, log, signal, connectTo, addressOf, twin, leaseLeft, isReleased }
+      await connections.use((db) => runSteps({ ...context, db }, batch), signal)
+      if (step.afterMs === undefined) this.#changedMs = clock.nowMs()
+      const isWarning =
+        (step.kind === 'drop-slot' && step.overLimit) || (step.kind === 'synchronize' && step.names === '')
       const level = isWarning
         ? 'warn'
         : ROUTINE.has(step.kind) || (step.kind === 'start' && step.afterMs !== undefined)
@@ -158,14 +157,14 @@ export class Reconciler {
           : 'info'
       log[level]({ ...fields, tookMs: Math.round(clock.nowMs() - begunMs) }, 'step done')
     } catch (error) {
-      failure = messageOf(error)
+      failure = isOutdatedPlan(error) ? undefined : messageOf(error)
       if (step.kind === 'synchronize' && isMeridianError(error, 'FORBIDDEN')) this.#refusedMs = clock.nowMs()
       // Only the message: the details of a database's error may hold the application's rows.
-      if (!ended.aborted) log.warn({ ...fields, reason: failure }, 'step failed')
+      if (!ended.aborted && failure !== undefined) log.warn({ ...fields, reason: failure }, 'step failed')
     }
     done.abort(new Error('the step has ended'))
-    peer?.forget()
-    this.#schedule.ended(step, clock.nowMs(), failure)
+    peer?.wake()
+    this.#schedule.ended(batch, clock.nowMs(), failure)
     this.wake()
   }
 }

@@ -1,6 +1,8 @@
+import type { NodeId } from '@meridian/topology'
 import { rows, transaction, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { quoteName } from '../quoting.ts'
+import { signatureOf } from './names.ts'
 import { dropSlot } from './steps/slots.ts'
 import { dropSubscription, stopSubscription } from './steps/subscriptions.ts'
 import { unpinStreamSettings } from './stream-settings.ts'
@@ -19,8 +21,9 @@ export async function removeStreams(db: Database): Promise<void> {
   const slots = await names(`select slot_name as name from pg_replication_slots
     where database = current_database() and slot_name ~ '${STREAM}|^meridian_spare_[0-9]+$'`)
   const awaited = (await value<string>(db, 'show synchronous_standby_names')) ?? ''
+  const node = await value<NodeId>(db, 'select node from meridian.agent')
   // Each commit would wait for these streams for ever.
-  if ((await names('select id as name from meridian.term')).some((term) => awaited.includes(term))) {
+  if ([...slots, ...(node ? [signatureOf(node)] : [])].some((name) => awaited.includes(name))) {
     await db.query('alter system reset synchronous_standby_names')
     await db.query('select pg_reload_conf()')
   }
@@ -30,7 +33,7 @@ export async function removeStreams(db: Database): Promise<void> {
   }
   for (const name of slots) await dropSlot(db, name)
   for (const name of await names(
-    `select pubname as name from pg_publication where pubname ~ '^meridian_([0-9a-f]{12}|all)$'`,
+    `select pubname as name from pg_publication where pubname ~ '^meridian_([0-9a-f]{12}|all|marks)$'`,
   ))
     await db.query(`drop publication ${quoteName(name)}`)
   await unpinStreamSettings(db)

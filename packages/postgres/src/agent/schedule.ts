@@ -1,6 +1,7 @@
 import { backoffMs } from '@meridian/loop'
-import { rangesOverlap } from '@meridian/topology'
+import { lastAtOrBelow } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
+import { overlapping, union } from '../key-sets.ts'
 import type { Step } from './plan/step.ts'
 
 const RETRY = { delayMsMin: 100, delayMsMax: 5_000 }
@@ -8,7 +9,8 @@ const RETRY = { delayMsMin: 100, delayMsMax: 5_000 }
 const LONG: ReadonlySet<Step['kind']> = new Set([
   'claim',
   'copy',
-  'continue',
+  'subscribe',
+  'narrow',
   'fetch',
   'fetched',
   'refresh',
@@ -22,7 +24,15 @@ const LONG: ReadonlySet<Step['kind']> = new Set([
 ])
 /** A step is missing from the plan while another database is read again. Its failure is remembered for so long, ms. */
 const FAILURE_KEPT_MS = 2_000
-const RUNNING_MAX = { long: 4, short: 8 }
+const RUNNING_MAX = { long: 6, short: 8 }
+const BATCH_MAX = 4_096
+/** No fence opens beside a pause. The spare slot must not pass the start of a term that the plan does not know yet. */
+const WAITS_FOR: Partial<Record<Step['kind'], readonly Step['kind'][]>> = {
+  pause: ['begin', 'open'],
+  begin: ['pause'],
+  open: ['pause'],
+  'advance-spare': ['begin'],
+}
 
 interface Pending {
   readonly step: Step
@@ -32,22 +42,58 @@ interface Pending {
   failure?: string
 }
 
+/** Steps of one kind that run together. */
+export type Batch<T = Step> = readonly [T, ...T[]]
+
 const idOf = ({ kind, on }: Step): string => JSON.stringify([kind, typeof on === 'string' ? on : [on.start, on.end]])
 
-const collide = ({ on: a }: Step, { on: b }: Step): boolean =>
-  typeof a === 'string' || typeof b === 'string' ? a === b : rangesOverlap(a, b)
+/** Steps with the same result may share a batch. */
+function groupOf(step: Step): string {
+  if (step.kind === 'narrow') return `narrow ${step.reader}`
+  return typeof step.on === 'string' ? idOf(step) : `${step.kind} ${'peer' in step ? step.peer : ''}`
+}
+
+/** One range can fail a whole batch. So batches shrink with each failure, unless another database is the likely cause. */
+const sizeMax = (step: Step, failures: number): number =>
+  'peer' in step ? BATCH_MAX : Math.ceil(BATCH_MAX / 16 ** failures)
+
+/** What running steps work on. */
+class Claims {
+  readonly #names = new Set<string>()
+  readonly #kinds = new Set<Step['kind']>()
+  readonly #keys: KeyRange[]
+
+  constructor(steps: readonly Step[]) {
+    this.#keys = union(steps.flatMap(({ on }) => (typeof on === 'string' ? [] : [on])))
+    for (const { kind, on } of steps) {
+      this.#kinds.add(kind)
+      if (typeof on === 'string') this.#names.add(on)
+    }
+  }
+
+  blocks({ kind, on }: Step): boolean {
+    if (WAITS_FOR[kind]?.some((other) => this.#kinds.has(other))) return true
+    return typeof on === 'string' ? this.#names.has(on) : overlapping(this.#keys, on).length > 0
+  }
+
+  add({ kind, on }: Step): void {
+    this.#kinds.add(kind)
+    if (typeof on === 'string') this.#names.add(on)
+    else this.#keys.splice(lastAtOrBelow(this.#keys, on.start) + 1, 0, on)
+  }
+}
 
 /** Decides when planned steps start: after their delay, after a pause if they failed, and never two on the same thing. */
 export class Schedule {
   readonly #random: () => number
-  readonly #running = new Set<Step>()
+  readonly #running = new Set<Batch>()
   #pending = new Map<string, Pending>()
 
   constructor(random: () => number) {
     this.#random = random
   }
 
-  get running(): Step[] {
+  get running(): Batch[] {
     return [...this.#running]
   }
 
@@ -63,12 +109,14 @@ export class Schedule {
    *
    * @param busy what ran when the reading of the state began. The plan may not know what these steps have done.
    */
-  take(planned: readonly Step[], busy: readonly Step[], nowMs: number): Step[] {
+  take(planned: readonly Step[], busy: readonly Batch[], nowMs: number): Batch[] {
     const before = this.#pending
     this.#pending = new Map(
       [...before].filter(([, each]) => each.failures > 0 && nowMs - each.plannedMs < FAILURE_KEPT_MS),
     )
-    const taken: Step[] = []
+    const claims = new Claims(busy.flat())
+    const taken: Batch[] = []
+    const filling = new Map<string, [Step, ...Step[]]>()
     for (const step of planned) {
       const id = idOf(step)
       const known = before.get(id)
@@ -79,26 +127,39 @@ export class Schedule {
         plannedMs: nowMs,
       }
       this.#pending.set(id, pending)
-      if (pending.dueMs > nowMs || [...busy, ...taken].some((other) => collide(step, other))) continue
-      // The spare slot must not pass the start of a term that the plan does not know yet.
-      if (step.kind === 'advance-spare' && busy.some(({ kind }) => kind === 'begin')) continue
-      const isLong = LONG.has(step.kind)
-      const alike = this.running.filter(({ kind }) => LONG.has(kind) === isLong)
-      if (alike.length >= RUNNING_MAX[isLong ? 'long' : 'short']) continue
-      this.#running.add(step)
-      taken.push(step)
+      if (pending.dueMs > nowMs || claims.blocks(step)) continue
+      const size = sizeMax(step, pending.failures)
+      const group = `${groupOf(step)} ${size}`
+      const batch = filling.get(group)
+      if (batch !== undefined && batch.length < size) batch.push(step)
+      else if (this.#hasRoom(step, [...busy, ...taken])) {
+        const begun: [Step] = [step]
+        filling.set(group, begun)
+        this.#running.add(begun)
+        taken.push(begun)
+      } else continue
+      claims.add(step)
     }
     return taken
   }
 
-  ended(step: Step, nowMs: number, failure?: string): void {
-    this.#running.delete(step)
-    const pending = this.#pending.get(idOf(step))
-    if (failure === undefined || pending === undefined) {
-      this.#pending.delete(idOf(step))
-      return
+  /** Long steps wait for the batch of their group, so that they gather in the next. */
+  #hasRoom(step: Step, others: readonly Batch[]): boolean {
+    const isLong = LONG.has(step.kind)
+    if (isLong && others.some(([first]) => first.kind === step.kind && groupOf(first) === groupOf(step))) return false
+    return (
+      this.running.filter(([{ kind }]) => LONG.has(kind) === isLong).length < RUNNING_MAX[isLong ? 'long' : 'short']
+    )
+  }
+
+  ended(batch: Batch, nowMs: number, failure?: string): void {
+    this.#running.delete(batch)
+    // All try again at the same time.
+    const chance = this.#random()
+    for (const id of batch.map(idOf)) {
+      const pending = this.#pending.get(id)
+      if (failure === undefined || pending === undefined) this.#pending.delete(id)
+      else Object.assign(pending, { failure, dueMs: nowMs + backoffMs(RETRY, pending.failures++, () => chance) })
     }
-    pending.dueMs = nowMs + backoffMs(RETRY, pending.failures++, this.#random)
-    pending.failure = failure
   }
 }

@@ -10,9 +10,11 @@ import { readInstallation } from '../install/installation.ts'
 import { REPAIR_SEQUENCES } from './agent-sql.ts'
 import { Connections, connectUntil, shared } from './connections.ts'
 import { digestOf } from './names.ts'
-import { observe } from './observe.ts'
+import { observeOwn } from './observe.ts'
 import { recordBoot } from './proof/boots.ts'
 import { resumePauseSql } from './schema/pause.ts'
+import { OWN_MARK } from './sql/mark-sql.ts'
+import { COPIES_CHANNEL } from './sql/receiver-sql.ts'
 import type { DatabaseState } from './state.ts'
 import { durably } from './steps/context.ts'
 
@@ -58,7 +60,9 @@ export class Session {
     this.state = state
     this.identity = { nodeEpoch: nodeEpoch(BigInt(stored.node_epoch)), attempt: stored.attempt }
     this.boot = digestOf(stored.boot)
-    this.observe = shared(async () => (this.state = await this.connections.use(observe)))
+    // Always the same connection, which reads only what has changed.
+    const reader = new Connections(open)
+    this.observe = shared(async () => (this.state = await reader.use(observeOwn)))
   }
 
   /** @param signal ends all its connections. @throws MeridianError UNAVAILABLE, FORBIDDEN, CONFIG_INVALID */
@@ -84,7 +88,9 @@ export class Session {
       where application_name = $1 and datname = current_database() and pid <> pg_backend_pid()`
     while ((await value(control, earlier, [APPLICATION])) !== 0) await control.query('select pg_sleep(0.01)')
     await control.query(REPAIR_SEQUENCES)
+    await control.query(OWN_MARK)
     await recordBoot(control)
+    await control.query(`listen ${COPIES_CHANNEL}`)
     await control.query(resumePauseSql(RESUMED_PAUSE_MS))
     const open = async (until?: AbortSignal): Promise<Client> => {
       const client = await connectUntil(address, options, until ? AbortSignal.any([signal, until]) : signal)
@@ -93,13 +99,18 @@ export class Session {
       await client.end()
       throw new MeridianError('UNAVAILABLE', 'the agent has lost its lock in the database')
     }
-    return new Session(control, open, await observe(control), stored)
+    return new Session(control, open, await observeOwn(control), stored)
   }
 
   /** `host:port` of the member that is the primary. */
   get primary(): string {
     const { host, port } = this.#control
     return `${host.includes(':') ? `[${host}]` : host}:${port}`
+  }
+
+  /** `listener` is called when a stream has changed a copy. */
+  onNews(listener: () => void): void {
+    this.#control.on('notification', listener)
   }
 
   /** Rejects when the database stops answering. */

@@ -1,24 +1,42 @@
-import { pollUntil } from '@meridian/loop'
+import { once } from 'node:events'
+import { LinkedAbort } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { fromWireToken, ShardServiceDefinition } from '@meridian/protocol'
 import type { Barrier, ShardPosition } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
 import { compareTokens, isMeridianError, MeridianError, messageOf, operationId, parseShardId } from '@meridian/topology'
+import type { ShardId } from '@meridian/topology'
 import type { AgentRun } from './agent-run.ts'
+import { dutiesByShard } from './duties.ts'
 import { holdingsOf } from './holdings.ts'
 import { dropQuarantine, listQuarantine } from './lost/quarantine.ts'
+import { isReadyToLead } from './plan/readiness.ts'
 import { barriersOf, positionsOf } from './positions.ts'
+import type { Reported } from './positions.ts'
 
 const SHARDS_PER_QUESTION_MAX = 4_096
-const HELD_EVERY_MS = 10
 const HELD_MS_MAX = 1_000
 
 /** Answers the control plane from the database. @param current throws UNAVAILABLE while there is no run */
 export function shardService(current: () => AgentRun, clock: Clock): Service {
-  /** Reads again until the answer is the awaited one. That is faster than a new question from another region. */
-  const held = <T>(look: () => Promise<T>, isDone: (seen: T) => boolean, waitMs: number, signal: AbortSignal) =>
-    pollUntil(look, isDone, { clock, signal, everyMs: HELD_EVERY_MS, limitMs: Math.min(waitMs, HELD_MS_MAX) })
+  /** Looks at each new state until the answer is the awaited one. That is faster than a new question from another region. */
+  const held = async <T>(
+    run: AgentRun,
+    look: (reported: Reported) => T,
+    isDone: (seen: T) => boolean,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<T> => {
+    const endMs = clock.nowMs() + Math.min(waitMs, HELD_MS_MAX)
+    for (;;) {
+      const [seen, leftMs] = [look(run.reported()), endMs - clock.nowMs()]
+      if (isDone(seen) || leftMs <= 0) return seen
+      using woken = new LinkedAbort(signal)
+      await Promise.race([once(run.readings, 'state', woken), clock.sleep(leftMs, woken.signal)])
+      woken.abort(new Error('the wait has ended'))
+    }
+  }
   const answer = async <T>(work: (run: AgentRun) => Promise<T>): Promise<T> => {
     try {
       return await work(current())
@@ -32,22 +50,38 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
     getPositions: ({ shardIds, holdings, awaited, compareFor }, { signal }) =>
       answer(async (run) => {
         if (holdings === true) return { positions: [], withheld: [], holdings: { items: await holdingsOf(run) } }
-        const isAsked = among(shardIds)
-        const isWhole = shardIds.length === 0
-        const look = async () => positionsOf(await run.read(isWhole)).filter(isAsked)
-        const isDone = (seen: ShardPosition[]) => (awaited?.ends ?? []).every((end) => hasReached(seen, end))
-        const told = await held(look, isDone, awaited?.waitMs ?? 0, signal)
-        const positions = compareFor ? told.map((each) => run.comparer.forTransfer(each, compareFor)) : told
+        const asked = among(shardIds)
+        const state = await run.read(asked === undefined)
+        // The quarantine was counted after this state, so it has every list that the state calls stored.
+        const look = (reported: Reported) =>
+          positionsOf(asked === undefined && awaited === undefined ? state : reported, asked)
+        const told = await held(
+          run,
+          look,
+          (seen) => hasReached(seen, awaited?.ends ?? []),
+          awaited?.waitMs ?? 0,
+          signal,
+        )
+        const forTransfer = (position: ShardPosition, operation: string): ShardPosition => {
+          const duty = dutiesByShard(state.duties).get(parseShardId(position.shardId))
+          if (duty?.role !== 'standby') return position
+          const compared = run.comparer.forTransfer(position, duty, operation)
+          return compared.comparison === 'passed' && !isReadyToLead(state, duty)
+            ? { ...compared, comparison: 'running' }
+            : compared
+        }
+        const positions = compareFor ? told.map((each) => forTransfer(each, compareFor)) : told
         return {
-          positions: isWhole ? positions : positions.map((each) => ({ ...each, losses: undefined })),
+          positions: asked === undefined ? positions : positions.map((each) => ({ ...each, losses: undefined })),
           withheld: [],
         }
       }),
     getBarriers: ({ operation, shardIds, waitMs = 0 }, { signal }) =>
       answer(async (run) => {
-        const [isAsked, id] = [among(shardIds), operationId(operation)]
-        const look = async () => barriersOf(await run.read(false), id).filter(isAsked)
-        return { barriers: await held(look, (seen) => seen.length >= shardIds.length, waitMs, signal) }
+        const [asked, id] = [among(shardIds), operationId(operation)]
+        await run.read(false)
+        const look = (reported: Reported) => barriersOf(reported, id, asked)
+        return { barriers: await held(run, look, (seen) => seen.length >= shardIds.length, waitMs, signal) }
       }),
     listQuarantine: (request) => answer(({ session }) => session.forSteps.use((db) => listQuarantine(db, request))),
     dropQuarantine: ({ shardId }) =>
@@ -62,15 +96,18 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
   })
 }
 
-function hasReached(positions: readonly ShardPosition[], { shardId, index, token }: Barrier): boolean {
-  const own = positions.find((each) => each.shardId === shardId)
-  if (own === undefined || own.installing || own.lastIndex < index) return false
-  return compareTokens(fromWireToken(own.lastToken), fromWireToken(token)) >= 0
+function hasReached(positions: readonly ShardPosition[], ends: readonly Barrier[]): boolean {
+  const byShard = new Map(positions.map((position) => [position.shardId, position]))
+  return ends.every(({ shardId, index, token }) => {
+    const own = byShard.get(shardId)
+    if (own === undefined || own.installing || own.lastIndex < index) return false
+    return compareTokens(fromWireToken(own.lastToken), fromWireToken(token)) >= 0
+  })
 }
 
-function among(shardIds: readonly string[]): (answer: { readonly shardId: string }) => boolean {
+/** Undefined: all. */
+function among(shardIds: readonly string[]): ReadonlySet<ShardId> | undefined {
   if (shardIds.length > SHARDS_PER_QUESTION_MAX)
     throw new MeridianError('REQUEST_TOO_LARGE', `a question names at most ${SHARDS_PER_QUESTION_MAX} shards`)
-  const asked = new Set<string>(shardIds.map(parseShardId))
-  return ({ shardId }) => asked.size === 0 || asked.has(shardId)
+  return shardIds.length === 0 ? undefined : new Set(shardIds.map(parseShardId))
 }

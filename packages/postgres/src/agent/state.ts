@@ -1,85 +1,70 @@
-import { compareEnds, EMPTY_KEY, rangesOverlap } from '@meridian/topology'
-import type { KeyRange, NodeId, RangeId, ShardId } from '@meridian/topology'
+import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
+import type { Gate } from '../fence/fence.ts'
 import type { KeyType } from '../keys.ts'
 
 // What a database knows about itself. LSNs are counts of bytes. They, generations and epochs stay far below 2^53.
 
-/** A place in the writes of a term. */
+/** A place in the writes of a term: the time in which one database owns some keys without a break. */
 export interface Position {
-  /** The owner of the term. */
+  /** The owner. */
   readonly node: NodeId
   readonly term: string
   readonly generation: number
-  /** This and the next three are those of the last mark. */
   readonly epoch: number
+  /** This and the next two are those of the owner's last mark. */
   readonly n: number
   readonly wallMs: number
-  /** Set if nothing was written after the mark. Copies with the same barrier have the same rows. */
-  readonly barrier?: string | undefined
-  /** For a standby: its slot at the owner, and the LSN there up to which it has every commit. */
-  readonly slot?: string | undefined
+  /** Absent in positions that 0.4.0 stored. */
+  readonly boot?: string | undefined
+  /** The rows have every commit before this LSN of the owner. Those of a copy that stands still have no other. */
   readonly lsn?: number | undefined
+  /** Set if the owner had stopped all writes. Copies with the same barrier have the same rows. */
+  readonly barrier?: string | undefined
   /** The copy may lack earlier commits. */
   readonly doubted?: boolean | undefined
   /** Its rows were found to differ from the owner's. */
   readonly differs?: boolean | undefined
-  /** Of the owner's database when it wrote the mark. Absent in positions that 0.4.0 stored. */
-  readonly boot?: string | undefined
 }
 
 /** For each former owner, how much of its writes the rows contain. */
 export type History = Readonly<Partial<Record<NodeId, Position>>>
 
-/** The time in which one database owns one shard under one generation. */
-export interface Term extends KeyRange {
-  readonly id: string
-  readonly node: NodeId
+/** What the rows of some keys are. Copies do not overlap. A shard may have several, and several shards one. */
+export type Copy = VoidCopy | FilledCopy
+
+export type FilledCopy = StreamCopy | StillCopy | Term
+
+interface Held extends KeyRange {
   readonly shard: ShardId
-  readonly rangeId: RangeId
-  readonly generation: number
-  /** What it continues. Absent for a new range. */
-  readonly base?: Position | undefined
-  readonly history: History
-  /** Its commits come after this LSN, and all earlier changes of its keys before. */
-  readonly lsn: number
-  readonly beganMs: number
-  /** Of its database when it began. */
-  readonly boot?: string | undefined
-  /** Its publication can decode everything after `lsn`, so a standby that is at `base` needs no copy. */
-  readonly continuable: boolean
-  readonly tables: string
-  /** Of its database when it began. See {@link SchemaState}. */
-  readonly freezes?: number
-  /** The last epoch under which it took writes. */
-  readonly openedEpoch: number
-  /** Its commits wait for the synchronous standby. */
-  readonly synchronous: boolean
+  /** This database has refused one of its rows. It is not copied again while this says why. */
+  readonly refusal?: string | undefined
 }
 
-/** What the rows of some keys are. Copies do not overlap. */
-export type Copy = VoidCopy | StreamCopy | StillCopy
-
 /** Rows that count for nothing, and are deleted before anything is copied there. */
-export interface VoidCopy extends KeyRange {
+export interface VoidCopy extends Held {
   readonly state: 'void'
-  readonly shard: ShardId
-  /** How far they had come, or see {@link startOf}. They are deleted only when these writes are known to be elsewhere, or were saved. */
+  /**
+   * How far they had come, or the start of the term that they were given up for. They are deleted only when these writes
+   * are known to be elsewhere, or were saved.
+   */
   readonly was?: Position | undefined
   /** They may be the last copy of some writes, and stay until a person drops the quarantine of `shard`. */
   readonly isKept?: boolean
 }
 
-interface Filled extends KeyRange {
-  readonly shard: ShardId
-  /** While it leads or has a stream, the mark of the term is newer: see {@link positionOf}. */
+interface Filled extends Held {
+  /** While the rows change, the last mark is newer: see `positionOf`. */
   readonly position: Position
   readonly history: History
-  /** See {@link DatabaseState}. */
+  /** See {@link DatabaseState}. While it has a stream, that of the stream counts. */
   readonly tables: string
-  readonly timeline: string
+  /** Set if the rows are to be compared with the owner's. `difference` is what the last comparison has found, for people. */
+  readonly unproven?: { readonly difference?: string } | undefined
 }
 
 /**
+ * The guard admits the rows of `stream`, and no others.
+ *
  * - `copying`: the first copy of a standby runs.
  * - `fetching`: an owner without rows copies them from a database in which they stand still.
  * - `following`: it is complete, and gets the owner's changes.
@@ -88,56 +73,87 @@ export interface StreamCopy extends Filled {
   readonly state: 'copying' | 'fetching' | 'following'
   readonly stream: string
   readonly source: NodeId
-  /** Its slot is to survive a failover of the source. */
-  readonly failover: boolean
-  /** Of its owner where it began. See {@link SchemaState}. */
-  readonly freezes?: number
 }
 
 /**
- * - `leading`: the term is this database's.
- * - `retired`: its term has ended. The next owner may lack some of its transactions.
- * - `kept`: those cannot be listed, so the rows stay until a person drops the quarantine of `shard`.
  * - `sealed`: it is complete, and nothing changes it.
+ * - `kept`: the next owner lacks transactions that cannot be listed. The rows stay until a person drops the quarantine of `shard`.
  */
 export interface StillCopy extends Filled {
-  readonly state: 'leading' | 'retired' | 'kept' | 'sealed'
+  readonly state: 'sealed' | 'kept'
 }
 
-export type FilledCopy = StreamCopy | StillCopy
+/**
+ * The rows of a term of this database.
+ *
+ * - `leading`: it runs.
+ * - `retired`: it has ended. The next owner may lack some of its transactions.
+ */
+export interface Term extends Filled {
+  readonly state: 'leading' | 'retired'
+  /** Its commits come after this place, and all other changes of its keys before. */
+  readonly since: Position
+  /** What it continues. Absent for a new range. */
+  readonly base?: Position | undefined
+  /** It has replaced several terms, so some of its keys have commits before `since`. */
+  readonly isMerged?: boolean | undefined
+}
 
-/** The row that an owner updates several times a second. It travels in the streams of its term. */
+/** A subscription of this database, and the slot of the same name at its source. */
+export interface Stream {
+  readonly name: string
+  readonly source: NodeId
+  /**
+   * - `steady`: it brings all that the source writes and this database may hold. Each source has one.
+   * - `temporary`: it brings some ranges, until it hands them over to the steady one.
+   * - `fetch`: it brings rows that stand still.
+   */
+  readonly kind: 'steady' | 'temporary' | 'fetch'
+  /** Those that its subscription knows. Empty while it learns new ones. */
+  readonly tables: string
+  /** Of this database when it began. */
+  readonly timeline: string
+  readonly freezes: number
+  /** By the clock of the source. An earlier state of that database lacks the slot. */
+  readonly madeMs: number
+  /** Its slot is to survive a failover of the source. */
+  readonly failover: boolean
+}
+
+/** What a database sends in all its streams, several times a second and with each change of a term. */
 export interface Mark {
-  readonly term: string
-  readonly epoch: number
+  /** The id in the name of the stream that has brought it. Empty for the database's own. */
+  readonly id: string
   readonly n: number
   readonly wallMs: number
+  readonly boot: string
+  /** The mark commits after it. */
+  readonly lsn: number
+  /** Set while all writes are paused for a change of the schema. */
   readonly barrier: string | null
-  readonly ended: boolean
-  /** The owner's, see {@link DatabaseState}. */
+  /** The sender's, see {@link DatabaseState}. */
   readonly tables: string
   readonly columns: string
   /** The standby that commits wait for. */
   readonly synchronous: NodeId | null
-  /** Of this database when a barrier arrived. */
-  readonly timeline: string | null
-  /** The owner's, see {@link SchemaState}. */
+  /** The sender's, see {@link SchemaState}. */
   readonly level: number
   readonly freezes: number
   /** The barrier at which the last of these changes ran. */
   readonly frozenAt: string | null
-  readonly boot?: string
-  /** The next three are a standby's own. Its stream has skipped something after this mark. */
+  /** The last handover: the temporary stream, and the `n` of its mark. */
+  readonly handover: { readonly stream: string; readonly n: number } | null
+  /** The next two are the receiver's own. Its stream has skipped something after this mark. */
   readonly hasHole?: boolean | null
-  /** Stands for the worker and the publication under which its rows were last compared with the owner's. */
+  /** Stands for the worker and the publication under which its rows were last compared with the sender's. */
   readonly compared?: string | null
-  /** What that has found, for people. */
-  readonly difference?: string | null
 }
 
 /** The time from one start of the server to the next, as far as the database has it. A restore cuts it short. */
 export interface Boot {
   readonly id: string
+  /** LSNs of another system mean nothing here. */
+  readonly system: string | null
   /** No mark of it is later. Null for the present one. */
   readonly endedMs: number | null
   /** Nor is any commit. Known only after a recovery. */
@@ -185,10 +201,17 @@ export interface Publication {
   readonly name: string
   /** It has exactly the sharded tables. */
   readonly current: boolean
-  /** No transaction runs that is older than its tables. PostgreSQL would decode such a one with an old catalog. */
-  readonly settled: boolean
-  /** Each change of it gives another. */
-  readonly version?: string
+  /** Each change that is not the agent's gives another. */
+  readonly version: string
+}
+
+/** The keys whose rows a publication sends. */
+export interface Filter {
+  readonly name: string
+  readonly reader: NodeId
+  readonly keys: readonly KeyRange[]
+  /** Those that it had before any running transaction began. Of others, it may send a part of a transaction. */
+  readonly settled: readonly KeyRange[]
 }
 
 /** In place of the digest of the columns: a table was dropped, or has a partition that `install` has not seen. Streams may lack rows. */
@@ -206,7 +229,8 @@ export interface SchemaState {
   readonly isPaused: boolean
 }
 
-export interface DatabaseState {
+/** The part of the state that does not grow with the ranges. */
+export interface Overview {
   /** Whose agent runs here. Null before the first one. */
   readonly node: NodeId | null
   readonly keyspace: string
@@ -231,125 +255,25 @@ export interface DatabaseState {
   readonly boots: readonly Boot[]
   /** Rows in quarantine that wait for the database that wrote them. `at` is the JSON of their position. */
   readonly saved: readonly { readonly shard: ShardId; readonly at: string }[]
-  readonly copies: readonly Copy[]
-  readonly terms: readonly Term[]
+  readonly streams: readonly Stream[]
   readonly marks: readonly Mark[]
   /** Logical slots of this database, without the spare one. */
   readonly slots: readonly Slot[]
-  /** Nobody reads it. It keeps the WAL from the start of new terms, because a new slot waits for every open transaction. */
+  /** Nobody reads it. It keeps the WAL that a list of lost transactions may need: a stream also confirms rows that it skips. */
   readonly spare: Slot | null
   readonly subscriptions: readonly Subscription[]
   readonly publications: readonly Publication[]
-  /** Shards whose fence admits writes, with its token. */
-  readonly open: Readonly<Partial<Record<ShardId, string>>> | null
   readonly unclaimed: readonly KeyRange[]
 }
 
-export const hasStream = (copy: Copy): copy is StreamCopy => 'stream' in copy
-
-/** Whether it is complete, and nothing changes it. */
-export const standsStill = (copy: Copy): copy is StillCopy =>
-  copy.state === 'sealed' || copy.state === 'retired' || copy.state === 'kept'
-
-/** Whether its rows stay until a person drops the quarantine. */
-export const isKept = (copy: Copy): boolean => copy.state === 'kept' || (copy.state === 'void' && copy.isKept === true)
-
-export const markOf = (state: DatabaseState, term: string): Mark | undefined =>
-  state.marks.find((mark) => mark.term === term)
-
-export const termOf = (state: DatabaseState, id: string | undefined): Term | undefined =>
-  state.terms.find((term) => term.id === id)
-
-export const subscriptionOf = (state: DatabaseState, copy: StreamCopy): Subscription | undefined =>
-  state.subscriptions.find(({ name }) => name === copy.stream)
-
-export const usableSlot = (state: DatabaseState, name: string | undefined): Slot | undefined =>
-  state.slots.find((slot) => slot.name === name && !slot.lost)
-
-/** Whether the spare slot has every commit after this LSN. */
-export const spareReaches = ({ spare }: DatabaseState, lsn: number): boolean =>
-  spare !== null && !spare.lost && spare.confirmed !== null && spare.confirmed <= lsn
-
-export function positionOf(state: DatabaseState, copy: FilledCopy): Position {
-  const mark = markOf(state, copy.position.term)
-  if (mark === undefined || standsStill(copy) || copy.state === 'fetching') return copy.position
-  const { epoch, n, wallMs, boot } = mark
-  return { ...copy.position, epoch, n, wallMs, boot, barrier: mark.barrier ?? undefined }
-}
-
-/** Rows that were given up for a term get this position, so that they stay if its database loses the term. */
-export function startOf({ node, id, generation, base, beganMs, lsn, boot }: Term): Position {
-  return { node, term: id, generation, epoch: 0, n: base?.n ?? 0, wallMs: beganMs, lsn, boot }
-}
-
-/** Whether a position is in the past of the database that wrote it. False after a restore. Undefined: this state cannot tell. */
-export function stillKnows(writer: DatabaseState, { boot, wallMs, lsn = 0 }: Position): boolean | undefined {
-  if (boot === undefined) return true
-  const known = writer.boots.find(({ id }) => id === boot)
-  if (writer.standing === 'unrecorded' || (known === undefined && writer.nowMs < wallMs)) return undefined
-  return known !== undefined && wallMs <= (known.endedMs ?? Infinity) && lsn <= (known.endedLsn ?? Infinity)
-}
-
-/** Whether the owner stays closed after a restore, and this copy has writes that it has lost. */
-export const isAheadOf = (local: DatabaseState, copy: StreamCopy, owner: DatabaseState | string | undefined): boolean =>
-  typeof owner === 'object' && owner.standing === 'behind' && stillKnows(owner, positionOf(local, copy)) === false
-
-/** Of the owner, as far as the stream has come. */
-export const freezesOf = (state: DatabaseState, copy: StreamCopy): number =>
-  markOf(state, copy.position.term)?.freezes ?? copy.freezes ?? 0
-
-/**
- * Whether a stream may have left something out. A promoted database may lack commits that the old primary has confirmed,
- * and PostgreSQL does not send them again. It also skips tables that the subscription does not know. And rows from before
- * a freeze fit no table that has changed since.
- */
-export function isDoubted(state: DatabaseState, copy: StreamCopy): boolean {
-  const mark = markOf(state, copy.position.term)
-  if (mark !== undefined && (mark.hasHole || mark.difference || mark.tables !== copy.tables)) return true
-  if (freezesOf(state, copy) < state.schema.freezes && !mark?.barrier) return true
-  return copy.timeline !== state.timeline && !(mark?.barrier && mark.timeline === copy.timeline)
-}
-
-/** Whether copies at these positions have the same rows. */
-export function isSamePosition(a: Position | undefined, b: Position | undefined): boolean {
-  if (a === undefined || b === undefined || a.term !== b.term || a.doubted || b.doubted) return false
-  return (a.barrier !== undefined && a.barrier === b.barrier) || (a.lsn !== undefined && a.lsn === b.lsn)
-}
-
-export function isBefore(a: Position, b: Position): boolean {
-  if (a.generation !== b.generation) return a.generation < b.generation
-  return a.n === b.n ? (a.lsn ?? Infinity) < (b.lsn ?? 0) : a.n < b.n
-}
-
-/** The term, and those of the same database that it continues. The oldest comes first. */
-export function chainOf(state: DatabaseState, id: string | undefined): Term[] {
-  const term = termOf(state, id)
-  return term === undefined ? [] : [...chainOf(state, term.base?.term), term]
-}
-
-/** The terms that run in this database. */
-export const ledTerms = (state: DatabaseState): Term[] =>
-  state.copies.flatMap((copy) => (copy.state === 'leading' ? (termOf(state, copy.position.term) ?? []) : []))
-
-export const keysOf = ({ start, end }: KeyRange): KeyRange => ({ start, end })
-
-export const overlapping = <T extends KeyRange>(all: readonly T[], keys: KeyRange): T[] =>
-  all.filter((each) => rangesOverlap(each, keys))
-
-export const covers = (outer: KeyRange, inner: KeyRange): boolean =>
-  outer.start <= inner.start && compareEnds(outer.end, inner.end) >= 0
-
-/** The ranges must overlap. */
-export const intersection = (a: KeyRange, b: KeyRange): KeyRange => ({
-  start: a.start > b.start ? a.start : b.start,
-  end: compareEnds(a.end, b.end) < 0 ? a.end : b.end,
-})
-
-/** What is left of `whole` outside of `cut`. */
-export function without<T extends KeyRange>(whole: T, cut: KeyRange): T[] {
-  if (!rangesOverlap(whole, cut)) return [whole]
-  return [
-    ...(whole.start < cut.start ? [{ ...whole, end: cut.start }] : []),
-    ...(cut.end !== EMPTY_KEY && compareEnds(cut.end, whole.end) < 0 ? [{ ...whole, start: cut.end }] : []),
-  ]
+/** Each list stays the same object until it changes. */
+export interface DatabaseState extends Overview {
+  /** Of the last change of a copy or a filter. */
+  readonly version: number
+  readonly copies: readonly Copy[]
+  readonly filters: readonly Filter[]
+  /** This and the next are read only from the agent's own database. */
+  readonly gates: readonly Gate[]
+  /** Shards whose fence admits writes, with its token. */
+  readonly open: Readonly<Partial<Record<ShardId, string>>>
 }

@@ -5,7 +5,6 @@ import type { DatabaseAddress } from '../address.ts'
 import { passwordOf, transaction } from '../connection.ts'
 import { connectUntil } from './connections.ts'
 import type { Connections } from './connections.ts'
-import { hasStream } from './state.ts'
 import type { DatabaseState } from './state.ts'
 import { reconnect } from './steps/subscriptions.ts'
 import { pinStreamSettings } from './stream-settings.ts'
@@ -65,13 +64,13 @@ export class StreamUpkeep {
     const password = (await passwordOf(address)) ?? ''
     if (this.#passwords.get(node) === password) return
     this.#passwords.delete(node)
-    const { copies, major } = await observe()
-    const streams = copies.filter(hasStream).filter(({ source }) => source === node)
+    const { streams: all, major } = await observe()
+    const streams = all.filter(({ source }) => source === node)
     // A file that changes before the role does must not end a stream that runs.
     if (streams.length > 0 && !(await logsIn(address, signal))) return
-    for (const { stream } of streams)
+    for (const { name } of streams)
       await connections.use(
-        (db) => transaction(db, () => reconnect(db, stream, { address, major }), { lock_timeout: '1s' }),
+        (db) => transaction(db, () => reconnect(db, name, { address, major }), { lock_timeout: '1s' }),
         signal,
       )
     this.#passwords.set(node, password)

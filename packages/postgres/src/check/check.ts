@@ -1,6 +1,7 @@
 import { MeridianError } from '@meridian/topology'
 import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { GUARD_TRIGGERS } from '../agent/sql/guard-sql.ts'
 import { ROW_TRIGGERS, TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { unclaimedRanges } from '../fence/fence.ts'
 import { findInstallation, OUTDATED } from '../install/installation.ts'
@@ -200,7 +201,11 @@ function installedFindings(installation: Installation, file: Tables, sharded: re
       refuse(formatTable(table), `is sharded by ${table.column}, and the tables file does not say so.`)
   }
   for (const part of sharded.flatMap((table) => [table, ...table.partitions])) {
-    if (![...ROW_TRIGGERS, TRUNCATE_TRIGGER].every((name) => part.triggers.some((trigger) => trigger.name === name)))
+    if (
+      ![...ROW_TRIGGERS, ...GUARD_TRIGGERS, TRUNCATE_TRIGGER].every((name) =>
+        part.triggers.some((trigger) => trigger.name === name),
+      )
+    )
       found.push(warning('fence-missing', formatTable(part), 'lacks triggers of the fence. Run install.'))
   }
   return found

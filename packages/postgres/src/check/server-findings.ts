@@ -70,7 +70,7 @@ async function settingFindings(db: Database, provider: Provider | undefined): Pr
   }
   if (text('wal_level') !== 'logical') change(refused, 'wal_level', 'logical', 'must be logical.')
   for (const name of CAPACITIES.filter((each) => number(each) < CAPACITY.wanted)) {
-    const why = `is ${number(name)}, and each range needs up to three for each standby.`
+    const why = `is ${number(name)}, and each other database needs up to seven while ranges are copied.`
     change(number(name) < CAPACITY.least ? refused : warning, name, CAPACITY.advised, why)
   }
   if (number('max_sync_workers_per_subscription') === 0)

@@ -1,6 +1,7 @@
 import { counted } from '@meridian/topology'
 import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { GUARD_TRIGGERS } from '../agent/sql/guard-sql.ts'
 import { ROW_TRIGGERS, TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import type { KeyType } from '../keys.ts'
 import { formatTable, quoteName, quoteTable } from '../quoting.ts'
@@ -22,7 +23,11 @@ const KEY_TYPES = new Map<string | null, KeyType>([
   ['text', 'text'],
   ['varchar', 'text'],
 ])
-const OUR_TRIGGERS = new Set<string>([...ROW_TRIGGERS, TRUNCATE_TRIGGER])
+/** How each of our triggers is enabled, as in `tgenabled`. */
+const OUR_TRIGGERS = new Map<string, string>([
+  ...[...ROW_TRIGGERS, TRUNCATE_TRIGGER].map((name) => [name, 'O'] as const),
+  ...GUARD_TRIGGERS.map((name) => [name, 'R'] as const),
+])
 
 export type { Sharded }
 
@@ -104,8 +109,17 @@ async function partFindings(db: Database, part: Relation, role: string): Promise
   if (part.unlogged && part.kind === 'r') found.push(await unloggedFinding(db, part))
   for (const { name, enabled } of part.triggers) {
     const fix = (verb: string): string => `${alter} ${verb} trigger ${quoteName(name)}`
-    if (OUR_TRIGGERS.has(name) && enabled !== 'O')
-      found.push(refused('fence-changed', subject, `the trigger ${name} of the fence was changed.`, fix('enable')))
+    const wanted = OUR_TRIGGERS.get(name)
+    if (enabled === wanted) continue
+    if (wanted !== undefined)
+      found.push(
+        refused(
+          'fence-changed',
+          subject,
+          `the trigger ${name} of the fence was changed.`,
+          fix(wanted === 'R' ? 'enable replica' : 'enable'),
+        ),
+      )
     else if (enabled === 'A' || enabled === 'R') {
       const message = `the trigger ${name} runs for copied rows, so regions may differ.`
       // One that ran only for copied rows must not begin to run for the application.

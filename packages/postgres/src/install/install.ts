@@ -1,5 +1,6 @@
 import { EMPTY_KEY, MeridianError } from '@meridian/topology'
-import { AGENT_SQL } from '../agent/agent-sql.ts'
+import { agentSql } from '../agent/agent-sql.ts'
+import { GUARD_TRIGGERS, guardTriggerSql } from '../agent/sql/guard-sql.ts'
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fenceSql, ROW_TRIGGERS, rowTriggerSql, TRUNCATE_TRIGGER, truncateTriggerSql } from '../fence/fence-sql.ts'
@@ -18,10 +19,7 @@ export interface InstallOptions extends StepOptions {
   readonly adopt?: boolean
 }
 
-/** What `if not exists` and `or replace` leave undone in the tables of version 1. */
-const UPGRADE = `alter table meridian.mark add if not exists level integer not null default 0,
-  add if not exists freezes integer not null default 0, add if not exists frozen_at text;
-update meridian.installation set version = ${SCHEMA_VERSION};`
+const UPGRADE = `update meridian.installation set version = ${SCHEMA_VERSION};`
 
 /** Installs the fence and the agent's tables, or adds what is missing. It checks nothing: `check` comes first. */
 export async function install(db: Database, tables: Tables, options: InstallOptions): Promise<void> {
@@ -51,7 +49,7 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
   const steps: Step[] = [
     {
       title: `${before?.isOutdated ? 'upgrade' : 'create'} the schema meridian`,
-      sql: [...(asOwner ? [asOwner] : []), fenceSql(keyType), AGENT_SQL, ...own].join('\n'),
+      sql: [...(asOwner ? [asOwner] : []), fenceSql(keyType), agentSql(keyType), ...own].join('\n'),
     },
   ]
   for (const table of file.tables) steps.push(...(await fenceSteps(db, keyType, table)))
@@ -70,10 +68,12 @@ update meridian.installation set complete = true;`,
 
 /** None if the table and its partitions have all their triggers. */
 export async function fenceSteps(db: Database, keyType: KeyType, table: ShardedTable): Promise<Step[]> {
-  const triggers = rowTriggerSql(keyType, table)
+  const triggers = { ...rowTriggerSql(keyType, table), ...guardTriggerSql(table) }
   const parts = await partsOf(db, table)
   const missing = [
-    ...ROW_TRIGGERS.filter((name) => !parts[0]?.triggers.includes(name)).map((name) => triggers[name]),
+    ...[...ROW_TRIGGERS, ...GUARD_TRIGGERS]
+      .filter((name) => !parts[0]?.triggers.includes(name))
+      .map((name) => triggers[name]),
     ...parts.filter((part) => !part.triggers.includes(TRUNCATE_TRIGGER)).map(truncateTriggerSql),
   ]
   if (missing.length === 0) return []

@@ -1,11 +1,11 @@
 import { counted, EVERY_KEY } from '@meridian/topology'
-import { AGENT_SQL } from '../agent/agent-sql.ts'
+import { agentSql } from '../agent/agent-sql.ts'
 import { removeStreams } from '../agent/remove-streams.ts'
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fenceSql, openFenceSql } from '../fence/fence-sql.ts'
 import { fencedShards, unclaimedRanges } from '../fence/fence.ts'
-import { rangeCondition } from '../keys.ts'
+import { rangesCondition } from '../keys.ts'
 import { PARAMETERS_SQL } from '../parameters/held.ts'
 import { formatTable, quoteName, quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
@@ -33,8 +33,7 @@ export async function uninstallObjections(db: Database): Promise<string[]> {
   const open = (await fencedShards(db)).filter(({ state }) => state === 'open').map(({ range }) => range)
   const own = [...open, ...(await unclaimedRanges(db))]
   for (const table of installation.tables) {
-    const within = (ranges: typeof own): string =>
-      ['false', ...ranges.map((range) => rangeCondition(installation.keyType, table.column, range))].join(' or ')
+    const within = (ranges: typeof own): string => rangesCondition(installation.keyType, table.column, ranges)
     const tenant = await value<string>(
       db,
       `select ${quoteName(table.column)}::text from ${quoteTable(table)} where (${within([EVERY_KEY])}) and not (${within(own)}) limit 1`,
@@ -95,9 +94,11 @@ export async function uninstallSteps(db: Database): Promise<Step[]> {
 /** Without CASCADE: a user's table in the schema, or a view on ours, stops it instead of vanishing. */
 async function dropSchema(db: Database): Promise<Step> {
   const ours = new Set(
-    [...(fenceSql('bigint') + PARAMETERS_SQL + AGENT_SQL).matchAll(/ (?:not exists|function) meridian\.(\w+)/g)].map(
-      ([, name]) => name,
-    ),
+    [
+      ...(fenceSql('bigint') + PARAMETERS_SQL + agentSql('bigint')).matchAll(
+        / (?:not exists|function) meridian\.(\w+)/g,
+      ),
+    ].map(([, name]) => name),
   )
   const objects = await rows<{ kind: string; name: string; id: string }>(
     db,
@@ -112,8 +113,8 @@ async function dropSchema(db: Database): Promise<Step> {
     )
     return ids.length === 0 ? [] : [`drop ${kind} ${ids.map(({ id }) => id).join(', ')};`]
   }
-  // The body of this function refers to a table, and the triggers of tables refer to other functions.
-  const isFirst = (name: string): boolean => name === 'open_token'
+  // These functions refer to a table, and the triggers of tables refer to other functions.
+  const isFirst = (name: string): boolean => ['open_token', 'next_mark', 'await_news', 'apply_news'].includes(name)
   const drops = [
     ...drop('function', isFirst),
     ...drop('table'),

@@ -1,20 +1,15 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import type { ShardId } from '@meridian/topology'
-import { rows } from '../connection.ts'
+import { idOfStream } from '../agent/names.ts'
+import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 
 const POLL_MS = 25
 
-/** Waits until the standby has a mark that the owner writes after this call, or its barrier. False if it is too late. */
-export async function reachMark(owner: Database, standby: Database, shard: ShardId, msMax: number): Promise<boolean> {
+/** Waits until the stream has brought a mark that the owner writes after this call. False if it is too late. */
+export async function reachMark(owner: Database, standby: Database, stream: string, msMax: number): Promise<boolean> {
   const deadline = performance.now() + msMax
-  const [mark] = await rows<{ term: string; n: string; barrier: string | null }>(
-    owner,
-    'select term, n, barrier from meridian.mark where shard = $1 order by generation desc, epoch desc limit 1',
-    [shard],
-  )
-  const sql = 'select from meridian.mark where shard = $1 and term = $2 and (n > $3 or barrier = $4)'
-  while (mark === undefined || (await rows(standby, sql, [shard, mark.term, mark.n, mark.barrier])).length === 0) {
+  const last = await value<string>(owner, `select n from meridian.mark where term = ''`)
+  while (!(await value(standby, 'select n > $2 from meridian.mark where term = $1', [idOfStream(stream), last]))) {
     if (performance.now() >= deadline) return false
     await delay(POLL_MS)
   }

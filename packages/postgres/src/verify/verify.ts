@@ -1,13 +1,15 @@
 import { isMeridianError, MeridianError } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
+import { observe } from '../agent/observe.ts'
+import { hasStream } from '../agent/state-queries.ts'
 import { isSame, readRelations } from '../check/catalog.ts'
 import type { Relation } from '../check/catalog.ts'
 import { findDuplicates } from '../check/duplicates.ts'
 import type { Duplicate } from '../check/duplicates.ts'
-import { rows } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fencedShards } from '../fence/fence.ts'
 import { readInstallation } from '../install/installation.ts'
+import { holds, overlapping } from '../key-sets.ts'
 import { rangeCondition } from '../keys.ts'
 import { formatTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
@@ -87,12 +89,21 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
       owned.add(id)
       let isFollowed = false
       for (const standby of others) {
-        const copy = (await copiesIn(standby.db)).get(id)
-        isFollowed ||= copy === 'copying' || copy === 'following'
-        if (copy === 'copying') unchecked.push(`${standby.name} still makes its first copy of shard ${id}`)
-        if (copy !== 'following') continue
+        const copies = overlapping((await observe(standby.db)).copies, range).filter(hasStream)
+        const [copy] = copies
+        if (copy === undefined) continue
+        isFollowed = true
+        if (
+          !holds(
+            copies.filter((each) => each.state === 'following'),
+            range,
+          )
+        ) {
+          unchecked.push(`${standby.name} still makes its first copy of shard ${id}`)
+          continue
+        }
         const caughtUp = async (): Promise<void> => {
-          if (await reachMark(owner.db, standby.db, id, lagMsMax)) return
+          if (await reachMark(owner.db, standby.db, copy.stream, lagMsMax)) return
           const what = `${standby.name} did not reach the mark of shard ${id} in ${lagMsMax} ms`
           throw new MeridianError('TOO_STALE', `${what}. See: meridian replication show`)
         }
@@ -111,7 +122,7 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
         await compareTable([owner, standby], undefined, table, 'true', () => Promise.resolve())
   }
   for (const { name, db } of members) {
-    for (const [id, state] of await copiesIn(db)) {
+    for (const { shard: id, state } of (await observe(db)).copies) {
       if (['following', 'leading'].includes(state) && !owned.has(id))
         unchecked.push(`${name} has shard ${id}, and none of these databases takes its writes now`)
     }
@@ -129,10 +140,4 @@ async function duplicatesIn({ name, db, relations }: Member, limit: number): Pro
       found.push({ database: name, table: formatTable(listed), ...each })
   }
   return found
-}
-
-/** The state of each shard that the agent has rows of. */
-async function copiesIn(db: Database): Promise<Map<ShardId, string>> {
-  const found = await rows<{ document: { shard: ShardId; state: string } }>(db, 'select document from meridian.copy')
-  return new Map(found.map(({ document }) => [document.shard, document.state]))
 }

@@ -1,12 +1,17 @@
+import { lastAtOrBelow } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import type { Database } from '../../connection.ts'
+import { readInstallation } from '../../install/installation.ts'
+import { byStart } from '../../key-sets.ts'
+import { keyOfTenant } from '../../keys.ts'
 import { ownRows } from '../../verify/compare.ts'
-import type { Action } from '../plan/step.ts'
+import type { ActionOf } from '../plan/step.ts'
 import { tablesOf } from '../proof/compare-copy.ts'
-import { keysOf, startOf } from '../state.ts'
+import type { Batch } from '../schedule.ts'
 import type { Position, Term, VoidCopy } from '../state.ts'
-import { durably, storeCopy } from '../steps/context.ts'
+import { durably } from '../steps/context.ts'
 import type { StepContext } from '../steps/context.ts'
+import { storeCopies, voided } from '../steps/copies.ts'
 import { UNLISTED, unlistedText } from './list-lost.ts'
 import { releaseKept } from './quarantine.ts'
 
@@ -29,34 +34,71 @@ async function store({ db, local, log }: StepContext, { copy, successor, documen
     await db.query(
       `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, statements, saved_at, document)
        select $1, $2, $3, $4, $5, '', $6, unnest($7::text[])`,
-      [shard, generation, successor?.generation ?? generation, UNLISTED, local.nowMs, JSON.stringify(at), documents],
+      [
+        shard,
+        generation,
+        successor?.position.generation ?? generation,
+        UNLISTED,
+        local.nowMs,
+        JSON.stringify(at),
+        documents,
+      ],
     )
-    const rest = keeps ? { isKept: true } : { was: successor && startOf(successor) }
-    await storeCopy(db, copy, { ...keysOf(copy), state: 'void', shard, ...rest })
+    await storeCopies(db, local, [keeps ? { ...voided(copy), isKept: true } : voided(copy, successor?.since)])
   })
   if (documents.length > 0) log.warn({ shard, keeps }, 'writes that the owner may lack put into quarantine')
 }
 
 /** Says in the quarantine that writes are lost which no database can list. */
-export function noteUnlisted(context: StepContext, action: Extract<Action, { kind: 'unlisted' }>): Promise<void> {
-  const where = action.keeps ? ` The database of ${context.self} keeps its rows, which have them.` : ''
-  return store(context, { ...action, documents: [JSON.stringify({ unlisted: unlistedText(action.why) + where })] })
+export async function noteUnlisted(context: StepContext, actions: readonly ActionOf<'unlisted'>[]): Promise<void> {
+  for (const action of actions) {
+    const where = action.keeps ? ` The database of ${context.self} keeps its rows, which have them.` : ''
+    await store(context, { ...action, documents: [JSON.stringify({ unlisted: unlistedText(action.why) + where })] })
+  }
 }
 
 /** Puts the rows that the owner lacks, or has with other values, into the quarantine. Then the copy may be deleted. */
-export async function saveRows(context: StepContext, action: Extract<Action, { kind: 'save' }>): Promise<void> {
-  const { copy, term, at } = action
+export async function saveRows(context: StepContext, actions: Batch<ActionOf<'save'>>): Promise<void> {
+  const owner = await context.connectTo(actions[0].peer)
+  // Of thousands of copies, few have such rows.
+  const copies = actions.map(({ copy }) => copy).toSorted(byStart)
+  const differing = copies.length === 1 ? new Set(copies) : await withOwnRows(context.db, owner, copies)
+  const { saved = [], equal = [] } = Object.groupBy(actions, ({ copy }) => (differing.has(copy) ? 'saved' : 'equal'))
+  await durably(context.db, () =>
+    storeCopies(
+      context.db,
+      context.local,
+      equal.map(({ copy, term }) => voided(copy, term?.since)),
+    ),
+  )
+  for (const action of saved) await saveCopy(context, owner, action)
+}
+
+async function withOwnRows(
+  db: Database,
+  owner: Database,
+  copies: readonly VoidCopy[],
+): Promise<Set<VoidCopy | undefined>> {
+  const { keyType } = await readInstallation(db)
+  const differing = new Set<VoidCopy | undefined>()
+  for (const { column = '', rows } of await tablesOf(db, copies, false)) {
+    for await (const found of ownRows(rows, db, owner))
+      for (const row of found) differing.add(copies[lastAtOrBelow(copies, keyOfTenant(keyType, row[column] ?? ''))])
+  }
+  return differing
+}
+
+async function saveCopy(context: StepContext, owner: Database, { copy, term, at }: ActionOf<'save'>): Promise<void> {
   const { db, self } = context
   const why = unlistedText(
     at === undefined
       ? `the copy of ${self} differed from the owner's`
       : `${at.node} does not answer, and ${self} had more of its writes than the new owner`,
   )
-  const owner = await context.connectTo(action.peer)
   const collect = async (): Promise<string[] | undefined> => {
     const documents: string[] = []
     let chars = 0
-    for (const { table, column = '', rows } of await tablesOf(db, copy, false)) {
+    for (const { table, column = '', rows } of await tablesOf(db, [copy], false)) {
       for await (const found of ownRows(rows, db, owner)) {
         const { schema, name } = table
         const changes = found.map((row) => ({ operation: 'keep', schema, table: name, tenant: row[column], new: row }))

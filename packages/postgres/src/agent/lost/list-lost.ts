@@ -1,18 +1,18 @@
-import { isMeridianError, rangeContains } from '@meridian/topology'
+import { getOrInsert, isMeridianError, lastAtOrBelow, rangeContains } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
-import { rows, value } from '../../connection.ts'
+import { rows } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
+import { byStart, keysOf } from '../../key-sets.ts'
 import { keyOfTenant } from '../../keys.ts'
 import type { KeyType } from '../../keys.ts'
-import { ALL_ROWS } from '../agent-sql.ts'
-import { newId, publicationName } from '../names.ts'
-import type { Action, LostFrom } from '../plan/step.ts'
-import { keysOf, startOf } from '../state.ts'
+import { ALL_ROWS, newId } from '../names.ts'
+import type { ActionOf } from '../plan/step.ts'
 import type { Copy } from '../state.ts'
-import { durably, storeCopy } from '../steps/context.ts'
+import { durably } from '../steps/context.ts'
 import type { StepContext } from '../steps/context.ts'
-import { copySpare, dropSlot } from '../steps/slots.ts'
+import { storeCopies, voided } from '../steps/copies.ts'
+import { copySlot, dropSlot } from '../steps/slots.ts'
 import { changeOf, DROPPED, tableFacts } from './changes.ts'
 import type { Change } from './changes.ts'
 import { parseMessage } from './pgoutput.ts'
@@ -31,8 +31,6 @@ interface Entry {
 export const UNLISTED = 'unlisted'
 
 export const unlistedText = (why: string): string => `Transactions may be missing from this list: ${why}.`
-const PASSED =
-  "the new owner's slot has passed some that it lacks. It was restored, or something else has read the slot"
 
 /** An entry ends after this many characters. A character has up to three bytes. */
 const ENTRY_CHARS_MAX = 256 * 1024
@@ -46,56 +44,72 @@ export const OUTPUT = {
   timezone: 'UTC',
 }
 
-/** Stores the transactions that the successor lacks. In the same commit, the copy stops owing them. */
-export async function listLost(context: StepContext, action: Extract<Action, { kind: 'list' }>): Promise<void> {
-  const { db, local, log } = context
-  const { copy, successor, from, unchanged } = action
-  const { shard } = successor
-  // The slot itself may be in use.
+type List = ActionOf<'list'>
+
+/** Stores the transactions that the successors lack, by one pass over the WAL. In the same commit, the terms stop owing them. */
+export async function listLost({ db, local, log }: StepContext, lists: readonly List[]): Promise<void> {
+  const parts = lists
+    .flatMap((list) => (list.from ? [{ ...keysOf(list.copy), ...list.from, list }] : []))
+    .toSorted(byStart)
+  const [earliest] = parts.toSorted((a, b) => a.lsn - b.lsn)
   const slot = `meridian_list_${newId()}`
-  if (from?.slot !== undefined)
-    await db.query('select pg_copy_logical_replication_slot($1, $2, true)', [from.slot, slot])
-  else if (from !== undefined) await copySpare(db, slot, from.lsn)
-  const gap = action.gap ?? (from?.marks && !(await hasMarks(db, slot, from.marks)) ? PASSED : undefined)
-  const store = ({ id, committedMs, document, statements }: Entry): Promise<unknown> =>
-    db.query(
+  if (earliest !== undefined) await copySlot(db, slot, earliest)
+  const losing = new Set<List>()
+  let entries = 0
+  const store = async (list: List, { id, committedMs, document, statements }: Entry): Promise<void> => {
+    const { copy, successor } = list
+    await db.query(
       `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, document, statements)
        values ($1, $2, $3, $4, $5, $6, $7)`,
-      [shard, copy.position.generation, successor.generation, id, committedMs, document, statements],
+      [successor.shard, copy.position.generation, successor.position.generation, id, committedMs, document, statements],
     )
-  let entries = 0
-  const list = async (): Promise<void> => {
-    for await (const entry of from === undefined ? [] : decode(db, slot, from, copy)) {
-      await store(entry)
-      entries += 1
-    }
-    let next: Copy = { ...keysOf(copy), state: 'void', shard, was: startOf(successor) }
-    if (gap !== undefined) {
-      const document = JSON.stringify({ unlisted: unlistedText(gap) })
-      await store({ id: UNLISTED, committedMs: local.nowMs, document, statements: '' })
-      next = { ...copy, state: 'kept', shard }
-    } else if (entries === 0 && unchanged !== undefined) next = { ...copy, state: 'sealed', position: unchanged }
-    await storeCopy(db, copy, next)
+    losing.add(list)
+    entries += 1
   }
-  await durably(db, list, OUTPUT)
+  const storeAll = async (): Promise<void> => {
+    for await (const entry of earliest === undefined ? [] : decode(db, slot, parts)) await store(entry.part.list, entry)
+    for (const list of lists) {
+      if (list.gap === undefined) continue
+      const document = JSON.stringify({ unlisted: unlistedText(list.gap) })
+      await store(list, { id: UNLISTED, committedMs: local.nowMs, document, statements: '' })
+    }
+    await storeCopies(
+      db,
+      local,
+      lists.map((list) => listed(list, losing.has(list))),
+    )
+  }
+  await durably(db, storeAll, OUTPUT)
   await dropSlot(db, slot)
-  if (entries > 0 || gap !== undefined) log.warn({ shard, entries, gap }, 'lost transactions put into quarantine')
+  const [first] = losing
+  if (first !== undefined)
+    log.warn(
+      { shard: first.successor.shard, ranges: losing.size, entries, gap: first.gap },
+      'lost transactions put into quarantine',
+    )
 }
 
-/** A message of an insert or an update begins with its letter and the oid of its table. */
-async function hasMarks(db: Database, slot: string, { term, count }: Required<LostFrom>['marks']): Promise<boolean> {
-  const found = await value<number>(
-    db,
-    `select count(*)::int from pg_logical_slot_peek_binary_changes($1, null, null, 'proto_version', '1', 'publication_names', $2)
-     where substr(data, 1, 1) in ('I', 'U') and substr(data, 2, 4) = oidsend('meridian.mark'::regclass)
-       and position(convert_to($3, 'UTF8') in data) > 0`,
-    [slot, publicationName(term), term.id],
-  )
-  return (found ?? 0) >= count
+/** What the rows of a term are once it has its list. */
+export function listed({ copy, successor, unchanged, gap }: List, hasLost: boolean): Copy {
+  const { position, history, tables } = copy
+  const still = { ...keysOf(copy), shard: successor.shard, history, tables }
+  if (gap !== undefined) return { ...still, state: 'kept', position }
+  return hasLost || unchanged === undefined
+    ? voided(still, successor.since)
+    : { ...still, state: 'sealed', position: unchanged }
 }
 
-/** The transactions after `from` that changed rows of these keys, in the order of their commits. It needs a transaction. */
-export async function* decode(db: Database, slot: string, from: LostFrom, keys: KeyRange): AsyncGenerator<Entry> {
+/** Keys whose transactions count from an LSN on. */
+interface Part extends KeyRange {
+  readonly lsn: number
+}
+
+/** The transactions that changed rows of these parts, in the order of their commits. It needs a transaction. */
+export async function* decode<P extends Part>(
+  db: Database,
+  slot: string,
+  parts: readonly P[],
+): AsyncGenerator<Entry & { readonly part: P }> {
   const { keyType } = await readInstallation(db)
   const tables = await tableFacts(db)
   const relations = new Map<number, Relation>()
@@ -105,7 +119,7 @@ export async function* decode(db: Database, slot: string, from: LostFrom, keys: 
     [slot, ALL_ROWS],
   )
   let head = { commitLsn: 0, committedMs: 0, xid: 0 }
-  let changes: Change[] = []
+  const found = new Map<P, Change[]>()
   let chars = 0
   for (let isLast = false; !isLast;) {
     const fetched = await rows<{ data: Buffer }>(db, `fetch ${MESSAGES_PER_FETCH} from messages`)
@@ -113,30 +127,38 @@ export async function* decode(db: Database, slot: string, from: LostFrom, keys: 
     for (const message of fetched.map(({ data }) => parseMessage(data))) {
       if (message.kind === 'begin') head = message
       else if (message.kind === 'relation') relations.set(message.relation.oid, message.relation)
-      else if ('oid' in message && head.commitLsn >= from.lsn) {
+      else if ('oid' in message) {
         const [relation, table = DROPPED] = [relations.get(message.oid), tables.get(message.oid)]
-        const change = relation && changeOf(message, relation, table)
-        if (change === undefined || !mayBelong(change, keyType, keys)) continue
-        changes.push(change)
-        // Its statement is about as long.
-        chars += 2 * JSON.stringify(change).length
+        if (relation === undefined) continue
+        const change = changeOf(message, relation, table)
+        for (const part of partsOf(change, keyType, parts)) {
+          if (head.commitLsn < part.lsn) continue
+          getOrInsert(found, part, () => []).push(change)
+          // Its statement is about as long.
+          chars += 2 * JSON.stringify(change).length
+        }
       }
-      if (changes.length === 0 || (message.kind !== 'commit' && chars < ENTRY_CHARS_MAX)) continue
-      const [document, statements] = [JSON.stringify({ changes }), scriptOf(changes, [...tables.values()])]
-      yield { id: String(head.xid), committedMs: head.committedMs, document, statements }
-      changes = []
+      if (message.kind !== 'commit' && chars < ENTRY_CHARS_MAX) continue
+      for (const [part, changes] of found) {
+        const [document, statements] = [JSON.stringify({ changes }), scriptOf(changes, [...tables.values()])]
+        yield { part, id: String(head.xid), committedMs: head.committedMs, document, statements }
+      }
+      found.clear()
       chars = 0
     }
   }
   await db.query('close messages')
 }
 
-/** A row whose table was dropped since, or whose tenant column was renamed, is listed rather than left out. */
-function mayBelong({ tenant }: Change, type: KeyType, keys: KeyRange): boolean {
+/** A row whose table was dropped since, or whose tenant column was renamed, is listed for all rather than left out. */
+function partsOf<P extends Part>({ tenant }: Change, type: KeyType, parts: readonly P[]): readonly P[] {
+  if (tenant === null) return parts
   try {
-    return tenant === null || rangeContains(keys, keyOfTenant(type, tenant))
+    const key = keyOfTenant(type, tenant)
+    const part = parts[lastAtOrBelow(parts, key)]
+    return part !== undefined && rangeContains(part, key) ? [part] : []
   } catch (error) {
-    if (isMeridianError(error)) return true
+    if (isMeridianError(error)) return parts
     throw error
   }
 }

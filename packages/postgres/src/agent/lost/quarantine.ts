@@ -3,9 +3,9 @@ import { parseShardId } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import { rows } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
-import { isKept, keysOf } from '../state.ts'
-import type { Copy } from '../state.ts'
-import { durably, storeCopy } from '../steps/context.ts'
+import { isKept } from '../state-queries.ts'
+import { durably } from '../steps/context.ts'
+import { changeCopies, voided } from '../steps/copies.ts'
 import { tableFacts } from './changes.ts'
 import { currentScript } from './script.ts'
 
@@ -72,9 +72,7 @@ export function dropQuarantine(db: Database, shard: ShardId): Promise<number> {
 }
 
 /** Call it last in a transaction. */
-export async function releaseKept(db: Database, shard: ShardId): Promise<void> {
-  await db.query('lock table meridian.copy in exclusive mode')
-  for (const { document: copy } of await rows<{ document: Copy }>(db, 'select document from meridian.copy')) {
-    if (isKept(copy) && copy.shard === shard) await storeCopy(db, copy, { ...keysOf(copy), state: 'void', shard })
-  }
-}
+export const releaseKept = (db: Database, shard: ShardId): Promise<void> =>
+  changeCopies(db, ({ copies }) =>
+    copies.filter((copy) => isKept(copy) && copy.shard === shard).map((copy) => voided(copy)),
+  )

@@ -112,11 +112,7 @@ async function owner() {
 async function lose(db: Database, work: () => Promise<unknown>) {
   await db.query(`select pg_create_logical_replication_slot('lost', 'pgoutput', true)`)
   await work()
-  const entries = await transaction(
-    db,
-    () => Array.fromAsync(decode(db, 'lost', { slot: 'lost', lsn: 0 }, EVERY_KEY)),
-    OUTPUT,
-  )
+  const entries = await transaction(db, () => Array.fromAsync(decode(db, 'lost', [{ ...EVERY_KEY, lsn: 0 }])), OUTPUT)
   await db.query(`select pg_drop_replication_slot('lost')`)
   return entries
 }

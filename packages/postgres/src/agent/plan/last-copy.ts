@@ -1,15 +1,15 @@
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
-import { isPauseBarrier } from '../schema/pause.ts'
-import { intersection, isBefore, isSamePosition, ledTerms, overlapping, positionOf, stillKnows } from '../state.ts'
+import { clip, overlapping, within } from '../../key-sets.ts'
+import { isBefore, isSamePosition, positionOf, stillKnows } from '../state-queries.ts'
 import type { Copy, Position, Term, VoidCopy } from '../state.ts'
 import { heldDuties } from './restored.ts'
-import { peerState, reachable } from './step.ts'
+import { peerState, termsIn } from './step.ts'
 import type { Facts, Planned, Step } from './step.ts'
 
 export const RESTORED = 'the database that made them was restored to an earlier state, or lost commits in a promotion'
 
 /** Whether its owner may have written more under the same epoch. */
-export const isOpenEnded = ({ barrier }: Position): boolean => barrier === undefined || isPauseBarrier(barrier)
+export const isOpenEnded = ({ barrier }: Position): boolean => barrier === undefined
 
 /** Whether the database that wrote up to here still has these writes, or their list. Undefined: it does not tell. */
 export function isKnownToWriter(facts: Facts, position: Position): boolean | undefined {
@@ -42,7 +42,7 @@ function includes({ history }: Term, position: Position): boolean {
  * @param term that of the present owner, if it is known
  */
 export function planLastCopy(facts: Facts, whole: VoidCopy, term: Term | undefined): Planned[] {
-  const copy = term === undefined ? whole : { ...whole, ...intersection(whole, term), shard: term.shard }
+  const copy = term === undefined ? whole : { ...clip(whole, term), shard: term.shard }
   const { was } = copy
   if (was === undefined) return []
   const isKnown = isKnownToWriter(facts, was)
@@ -53,12 +53,14 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, term: Term | undefin
   if (term === undefined) return []
   // A list was made for an owner that had these writes. A later one may have gone back behind them.
   const skipsOwnTerm =
-    was.node === term.node && was.term !== term.id && (term.history[was.node]?.generation ?? 0) < was.generation
+    was.node === term.position.node &&
+    was.generation < term.since.generation &&
+    (term.history[was.node]?.generation ?? 0) < was.generation
   if (was.differs || skipsOwnTerm || (was.node === facts.self && !isIncluded))
-    return [{ kind: 'save', on: copy, copy, term, peer: term.node, at: undefined }]
+    return [{ kind: 'save', on: copy, copy, term, peer: term.position.node, at: undefined }]
   if (isKnown === undefined && !isIncluded) {
     if (typeof facts.peers.get(was.node) !== 'string' && facts.peers.has(was.node)) return [{ kind: 'wait', on: copy }]
-    return [{ kind: 'save', on: copy, copy, term, peer: term.node, at: was }]
+    return [{ kind: 'save', on: copy, copy, term, peer: term.position.node, at: was }]
   }
   // Its backup is from before a term of its own that ended in a takeover.
   const taken = term.history[facts.self]
@@ -83,11 +85,19 @@ export function debtOf(facts: Facts, shard: ShardId, keys: KeyRange | undefined)
   const positionsOf = (copy: Copy): (Position | undefined)[] => {
     if (copy.state === 'void') return [copy.was]
     if (copy.state !== 'retired') return copy.state === 'kept' ? [] : [positionOf(local, copy)]
-    return overlapping(reachable(facts).flatMap(ledTerms), copy).map(({ history }) => history[self])
+    return termsIn(facts, copy).map(({ history }) => history[self])
   }
-  const positions = overlapping(local.copies, keys).flatMap(positionsOf)
+  const positions = within(local.copies, keys).flatMap(positionsOf)
   const isUnsettled =
     overlapping(heldDuties(facts), keys).length > 0 ||
     positions.some((at) => at && isKnownToWriter(facts, at) === false)
   return isUnsettled ? 'does not know yet what a restore has lost' : undefined
 }
+
+export const waitForPerson = (kept: Copy): Planned => ({
+  kind: 'wait',
+  on: kept,
+  obstacle:
+    'not all lost transactions can be listed, so the old rows are kept. Save what you need, ' +
+    `then run \`meridian quarantine drop ${kept.shard}\``,
+})

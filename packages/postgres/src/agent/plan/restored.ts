@@ -1,5 +1,7 @@
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
-import { isBefore, isDoubted, overlapping, positionOf, stillKnows } from '../state.ts'
+import { minus, overlapping } from '../../key-sets.ts'
+import { memo } from '../memo.ts'
+import { isBefore, isDoubted, positionOf, stillKnows } from '../state-queries.ts'
 import type { Position } from '../state.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Duty, Facts, Planned } from './step.ts'
@@ -27,9 +29,10 @@ export function furthestAhead(facts: Facts, keys: KeyRange): Ahead | undefined {
     .reduce<Ahead | undefined>((a, b) => (a === undefined || isBefore(a.position, b.position) ? b : a), undefined)
 }
 
+const owned = memo((duties: readonly Duty[]): Duty[] => duties.filter(({ role }) => role !== 'standby'))
+
 /** The shards of its region that a database leaves alone until its boot is resumed. */
-export const heldDuties = ({ local, duties }: Facts): Duty[] =>
-  local.standing === 'resumed' ? [] : duties.filter(({ role }) => role !== 'standby')
+export const heldDuties = ({ local, duties }: Facts): Duty[] => (local.standing === 'resumed' ? [] : owned(duties))
 
 /** Any start of a server may be that of a backup. Only the other databases can tell. */
 export function planBoot(facts: Facts): Planned[] {
@@ -47,7 +50,7 @@ export function planBoot(facts: Facts): Planned[] {
     return held.map((duty) => waitForPeers(facts, duty, what))
   }
   // A term that has gone to another region ends before it gets a new mark.
-  const isEnding = local.copies.some((copy) => copy.state === 'leading' && overlapping(held, copy).length === 0)
+  const isEnding = minus(local.copies, held).some(({ state }) => state === 'leading')
   return isEnding ? [] : [{ kind: 'stand', on: 'boot', standing: 'resumed' }]
 }
 

@@ -1,37 +1,20 @@
-import { parseCopySlotName, parseStreamName, streamName, tagOf } from '../names.ts'
-import { chainOf, overlapping, spareReaches, termOf, usableSlot } from '../state.ts'
-import type { Slot, Term } from '../state.ts'
-import { reachable } from './step.ts'
+import type { NodeId } from '@meridian/topology'
+import { overlapping } from '../../key-sets.ts'
+import { memo } from '../memo.ts'
+import { isReadBy, isStreamName, parseCopySlotName } from '../names.ts'
+import { markOf, steadyFrom, streamOf } from '../state-queries.ts'
+import type { Copy, Slot, Term } from '../state.ts'
+import { ownTerms } from './copy-index.ts'
+import { peerState, reachable } from './step.ts'
 import type { Facts, Step } from './step.ts'
 
 const SPARE = 'spare slot'
 /** Each advance writes lines into PostgreSQL's log, so a spare slot with little WAL waits longer. */
 const ADVANCE = { bytes: 16 * 2 ** 20, aboveMs: 10_000, belowMs: 60_000 }
-/** The standbys of a new term may be unknown for so long, ms. */
-const YOUNG_MS = 60_000
-
-interface Needs {
-  readonly slots: ReadonlySet<string>
-  /** Terms whose start a standby, or the list of lost transactions, may still need. */
-  readonly starts: readonly Term[]
-}
 
 /** Drops slots that nobody will read or that hold too much WAL, and moves the spare slot on. */
 export function planSlots(facts: Facts): Step[] {
-  const { local, limits } = facts
-  const { spare } = local
-  const needs = needsOf(facts)
-  const steps = local.slots.flatMap((slot) => planSlot(facts, slot, needs))
-  if (spare === null) return [...steps, { kind: 'create-spare', on: SPARE }]
-  if (spare.lost) return [...steps, { ...drop(spare, 'PostgreSQL has removed its WAL', true), on: SPARE }]
-  const held = needs.starts.filter(({ lsn }) => spareReaches(local, lsn) && local.lsn - lsn <= limits.slotBytesMax)
-  const lsn = Math.min(local.lsn, ...held.map((term) => term.lsn))
-  if (spare.confirmed === null || lsn <= spare.confirmed) return steps
-  const afterMs =
-    spare.retainedBytes > ADVANCE.bytes && lsn - spare.confirmed > ADVANCE.bytes / 16
-      ? ADVANCE.aboveMs
-      : ADVANCE.belowMs
-  return [...steps, { kind: 'advance-spare', on: SPARE, lsn, afterMs }]
+  return [...facts.local.slots.flatMap((slot) => planSlot(facts, slot)), ...planSpare(facts)]
 }
 
 const drop = ({ name }: Slot, why: string, overLimit = false): Step => ({
@@ -42,30 +25,23 @@ const drop = ({ name }: Slot, why: string, overLimit = false): Step => ({
   overLimit,
 })
 
-function planSlot(facts: Facts, slot: Slot, needs: Needs): Step[] {
+function planSlot(facts: Facts, slot: Slot): Step[] {
   const { slotBytesMax, idleMs } = facts.limits
   const copied = parseCopySlotName(slot.name)
-  if (copied === undefined && parseStreamName(slot.name) === undefined) return []
+  if (copied === undefined && !isStreamName(slot.name)) return []
   // That of a first copy may belong to somebody else's subscription.
   if (slot.retainedBytes > slotBytesMax && (copied === undefined || !slot.active))
     return [drop(slot, `it holds ${slot.retainedBytes} bytes of WAL, and the limit is ${slotBytesMax}`, true)]
   if (slot.lost && copied === undefined) return [drop(slot, 'PostgreSQL has removed its WAL', true)]
-  // Its agent ends the stream of a former standby. Without this, a database whose agent is down would go on getting rows.
-  if (slot.active && isDismissed(facts, slot))
-    return [{ ...drop(slot, 'its reader is no standby of these keys any more'), afterMs: facts.limits.deleteAfterMs }]
-  const isUnused = copied === undefined ? !needs.slots.has(slot.name) : isOrphan(facts, copied)
-  // A standby may still read up to the barrier.
-  return isUnused && !slot.active ? [{ ...drop(slot, 'nobody will read it'), afterMs: idleMs }] : []
-}
-
-/** Whether the stream carries keys that this node leads, and that its reader does not follow. */
-function isDismissed({ local, duties }: Facts, slot: Slot): boolean {
-  const stream = parseStreamName(slot.name)
-  const term = stream && termOf(local, stream.term)
-  if (stream === undefined || term === undefined) return false
-  return overlapping(duties, term).some(
-    ({ role, learners }) => role === 'leader' && !learners.some((learner) => tagOf(learner) === stream.tag),
-  )
+  if (copied !== undefined)
+    return !slot.active && isOrphan(facts, copied) ? [{ ...drop(slot, 'nobody will read it'), afterMs: idleMs }] : []
+  const reader = [...facts.peers.keys()].find((node) => isReadBy(slot.name, node))
+  if (reader === undefined) return [drop(slot, 'its reader is no database of this pool')]
+  const theirs = peerState(facts, reader)
+  if (slot.active || theirs === undefined || streamOf(theirs, slot.name) !== undefined) return []
+  // A slot is made before its stream. But one that was handed over has had its stream.
+  const isDone = theirs.marks.some(({ handover }) => handover?.stream === slot.name)
+  return [{ ...drop(slot, 'nobody will read it'), ...(!isDone && { afterMs: idleMs }) }]
 }
 
 /** Whether the slot of a first copy is from a standby of the pool that has dropped its subscription. */
@@ -76,23 +52,48 @@ function isOrphan(facts: Facts, { system, oid }: { readonly system: string; read
   return peers.length === facts.peers.size && suspects.length > 0 && !isUsed
 }
 
-/** A standby may take over at any time. Then everything after its position must be there to be listed. */
-function needsOf({ local, duties }: Facts): Needs {
-  const slots = new Set<string>()
-  const starts: Term[] = []
-  const streams = local.slots.flatMap(({ name }) => parseStreamName(name) ?? [])
-  for (const copy of local.copies) {
-    if (copy.state !== 'leading' && copy.state !== 'retired') continue
-    const chain = chainOf(local, copy.position.term)
-    const followers = streams.filter(({ term }) => chain.some(({ id }) => id === term)).map(({ tag }) => tag)
-    const learners = overlapping(duties, copy).flatMap((duty) => duty.learners.map(tagOf))
-    for (const tag of new Set([...followers, ...learners])) {
-      const reads = ({ id, lsn }: Term): boolean => (usableSlot(local, streamName(id, tag))?.confirmed ?? 0) > lsn
-      const at = chain.findLastIndex(reads)
-      for (const { id } of chain.slice(Math.max(0, at))) slots.add(streamName(id, tag))
-      starts.push(...chain.slice(at + 1))
-    }
-    starts.push(...chain.filter(({ beganMs }) => copy.state === 'retired' || local.nowMs - beganMs < YOUNG_MS))
-  }
-  return { slots, starts }
+/** Any copy may take over at any time. Then everything after its position must be there to be listed. */
+function planSpare(facts: Facts): Step[] {
+  const { local, limits } = facts
+  const { spare } = local
+  if (spare === null) return [{ kind: 'create-spare', on: SPARE }]
+  if (spare.lost) return [{ ...drop(spare, 'PostgreSQL has removed its WAL', true), on: SPARE }]
+  const { confirmed } = spare
+  if (confirmed === null) return []
+  const lsn = [...facts.peers.keys()]
+    .flatMap((node) => neededBy(facts, node, confirmed))
+    .filter((needed) => needed >= confirmed && local.lsn - needed <= limits.slotBytesMax)
+    .reduce((a, b) => Math.min(a, b), local.lsn)
+  if (lsn <= confirmed) return []
+  const isLarge = spare.retainedBytes > ADVANCE.bytes && lsn - confirmed > ADVANCE.bytes / 16
+  const afterMs = local.lsn - confirmed > limits.slotBytesMax ? 0 : isLarge ? ADVANCE.aboveMs : ADVANCE.belowMs
+  return [{ kind: 'advance-spare', on: SPARE, lsn, afterMs }]
 }
+
+/** The LSNs at which a list would begin if this node took over. @param oldest what the spare slot has */
+function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[] {
+  const { local, self } = facts
+  const [terms, theirs] = [ownTerms(local.copies), peerState(facts, node)]
+  if (terms.length === 0) return []
+  if (theirs === undefined) {
+    const matters =
+      local.slots.some(({ name }) => isReadBy(name, node)) || terms.some(({ state }) => state === 'retired')
+    return matters ? [oldest] : []
+  }
+  const steady = steadyFrom(theirs, self)
+  const streamed = steady === undefined ? [] : [Math.max(oldest, markOf(theirs, steady.name)?.lsn ?? 0)]
+  return [...streamed, ...placesOf(theirs.copies, terms, steady?.name)]
+}
+
+/** Of the copies that do not follow the steady stream. */
+const placesOf = memo((copies: readonly Copy[], terms: readonly Term[], steady: string | undefined): number[] => {
+  const places = terms.flatMap((term) =>
+    overlapping(copies, term).flatMap((copy) => {
+      if (copy.state === 'void' || copy.state === 'copying' || copy.state === 'kept') return []
+      if (copy.state === 'following' && copy.stream === steady) return []
+      const { node, lsn = 0 } = term.since
+      return [Math.max(lsn, (copy.position.node === node ? copy.position : copy.history[node])?.lsn ?? 0)]
+    }),
+  )
+  return [...new Set(places)]
+})

@@ -1,5 +1,16 @@
 import type { KeyRange, NodeId, OperationId, RangeId, ShardId } from '@meridian/topology'
-import type { Copy, DatabaseState, Position, Standing, StillCopy, StreamCopy, Term, VoidCopy } from '../state.ts'
+import { ledIn } from '../state-queries.ts'
+import type {
+  Copy,
+  DatabaseState,
+  Position,
+  Standing,
+  StillCopy,
+  Stream,
+  StreamCopy,
+  Term,
+  VoidCopy,
+} from '../state.ts'
 
 /** What the region wants of this node for one shard. */
 export interface Duty extends KeyRange {
@@ -25,7 +36,7 @@ export interface AgentLimits {
   readonly synchronousWaitMs: number
   /** How long a stream or slot may stand still before it is given up, ms. */
   readonly idleMs: number
-  /** How long a split waits for transactions that are older than its publications, ms. */
+  /** How long a new term waits for transactions that are older than the filters of its standbys, ms. */
   readonly settleMs: number
   /** How long a step of a schema tries to get its locks, ms. */
   readonly lockWaitMs: number
@@ -46,6 +57,7 @@ export const AGENT_LIMITS: AgentLimits = {
 /** All that the plan depends on. */
 export interface Facts {
   readonly self: NodeId
+  /** Sorted by key, without overlaps. */
   readonly duties: readonly Duty[]
   readonly local: DatabaseState
   /** Every other database of the pool. Undefined: it is not known now. A text: why it does not answer. */
@@ -54,34 +66,37 @@ export interface Facts {
   readonly limits: AgentLimits
 }
 
-/** Where in this database's WAL the transactions begin that another owner lacks. No slot: the spare one. */
+/** Where in this database's WAL the transactions begin that another owner lacks, and a slot that has them. */
 export interface LostFrom {
-  readonly slot: string | undefined
+  readonly slot: string
   readonly lsn: number
-  /** The slot of a standby has them all only if it still has so many marks of this term. */
-  readonly marks?: { readonly term: Term; readonly count: number }
 }
 
 export type Action =
   // An owner
   | {
-      readonly kind: 'begin'
+      readonly kind: 'begin' | 'open'
       readonly duty: Duty
-      readonly from?: StillCopy
-      readonly continuable: boolean
-      readonly synchronous: boolean
+      readonly parts: readonly (Term | StillCopy)[]
+      readonly opens: boolean
     }
-  | { readonly kind: 'open' | 'freeze'; readonly duty: Duty; readonly term: Term }
-  | { readonly kind: 'close' | 'retire'; readonly copy: StillCopy }
-  | { readonly kind: 'fetch'; readonly duty: Duty; readonly peer: NodeId; readonly from: StillCopy }
-  | { readonly kind: 'fetched'; readonly copy: StreamCopy; readonly peer: NodeId }
+  | { readonly kind: 'freeze' | 'merge'; readonly duty: Duty; readonly parts: readonly Term[] }
+  | { readonly kind: 'retire'; readonly copy: Term }
+  | { readonly kind: 'close' | 'remove-gate'; readonly shard: ShardId }
+  | { readonly kind: 'fetch'; readonly peer: NodeId; readonly from: StillCopy | Term }
+  | { readonly kind: 'hand-over'; readonly stream: string; readonly parts: readonly Term[] }
   // A standby
   | { readonly kind: 'claim'; readonly shard: ShardId; readonly keys: KeyRange }
-  | { readonly kind: 'copy' | 'continue'; readonly term: Term; readonly peer: NodeId; readonly failover: boolean }
-  | { readonly kind: 'flush'; readonly copy: StreamCopy; readonly flushes: boolean }
-  | { readonly kind: 'start' | 'refresh' | 'complete' | 'seal' | 'unfollow'; readonly copy: StreamCopy }
+  | { readonly kind: 'copy'; readonly peer: NodeId; readonly term: Term }
+  | { readonly kind: 'seal' | 'unfollow'; readonly copy: StreamCopy }
   | { readonly kind: 'abandon'; readonly copy: Copy; readonly why: string }
   | { readonly kind: 'release' | 'forget'; readonly copy: Copy }
+  // The receiver of a stream
+  | { readonly kind: 'subscribe'; readonly peer: NodeId; readonly failover: boolean }
+  | { readonly kind: 'start' | 'refresh'; readonly stream: Stream }
+  | { readonly kind: 'flush'; readonly stream: Stream; readonly flushes: boolean }
+  | { readonly kind: 'fetched'; readonly stream: Stream; readonly peer: NodeId }
+  | { readonly kind: 'unsubscribe'; readonly stream: Stream; readonly why: string }
   // Rows that may be the last copy
   | {
       readonly kind: 'unlisted'
@@ -104,7 +119,7 @@ export type Action =
   | {
       readonly kind: 'list'
       /** The part of a retired copy that `successor` has. */
-      readonly copy: StillCopy
+      readonly copy: Term
       readonly successor: Term
       /** Undefined: there is nothing to decode. */
       readonly from: LostFrom | undefined
@@ -115,14 +130,16 @@ export type Action =
     }
   // The database as a whole
   | { readonly kind: 'stand'; readonly standing: Standing }
-  | { readonly kind: 'publish'; readonly name: string; readonly duty?: Duty }
-  | { readonly kind: 'unpublish'; readonly name: string }
+  | { readonly kind: 'pause' | 'resume' }
+  | { readonly kind: 'publish'; readonly name: string; readonly reader?: NodeId; readonly added: readonly KeyRange[] }
+  | { readonly kind: 'narrow'; readonly reader: NodeId; readonly keys: KeyRange }
+  | { readonly kind: 'outwait' | 'unpublish'; readonly name: string }
   | { readonly kind: 'create-spare' }
   | { readonly kind: 'advance-spare'; readonly lsn: number }
   | { readonly kind: 'drop-slot'; readonly name: string; readonly why: string; readonly overLimit: boolean }
-  | { readonly kind: 'tidy'; readonly terms: readonly string[]; readonly marks: readonly string[] }
-  | { readonly kind: 'set-synchronous'; readonly term: Term; readonly synchronous: boolean }
   | { readonly kind: 'synchronize'; readonly names: string }
+
+export type ActionOf<Kind extends Action['kind']> = Action & { readonly kind: Kind }
 
 /** An action can be repeated, and stopped anywhere. Two steps on the same keys, or on the same thing, never run at once. */
 export type Step = Action & {
@@ -132,10 +149,10 @@ export type Step = Action & {
   readonly progress?: number
 }
 
-/** Why nothing can be done for some keys. */
+/** Why nothing can be done for some keys, or for a stream. */
 export interface Wait {
   readonly kind: 'wait'
-  readonly on: KeyRange
+  readonly on: Step['on']
   /** For people. Absent: it ends by itself in a moment. */
   readonly obstacle?: string
 }
@@ -152,7 +169,13 @@ export function peerState({ peers }: Facts, node: NodeId): DatabaseState | undef
 }
 
 /** A wait that names the databases that do not answer, if there are any. */
-export function waitForPeers({ peers }: Facts, on: KeyRange, what: string): Wait {
+export function waitForPeers({ peers }: Facts, on: Step['on'], what: string): Wait {
   const silent = [...peers].flatMap(([node, state]) => (typeof state === 'string' ? [`${node}: ${state}`] : []))
   return { kind: 'wait', on, ...(silent.length > 0 && { obstacle: `${what}; no answer from ${silent.join('; ')}` }) }
 }
+
+/** The terms that run in other databases, inside these keys. The latest generation comes first. */
+export const termsIn = (facts: Facts, keys: KeyRange): Term[] =>
+  reachable(facts)
+    .flatMap((state) => ledIn(state, keys))
+    .toSorted((a, b) => b.position.generation - a.position.generation)

@@ -1,56 +1,43 @@
-import { streamName, tagOf } from '../names.ts'
-import { ledTerms, markOf, usableSlot } from '../state.ts'
-import type { DatabaseState, Term } from '../state.ts'
+import { holds, overlapping } from '../../key-sets.ts'
+import { signatureOf } from '../names.ts'
+import { markOf, steadyFrom, usableSlot } from '../state-queries.ts'
+import type { Overview } from '../state.ts'
+import { ownTerms } from './copy-index.ts'
 import { peerState } from './step.ts'
-import type { Duty, Facts, Step } from './step.ts'
+import type { Facts, Step } from './step.ts'
 
-/** A standby that lacks more marks is still catching up. Commits would wait for all of that. */
-const MARKS_BEHIND_MAX = 10
+/** A standby whose last mark is older is still catching up. Commits would wait for all of that, ms. */
+const BEHIND_MS_MAX = 2_000
+
+/** Whether commits wait for a standby that this agent has named. */
+export const isSynchronous = ({ node, synchronousNames }: Overview): boolean =>
+  node !== null && synchronousNames.includes(signatureOf(node))
 
 /** Whether the agent may set `synchronous_standby_names`, and nobody else uses it. It holds for the whole server. */
-export const canSynchronize = ({ maySynchronize, synchronousNames, terms }: DatabaseState): boolean =>
-  maySynchronize && (synchronousNames === '' || terms.some(({ id }) => synchronousNames.includes(id)))
+export const canSynchronize = (local: Overview): boolean =>
+  local.maySynchronize && (local.synchronousNames === '' || isSynchronous(local))
 
-/**
- * PostgreSQL cannot tell which stream has the rows of a commit. So each commit waits for all streams to the synchronous
- * standby. A stream leaves that list at its barrier, when no commit of its shard waits any more.
- */
+/** Commits wait for the steady stream to the synchronous standby. Ranges that come and go change nothing in that. */
 export function planSynchronous(facts: Facts): Step[] {
-  const { local, synchronousStandby: standby } = facts
-  if (!canSynchronize(local)) {
-    return ledTerms(local)
-      .filter(({ id, synchronous }) => synchronous && !local.synchronousNames.includes(id))
-      .map((term) => ({ kind: 'set-synchronous', on: `term ${term.id}`, term, synchronous: false }))
-  }
-  const steps: Step[] = []
-  const streams: string[] = []
-  for (const term of ledTerms(local)) {
-    const duty = facts.duties.find(({ shard, generation }) => shard === term.shard && generation === term.generation)
-    const opens = duty?.role === 'leader' && duty.freeze === undefined
-    if (standby === undefined || (markOf(local, term.id)?.barrier && !opens)) continue
-    const stream = streamName(term.id, tagOf(standby))
-    if (term.synchronous) streams.push(stream)
-    if (opens) steps.push(...planChange(facts, duty, term, stream))
-  }
-  const names = streams.length === 0 ? '' : `ANY ${streams.length} (${streams.toSorted().join(', ')})`
-  if (names === local.synchronousNames) return steps
-  return [...steps, { kind: 'synchronize', on: 'synchronous_standby_names', names }]
+  const { local, self, synchronousStandby, limits } = facts
+  if (!canSynchronize(local)) return []
+  const set = (names: string): Step => ({ kind: 'synchronize', on: 'synchronous_standby_names', names })
+  if (synchronousStandby === undefined) return isSynchronous(local) ? [set('')] : []
+  if (isSynchronous(local) && !mayRelease(facts)) return []
+  const theirs = peerState(facts, synchronousStandby)
+  const stream = theirs && steadyFrom(theirs, self)?.name
+  const isClose = theirs !== undefined && local.nowMs - (markOf(theirs, stream)?.wallMs ?? -Infinity) <= BEHIND_MS_MAX
+  const names = `ANY 1 (${stream}, ${signatureOf(self)})`
+  if (isClose && usableSlot(local, stream)?.active && names !== local.synchronousNames) return [set(names)]
+  if (!isSynchronous(local)) return []
+  const slot = local.slots.find(({ name, lost }) => !lost && local.synchronousNames.includes(name))
+  const isGone = slot === undefined || (theirs !== undefined && !theirs.streams.some(({ name }) => name === slot.name))
+  return [isGone ? set('') : { ...set(''), afterMs: limits.synchronousWaitMs, progress: slot.confirmed ?? 0 }]
 }
 
-function planChange(facts: Facts, duty: Duty, term: Term, stream: string): Step[] {
-  const { local, synchronousStandby: standby, limits } = facts
-  const slot = usableSlot(local, stream)
-  const set = { kind: 'set-synchronous', on: `term ${term.id}`, term, synchronous: !term.synchronous } as const
-  if (term.synchronous) {
-    // Without the lease, the standby may be the owner by now. Then a commit that waits must never be acknowledged.
-    if (!duty.leased) return []
-    const isGone = slot === undefined && local.nowMs - term.beganMs > limits.synchronousWaitMs
-    // The shard stays closed until the setting names its stream, so that wait has a limit too.
-    const progress = local.synchronousNames.includes(stream) ? (slot?.confirmed ?? 0) : 0
-    return [isGone ? set : { ...set, afterMs: limits.synchronousWaitMs, progress }]
-  }
-  const theirs = standby && peerState(facts, standby)
-  const applied = theirs && markOf(theirs, term.id)?.n
-  const isClose = applied !== undefined && (markOf(local, term.id)?.n ?? Infinity) - applied <= MARKS_BEHIND_MAX
-  return slot?.active === true && isClose ? [set] : []
-}
+/** Without the lease, the standby may be the owner by now. Then a commit that waits must never be acknowledged. */
+const mayRelease = ({ local, duties }: Facts): boolean =>
+  ownTerms(local.copies).every((term) => {
+    const leased = overlapping(duties, term).filter((duty) => duty.role === 'leader' && duty.leased)
+    return term.position.barrier !== undefined || holds(leased, term)
+  })

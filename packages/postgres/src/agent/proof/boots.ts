@@ -22,12 +22,12 @@ const SYSTEM = '(select system_identifier::text from pg_control_system())'
 const SIGNS = `
   select standing, last_ms as "lastMs",
     id = '' and exists (select from meridian.shard where gate is not null and meridian.gauge('meridian.until_', gate) > meridian.now_ms()) as "isUpgraded",
-    exists (select from meridian.copy) and not exists (select from pg_replication_slots where slot_name = ${SPARE_SQL}) as "lostSlots",
+    exists (select from meridian.copy where document is not null) and not exists (select from pg_replication_slots where slot_name = ${SPARE_SQL}) as "lostSlots",
     (system <> ${SYSTEM}) is true as "isOtherSystem",
     (timeline <> meridian.timeline() and last_ms > extract(epoch from pg_postmaster_start_time()) * 1000) is true as "isPromoted"
   from meridian.boot, greatest(
     (select (extract(epoch from probed_at) * 1000)::bigint from meridian.agent),
-    (select max(wall_ms) from meridian.mark join meridian.term on id = term), 0) last_ms
+    (select wall_ms from meridian.mark where term = ''), 0) last_ms
   where ended_ms is null and id <> ${BOOT_ID_SQL}`
 
 function standingOf({ standing, isUpgraded, lostSlots, isOtherSystem, isPromoted }: Signs): Standing {
@@ -52,10 +52,10 @@ export function recordBoot(db: Database): Promise<void> {
     await db.query(`insert into meridian.boot values (${BOOT_ID_SQL}, $1, ${SYSTEM}, meridian.timeline())`, [
       standingOf(signs),
     ])
-    // After a dump or `pg_upgrade`, subscriptions may not know how far they were, and transactions have other ids.
+    // After a dump or `pg_upgrade`, subscriptions may not know how far they were.
     if (signs.isOtherSystem) {
-      await db.query(`delete from meridian.publication; delete from meridian.proof;
-        insert into meridian.proof (term, has_hole) select term, true from meridian.mark except select id, true from meridian.term`)
+      await db.query(`delete from meridian.proof;
+        insert into meridian.proof (id, has_hole) select term, true from meridian.mark where term <> ''`)
     }
   })
 }

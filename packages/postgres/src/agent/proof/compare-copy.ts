@@ -4,13 +4,12 @@ import { isSame, readRelations } from '../../check/catalog.ts'
 import { rows } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
-import { rangeCondition } from '../../keys.ts'
+import { rangesCondition } from '../../keys.ts'
 import { formatTable } from '../../quoting.ts'
 import type { QualifiedName } from '../../quoting.ts'
 import { firstDifference } from '../../verify/compare.ts'
 import { reachMark } from '../../verify/reach-mark.ts'
 import { TableRows } from '../../verify/table-rows.ts'
-import type { StreamCopy } from '../state.ts'
 
 const LAG_MS_MAX = 30_000
 
@@ -28,7 +27,7 @@ export interface Difference {
 }
 
 /** The rows of these keys in each sharded table, without the columns that no stream carries yet. */
-export async function tablesOf(db: Database, keys: KeyRange, withShared: boolean): Promise<ComparedTable[]> {
+export async function tablesOf(db: Database, keys: readonly KeyRange[], withShared: boolean): Promise<ComparedTable[]> {
   const { tables, shared, keyType } = await readInstallation(db)
   const listed: (QualifiedName & { readonly column?: string })[] = [...tables, ...(withShared ? shared : [])]
   const relations = await readRelations(db, listed)
@@ -41,7 +40,7 @@ export async function tablesOf(db: Database, keys: KeyRange, withShared: boolean
     const relation = relations.find((each) => isSame(each, table))
     if (relation === undefined) throw new MeridianError('UNAVAILABLE', `the table ${formatTable(table)} is gone`)
     const columns = relation.columns.filter(({ name }) => !hidden.some((it) => isSame(it, table) && it.column === name))
-    const condition = column === undefined ? 'true' : rangeCondition(keyType, column, keys)
+    const condition = column === undefined ? 'true' : rangesCondition(keyType, column, keys)
     return { table, ...(column !== undefined && { column }), rows: new TableRows({ ...relation, columns }, condition) }
   })
 }
@@ -52,19 +51,48 @@ async function totalsOf(db: Database, tables: readonly ComparedTable[]): Promise
   return [await db.query<{ total: string }>(sql)].flat().flatMap((result) => result.rows.map(({ total }) => total))
 }
 
-/** The first table in which a standby's copy differs from its owner's, while that takes writes. */
-export async function compareCopy(
-  owner: Database,
-  standby: Database,
-  copy: StreamCopy,
+interface Sides {
+  readonly owner: Database
+  readonly standby: Database
+  /** The one that brings the rows. */
+  readonly stream: string
+}
+
+/**
+ * Those of a standby's copies that differ from the owner's rows. All are compared in one pass, and halved only if that
+ * finds something.
+ *
+ * @param isCurrent false for a copy that has stopped following since: it may differ
+ */
+export async function compareCopies<C extends KeyRange>(
+  sides: Sides,
+  all: readonly C[],
+  withShared: boolean,
+  isCurrent: (copy: C) => boolean,
+): Promise<[C, Difference][]> {
+  const copies = all.filter(isCurrent)
+  const difference = copies.length === 0 ? undefined : await compareRows(sides, copies, withShared)
+  if (difference === undefined) return []
+  if (difference.isShared || copies.length === 1) return copies.map((copy) => [copy, difference])
+  const half = Math.ceil(copies.length / 2)
+  return [
+    ...(await compareCopies(sides, copies.slice(0, half), withShared, isCurrent)),
+    ...(await compareCopies(sides, copies.slice(half), withShared, isCurrent)),
+  ]
+}
+
+/** The first table in which the rows of these keys differ, while the owner takes writes. */
+async function compareRows(
+  { owner, standby, stream }: Sides,
+  keys: readonly KeyRange[],
   withShared: boolean,
 ): Promise<Difference | undefined> {
-  const tables = await tablesOf(standby, copy, withShared)
+  const tables = await tablesOf(standby, keys, withShared)
   const [ours, theirs] = await Promise.all([totalsOf(owner, tables), totalsOf(standby, tables)])
   for (const { table, column, rows: read } of tables.filter((_, at) => ours[at] !== theirs[at])) {
     const isShared = column === undefined
     const caughtUp = async (): Promise<void> => {
-      if (isShared || (await reachMark(owner, standby, copy.shard, LAG_MS_MAX))) return
+      if (isShared || (await reachMark(owner, standby, stream, LAG_MS_MAX))) return
       throw new MeridianError('TOO_STALE', 'the stream does not catch up')
     }
     const row = await firstDifference(read, { owner, standby, caughtUp, trustsUpdates: !isShared })

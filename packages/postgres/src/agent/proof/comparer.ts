@@ -1,16 +1,22 @@
+import { isDeepStrictEqual } from 'node:util'
 import { InterruptibleSleep, LinkedAbort } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import type { ShardPosition } from '@meridian/protocol'
-import { MeridianError, messageOf } from '@meridian/topology'
-import type { NodeId, ShardId } from '@meridian/topology'
+import { getOrInsert, MeridianError, messageOf } from '@meridian/topology'
+import type { KeyRange, NodeId } from '@meridian/topology'
+import { holds, within } from '../../key-sets.ts'
 import { connectUntil } from '../connections.ts'
-import { publicationName } from '../names.ts'
-import { observe } from '../observe.ts'
+import { idOfStream, publicationOf } from '../names.ts'
+import { readOverview } from '../observe.ts'
 import type { Peer } from '../peers.ts'
+import { copiesOn } from '../plan/copy-index.ts'
 import type { Session } from '../session.ts'
-import { hasStream, isAheadOf, ledTerms, markOf, subscriptionOf, UNFENCED } from '../state.ts'
-import type { DatabaseState, StreamCopy } from '../state.ts'
-import { compareCopy } from './compare-copy.ts'
+import { isAheadOf, isSound, markOf, subscriptionOf } from '../state-queries.ts'
+import { UNFENCED } from '../state.ts'
+import type { DatabaseState, Overview, Stream, StreamCopy } from '../state.ts'
+import { durably } from '../steps/context.ts'
+import { changeCopies } from '../steps/copies.ts'
+import { compareCopies } from './compare-copy.ts'
 import type { Difference } from './compare-copy.ts'
 
 const LOOK_EVERY_MS = 500
@@ -20,7 +26,7 @@ const BEHIND_MS_MAX = 5_000
 const ASKED_MS_MAX = 15_000
 /** Unasked, a database rests so many times as long as it has compared. */
 const REST_FACTOR = 20
-const RUNNING_MAX = 4
+const RUNNING_MAX = 2
 /** After so many failures in a row, a transfer is told why. */
 const FAILURES_MAX = 3
 const LOCK_WAIT = `set lock_timeout = '5s'`
@@ -28,27 +34,37 @@ const LOCK_WAIT = `set lock_timeout = '5s'`
 export interface ComparerOptions {
   readonly session: Session
   readonly peers: ReadonlyMap<NodeId, Peer>
-  /** How long a new stream runs before it is compared unasked, ms. */
+  /** How long a new copy follows before it is compared unasked, ms. */
   readonly idleMs: number
   readonly clock: Clock
   readonly log: Logger
 }
 
-/** What is known of the copy of one shard. */
-interface Check {
-  /** The transfer that asks. */
-  readonly operation?: string
-  /** When it last asked, or else since when a comparison is due. */
-  atMs: number
+/** What a transfer wants to know of one shard. */
+interface Question {
+  readonly operation: string
+  readonly copies: readonly StreamCopy[]
+  readonly stream: string
+  readonly worker: string
   readonly failures: string[]
-  running?: { readonly stop: LinkedAbort; readonly form: string } | undefined
-  result?: { readonly worker: string; readonly difference: Difference | undefined }
+  askedMs: number
+  /** `equal`, or what differs. */
+  answer?: 'equal' | Difference | undefined
 }
 
-const formOf = ({ tables, columns, schema }: DatabaseState): string => `${tables} ${columns} ${schema.freezes}`
+/** One pass over copies of one stream. Without questions, nobody has asked for it. */
+interface Pass {
+  readonly stream: Stream
+  readonly copies: readonly StreamCopy[]
+  readonly questions: readonly Question[]
+  readonly form: string
+  readonly stop: LinkedAbort
+}
 
-function workerOf(local: DatabaseState, copy: StreamCopy): string {
-  const subscription = subscriptionOf(local, copy)
+const formOf = ({ tables, columns, schema }: Overview): string => `${tables} ${columns} ${schema.freezes}`
+
+function workerOf(local: Overview, stream: string): string {
+  const subscription = subscriptionOf(local, stream)
   return `${subscription?.oid} ${subscription?.worker}`
 }
 
@@ -56,20 +72,34 @@ function workerOf(local: DatabaseState, copy: StreamCopy): string {
  * Marks show no hole that lies between two of them. But whatever makes one, another reader of the slot, a skipped transaction
  * or a changed publication, also changes this. Undefined: the rows cannot be compared now.
  */
-function sourceOf(local: DatabaseState, copy: StreamCopy, owner: Peer['state']): string | undefined {
-  if (typeof owner !== 'object' || formOf(owner) !== formOf(local) || local.columns === UNFENCED) return undefined
-  const mark = markOf(local, copy.position.term)
-  const publication = owner.publications.find(({ name, current }) => current && name === publicationName(copy))
-  const isLed = ledTerms(owner).some(({ id }) => id === mark?.term)
-  if (!isLed || mark?.hasHole || publication === undefined || !subscriptionOf(local, copy)?.running) return undefined
-  return `${workerOf(local, copy)} ${publication.version}`
+function sourceOf(local: Overview, stream: Stream, owner: Overview | string | undefined): string | undefined {
+  const { node, columns } = local
+  if (typeof owner !== 'object' || formOf(owner) !== formOf(local) || columns === UNFENCED || node === null)
+    return undefined
+  const publication = owner.publications.find(({ name, current }) => current && name === publicationOf(stream, node))
+  if (publication === undefined || !isSound(local, stream.name) || !subscriptionOf(local, stream.name)?.running)
+    return undefined
+  return `${workerOf(local, stream.name)} ${publication.version}`
 }
 
-/** Compares a standby's rows with the owner's: before a transfer, and whenever its stream has begun anew. */
+const following = ({ copies }: DatabaseState, keys: KeyRange): StreamCopy[] =>
+  within(copies, keys).filter((copy): copy is StreamCopy => copy.state === 'following')
+
+/** The present parts of a copy, if all of it still follows the same term. */
+function partsNow(local: DatabaseState, copy: StreamCopy): StreamCopy[] | undefined {
+  const parts = following(local, copy).filter(({ position }) => position.term === copy.position.term)
+  return holds(parts, copy) ? parts : undefined
+}
+
+/** Compares a standby's rows with the owner's: before a transfer, after a first copy, and whenever their stream has begun anew. */
 export class Comparer {
   readonly #options: ComparerOptions
   readonly #sleep: InterruptibleSleep
-  readonly #checks = new Map<ShardId, Check>()
+  /** By shard. */
+  readonly #questions = new Map<string, Question>()
+  readonly #passes = new Set<Pass>()
+  /** Since when copies of each stream wait for an unasked pass. */
+  readonly #dueMs = new Map<string, number>()
   #restsUntilMs = -Infinity
 
   constructor(options: ComparerOptions) {
@@ -78,111 +108,187 @@ export class Comparer {
   }
 
   /** The position as a transfer gets it. Its first question starts the comparison. */
-  forTransfer(position: ShardPosition, operation: string): ShardPosition {
-    const { session, peers, clock } = this.#options
-    if (position.role !== 'follower') return position
-    const copy = this.#copies().find(({ shard }) => shard === position.shardId)
-    if (copy === undefined) return { ...position, comparison: 'due' }
+  forTransfer(position: ShardPosition, keys: KeyRange, operation: string): ShardPosition {
+    const {
+      session: { state },
+      peers,
+      clock,
+    } = this.#options
+    const copies = following(state, keys)
+    const [first] = copies
+    if (
+      first === undefined ||
+      !holds(
+        copies.filter(({ stream }) => stream === first.stream),
+        keys,
+      )
+    )
+      return { ...position, comparison: 'due' }
     // A restored owner has nothing to compare with, and nothing more to send.
-    if (isAheadOf(session.state, copy, peers.get(copy.source)?.state))
+    if (isAheadOf(state, first, peers.get(first.source)?.state))
       return { ...position, comparison: 'passed', behindMs: 0 }
-    let check = this.#checks.get(copy.shard)
-    if (check?.operation !== operation || (check.result && check.result.worker !== workerOf(session.state, copy))) {
-      this.#forget(copy.shard)
-      this.#checks.set(copy.shard, (check = { operation, atMs: 0, failures: [] }))
+    const worker = workerOf(state, first.stream)
+    let question = this.#questions.get(position.shardId)
+    if (
+      question?.operation !== operation ||
+      question.worker !== worker ||
+      !question.copies.every((copy) => partsNow(state, copy))
+    ) {
+      question = { operation, copies, stream: first.stream, worker, failures: [], askedMs: 0 }
+      this.#questions.set(position.shardId, question)
       this.#sleep.interrupt()
     }
-    check.atMs = clock.nowMs()
-    const { result, running, failures } = check
-    if (result?.difference) return { ...position, comparison: 'different', obstacle: result.difference.text }
-    if (result) return { ...position, comparison: 'passed' }
+    question.askedMs = clock.nowMs()
+    const { answer, failures } = question
+    if (answer === 'equal') return { ...position, comparison: 'passed' }
+    if (answer !== undefined) return { ...position, comparison: 'different', obstacle: answer.text }
     const failure = failures.length < FAILURES_MAX ? undefined : `the rows cannot be compared: ${failures.at(-1)}`
-    const comparison = running || this.#running >= RUNNING_MAX ? 'running' : 'due'
-    return { ...position, comparison, obstacle: position.obstacle ?? failure }
+    return {
+      ...position,
+      comparison: this.#asked.length > 0 ? 'running' : 'due',
+      obstacle: position.obstacle ?? failure,
+    }
   }
 
   async run(signal: AbortSignal): Promise<void> {
     for (;;) {
       await this.#sleep.wait(LOOK_EVERY_MS, signal)
-      const { session, clock } = this.#options
-      const copies = this.#copies()
-      for (const [shard, { operation, atMs, running }] of this.#checks) {
-        const isOver = operation !== undefined && clock.nowMs() - atMs > ASKED_MS_MAX
-        if (isOver || !copies.some((copy) => copy.shard === shard)) this.#forget(shard)
-        else if (running && running.form !== formOf(session.state)) running.stop.abort(new Error('the tables changed'))
+      const {
+        session: { state },
+        clock,
+      } = this.#options
+      const isOver = ({ askedMs }: Question): boolean => clock.nowMs() - askedMs > ASKED_MS_MAX
+      for (const [shard, question] of this.#questions) if (isOver(question)) this.#questions.delete(shard)
+      for (const { questions, form, stop } of this.#passes) {
+        if (questions.length > 0 && questions.every(isOver)) stop.abort(new Error('nobody needs the comparison'))
+        else if (form !== formOf(state)) stop.abort(new Error('the tables changed'))
       }
-      for (const copy of copies) this.#look(copy, signal)
+      for (const stream of state.streams) if (stream.kind === 'steady') this.#look(stream, signal)
     }
   }
 
-  get #running(): number {
-    return [...this.#checks.values()].filter(({ running }) => running).length
+  get #asked(): Pass[] {
+    return [...this.#passes].filter(({ questions }) => questions.length > 0)
   }
 
-  #copies(): StreamCopy[] {
-    return this.#options.session.state.copies.filter(hasStream).filter(({ state }) => state === 'following')
-  }
-
-  #forget(shard: ShardId): void {
-    this.#checks.get(shard)?.running?.stop.abort(new Error('nobody needs the comparison'))
-    this.#checks.delete(shard)
-  }
-
-  #look(copy: StreamCopy, signal: AbortSignal): void {
+  #look(stream: Stream, signal: AbortSignal): void {
     const { session, peers, clock, idleMs } = this.#options
-    const [local, peer, nowMs] = [session.state, peers.get(copy.source), clock.nowMs()]
-    const [mark, source] = [markOf(local, copy.position.term), sourceOf(local, copy, peer?.state)]
+    const [local, peer, nowMs] = [session.state, peers.get(stream.source), clock.nowMs()]
+    const [mark, source] = [markOf(local, stream.name), sourceOf(local, stream, peer?.state)]
     if (!peer || !mark || source === undefined || local.nowMs - mark.wallMs > BEHIND_MS_MAX) return
-    const check = this.#checks.get(copy.shard)
-    if (check === undefined) {
-      // A person may have mended the rows that differed.
-      if (mark.compared !== source || mark.difference) this.#checks.set(copy.shard, { atMs: nowMs, failures: [] })
-      return
-    }
-    const isQuiet = this.#running === 0 && local.schema.level % 2 === 0 && mark.level === local.schema.level
+    const begin = (copies: readonly StreamCopy[], questions: readonly Question[] = []): void =>
+      void this.#pass(
+        { stream, copies, questions, form: formOf(local), stop: new LinkedAbort(signal, peer.silence) },
+        peer,
+        source,
+      )
+
+    const taken = new Set(this.#asked.flatMap(({ questions }) => questions))
+    const open = [...this.#questions.values()].filter(
+      (each) => each.stream === stream.name && !each.answer && !taken.has(each),
+    )
+    if (open.length > 0 && this.#asked.length < RUNNING_MAX)
+      return begin(
+        open.flatMap(({ copies }) => copies),
+        open,
+      )
+
+    // A person may have mended rows that differed, so they stay unproven.
+    const isAnew = mark.compared !== source
+    const due = copiesOn(local, stream.name).filter(({ unproven }) => isAnew || unproven !== undefined)
+    if (due.length === 0 && !isAnew) return void this.#dueMs.delete(stream.name)
     // A stream that was sound and has broken off is the likeliest to have a hole.
-    const waitMs = mark.compared && !mark.difference ? 0 : idleMs
-    const isDue =
-      check.operation === undefined
-        ? isQuiet && nowMs >= Math.max(check.atMs + waitMs, this.#restsUntilMs)
-        : !check.running && !check.result && this.#running < RUNNING_MAX
-    if (isDue) void this.#compare(check, copy, peer, source, signal)
+    const waitMs = isAnew && (mark.compared || due.length === 0) ? 0 : idleMs
+    const atMs = Math.max(getOrInsert(this.#dueMs, stream.name, () => nowMs) + waitMs, this.#restsUntilMs)
+    if (nowMs >= atMs && this.#passes.size === 0 && local.schema.level % 2 === 0 && mark.level === local.schema.level)
+      begin(due)
   }
 
-  async #compare(check: Check, copy: StreamCopy, peer: Peer, source: string, ended: AbortSignal): Promise<void> {
-    const { session, clock, log } = this.#options
-    const [before, begunMs, isAsked] = [session.state, clock.nowMs(), check.operation !== undefined]
-    using stop = new LinkedAbort(ended, peer.silence)
-    check.running = { stop, form: formOf(before) }
+  async #pass(pass: Pass, peer: Peer, source: string): Promise<void> {
+    const { clock, log } = this.#options
+    const { stream, copies, questions } = pass
+    const begunMs = clock.nowMs()
+    using stop = pass.stop
+    this.#passes.add(pass)
     try {
-      const [owner, standby] = await Promise.all([
-        connectUntil(peer.address, { applicationName: 'meridian compare' }, stop.signal),
-        session.connect(stop.signal),
-      ])
-      // So the server ends a long reading when it is given up. Some systems lack that setting.
-      const settings = `${LOCK_WAIT}; set client_connection_check_interval = '1s'`
-      await Promise.all([owner, standby].map((db) => db.query(settings).catch(() => db.query(LOCK_WAIT))))
-      const difference = await compareCopy(owner, standby, copy, isAsked)
-      const [theirs, ours] = await Promise.all([observe(owner), session.observe()])
-      if (sourceOf(ours, copy, theirs) !== source || formOf(ours) !== formOf(before))
-        throw new MeridianError('UNAVAILABLE', 'the stream began anew meanwhile')
-      await standby.query(
-        `insert into meridian.proof (term, compared, difference) values ($1, $2, $3)
-         on conflict (term) do update set compared = $2, difference = $3 where not proof.has_hole`,
-        [copy.position.term, source, difference?.isShared === false ? difference.text : null],
-      )
-      await session.observe()
-      check.result = { worker: workerOf(ours, copy), difference }
-      const fields = { shard: copy.shard, tookMs: Math.round(clock.nowMs() - begunMs), difference: difference?.text }
-      log[difference ? 'warn' : 'info'](fields, 'rows compared with the owner')
+      const answers = await this.#compare(pass, peer, source)
+      for (const question of questions) {
+        const own = question.copies.map((copy) => answers.get(copy))
+        question.answer = own.every((each) => each === 'equal') ? 'equal' : own.find((each) => typeof each === 'object')
+        // Its copy has stopped following. The transfer's next question begins anew.
+        if (question.answer === undefined) question.askedMs = -Infinity
+      }
+      const difference = answers.values().find((each) => typeof each === 'object')?.text
+      const fields = {
+        shard: copies[0]?.shard,
+        ranges: copies.length,
+        tookMs: Math.round(clock.nowMs() - begunMs),
+        difference,
+      }
+      if (copies.length > 0) log[difference ? 'warn' : 'info'](fields, 'rows compared with the owner')
+      this.#sleep.interrupt()
     } catch (error) {
-      check.failures.push(messageOf(error))
-      if (!stop.signal.aborted) log.warn({ shard: copy.shard, reason: messageOf(error) }, 'rows not compared')
+      for (const { failures } of questions) failures.push(messageOf(error))
+      if (!stop.signal.aborted) log.warn({ shard: copies[0]?.shard, reason: messageOf(error) }, 'rows not compared')
     }
     stop.abort(new Error('the comparison has ended'))
-    check.running = undefined
-    if (isAsked) return
-    this.#restsUntilMs = clock.nowMs() + REST_FACTOR * (clock.nowMs() - begunMs)
-    if (this.#checks.get(copy.shard) === check) this.#forget(copy.shard)
+    this.#passes.delete(pass)
+    if (questions.length > 0) return
+    this.#dueMs.delete(stream.name)
+    if (copies.length > 0) this.#restsUntilMs = clock.nowMs() + REST_FACTOR * (clock.nowMs() - begunMs)
   }
+
+  /** Stores what it finds. A copy that has stopped following meanwhile gets no answer. */
+  async #compare(
+    { stream, copies, questions, form, stop }: Pass,
+    peer: Peer,
+    source: string,
+  ): Promise<Map<StreamCopy, 'equal' | Difference>> {
+    const { session } = this.#options
+    const [owner, standby] = await Promise.all([
+      connectUntil(peer.address, { applicationName: 'meridian compare' }, stop.signal),
+      session.connect(stop.signal),
+    ])
+    // So the server ends a long reading when it is given up. Some systems lack that setting.
+    const settings = `${LOCK_WAIT}; set client_connection_check_interval = '1s'`
+    await Promise.all([owner, standby].map((db) => db.query(settings).catch(() => db.query(LOCK_WAIT))))
+    const answers = new Map<StreamCopy, 'equal' | Difference>(copies.map((copy) => [copy, 'equal']))
+    const isCurrent = (copy: StreamCopy): boolean => {
+      if (partsNow(session.state, copy) === undefined) answers.delete(copy)
+      return answers.has(copy)
+    }
+    const differences = await compareCopies(
+      { owner, standby, stream: stream.name },
+      copies,
+      questions.length > 0,
+      isCurrent,
+    )
+    const [theirs, ours] = await Promise.all([readOverview(owner), session.observe()])
+    if (sourceOf(ours, stream, theirs) !== source || formOf(ours) !== form)
+      throw new MeridianError('UNAVAILABLE', 'the stream began anew meanwhile')
+    for (const [copy, difference] of differences) if (isCurrent(copy)) answers.set(copy, difference)
+    await session.forSteps.use((db) =>
+      durably(db, async () => {
+        if (questions.length === 0)
+          await db.query(
+            'insert into meridian.proof (id, compared) values ($1, $2) on conflict (id) do update set compared = $2',
+            [idOfStream(stream.name), source],
+          )
+        if (copies.some((copy) => judged(ours, copy, answers.get(copy)).length > 0))
+          await changeCopies(db, (state) => copies.flatMap((copy) => judged(state, copy, answers.get(copy))))
+      }),
+    )
+    await session.observe()
+    return answers
+  }
+}
+
+/** The parts of a copy that an answer changes. Without an answer, they are still to be compared. */
+function judged(state: DatabaseState, copy: StreamCopy, answer: Question['answer']): StreamCopy[] {
+  if (answer === undefined)
+    return following(state, copy).flatMap((part) => (part.unproven ? [] : [{ ...part, unproven: {} }]))
+  const unproven = answer === 'equal' || answer.isShared ? undefined : { difference: answer.text }
+  return (partsNow(state, copy) ?? []).flatMap((part) =>
+    isDeepStrictEqual(part.unproven, unproven) ? [] : [{ ...part, unproven }],
+  )
 }

@@ -24,25 +24,22 @@ interface Late {
 export async function awaitRows(context: SchemaContext, completed?: number): Promise<void> {
   const { db, self, clock, signal, limits, note } = context
   await using party = new Party(context)
-  const goals = new Map<string, Stand['marks'][number]>()
+  const goals = new Map<NodeId, number>()
   const followed = new Set<string>()
-  /** The streams that have not passed the first mark that was seen at their owner. */
-  const lateOf = (from: NodeId, owner: Stand, to: NodeId, standby: Stand): Late[] =>
-    owner.marks
-      .filter(({ term }) => owner.hasAgent && owner.leads.includes(term))
-      .flatMap((mark) => {
-        const [goal, stream] = [goals.get(mark.term) ?? mark, `${mark.term} ${to}`]
-        goals.set(mark.term, goal)
-        if (!standby.follows.includes(mark.term)) {
-          // A standby gives up a stream that it cannot apply, and its new copy may fail for the same reason.
-          const isInDoubt = followed.has(stream) || standby.failsToCopy.includes(mark.term)
-          return completed !== undefined && isInDoubt ? [{ from, to, n: 0 }] : []
-        }
-        followed.add(stream)
-        return standby.marks
-          .filter(({ term, n, barrier }) => term === goal.term && n <= goal.n && (!barrier || barrier !== goal.barrier))
-          .map(({ n }) => ({ from, to, n }))
-      })
+  /** The stream, if it has not passed the first mark that was seen at its owner. */
+  const lateOf = (from: NodeId, owner: Stand, to: NodeId, standby: Stand): Late[] => {
+    if (!owner.hasAgent || !owner.leads || owner.mark === null) return []
+    const [goal, pair] = [goals.get(from) ?? owner.mark.n, `${from} ${to}`]
+    goals.set(from, goal)
+    const streams = standby.streams.filter(({ source }) => source === from)
+    const steady = streams.find(({ kind }) => kind === 'steady')
+    // A standby gives up a stream that it cannot apply, and its new copy may fail for the same reason.
+    const isInDoubt = streams.some(({ fails }) => fails) || (steady === undefined && followed.has(pair))
+    if (completed !== undefined && isInDoubt) return [{ from, to, n: 0 }]
+    if (steady === undefined) return []
+    followed.add(pair)
+    return steady.n <= goal ? [{ from, to, n: steady.n }] : []
+  }
   let last = { progress: '', sinceMs: clock.nowMs() }
   for (; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
     const own = await readStand(db)
@@ -53,7 +50,7 @@ export async function awaitRows(context: SchemaContext, completed?: number): Pro
         ...(completed === undefined ? [] : lateOf(node, stand, self, own)),
       ])
     const [first] = behind
-    if (first === undefined && (party.isKnown || (completed === undefined && own.leads.length === 0))) return
+    if (first === undefined && (party.isKnown || (completed === undefined && !own.leads))) return
     const progress = JSON.stringify(behind)
     if (progress !== last.progress) last = { progress, sinceMs: clock.nowMs() }
     if (first === undefined) continue

@@ -1,4 +1,4 @@
-import { hasStream, positionOf, subscriptionOf } from '../state.ts'
+import { markOf, subscriptionOf } from '../state-queries.ts'
 import type { DatabaseState } from '../state.ts'
 
 /** A lost connection counts as one error. A row that is refused fails again after each restart of the worker. */
@@ -12,13 +12,12 @@ export class BrokenStreams {
   look(local: DatabaseState): string | undefined {
     const before = this.#seen
     this.#seen = new Map()
-    for (const copy of local.copies.filter(hasStream)) {
-      const now = { n: positionOf(local, copy).n, errors: subscriptionOf(local, copy)?.errors ?? 0 }
-      const known = before.get(copy.stream)
+    for (const { name, source } of local.streams) {
+      const now = { n: markOf(local, name)?.n ?? 0, errors: subscriptionOf(local, name)?.errors ?? 0 }
+      const known = before.get(name)
       const since = known?.n === now.n ? known : now
-      if (now.errors - since.errors >= ERRORS)
-        return `this database refuses a row of shard ${copy.shard} from ${copy.source} (its log says why)`
-      this.#seen.set(copy.stream, since)
+      if (now.errors - since.errors >= ERRORS) return `this database refuses a row from ${source} (its log says why)`
+      this.#seen.set(name, since)
     }
     return undefined
   }

@@ -1,6 +1,7 @@
 import type { NodeId } from '@meridian/topology'
-import { hasStream, ledTerms, markOf, positionOf } from '../state.ts'
-import type { DatabaseState, StreamCopy } from '../state.ts'
+import { copiesOn, ownTerms } from '../plan/copy-index.ts'
+import { markOf, ownMark, subscriptionOf } from '../state-queries.ts'
+import type { DatabaseState, Stream } from '../state.ts'
 import type { Stand } from './party.ts'
 
 // When a database may take the next step of a freeze. Each function names what it waits for, or returns undefined.
@@ -22,9 +23,12 @@ const isAhead = ({ local }: FreezeFacts, stand: Stand | undefined): boolean =>
 /** One database has committed the change, so all others must follow. */
 const isDecided = (facts: FreezeFacts): boolean => facts.stands.values().some((stand) => isAhead(facts, stand))
 
-/** Streams that began before the change. Others have no rows of the old form. */
-const oldStreams = ({ local }: FreezeFacts): StreamCopy[] =>
-  local.copies.filter(hasStream).filter((copy) => (copy.freezes ?? 0) <= local.schema.freezes)
+/** Streams that began before the change. Others have no rows of the old form. One without copies counts only while its source takes part. */
+const oldStreams = ({ local, stands }: FreezeFacts): Stream[] =>
+  local.streams.filter(
+    ({ name, source, freezes }) =>
+      freezes <= local.schema.freezes && (copiesOn(local, name).length > 0 || stands.get(source)?.hasAgent),
+  )
 
 const first = <T>(all: Iterable<T>, why: (each: T) => string | false | undefined): string | undefined =>
   Iterator.from(all)
@@ -41,36 +45,36 @@ function partners(facts: FreezeFacts): [NodeId, Stand | undefined][] {
 }
 
 /** Whether the stream has all that its owner wrote before the freeze. */
-function isAtBarrier(facts: FreezeFacts, copy: StreamCopy): boolean {
-  const own = markOf(facts.local, copy.position.term)?.barrier
-  const stand = facts.stands.get(copy.source)
+function isAtBarrier(facts: FreezeFacts, { name, source }: Stream): boolean {
+  const own = markOf(facts.local, name)?.barrier
+  const stand = facts.stands.get(source)
   if (own === undefined || own === null) return false
   if (stand === undefined) return isDecided(facts)
   // After several freezes the owner remembers only the last. The plan finds out if this was the wrong barrier.
   if (stand.freezes > facts.local.schema.freezes + 1) return true
-  const theirs = stand.marks.find(({ term }) => term === copy.position.term)
-  return own === (isAhead(facts, stand) ? theirs?.frozenAt : theirs?.barrier)
+  return own === (isAhead(facts, stand) ? stand.mark?.frozenAt : stand.mark?.barrier)
 }
 
 /** Streams of owners that have made the change already. They stop at its barrier, so no write need wait for them. */
-export const lateStreams = (facts: FreezeFacts): StreamCopy[] =>
+export const lateStreams = (facts: FreezeFacts): Stream[] =>
   oldStreams(facts).filter(
-    (copy) => isAhead(facts, facts.stands.get(copy.source)) && copy.state === 'following' && !isAtBarrier(facts, copy),
+    (stream) =>
+      isAhead(facts, facts.stands.get(stream.source)) && stream.kind === 'steady' && !isAtBarrier(facts, stream),
   )
 
-const liveStreams = (facts: FreezeFacts): StreamCopy[] =>
-  oldStreams(facts).filter((copy) => !isAhead(facts, facts.stands.get(copy.source)))
+const liveStreams = (facts: FreezeFacts): Stream[] =>
+  oldStreams(facts).filter(({ source }) => !isAhead(facts, facts.stands.get(source)))
 
 /** Before it tells the others that it is willing. */
 export function beforeWilling(facts: FreezeFacts): string | undefined {
   const { local } = facts
-  return first(liveStreams(facts), (copy) => {
-    const { source, shard, state, tables } = copy
-    if (state !== 'following' || tables !== local.tables) return `shard ${shard} is being copied`
-    const { barrier, wallMs } = positionOf(local, copy)
-    if (barrier !== undefined) return undefined
-    if (!facts.stands.has(source)) return `${source} owns shard ${shard}, and does not answer`
-    return local.nowMs - wallMs > LAG_MS_MAX && `the stream of shard ${shard} from ${source} is behind`
+  return first(liveStreams(facts), ({ name, source, kind, tables }) => {
+    if (kind !== 'steady' || tables !== local.tables || subscriptionOf(local, name)?.unready !== 0)
+      return `rows are being copied from ${source}`
+    const mark = markOf(local, name)
+    if (typeof mark?.barrier === 'string') return undefined
+    if (!facts.stands.has(source)) return `${source} owns shard ${copiesOn(local, name)[0]?.shard}, and does not answer`
+    return local.nowMs - (mark?.wallMs ?? 0) > LAG_MS_MAX && `the stream from ${source} is behind`
   })
 }
 
@@ -87,12 +91,11 @@ export function beforePause(facts: FreezeFacts): string | undefined {
 /** Before it changes the tables: no row is on its way to or from them. */
 export function beforeChange(facts: FreezeFacts): string | undefined {
   const { local } = facts
-  return (
-    first(ledTerms(local), ({ id, shard }) => !markOf(local, id)?.barrier && `shard ${shard} is not frozen`) ??
-    first(
-      liveStreams(facts),
-      (copy) => !isAtBarrier(facts, copy) && `the barrier of shard ${copy.shard} has not arrived`,
-    )
+  const isSending = local.slots.length > 0 || ownTerms(local.copies).length > 0
+  if (isSending && local.standing === 'resumed' && !ownMark(local)?.barrier) return 'its writes are not paused'
+  return first(
+    liveStreams(facts),
+    (stream) => !isAtBarrier(facts, stream) && `the barrier of ${stream.source} has not arrived`,
   )
 }
 

@@ -1,6 +1,7 @@
 import { codeOf, formatMs, MeridianError } from '@meridian/topology'
 import { observe } from '../observe.ts'
-import { ledTerms, positionOf, standsStill } from '../state.ts'
+import { markOf, ownMark } from '../state-queries.ts'
+import { beat } from '../steps/marks.ts'
 import type { SchemaContext } from './context.ts'
 import { beforeChange, beforeCommit, beforePause, beforeWilling, lateStreams } from './freeze-rules.ts'
 import type { FreezeFacts } from './freeze-rules.ts'
@@ -87,10 +88,9 @@ async function agree(context: SchemaContext, party: Party, steps: readonly Numbe
     const holder = await holders.look(db)
     if (holder === undefined) freeMs = nowMs
     else if (nowMs - freeMs >= limits.lockWaitMs) throw stillLocked(holder, limits.lockWaitMs)
-    // A stream that never reaches its barrier is given up: its rows are copied again. One that is sealed may yet continue.
-    const sealed = facts.local.copies.filter(standsStill)
-    const awaited = [...lateStreams(facts), ...sealed]
-    const progress = JSON.stringify(awaited.map((copy) => [copy.state, positionOf(facts.local, copy).n]))
+    // A stream that never reaches its barrier is given up: its rows are copied again.
+    const awaited = lateStreams(facts)
+    const progress = JSON.stringify(awaited.map(({ name }) => markOf(facts.local, name)?.n))
     if (progress !== late.progress) late = { progress, sinceMs: nowMs }
     const isLate = awaited.length > 0 && nowMs - late.sinceMs < 2 * limits.idleMs
     const own = holder ?? (isLate ? 'its streams catch up' : beforeWilling(facts))
@@ -130,15 +130,13 @@ async function changeInPause(
   const change = async (): Promise<void> => {
     // No term begins, and no shard opens, until this transaction has ended.
     await db.query(`select from meridian.schema for update;
-      select from meridian.mark where term in (select id from meridian.term) for update`)
+      select from meridian.mark where term = '' for update`)
     const facts = await read()
     const changed = beforeChange(facts)
     if (changed !== undefined) throw new CalledOff(changed)
     await db.query('update meridian.schema set freezes = freezes + 1')
-    await db.query('update meridian.mark set freezes = $2, frozen_at = barrier, n = n + 1 where term = any($1)', [
-      ledTerms(facts.local).map(({ id }) => id),
-      facts.local.schema.freezes + 1,
-    ])
+    const mark = ownMark(facts.local)
+    if (mark !== undefined) await beat(db, { frozen_at: mark.barrier })
     for (const step of steps) {
       await recordStep(db, step, true)
       await db.query(`set local statement_timeout = ${Math.max(1, Math.floor(endMs - clock.nowMs()))}`)

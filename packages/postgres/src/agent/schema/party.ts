@@ -4,7 +4,7 @@ import type { Client } from 'pg'
 import type { Database } from '../../connection.ts'
 import { GATE_LOCKS } from '../../fence/fence-sql.ts'
 import { AGENT_LOCK } from '../session.ts'
-import type { Mark } from '../state.ts'
+import type { Mark, Stream } from '../state.ts'
 import type { SchemaContext } from './context.ts'
 
 /** The transaction of a freeze takes this advisory lock when only its commit is left. */
@@ -18,12 +18,11 @@ export interface Stand {
   readonly isWilling: boolean
   readonly isReady: boolean
   readonly pauseLeftMs: number
-  readonly marks: readonly Pick<Mark, 'term' | 'n' | 'barrier' | 'frozenAt'>[]
-  /** Terms whose streams it follows. */
-  readonly follows: readonly string[]
-  /** Terms whose first copy has met an error, and is not complete. */
-  readonly failsToCopy: readonly string[]
-  readonly leads: readonly string[]
+  /** The last that it has sent. */
+  readonly mark: Pick<Mark, 'n' | 'barrier' | 'frozenAt'> | null
+  /** Those that bring it rows, with their last mark. `fails`: a first copy has met an error. */
+  readonly streams: readonly (Pick<Stream, 'source' | 'kind'> & { readonly n: number; readonly fails: boolean })[]
+  readonly leads: boolean
 }
 
 const STAND = `
@@ -34,11 +33,12 @@ with held as (
 select ${AGENT_LOCK} in (table held) as "hasAgent", ${READY_LOCK} in (table held) as "isReady", freezes, completed,
   coalesce(pg_sequence_last_value('meridian.willing_until'), 0) > meridian.now_ms() as "isWilling",
   (coalesce(pg_sequence_last_value('meridian.paused_until'), 0) - meridian.now_ms())::float8 as "pauseLeftMs",
-  (select coalesce(json_agg(each), '[]') from (select term, n, barrier, frozen_at as "frozenAt" from meridian.mark) each) as marks,
-  array(select document -> 'position' ->> 'term' from meridian.copy where document ->> 'state' = 'following') as follows,
-  array(select document -> 'position' ->> 'term' from meridian.copy join pg_stat_subscription_stats on subname = document ->> 'stream'
-        where document ->> 'state' = 'copying' and apply_error_count + sync_error_count > 0) as "failsToCopy",
-  array(select document -> 'position' ->> 'term' from meridian.copy where document ->> 'state' = 'leading') as leads
+  (select json_build_object('n', n, 'barrier', barrier, 'frozenAt', frozen_at) from meridian.mark where term = '') as mark,
+  array(select document || jsonb_build_object('n', coalesce(n, 0), 'fails', apply_error_count + sync_error_count > 0
+          and (document ->> 'kind' <> 'steady' or exists (select from pg_subscription_rel where srsubid = subid and srsubstate <> 'r')))
+        from meridian.stream join pg_stat_subscription_stats on subname = name left join meridian.mark on term = split_part(name, '_', 2)
+        where exists (select from meridian.copy where stream = name)) as streams,
+  exists (select from meridian.shard where id is not null) as leads
 from meridian.schema`
 
 export async function readStand(db: Database): Promise<Stand> {

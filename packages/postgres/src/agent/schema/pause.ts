@@ -2,12 +2,9 @@ import { newId } from '../names.ts'
 
 /** Proxies listen here, and then hold transactions until they see the fence open. */
 export const PAUSE_CHANNEL = 'meridian_pause'
-const PREFIX = 'pause-'
 
 /** The barrier of a freeze for a schema. Unlike that of a transfer, it is taken back without a new epoch. */
-export const newPauseBarrier = (): string => `${PREFIX}${newId()}`
-
-export const isPauseBarrier = (barrier: string | null | undefined): boolean => barrier?.startsWith(PREFIX) === true
+export const newPauseBarrier = (): string => `pause-${newId()}`
 
 /** While it lasts, the reconciler keeps all shards of this database frozen. It ends by itself. */
 export const pauseSql = (ms: number): string =>

@@ -2,8 +2,7 @@ import { MeridianError } from '@meridian/topology'
 import { rows, value } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
 import { quoteTable } from '../../quoting.ts'
-import { observe } from '../observe.ts'
-import { hasStream } from '../state.ts'
+import { readOverview } from '../observe.ts'
 import { durably } from '../steps/context.ts'
 import { applyStep } from './apply.ts'
 import { awaitRows } from './await-rows.ts'
@@ -83,8 +82,11 @@ export async function assertSound(context: SchemaContext, { number, plan }: Vers
 /** Waits, for a limited time, until the streams to this database carry its new tables. */
 export async function awaitStreams({ db, clock, signal, limits, note }: SchemaContext): Promise<void> {
   for (const endMs = clock.nowMs() + limits.idleMs; clock.nowMs() < endMs; await clock.sleep(LOOK_EVERY_MS, signal)) {
-    const { copies, tables, publications } = await observe(db)
-    const isJoined = copies.filter(hasStream).every((copy) => copy.state === 'following' && copy.tables === tables)
+    const { streams, subscriptions, tables, publications } = await readOverview(db)
+    const isJoined = streams.every(
+      (stream) =>
+        stream.tables === tables && subscriptions.some(({ name, unready }) => name === stream.name && unready === 0),
+    )
     if (isJoined && publications.some(({ current }) => current)) return
     note('waits until its streams have the new tables')
   }

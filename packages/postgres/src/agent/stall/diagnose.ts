@@ -5,7 +5,7 @@ import type { Database } from '../../connection.ts'
 import { formatTable } from '../../quoting.ts'
 import type { QualifiedName } from '../../quoting.ts'
 import { processText } from '../schema/progress.ts'
-import type { DatabaseState, StreamCopy } from '../state.ts'
+import type { DatabaseState, Stream } from '../state.ts'
 import { originProgressSql } from '../steps/subscriptions.ts'
 import { pendingChanges, pendingRows } from './pending.ts'
 import { explain, NO_RIGHT } from './remedy.ts'
@@ -41,7 +41,7 @@ async function progressOf(db: Database, subscription: number): Promise<Progress 
 export async function badRow(
   { db, owner }: Readonly<Record<'db' | 'owner', Database>>,
   local: DatabaseState,
-  copy: StreamCopy,
+  stream: Stream,
   subscription: number,
 ): Promise<string | undefined> {
   const before = await progressOf(db, subscription)
@@ -54,7 +54,7 @@ export async function badRow(
         pendingRows(owner, before.publications, table),
       )
       const isCopying = (await progressOf(db, subscription))?.copying.some((each) => isSame(each, table))
-      if (refusal !== undefined && isCopying === true) return await explain(db, local, copy, refusal)
+      if (refusal !== undefined && isCopying === true) return await explain(db, local, stream, refusal)
     } catch (error) {
       if (codeOf(error) !== NO_RIGHT) throw error
       return `the first copy cannot read ${formatTable(table)}: ${messageOf(error)}. \`meridian postgres check\` prints the fix`
@@ -62,7 +62,7 @@ export async function badRow(
   }
   const refusal = await firstRefusal(db, await readRelations(db, before.streamed), pendingChanges(owner, before))
   if (refusal === undefined || (await progressOf(db, subscription))?.lsn !== before.lsn) return undefined
-  return explain(db, local, copy, refusal)
+  return explain(db, local, stream, refusal)
 }
 
 /** Who keeps a worker of the subscription waiting, other than the agent and its streams. */

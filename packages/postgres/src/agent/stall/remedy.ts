@@ -4,8 +4,9 @@ import { value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { keyOfTenant } from '../../keys.ts'
 import { formatTable, quoteName, quoteTable } from '../../quoting.ts'
-import { hasStream } from '../state.ts'
-import type { DatabaseState, StreamCopy } from '../state.ts'
+import { copiesOn } from '../plan/copy-index.ts'
+import { hasStream } from '../state-queries.ts'
+import type { DatabaseState, Stream } from '../state.ts'
 import type { Refusal } from './trial.ts'
 
 const CONFLICTS = new Set(['23505', '23P01'])
@@ -13,18 +14,20 @@ const CHECK_VIOLATION = '23514'
 export const NO_RIGHT = '42501'
 
 /** Names the row, the cause and what to do. Of the row's values it shows only the key: the text leaves the region. */
-export async function explain(db: Database, local: DatabaseState, copy: StreamCopy, refusal: Refusal): Promise<string> {
+export async function explain(db: Database, local: DatabaseState, stream: Stream, refusal: Refusal): Promise<string> {
   const { change, table, error } = refusal
   const columns = table.fencedBy === null ? [] : namingColumns(table, table.fencedBy)
   const row = formatRow(
     columns,
     columns.map((name) => change.row.get(name) ?? change.key.get(name)),
   )
-  const head = `the ${copy.state === 'following' ? 'stream' : 'first copy'} stands still at the row ${row} of ${formatTable(table)}`
+  const tenant = change.row.get(table.fencedBy ?? '') ?? change.key.get(table.fencedBy ?? '') ?? ''
+  const copy = copiesOn(local, stream.name).find((each) => rangeContains(each, keyOfTenant(local.keyType, tenant)))
+  const head = `the ${stream.kind === 'steady' ? 'stream' : 'first copy'} stands still at the row ${row} of ${formatTable(table)}`
   const { code = '' } = error
-  const again = `run \`meridian postgres recopy URL --shard ${copy.shard}\` for the standby's database`
+  const again = `run \`meridian postgres recopy URL --shard ${copy?.shard}\` for the standby's database`
   // A first copy reads the present row at each attempt. A stream keeps the old one.
-  const otherwise = copy.state === 'following' ? again : 'correct the row at the owner'
+  const otherwise = stream.kind === 'steady' ? again : 'correct the row at the owner'
   const align = `Make the table at the standby as it is at the owner. If it is so already, ${otherwise}`
 
   if (CONFLICTS.has(code)) {
@@ -32,7 +35,7 @@ export async function explain(db: Database, local: DatabaseState, copy: StreamCo
     const cause = `${head}: it conflicts in ${error.constraint} with ${other ? `the row ${formatRow(columns, other)}` : 'another row'}`
     if (other?.[0] === undefined) return `${cause}. ${align}`
     const key = keyOfTenant(local.keyType, other[0])
-    if (rangeContains(copy, key)) return `${cause} that the standby has. ${align}`
+    if (copy !== undefined && rangeContains(copy, key)) return `${cause} that the standby has. ${align}`
     const holder = local.copies.find((each) => rangeContains(each, key))
     if (holder?.state === 'leading' || (holder !== undefined && hasStream(holder)))
       return `${cause}. Give the latter another value, at its owner. You may undo that for one of the two when all streams have caught up`

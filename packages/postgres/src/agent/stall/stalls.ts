@@ -1,13 +1,13 @@
 import { LinkedAbort } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import { codeOf } from '@meridian/topology'
-import type { KeyRange, NodeId } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
 import type { Database } from '../../connection.ts'
 import { connectUntil } from '../connections.ts'
 import type { Connections } from '../connections.ts'
 import type { Peer } from '../peers.ts'
-import { hasStream, keysOf, markOf, subscriptionOf } from '../state.ts'
-import type { DatabaseState, StreamCopy, Subscription } from '../state.ts'
+import { markOf, subscriptionOf } from '../state-queries.ts'
+import type { DatabaseState, Stream, Subscription } from '../state.ts'
 import { badRow, heldLock } from './diagnose.ts'
 import { TRIAL_MS_MAX } from './trial.ts'
 
@@ -32,7 +32,7 @@ interface StallsOptions {
 
 /** A stream, for as long as it is at one place. */
 interface Stay {
-  readonly on: KeyRange
+  readonly on: string
   /** Of its subscription, when it came there or was last found to be sound. */
   errors: number
   dueMs: number
@@ -53,7 +53,7 @@ export class Stalls {
     this.#options = options
   }
 
-  get obstacles(): { readonly on: KeyRange; readonly obstacle: string }[] {
+  get obstacles(): { readonly on: string; readonly obstacle: string }[] {
     return [...this.#stays.values()].flatMap((stay) => {
       const obstacle = stay.heldLock ?? stay.badRow ?? (stay.isSilent ? SILENT : undefined)
       return obstacle === undefined ? [] : [{ on: stay.on, obstacle }]
@@ -69,20 +69,19 @@ export class Stalls {
     const [before, nowMs] = [this.#stays, this.#options.clock.nowMs()]
     this.#stays = new Map()
     const due = []
-    for (const copy of local.copies.filter(hasStream)) {
-      const subscription = subscriptionOf(local, copy)
+    for (const stream of local.streams) {
+      const subscription = subscriptionOf(local, stream.name)
       if (subscription?.enabled !== true) continue
       const { oid, unready, errors, running } = subscription
-      const [mark, excused] = [markOf(local, copy.position.term), { atMs: nowMs, errors }]
+      const [mark, excused] = [markOf(local, stream.name), { atMs: nowMs, errors }]
       // Marks also arrive while a first copy fails.
       const place = `${oid} ${unready} ${unready > 0 ? '' : mark?.n}`
-      const stay = before.get(place) ?? { on: keysOf(copy), errors, excused, dueMs: nowMs + STILL_MS }
+      const stay = before.get(place) ?? { on: stream.name, errors, excused, dueMs: nowMs + STILL_MS }
       stay.errors = Math.min(stay.errors, errors)
-      if (copy.state !== 'following' || !running || mark?.barrier || errors !== stay.excused.errors)
-        stay.excused = excused
+      if (unready > 0 || !running || mark?.barrier || errors !== stay.excused.errors) stay.excused = excused
       stay.isSilent = nowMs - stay.excused.atMs > SILENT_MS
       this.#stays.set(place, stay)
-      if (stay.dueMs <= nowMs) due.push({ place, stay, copy, subscription })
+      if (stay.dueMs <= nowMs) due.push({ place, stay, stream, subscription })
     }
     if (this.#examined !== undefined && !this.#stays.has(this.#examined.place)) this.#examined.moved.abort()
     const [next] = due.toSorted((a, b) => a.stay.dueMs - b.stay.dueMs)
@@ -94,11 +93,11 @@ export class Stalls {
 
   async #examine(
     local: DatabaseState,
-    { stay, copy, subscription }: { stay: Stay; copy: StreamCopy; subscription: Subscription },
+    { stay, stream, subscription }: { stay: Stay; stream: Stream; subscription: Subscription },
     ends: readonly AbortSignal[],
   ): Promise<void> {
     const { connections, peers, clock, log } = this.#options
-    const peer = peers.get(copy.source)
+    const peer = peers.get(stream.source)
     using done = new LinkedAbort(...ends, peer?.silence, AbortSignal.timeout(TRIAL_MS_MAX))
     const examine = async (db: Database): Promise<void> => {
       stay.heldLock = await heldLock(db, subscription.oid)
@@ -106,7 +105,7 @@ export class Stalls {
       if (peer === undefined || typeof peer.state === 'string') return
       const options = { applicationName: 'meridian peer', statementTimeoutMs: TRIAL_MS_MAX }
       const owner = await connectUntil(peer.address, options, done.signal)
-      stay.badRow = await badRow({ db, owner }, local, copy, subscription.oid)
+      stay.badRow = await badRow({ db, owner }, local, stream, subscription.oid)
       if (stay.badRow === undefined) stay.errors = subscription.errors
     }
     const begunMs = clock.nowMs()
@@ -118,7 +117,7 @@ export class Stalls {
       stay.errors = subscription.errors
       // Only the code: the message may hold the application's values.
       if (!ends.some(({ aborted }) => aborted))
-        log.warn({ stream: copy.stream, code: codeOf(error) }, 'cannot find out why a stream stands still')
+        log.warn({ stream: stream.name, code: codeOf(error) }, 'cannot find out why a stream stands still')
     }
     done.abort(new Error('the stream is examined'))
     stay.dueMs = clock.nowMs() + Math.max(STILL_MS, PAUSE_FACTOR * (clock.nowMs() - begunMs))

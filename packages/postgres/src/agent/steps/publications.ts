@@ -1,59 +1,122 @@
-import type { KeyRange, ShardId } from '@meridian/topology'
-import { isSame } from '../../check/catalog.ts'
+import type { KeyRange, NodeId } from '@meridian/topology'
 import { rows, transaction, value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
-import { GATE_LOCKS } from '../../fence/fence-sql.ts'
 import { readInstallation } from '../../install/installation.ts'
-import { rangeCondition } from '../../keys.ts'
-import { quoteName, quoteTable, quoteText } from '../../quoting.ts'
-import type { QualifiedName } from '../../quoting.ts'
-import { columnListSql } from '../schema/hidden.ts'
+import type { Installation } from '../../install/installation.ts'
+import { common, minus, union } from '../../key-sets.ts'
+import { rangesCondition } from '../../keys.ts'
+import { quoteName } from '../../quoting.ts'
+import { ALL_ROWS } from '../names.ts'
+import type { ActionOf } from '../plan/step.ts'
+import { LOCK_PUBLICATIONS } from '../sql/filter-sql.ts'
+import { filterOf } from '../state-queries.ts'
+import type { Filter } from '../state.ts'
+import { durably } from './context.ts'
+import type { StepContext } from './context.ts'
+import { nextMark, sendMark } from './marks.ts'
 
-/** Longer than `deadlock_timeout`, after which autovacuum gives way. Reads and writes do not queue behind this lock. */
-const LOCK_TIMEOUT = '3s'
+const OUTWAIT_MS = { first: 2, most: 200 }
 
-/** Until the end of the transaction, nobody else changes a publication or what is hidden from it. Take it before any table. */
 export async function lockPublications(db: Database): Promise<void> {
-  await db.query(`select pg_advisory_xact_lock(${GATE_LOCKS + 3}, 0)`)
+  await db.query(`select ${LOCK_PUBLICATIONS}`)
 }
 
-/** Creates a publication, or gives it the present tables. Without a shard it has all rows, and no marks. */
-export async function publish(db: Database, name: string, of?: KeyRange & { readonly shard: ShardId }): Promise<void> {
-  const change = async (): Promise<void> => {
-    await lockPublications(db)
-    const list = await tablesOf(db, of)
-    const exists = await value(db, 'select true from pg_publication where pubname = $1', [name])
-    // A TRUNCATE ignores the row filter: it would empty the standby's own tenants.
-    await db.query(
-      exists
-        ? `alter publication ${quoteName(name)} set ${list}`
-        : `create publication ${quoteName(name)} for ${list}
-           with (publish = 'insert, update, delete', publish_via_partition_root = true)`,
-    )
-    await db.query('delete from meridian.publication where name = $1', [name])
-  }
-  await transaction(db, change, { lock_timeout: LOCK_TIMEOUT })
-  await db.query('insert into meridian.publication values ($1, pg_current_xact_id()) on conflict do nothing', [name])
+/** The row filter for each name of a tenant column. */
+function conditionsOf({ tables, keyType }: Installation, keys: readonly KeyRange[]): Record<string, string> {
+  const columns = new Set(tables.map(({ column }) => column))
+  return Object.fromEntries([...columns].map((column) => [column, rangesCondition(keyType, column, keys)]))
 }
 
-async function tablesOf(db: Database, of?: KeyRange & { readonly shard: ShardId }): Promise<string> {
-  const { tables, keyType } = await readInstallation(db)
-  const lists = await rows<QualifiedName & { list: string | null }>(
-    db,
-    `select nspname as schema, relname as name, ${columnListSql('c.oid')} as list
-     from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.hidden)`,
+/** Creates a publication, or gives it the present tables. Without keys it has all rows. */
+export async function publish(db: Database, name: string, keys?: readonly KeyRange[]): Promise<void> {
+  await db.query('select meridian.publish($1, $2)', [name, keys && conditionsOf(await readInstallation(db), keys)])
+}
+
+/** Creates the publication of a temporary stream in another database. With a reader, the agent there keeps its filter. */
+export async function publishAt(
+  source: Database,
+  own: Installation,
+  name: string,
+  keys: readonly KeyRange[],
+  reader?: NodeId,
+): Promise<void> {
+  await source.query(
+    `with published as materialized (select meridian.publish($1, $2)), recorded as (
+       insert into meridian.filter select $1, $3, $4, '[]', meridian.next_version() from published where $3::text is not null)
+     select from published`,
+    [name, conditionsOf(own, keys), reader, JSON.stringify(keys)],
   )
-  const parts = tables.map((table) => {
-    const named = `${quoteTable(table)} ${lists.find((each) => isSame(each, table))?.list ?? ''}`
-    return of === undefined ? named : `${named} where ${rangeCondition(keyType, table.column, of)}`
+}
+
+/** Runs `change` while no publication changes otherwise. */
+function withFilters(db: Database, change: (filters: readonly Filter[]) => Promise<void>): Promise<void> {
+  return durably(db, async () => {
+    await lockPublications(db)
+    await change(await rows<Filter>(db, 'select name, reader, keys, settled from meridian.filter'))
   })
-  if (of !== undefined) parts.push(`meridian.mark where (shard = ${quoteText(of.shard)})`)
-  return `table ${parts.map((part) => `only ${part}`).join(', ')}`
+}
+
+/** It locks all copies: call it last. */
+async function storeFilter(db: Database, { name, reader, keys, settled }: Filter, isNarrowed = false): Promise<void> {
+  await db.query(
+    `insert into meridian.filter values ($1, $2, $3, $4, meridian.next_version()) on conflict (name) do update
+     set keys = $3, settled = $4, version = excluded.version, narrowed = case when $5 then excluded.version else filter.narrowed end`,
+    [name, reader, JSON.stringify(keys), JSON.stringify(settled), isNarrowed],
+  )
+}
+
+/** Gives a publication the present tables, and more keys. Those count only after {@link outwait}. */
+export function widen(db: Database, { name, reader, added }: ActionOf<'publish'>): Promise<void> {
+  if (name === ALL_ROWS) return publish(db, name)
+  return withFilters(db, async (filters) => {
+    const before = filters.find((each) => each.name === name) ?? (reader && { name, reader, keys: [], settled: [] })
+    if (!before) return
+    const keys = union([...before.keys, ...added])
+    await publish(db, name, keys)
+    await storeFilter(db, { ...before, keys })
+  })
+}
+
+/**
+ * Waits for the transactions that are older than a filter. PostgreSQL may decode them with the old one, and some versions
+ * then keep that until the publication changes again.
+ */
+export async function outwait({ db, local, clock, signal }: StepContext, name: string): Promise<void> {
+  const horizon = await value<string>(db, 'select pg_current_xact_id()')
+  const isPassed = 'select $1::xid8 < pg_snapshot_xmin(pg_current_snapshot())'
+  for (let ms = OUTWAIT_MS.first; !(await value(db, isPassed, [horizon])); ms = Math.min(2 * ms, OUTWAIT_MS.most))
+    await clock.sleep(ms, signal)
+  await withFilters(db, async (filters) => {
+    const [filter, planned] = [filters.find((each) => each.name === name), filterOf(local, name)]
+    if (filter === undefined || planned === undefined) return
+    await db.query('select meridian.assert_filters($2), meridian.announce($1, meridian.stamp_of($1))', [
+      name,
+      local.version,
+    ])
+    await storeFilter(db, { ...filter, settled: planned.keys })
+  })
+}
+
+/** Takes keys out of the publications of one reader, or of all. Its mark seals a copy that still follows. */
+export function narrow(db: Database, ranges: readonly KeyRange[], reader?: NodeId): Promise<void> {
+  const cuts = union(ranges)
+  return withFilters(db, async (filters) => {
+    const narrowed = filters
+      .filter((filter) => filter.reader === (reader ?? filter.reader) && common(filter.keys, cuts).length > 0)
+      .map((filter) => ({ ...filter, keys: minus(filter.keys, cuts), settled: minus(filter.settled, cuts) }))
+    if (narrowed.length === 0) return
+    for (const { name, keys } of narrowed) await publish(db, name, keys)
+    await nextMark(db)
+    const to = narrowed.map((filter) => filter.reader)
+    await sendMark(db, { kind: 'leave', items: cuts.map((keys) => ({ ...keys, to })) })
+    for (const filter of narrowed) await storeFilter(db, filter, true)
+  })
 }
 
 export async function unpublish(db: Database, name: string): Promise<void> {
   await transaction(db, async () => {
+    await lockPublications(db)
     await db.query(`drop publication if exists ${quoteName(name)}`)
-    await db.query('delete from meridian.publication where name = $1', [name])
+    for (const table of ['filter', 'stamp']) await db.query(`delete from meridian.${table} where name = $1`, [name])
   })
 }

@@ -2,8 +2,9 @@ import type { KeyRange } from '@meridian/topology'
 import { transaction, value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
-import { rangeCondition } from '../../keys.ts'
+import { rangesCondition } from '../../keys.ts'
 import { formatTable, quoteTable } from '../../quoting.ts'
+import { narrow } from './publications.ts'
 
 /** One transaction deletes from so many pages of a table: 16 MB. */
 const BATCH_PAGES = 2_048
@@ -12,10 +13,10 @@ const hasRows = async (db: Database, from: string): Promise<boolean> =>
   (await value(db, `select true from ${from} limit 1`)) !== undefined
 
 /** The first table that has rows of these keys. */
-export async function tableWithRows(db: Database, keys: KeyRange): Promise<string | undefined> {
+export async function tableWithRows(db: Database, keys: readonly KeyRange[]): Promise<string | undefined> {
   const { tables, keyType } = await readInstallation(db)
   for (const table of tables) {
-    if (await hasRows(db, `${quoteTable(table)} where ${rangeCondition(keyType, table.column, keys)}`))
+    if (await hasRows(db, `${quoteTable(table)} where ${rangesCondition(keyType, table.column, keys)}`))
       return formatTable(table)
   }
   return undefined
@@ -24,11 +25,13 @@ export async function tableWithRows(db: Database, keys: KeyRange): Promise<strin
 /**
  * Deletes the rows of these keys in short transactions. It goes by pages, because no index may have the tenant first.
  * As a replica, it fires neither the fence nor foreign keys nor the application's triggers.
+ * No stream sends the deletes: their reader would skip them, but lock its own rows for that.
  */
-export async function purge(db: Database, keys: KeyRange): Promise<void> {
+export async function purge(db: Database, keys: readonly KeyRange[]): Promise<void> {
+  await narrow(db, keys)
   const { tables, keyType } = await readInstallation(db)
   for (const table of tables) {
-    const from = `${quoteTable(table)} where ${rangeCondition(keyType, table.column, keys)}`
+    const from = `${quoteTable(table)} where ${rangesCondition(keyType, table.column, keys)}`
     while (await hasRows(db, from)) {
       const pages = await value<string>(
         db,

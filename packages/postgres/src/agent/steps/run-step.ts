@@ -1,98 +1,73 @@
-import { closeShard } from '../../fence/fence.ts'
+import { closeShards, removeShards } from '../../fence/fence.ts'
 import { quoteName } from '../../quoting.ts'
 import { noteUnlisted, saveRows, settleSaved } from '../lost/last-rows.ts'
 import { listLost } from '../lost/list-lost.ts'
-import type { Action } from '../plan/step.ts'
+import type { Action, ActionOf } from '../plan/step.ts'
 import { setStanding } from '../proof/boots.ts'
-import { changeTerm, durably, storeCopy } from './context.ts'
+import type { Batch } from '../schedule.ts'
 import type { StepContext } from './context.ts'
-import { publish, unpublish } from './publications.ts'
+import { abandon, detach, seal } from './detach.ts'
+import { beat } from './marks.ts'
+import { narrow, outwait, unpublish, widen } from './publications.ts'
+import { claim, forget, released } from './rows.ts'
 import { advanceSpare, createSpare, dropSlot } from './slots.ts'
-import {
-  abandon,
-  claim,
-  fetched,
-  fetchRows,
-  follow,
-  forget,
-  refresh,
-  release,
-  seal,
-  start,
-  unfollow,
-} from './streams.ts'
+import { fetched, makeStream, refresh, start, unsubscribe } from './streams.ts'
 import { synchronize } from './synchronize.ts'
-import { begin, freeze, open, retire } from './terms.ts'
+import { freeze, handOver, lead, merge, pause, retire } from './terms.ts'
 
-export async function runStep(context: StepContext, step: Action): Promise<unknown> {
-  const { db } = context
-  switch (step.kind) {
-    case 'begin':
-      return begin(context, step)
-    case 'open':
-      return open(context, step.duty, step.term)
-    case 'freeze':
-      return freeze(context, step.duty, step.term)
-    case 'close':
-      return closeShard(db, step.copy.shard)
-    case 'retire':
-      return retire(context, step.copy)
-    case 'fetch':
-      return fetchRows(context, step)
-    case 'fetched':
-      return fetched(context, step.copy)
-    case 'claim':
-      return claim(context, step.shard, step.keys)
-    case 'copy':
-    case 'continue':
-      return follow(context, step)
-    case 'start':
-      return start(context, step.copy)
-    case 'flush':
-      return db.query(
-        `alter subscription ${quoteName(step.copy.stream)} set (synchronous_commit = ${step.flushes ? 'local' : 'off'})`,
-      )
-    case 'refresh':
-      return refresh(context, step.copy)
-    case 'complete':
-      return durably(db, () => storeCopy(db, step.copy, { ...step.copy, state: 'following' }))
-    case 'seal':
-      return seal(context, step.copy)
-    case 'abandon':
-      return abandon(context, step.copy)
-    case 'unfollow':
-      return unfollow(context, step.copy)
-    case 'release':
-      return release(context, step.copy)
-    case 'forget':
-      return forget(context, step.copy)
-    case 'list':
-      return listLost(context, step)
-    case 'unlisted':
-      return noteUnlisted(context, step)
-    case 'save':
-      return saveRows(context, step)
-    case 'settle':
-      return settleSaved(db, step.shard, step.at, step.isKnown)
-    case 'stand':
-      return setStanding(db, step.standing)
-    case 'publish':
-      return publish(db, step.name, step.duty)
-    case 'unpublish':
-      return unpublish(db, step.name)
-    case 'create-spare':
-      return createSpare(db)
-    case 'advance-spare':
-      return advanceSpare(db, step.lsn)
-    case 'drop-slot':
-      return dropSlot(db, step.name)
-    case 'tidy':
-      await db.query('delete from meridian.proof where term = any($1)', [step.marks])
-      await db.query('delete from meridian.mark where term = any($1)', [step.marks])
-      return db.query('delete from meridian.term where id = any($1)', [step.terms])
-    case 'set-synchronous':
-      return durably(db, () => changeTerm(db, step.term.id, { synchronous: step.synchronous }))
-    case 'synchronize':
-      return synchronize(db, step.names)
-  }
+type Runner<Kind extends Action['kind']> = (context: StepContext, steps: Batch<ActionOf<Kind>>) => Promise<unknown>
+
+const each = <T, Field extends keyof T>(steps: readonly T[], field: Field): T[Field][] =>
+  steps.map((step) => step[field])
+
+/** Steps on keys come in batches. The others come alone. */
+const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
+  begin: lead,
+  open: lead,
+  freeze,
+  merge,
+  retire: (context, steps) => retire(context, each(steps, 'copy')),
+  close: ({ db }, steps) => closeShards(db, each(steps, 'shard')),
+  'remove-gate': ({ db }, steps) => removeShards(db, each(steps, 'shard')),
+  fetch: (context, steps) =>
+    makeStream(context, { kind: 'fetch', source: steps[0].peer, failover: false }, each(steps, 'from')),
+  'hand-over': (context, [step]) => handOver(context, step),
+
+  claim,
+  copy: (context, steps) =>
+    makeStream(context, { kind: 'temporary', source: steps[0].peer, failover: false }, each(steps, 'term')),
+  seal: ({ db, local }, steps) => seal(db, local, each(steps, 'copy')),
+  abandon: ({ db, local }, steps) => abandon(db, local, each(steps, 'copy')),
+  unfollow: async (context, steps) => detach(context.db, context.local, await released(context, each(steps, 'copy'))),
+  release: async (context, steps) => abandon(context.db, context.local, await released(context, each(steps, 'copy'))),
+  forget: (context, steps) => forget(context, each(steps, 'copy')),
+
+  subscribe: (context, [{ peer, failover }]) => makeStream(context, { kind: 'steady', source: peer, failover }),
+  start: (context, [{ stream }]) => start(context, stream),
+  refresh: (context, [{ stream }]) => refresh(context, stream),
+  flush: ({ db }, [{ stream, flushes }]) =>
+    db.query(`alter subscription ${quoteName(stream.name)} set (synchronous_commit = ${flushes ? 'local' : 'off'})`),
+  fetched: (context, [{ stream }]) => fetched(context, stream),
+  unsubscribe: ({ db }, [{ stream }]) => unsubscribe(db, stream),
+
+  list: listLost,
+  unlisted: noteUnlisted,
+  save: saveRows,
+  settle: ({ db }, [{ shard, at, isKnown }]) => settleSaved(db, shard, at, isKnown),
+
+  stand: ({ db }, [{ standing }]) => setStanding(db, standing),
+  pause,
+  resume: ({ db }) => beat(db, { barrier: null }),
+  publish: ({ db }, [step]) => widen(db, step),
+  narrow: ({ db }, steps) => narrow(db, each(steps, 'keys'), steps[0].reader),
+  outwait: (context, [{ name }]) => outwait(context, name),
+  unpublish: ({ db }, [{ name }]) => unpublish(db, name),
+  'create-spare': ({ db }) => createSpare(db),
+  'advance-spare': ({ db }, [{ lsn }]) => advanceSpare(db, lsn),
+  'drop-slot': ({ db }, [{ name }]) => dropSlot(db, name),
+  synchronize: ({ db }, [{ names }]) => synchronize(db, names),
 }
+
+/** @param steps of one kind */
+export const runSteps = (context: StepContext, steps: Batch<Action>): Promise<unknown> =>
+  (RUNNERS[steps[0].kind] as Runner<Action['kind']>)(context, steps)

@@ -1,16 +1,18 @@
 import { codeOf, MeridianError } from '@meridian/topology'
 import { value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
-import { newId, SPARE_SQL } from '../names.ts'
+import { SPARE_SQL } from '../names.ts'
+import type { LostFrom } from '../plan/step.ts'
 
 const IN_USE = '55006'
 const TRIES_MAX = 500
 const lsnOf = (parameter: string): string => `'0/0'::pg_lsn + ${parameter}::numeric`
 
-/** It waits for every write transaction that is open in the server. */
-export async function createSlot(db: Database, name: string): Promise<void> {
-  await dropSlot(db, name)
-  await db.query(`select pg_create_logical_replication_slot($1, 'pgoutput')`, [name])
+/** It waits for every write transaction that is open in the server. @returns the time of that server afterwards, ms */
+export async function createSlot(db: Database, name: string): Promise<number> {
+  return Number(
+    await value(db, `select meridian.now_ms() from pg_create_logical_replication_slot($1, 'pgoutput')`, [name]),
+  )
 }
 
 export async function createSpare(db: Database): Promise<void> {
@@ -21,21 +23,9 @@ export async function advanceSpare(db: Database, lsn: number): Promise<void> {
   await db.query(`select pg_replication_slot_advance(${SPARE_SQL}, ${lsnOf('$1')})`, [lsn])
 }
 
-/**
- * Makes a slot that begins at `lsn`, without a wait. PostgreSQL stores an advance only at the next checkpoint, but a copy at
- * once. A slot that falls back in a crash would send a standby changes that it has already.
- */
-export async function createSlotAt(db: Database, name: string, lsn: number): Promise<void> {
-  const draft = `meridian_draft_${newId()}`
-  await dropSlot(db, name)
-  await copySpare(db, draft, lsn)
-  await db.query('select pg_copy_logical_replication_slot($1, $2, false)', [draft, name])
-  await dropSlot(db, draft)
-}
-
-/** Makes a temporary slot that begins at `lsn`. @throws MeridianError UNAVAILABLE if the spare slot has passed it. */
-export async function copySpare(db: Database, name: string, lsn: number): Promise<void> {
-  await db.query(`select pg_copy_logical_replication_slot(${SPARE_SQL}, $1, true)`, [name])
+/** Makes a temporary slot that begins at `lsn`. @throws MeridianError UNAVAILABLE if `slot` has passed it. */
+export async function copySlot(db: Database, name: string, { slot, lsn }: LostFrom): Promise<void> {
+  await db.query('select pg_copy_logical_replication_slot($2, $1, true)', [name, slot])
   const advanced = await value(
     db,
     `select pg_replication_slot_advance(slot_name, ${lsnOf('$2')}) from pg_replication_slots
@@ -44,7 +34,7 @@ export async function copySpare(db: Database, name: string, lsn: number): Promis
   )
   if (advanced !== undefined) return
   await dropSlot(db, name)
-  throw new MeridianError('UNAVAILABLE', 'the spare slot has passed the start of the term')
+  throw new MeridianError('UNAVAILABLE', `the slot ${slot} has passed the start of the list`)
 }
 
 /** Drops the slot if it exists, and ends the process that reads it. */

@@ -1,20 +1,23 @@
-import { MeridianError } from '@meridian/topology'
-import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
-import { value } from '../../connection.ts'
+import type { NodeId } from '@meridian/topology'
+import type { Database } from '../../connection.ts'
+import { readInstallation } from '../../install/installation.ts'
+import { keysOf, union } from '../../key-sets.ts'
 import { quoteName } from '../../quoting.ts'
-import { newId, publicationName, streamName, tagOf } from '../names.ts'
+import { idOfStream, newId, publicationOf, streamName, temporaryPublication } from '../names.ts'
 import { observe } from '../observe.ts'
-import { stillHas } from '../plan/owner.ts'
-import type { Action } from '../plan/step.ts'
-import { hasStream, isDoubted, keysOf, markOf, positionOf, subscriptionOf } from '../state.ts'
-import type { Copy, Position, StreamCopy } from '../state.ts'
+import { copiesOn } from '../plan/copy-index.ts'
+import { stillHas } from '../plan/fetch.ts'
+import { subscriptionOf } from '../state-queries.ts'
+import type { Copy, FilledCopy, Position, Stream, StreamCopy } from '../state.ts'
 import { pinStreamSettings } from '../stream-settings.ts'
-import { durably, storeCopy } from './context.ts'
+import { durably } from './context.ts'
 import type { StepContext } from './context.ts'
-import { publish } from './publications.ts'
-import { purge, tableWithRows } from './purge.ts'
-import { createSlot, createSlotAt, dropSlot } from './slots.ts'
-import { dropSubscription, originProgressSql, reconnect, stopSubscription, subscribe } from './subscriptions.ts'
+import { changeCopies, storeCopies, voided } from './copies.ts'
+import { appliedLsn, detached, reachedBy, sealed } from './detach.ts'
+import { publishAt } from './publications.ts'
+import { purge } from './purge.ts'
+import { createSlot } from './slots.ts'
+import { dropSubscription, reconnect, stopSubscription, subscribe } from './subscriptions.ts'
 import type { Source } from './subscriptions.ts'
 
 const sourceOf = ({ addressOf, local }: StepContext, node: NodeId): Source => ({
@@ -22,183 +25,100 @@ const sourceOf = ({ addressOf, local }: StepContext, node: NodeId): Source => ({
   major: local.major,
 })
 
-/** Rows that Meridian did not bring here may be the only ones. They are never deleted. */
-export async function claim({ db }: StepContext, shard: ShardId, keys: KeyRange): Promise<void> {
-  const table = await tableWithRows(db, keys)
-  if (table !== undefined) {
-    throw new MeridianError(
-      'CONFIG_INVALID',
-      `the table ${table} has rows of this range that no stream has brought here. If they are not needed, delete them ` +
-        'after `set session_replication_role = replica`',
-    )
-  }
-  await durably(db, () => storeCopy(db, keys, { ...keysOf(keys), state: 'void', shard }))
+async function storeStream(db: Database, stream: Stream): Promise<void> {
+  await db.query('insert into meridian.stream values ($1, $2) on conflict (name) do update set document = $2', [
+    stream.name,
+    stream,
+  ])
 }
 
-/** Subscribes to a term: with a first copy, or from its start for rows that are exactly there. */
-export async function follow(
+/**
+ * Makes a stream, stopped. All but a steady one begin with a first copy.
+ *
+ * @param originals the source's copies of the keys to bring
+ */
+export async function makeStream(
   context: StepContext,
-  { kind, term, failover }: Extract<Action, { kind: 'copy' | 'continue' }>,
+  wanted: Pick<Stream, 'kind' | 'source' | 'failover'>,
+  originals: readonly FilledCopy[] = [],
 ): Promise<void> {
-  const copies = kind === 'copy'
-  const { db, self, local } = context
-  const stream = streamName(term.id, tagOf(self))
-  if (copies) await purge(db, term)
-  const owner = await context.connectTo(term.node)
-  if (copies) for (const end of [db, owner]) await pinStreamSettings(end)
-  if (copies) await createSlot(owner, stream)
-  else await createSlotAt(owner, stream, term.lsn)
-  const { node, id, generation, base, lsn, history, shard, boot, beganMs } = term
-  const position = { node, term: id, generation, epoch: 0, n: base?.n ?? 0, wallMs: beganMs, slot: stream, lsn, boot }
-  const { tables, timeline } = local
-  const state = copies ? 'copying' : 'following'
-  await attach(context, {
-    ...keysOf(term),
-    state,
-    shard,
-    position,
-    history,
-    tables,
-    timeline,
-    stream,
-    source: node,
-    failover,
-    freezes: copies ? local.schema.freezes : (term.freezes ?? 0),
-  })
-}
-
-/** Copies rows that stand still in another database. */
-export async function fetchRows(context: StepContext, action: Extract<Action, { kind: 'fetch' }>): Promise<void> {
-  const { duty, peer, from } = action
-  const { db, self, local } = context
-  const stream = streamName(newId(), tagOf(self))
-  await purge(db, duty)
-  const source = await context.connectTo(peer)
-  for (const end of [db, source]) await pinStreamSettings(end)
-  await publish(source, publicationName(duty), duty)
-  await createSlot(source, stream)
-  const { position, history } = from
-  const { tables, timeline } = local
-  const { shard } = duty
-  await attach(context, {
-    ...keysOf(duty),
-    state: 'fetching',
-    shard,
-    position,
-    history,
-    tables,
-    timeline,
-    stream,
-    source: peer,
-    failover: false,
-    freezes: local.schema.freezes,
-  })
-}
-
-async function attach(context: StepContext, copy: StreamCopy): Promise<void> {
-  const { db } = context
-  const copies = copy.state !== 'following'
-  await durably(db, async () => {
-    await subscribe(db, copy.stream, sourceOf(context, copy.source), {
-      publication: publicationName(copy),
-      copies,
-      twin: context.twin,
-    })
-    await db.query(
-      'delete from meridian.proof where term in (select term from meridian.mark where shard = $1) or term = $2',
-      [copy.shard, copy.position.term],
+  const { db, self, local, twin } = context
+  const { kind, source } = wanted
+  const { tables, timeline, schema } = local
+  const [name, keys, copies] = [streamName(newId(), self), union(originals), kind !== 'steady']
+  if (copies) await purge(db, keys)
+  const other = await context.connectTo(source)
+  for (const end of [db, other]) await pinStreamSettings(end)
+  if (copies)
+    await publishAt(
+      other,
+      await readInstallation(db),
+      temporaryPublication(name),
+      keys,
+      kind === 'fetch' ? undefined : self,
     )
-    if (copies) await db.query('delete from meridian.mark where shard = $1', [copy.shard])
-    await storeCopy(db, copy, copy)
+  const stream = { ...wanted, name, tables, timeline, freezes: schema.freezes, madeMs: await createSlot(other, name) }
+  const copyOf = ({ shard, history, position, ...range }: FilledCopy): StreamCopy => ({
+    ...keysOf(range),
+    ...(kind === 'fetch'
+      ? { state: 'fetching', position }
+      : { state: 'copying', position: { ...position, barrier: undefined } }),
+    shard,
+    history,
+    tables,
+    stream: name,
+    source,
   })
-}
-
-export async function start(context: StepContext, copy: StreamCopy): Promise<void> {
-  const { db, local } = context
-  const name = quoteName(copy.stream)
-  await reconnect(db, copy.stream, sourceOf(context, copy.source))
-  if (subscriptionOf(local, copy)?.enabled === true) return
-  // This marks the slot at the owner.
-  if (copy.failover) await db.query(`alter subscription ${name} set (failover = true)`)
-  await db.query(`alter subscription ${name} enable`)
-}
-
-/** Copies the tables that were added. Until they are there, the copy is not complete. */
-export async function refresh(context: StepContext, copy: StreamCopy): Promise<void> {
-  const { db, local } = context
-  await reconnect(db, copy.stream, sourceOf(context, copy.source))
-  const copying = { ...copy, state: 'copying', freezes: local.schema.freezes } as const
-  await durably(db, () => storeCopy(db, copy, copying))
-  await db.query(`alter subscription ${quoteName(copy.stream)} refresh publication`)
-  await durably(db, () => storeCopy(db, copy, { ...copying, tables: local.tables }))
-}
-
-export const seal = (context: StepContext, copy: StreamCopy): Promise<void> =>
-  endStream(context, copy, (position) => sealed(copy, position))
-
-/** Stops a stream, and commits how far it came. That also flushes what was applied. */
-async function endStream({ db }: StepContext, copy: StreamCopy, next: (position: Position) => Copy): Promise<void> {
-  const oid = await stopSubscription(db, copy.stream)
-  const state = await observe(db)
   await durably(db, async () => {
-    // The first copy of a table may have gone further than the stream.
-    const applied =
-      oid === undefined
-        ? undefined
-        : await value<string>(
-            db,
-            `select greatest(${await originProgressSql(db, '$1::oid')}, max(srsublsn)) - '0/0'
-             from pg_subscription_rel where srsubid = $1::oid`,
-            [oid],
-          )
-    const position: Position = {
-      ...positionOf(state, copy),
-      ...(applied !== undefined && { lsn: Number(applied) }),
-      ...((oid === undefined || isDoubted(state, copy)) && { doubted: true }),
-      ...(markOf(state, copy.position.term)?.difference && { differs: true }),
-    }
-    if (oid !== undefined) await dropSubscription(db, copy.stream)
-    await storeCopy(db, copy, next(position))
+    await subscribe(db, name, sourceOf(context, source), { publication: publicationOf(stream, self), copies, twin })
+    await storeStream(db, stream)
+    await storeCopies(db, local, originals.map(copyOf))
   })
 }
 
-function sealed(
-  { stream: _stream, source: _source, failover: _failover, freezes: _freezes, ...copy }: StreamCopy,
-  position: Position,
-): Copy {
-  return { ...copy, state: 'sealed', position }
+export async function start(context: StepContext, { name, source, failover }: Stream): Promise<void> {
+  const { db, local } = context
+  await reconnect(db, name, sourceOf(context, source))
+  if (subscriptionOf(local, name)?.enabled === true) return
+  // This marks the slot at the owner.
+  if (failover) await db.query(`alter subscription ${quoteName(name)} set (failover = true)`)
+  await db.query(`alter subscription ${quoteName(name)} enable`)
 }
 
-export async function fetched(context: StepContext, copy: StreamCopy): Promise<void> {
-  const isValid = stillHas(await observe(await context.connectTo(copy.source)), copy)
-  await endStream(context, copy, () => (isValid ? sealed(copy, copy.position) : voided(copy)))
+/** Copies the tables that were added. Until they are there, no copy of the stream is complete, and none joins it. */
+export async function refresh(context: StepContext, stream: Stream): Promise<void> {
+  const { db, local } = context
+  const learning = { ...stream, tables: '', freezes: local.schema.freezes }
+  await reconnect(db, stream.name, sourceOf(context, stream.source))
+  await durably(db, async () => {
+    // A worker that is at a mark has read the old tables.
+    await db.query('select meridian.next_version()')
+    await storeStream(db, learning)
+  })
+  await db.query(`alter subscription ${quoteName(stream.name)} refresh publication`)
+  await durably(db, () => storeStream(db, { ...learning, tables: local.tables }))
 }
 
-const voided = (copy: Copy, was?: Position): Copy => ({ ...keysOf(copy), state: 'void', shard: copy.shard, was })
-
-export async function abandon(context: StepContext, copy: Copy): Promise<void> {
-  const { db } = context
-  if (hasStream(copy)) await endStream(context, copy, (at) => voided(copy, copy.state === 'fetching' ? undefined : at))
-  else if (copy.state !== 'void') await durably(db, () => storeCopy(db, copy, voided(copy, copy.position)))
+/** Drops a stream, and commits how far its copies have come. The source drops its slot. */
+export async function unsubscribe(
+  db: Database,
+  { name }: Stream,
+  next: (copy: StreamCopy, at: Position) => Copy = detached,
+): Promise<void> {
+  const oid = await stopSubscription(db, name)
+  const lsn = await appliedLsn(db, name)
+  await durably(db, async () => {
+    await changeCopies(db, (state) => copiesOn(state, name).map((copy) => next(copy, reachedBy(state, copy, lsn))))
+    if (oid !== undefined) await dropSubscription(db, name)
+    await db.query(
+      `with marks as (delete from meridian.mark where term = $2), proofs as (delete from meridian.proof where id = $2)
+       delete from meridian.stream where name = $1`,
+      [name, idOfStream(name)],
+    )
+  })
 }
 
-/** Ends the stream of rows that this region does not follow any more. Its slot goes first: only the stream names it. */
-export async function unfollow(context: StepContext, copy: StreamCopy): Promise<void> {
-  if (!(await context.isReleased(copy))) return
-  const source = await context.connectTo(copy.source)
-  await stopSubscription(context.db, copy.stream)
-  await dropSlot(source, copy.stream)
-  await (copy.state === 'following' ? seal(context, copy) : abandon(context, copy))
-}
-
-/** Gives up rows that this region does not follow any more. Their owner needs no WAL for it. */
-export async function release(context: StepContext, copy: Copy): Promise<void> {
-  if (!(await context.isReleased(copy))) return
-  await abandon(context, copy)
-  if (hasStream(copy)) await dropSlot(await context.connectTo(copy.source), copy.stream)
-}
-
-export async function forget({ db }: StepContext, copy: Copy): Promise<void> {
-  await purge(db, copy)
-  await durably(db, () => storeCopy(db, copy, undefined))
+export async function fetched(context: StepContext, stream: Stream): Promise<void> {
+  const source = await observe(await context.connectTo(stream.source))
+  await unsubscribe(context.db, stream, (copy) => (stillHas(source, copy) ? sealed(copy, copy.position) : voided(copy)))
 }

@@ -5,6 +5,7 @@ import type { Database } from '../../connection.ts'
 import { MAY_READ_ORIGIN } from '../../install/agent-role.ts'
 import { quoteName, quoteText } from '../../quoting.ts'
 import { startupOptions } from '../../session-settings.ts'
+import { MARKS } from '../names.ts'
 import { STREAM_SETTINGS } from '../stream-settings.ts'
 import type { StepContext } from './context.ts'
 
@@ -65,6 +66,9 @@ interface Subscribing extends Pick<StepContext, 'twin'> {
 /**
  * Creates it disabled, for the slot of the same name. Call it in a transaction.
  *
+ * `streaming` must stay off. With it, the guard judges rows before the marks that precede their commit, and filters of many
+ * ranges fail.
+ *
  * The slots of a first copy are named after the subscription's oid and the system identifier. Two standbys that were
  * cloned from one server would take each other's slots, so each of them uses other oids.
  */
@@ -78,10 +82,10 @@ export async function subscribe(
   const drawOid = 'select oid, lo_unlink(oid) from lo_create(0) oid'
   const options = [
     `create_slot = false, enabled = false, streaming = off, copy_data = ${copies}`,
-    ...(source.major >= 16 ? ['run_as_owner = true'] : []),
+    ...(source.major >= 16 ? ['run_as_owner = true, origin = none'] : []),
   ]
   const create = (conninfo: string): string =>
-    `create subscription ${quoteName(name)} connection ${conninfo} publication ${quoteName(publication)} with (${options.join(', ')})`
+    `create subscription ${quoteName(name)} connection ${conninfo} publication ${quoteName(publication)}, ${MARKS} with (${options.join(', ')})`
   await db.query('savepoint subscribe')
   for (let tries = 0; tries < OID_TRIES_MAX; tries++) {
     if (twin !== undefined && !isOwn(((await value<number>(db, drawOid)) ?? 0) + 1)) continue

@@ -1,0 +1,169 @@
+import { BY_INDEX } from './copy-sql.ts'
+import { MARK_COLUMNS } from './mark-sql.ts'
+
+/** A worker that has changed a copy notifies this channel. */
+export const COPIES_CHANNEL = 'meridian_copies'
+
+/** How long one stream waits for another. Then the copy misses its new term, and is made again, ms. */
+const PATIENCE_MS = 2_000
+/** A stream whose last mark is older is not waited for, ms. */
+const FRESH_MS = 5_000
+/** A worker that waits for the agent starts again after this time, before its sender gives up on it, ms. */
+const AGENT_WAIT_MS = 20_000
+
+const generationOf = (copy: string): string => `(${copy} #>> '{position,generation}')::bigint`
+const PARTS = `meridian.copies_in(decode(item ->> 'start', 'hex'), decode(item ->> 'end', 'hex'))`
+
+/**
+ * What the worker of a stream does at a mark. `News` in `news.ts` describes what a mark brings.
+ *
+ * A barrier seals a copy: the guard then admits nothing. A copy follows again when any database says that it continues
+ * from exactly that place. Only a worker lets a steady stream into a copy, so that happens between the right two rows.
+ */
+export const RECEIVER_SQL = `
+-- See isSound in state-queries.ts. Another trigger holds a stream up at a change of the schema.
+create or replace function meridian.is_sound(stream text, tables text) returns boolean language sql as $$
+  select exists (select from meridian.stream s join pg_catalog.pg_subscription sub on subname = s.name
+    where s.name = $1 and document ->> 'tables' = $2 and document ->> 'timeline' = meridian.timeline()
+      and subdbid = (select oid from pg_catalog.pg_database where datname = current_database())
+      and not exists (select from pg_catalog.pg_subscription_rel where srsubid = sub.oid and srsubstate <> 'r')
+      and not exists (select from meridian.proof where id = split_part($1, '_', 2) and has_hole)) $$;
+
+-- Whether a copy has exactly the rows from which the term of an item goes on. A former owner need not have heard of it.
+create or replace function meridian.continues(copy jsonb, item jsonb) returns boolean language plpgsql immutable as $$
+declare
+  at jsonb := copy -> 'position';
+  base jsonb := item -> 'from';
+  later bigint := ${generationOf("item -> 'copy'")} - ${generationOf('copy')};
+begin
+  return (at -> 'term' = base -> 'term' and not (at ? 'doubted' or base ? 'doubted' or copy ? 'refusal') and case
+    when copy ->> 'state' = 'sealed' then later >= 0 and (at -> 'barrier' = base -> 'barrier' or at -> 'lsn' = base -> 'lsn')
+    when copy ->> 'state' in ('leading', 'retired') then later > 0 and at -> 'barrier' = base -> 'barrier' end) is true;
+end $$;
+
+-- What may yet bring a copy to that place: 'list' for the list of lost transactions, 'stream' for the end of another stream.
+create or replace function meridian.awaited(own text, item jsonb) returns text language plpgsql as $$
+declare
+  base jsonb := item -> 'from';
+begin
+  return (select min(case
+      when document ->> 'state' in ('leading', 'retired') then 'list'
+      when not base ? 'barrier' then case when document ->> 'state' = 'following' and document -> 'source' = base -> 'node' then 'stream' end
+      when document ->> 'state' in ('following', 'sealed') and exists (
+        select from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
+        where s.name <> own and s.document ->> 'kind' = 'steady' and s.document -> 'source' = base -> 'node'
+          and m.n < (base ->> 'n')::bigint and m.wall_ms > meridian.now_ms() - ${FRESH_MS}) then 'stream' end)
+    from ${PARTS} where ${generationOf('document')} < ${generationOf("item -> 'copy'")} and not meridian.continues(document, item));
+end $$;
+
+-- It holds no lock and has written nothing, so it keeps only its own stream waiting.
+create or replace function meridian.await_news(own text, m meridian.mark, news jsonb) returns void language plpgsql as $$
+declare
+  begun bigint := meridian.now_ms();
+  temporary text := m.handover ->> 'stream';
+  item jsonb;
+  what text;
+begin
+  while news ->> 'kind' = 'handover' and meridian.now_ms() < begun + ${PATIENCE_MS}
+      and exists (select from pg_catalog.pg_subscription join meridian.stream on name = subname where name = temporary and subenabled) loop
+    perform pg_sleep(0.002);
+  end loop;
+  for item in select value from jsonb_array_elements(news -> 'items')
+      where value ? 'from' and value -> 'to' ? (select node from meridian.agent) loop
+    loop
+      what := meridian.awaited(own, item);
+      exit when what is null or (what = 'stream' and meridian.now_ms() >= begun + ${PATIENCE_MS});
+      if meridian.now_ms() >= begun + ${AGENT_WAIT_MS} then
+        raise exception 'meridian: the stream waits until the agent of this database has listed its lost transactions';
+      end if;
+      perform pg_sleep(case what when 'list' then 0.05 else 0.002 end);
+    end loop;
+  end loop;
+end $$;
+
+create or replace function meridian.apply_news(stream jsonb, m meridian.mark, news jsonb) returns void language plpgsql as $$
+declare
+  own text := stream ->> 'name';
+  kind text := news ->> 'kind';
+  self text := (select node from meridian.agent);
+  next bigint := meridian.next_version();
+  is_sound boolean := meridian.is_sound(own, m.tables);
+  -- A copy may begin to follow a stream that lacks a new table, if it lacks that too.
+  is_open boolean := meridian.is_sound(own, stream ->> 'tables');
+  is_compared boolean := exists (select from meridian.proof where id = m.term and split_part(compared, ' ', 2) = pg_backend_pid()::text);
+  handed text;
+  is_overtaken boolean := false;
+  item jsonb;
+  part record;
+  had jsonb;
+  copy jsonb;
+begin
+  if kind = 'handover' and is_sound and meridian.is_sound(m.handover ->> 'stream', m.tables) then
+    select handover ->> 'stream' into handed from meridian.mark where handover = m.handover and term = split_part(handover ->> 'stream', '_', 2);
+  end if;
+  for item in select jsonb_array_elements(news -> 'items') loop
+    for part in select * from ${PARTS} loop
+      had := part.document;
+      copy := (item -> 'copy') || jsonb_strip_nulls(jsonb_build_object('tables', stream -> 'tables', 'unproven', had -> 'unproven'));
+      if kind = 'leave' then
+        continue when not item -> 'to' ? self or had ->> 'stream' is distinct from own;
+        copy := jsonb_set(had - 'stream' - 'source', '{position}', (had -> 'position') ||
+          jsonb_build_object('n', m.n, 'wallMs', m.wall_ms, 'boot', m.boot, 'lsn', m.lsn, 'doubted', true));
+      elsif kind = 'handover' then
+        continue when (had ->> 'stream' = handed and had #> '{position,term}' = copy #> '{position,term}') is not true;
+        copy := '{"unproven": {}}' || copy;
+      elsif had ->> 'stream' is distinct from own then
+        is_overtaken := is_overtaken or (had ->> 'state' = 'leading' and ${generationOf('had')} > ${generationOf('copy')});
+        continue when not (is_open and item -> 'to' ? self and meridian.continues(had, item) and had -> 'tables' = stream -> 'tables');
+      elsif copy -> 'position' ? 'barrier' and not is_compared then
+        copy := '{"unproven": {}}' || copy;
+      end if;
+      if kind = 'leave' or copy -> 'position' ? 'barrier' then
+        copy := jsonb_set(copy || '{"state": "sealed"}', '{position}', (copy -> 'position') || case
+          when copy -> 'unproven' ? 'difference' then '{"doubted": true, "differs": true}'
+          when not is_sound then '{"doubted": true}' else '{}' end::jsonb);
+      else
+        copy := copy || jsonb_build_object('state', 'following', 'stream', own, 'source', stream -> 'source');
+      end if;
+      perform meridian.put_copy(part.start_key, part.end_key, copy, next);
+    end loop;
+  end loop;
+  -- The sender writes keys that this database has taken over. To go on would confirm commits that wait for this standby.
+  if is_overtaken then perform meridian.end_stream(m.term); end if;
+  -- A barrier is on disk before anybody sees it.
+  perform meridian.durable(), pg_notify('${COPIES_CHANNEL}', '');
+end $$;
+
+create or replace function meridian.at_signal() returns trigger language plpgsql ${BY_INDEX} as $$
+declare
+  own text := meridian.own_stream();
+  stream jsonb := (select document from meridian.stream where name = own);
+  m meridian.mark := jsonb_populate_record(null::meridian.mark, new.mark);
+  has_news boolean := new.news is not null and stream ->> 'kind' = 'steady';
+begin
+  if stream is null then return null; end if;
+  m.term := split_part(own, '_', 2);
+  if has_news then perform meridian.await_news(own, m, new.news); end if;
+  if exists (select from meridian.mark where shard = '' and term = m.term) then
+    update meridian.mark set (${MARK_COLUMNS}) = (select ${MARK_COLUMNS} from (select (m).*) given) where shard = '' and term = m.term;
+  else
+    insert into meridian.mark select (m).*;
+  end if;
+  -- After a hole, the update is refused.
+  if found and has_news then perform meridian.apply_news(stream, m, new.news); end if;
+  if m.barrier is not null then perform meridian.durable(); end if;
+  return null;
+end $$;
+create or replace trigger at_signal before insert on meridian.signal for each row execute function meridian.at_signal();
+alter table meridian.signal enable replica trigger at_signal;
+
+-- A temporary stream stops at its handover. The steady one takes its copies when it reaches the same mark.
+create or replace function meridian.at_handover() returns trigger language plpgsql as $$
+begin
+  if meridian.own_stream() = new.handover ->> 'stream' then perform meridian.end_stream(new.term); end if;
+  return new;
+end $$;
+create or replace trigger at_handover before update on meridian.mark
+  for each row when (new.handover is distinct from old.handover) execute function meridian.at_handover();
+alter table meridian.mark enable replica trigger at_handover;
+`
