@@ -65,10 +65,7 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
         const forTransfer = (position: ShardPosition, operation: string): ShardPosition => {
           const duty = dutiesByShard(state.duties).get(parseShardId(position.shardId))
           if (duty?.role !== 'standby') return position
-          const compared = run.comparer.forTransfer(position, duty, operation)
-          return compared.comparison === 'passed' && !isReadyToLead(state, duty)
-            ? { ...compared, comparison: 'running' }
-            : compared
+          return run.comparer.forTransfer(position, duty, operation, () => isReadyToLead(state, duty))
         }
         const positions = compareFor ? told.map((each) => forTransfer(each, compareFor)) : told
         return {

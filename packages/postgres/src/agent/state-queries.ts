@@ -45,6 +45,11 @@ export const markOf = (state: Overview, stream: string | undefined): Mark | unde
 
 export const ownMark = (state: Overview): Mark | undefined => state.marks.find(({ id }) => id === '')
 
+/** An agent sends several marks a second, ms. */
+const SILENT_MS = 5_000
+
+export const hasAgent = (state: Overview): boolean => state.nowMs - (ownMark(state)?.wallMs ?? 0) < SILENT_MS
+
 export const streamOf = (state: Overview, name: string): Stream | undefined =>
   state.streams.find((stream) => stream.name === name)
 

@@ -1,14 +1,15 @@
 import { overlapping } from '../../key-sets.ts'
-import { hasStream, isSound, steadyFrom } from '../state-queries.ts'
+import { hasAgent, isSound, steadyFrom } from '../state-queries.ts'
 import { isSent } from './filters.ts'
-import { peerState } from './step.ts'
+import { reachable } from './step.ts'
 import type { Duty, Facts } from './step.ts'
 
-/** Whether the owner could follow this database without a new copy. A transfer waits for that, before it freezes. */
+/** Whether the other copies of a shard could follow this database without a new copy. A transfer waits for that, before it freezes. */
 export function isReadyToLead(facts: Facts, duty: Duty): boolean {
-  const owners = overlapping(facts.local.copies, duty)
-    .filter(hasStream)
-    .flatMap(({ source }) => peerState(facts, source) ?? [])
-    .filter(({ standing }) => standing === 'resumed')
-  return isSent(facts, duty) && owners.every((owner) => isSound(owner, steadyFrom(owner, facts.self)?.name ?? ''))
+  const holders = reachable(facts).filter(
+    (state) =>
+      hasAgent(state) &&
+      overlapping(state.copies, duty).some((copy) => copy.state === 'leading' || copy.state === 'following'),
+  )
+  return isSent(facts, duty) && holders.every((holder) => isSound(holder, steadyFrom(holder, facts.self)?.name ?? ''))
 }

@@ -1,10 +1,10 @@
 import type { NodeId } from '@meridian/topology'
-import { overlapping } from '../../key-sets.ts'
+import { common, overlapping } from '../../key-sets.ts'
 import { memo } from '../memo.ts'
 import { isReadBy, isStreamName, parseCopySlotName } from '../names.ts'
-import { markOf, steadyFrom, streamOf } from '../state-queries.ts'
+import { filterFor, hasAgent, markOf, steadyFrom, streamOf } from '../state-queries.ts'
 import type { Copy, Slot, Term } from '../state.ts'
-import { ownTerms } from './copy-index.ts'
+import { copiesOn, liveKeys, ownTerms } from './copy-index.ts'
 import { peerState, reachable } from './step.ts'
 import type { Facts, Step } from './step.ts'
 
@@ -38,10 +38,24 @@ function planSlot(facts: Facts, slot: Slot): Step[] {
   const reader = [...facts.peers.keys()].find((node) => isReadBy(slot.name, node))
   if (reader === undefined) return [drop(slot, 'its reader is no database of this pool')]
   const theirs = peerState(facts, reader)
+  if (isUnneeded(facts, slot, reader)) return [{ ...drop(slot, 'the two databases share no range'), afterMs: idleMs }]
   if (slot.active || theirs === undefined || streamOf(theirs, slot.name) !== undefined) return []
   // A slot is made before its stream. But one that was handed over has had its stream.
   const isDone = theirs.marks.some(({ handover }) => handover?.stream === slot.name)
   return [{ ...drop(slot, 'nobody will read it'), ...(!isDone && { afterMs: idleMs }) }]
+}
+
+/** Its reader ends such a stream by itself, but only while its agent runs. */
+function isUnneeded(facts: Facts, { name }: Slot, reader: NodeId): boolean {
+  const [{ local }, theirs] = [facts, peerState(facts, reader)]
+  if (local.copies.length === 0) return true
+  if (theirs === undefined || filterFor(local, reader)?.keys.length !== 0 || streamOf(theirs, name)?.kind !== 'steady')
+    return false
+  return (
+    copiesOn(theirs, name).length === 0 &&
+    common(liveKeys(local.copies), liveKeys(theirs.copies)).length === 0 &&
+    !hasAgent(theirs)
+  )
 }
 
 /** Whether the slot of a first copy is from a standby of the pool that has dropped its subscription. */

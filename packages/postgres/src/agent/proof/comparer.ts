@@ -24,6 +24,8 @@ const LOOK_EVERY_MS = 500
 const BEHIND_MS_MAX = 5_000
 /** A transfer that has not asked for so long has ended, ms. */
 const ASKED_MS_MAX = 15_000
+/** After this time a transfer goes on, although its standbys will have to copy again, ms. */
+const UNREADY_MS_MAX = 60_000
 /** Unasked, a database rests so many times as long as it has compared. */
 const REST_FACTOR = 20
 const RUNNING_MAX = 2
@@ -47,6 +49,7 @@ interface Question {
   readonly stream: string
   readonly worker: string
   readonly failures: string[]
+  readonly firstMs: number
   askedMs: number
   /** `equal`, or what differs. */
   answer?: 'equal' | Difference | undefined
@@ -107,8 +110,12 @@ export class Comparer {
     this.#sleep = new InterruptibleSleep(options.clock)
   }
 
-  /** The position as a transfer gets it. Its first question starts the comparison. */
-  forTransfer(position: ShardPosition, keys: KeyRange, operation: string): ShardPosition {
+  /**
+   * The position as a transfer gets it. Its first question starts the comparison.
+   *
+   * @param isReady while it is false, the transfer is kept waiting, for a limited time
+   */
+  forTransfer(position: ShardPosition, keys: KeyRange, operation: string, isReady: () => boolean): ShardPosition {
     const {
       session: { state },
       peers,
@@ -134,13 +141,17 @@ export class Comparer {
       question.worker !== worker ||
       !question.copies.every((copy) => partsNow(state, copy))
     ) {
-      question = { operation, copies, stream: first.stream, worker, failures: [], askedMs: 0 }
+      question = { operation, copies, stream: first.stream, worker, failures: [], firstMs: clock.nowMs(), askedMs: 0 }
       this.#questions.set(position.shardId, question)
       this.#sleep.interrupt()
     }
     question.askedMs = clock.nowMs()
     const { answer, failures } = question
-    if (answer === 'equal') return { ...position, comparison: 'passed' }
+    if (answer === 'equal')
+      return {
+        ...position,
+        comparison: isReady() || question.askedMs - question.firstMs > UNREADY_MS_MAX ? 'passed' : 'running',
+      }
     if (answer !== undefined) return { ...position, comparison: 'different', obstacle: answer.text }
     const failure = failures.length < FAILURES_MAX ? undefined : `the rows cannot be compared: ${failures.at(-1)}`
     return {

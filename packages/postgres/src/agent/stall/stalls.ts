@@ -6,6 +6,7 @@ import type { Database } from '../../connection.ts'
 import { connectUntil } from '../connections.ts'
 import type { Connections } from '../connections.ts'
 import type { Peer } from '../peers.ts'
+import { copiesOn } from '../plan/copy-index.ts'
 import { markOf, subscriptionOf } from '../state-queries.ts'
 import type { DatabaseState, Stream, Subscription } from '../state.ts'
 import { badRow, heldLock } from './diagnose.ts'
@@ -78,7 +79,14 @@ export class Stalls {
       const place = `${oid} ${unready} ${unready > 0 ? '' : mark?.n}`
       const stay = before.get(place) ?? { on: stream.name, errors, excused, dueMs: nowMs + STILL_MS }
       stay.errors = Math.min(stay.errors, errors)
-      if (unready > 0 || !running || mark?.barrier || errors !== stay.excused.errors) stay.excused = excused
+      if (
+        copiesOn(local, stream.name).length === 0 ||
+        unready > 0 ||
+        !running ||
+        mark?.barrier ||
+        errors !== stay.excused.errors
+      )
+        stay.excused = excused
       stay.isSilent = nowMs - stay.excused.atMs > SILENT_MS
       this.#stays.set(place, stay)
       if (stay.dueMs <= nowMs) due.push({ place, stay, stream, subscription })
