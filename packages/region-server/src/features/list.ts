@@ -12,6 +12,7 @@ import { rollouts } from './rollouts.ts'
 import { status } from './status.ts'
 import { takeoverPause } from './takeover-pause.ts'
 import { tax } from './tax.ts'
+import { tenants } from './tenants.ts'
 
 export const FEATURES: readonly Feature[] = [
   ranges,
@@ -21,6 +22,7 @@ export const FEATURES: readonly Feature[] = [
   takeoverPause,
   access,
   residency,
+  tenants,
   events,
   rollouts,
   maintenance,

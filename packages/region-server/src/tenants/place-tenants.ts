@@ -52,11 +52,10 @@ export async function placeTenants(
   server.bounds.checkCanCut(keyspace)
   const goals = planGoals(server, { keyspace, type }, tenants, await busyTenants(server, keyspace, signal))
   const changing = goals.filter(({ from, to }) => !samePlacement(from, to))
-  for (const permission of permissionsFor(server, keyspace, changing))
-    checkPermission(globalView.access, caller, permission)
+  const rangeOf = (key: Key) => ownership.lookupLocal(keyspace, key)
+  for (const permission of permissionsFor(changing, rangeOf)) checkPermission(globalView.access, caller, permission)
   const value = encodeGoals(type, goals)
-  if (validateOnly)
-    await server.copies.refresh?.([...new Set(changing.map(({ key }) => ownership.lookupLocal(keyspace, key)))], signal)
+  if (validateOnly) await server.copies.refresh?.([...new Set(changing.map(({ key }) => rangeOf(key)))], signal)
   const obstacles = obstaclesTo(server, keyspace, changing)
   const answer = { ...described(changing), operation: undefined, obstacles: obstacles.map(({ text }) => text) }
   if (asked === undefined || goals.length === 0) return answer

@@ -13,7 +13,7 @@ import {
   residencyObjection,
   tenantAtOrAbove,
 } from '@meridian/topology'
-import type { Key, KeyspaceName, OperationId, RangeDescriptor, RegionId } from '@meridian/topology'
+import type { Key, KeyRange, KeyspaceName, OperationId, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { ServerParts } from '../server-parts.ts'
 import { goalOf } from './goals.ts'
 import type { Goal } from './goals.ts'
@@ -111,14 +111,10 @@ function checkGoal({ nodesOf }: ServerParts, range: RangeDescriptor, { tenant, t
 }
 
 /** What the same changes of ranges would need, besides range:transfer. */
-export function permissionsFor(
-  { ownership }: ServerParts,
-  keyspace: KeyspaceName,
-  goals: readonly Goal[],
-): Set<Permission> {
+export function permissionsFor(goals: readonly Goal[], rangeOf: (key: Key) => KeyRange): Set<Permission> {
   const needed = new Set<Permission>()
   for (const { key, run, from, to } of withRuns(goals)) {
-    const isCut = !isWithin(ownership.lookupLocal(keyspace, key), run)
+    const isCut = !isWithin(rangeOf(key), run)
     const isSwap = regionsOf(from).includes(to.owner) && sameList(standbysUnder(to.owner, from), to.standbys)
     if (isCut || !isSwap) needed.add('range:change')
     if (!sameList(from.residency, to.residency)) needed.add('residency:change')
