@@ -100,8 +100,8 @@ export async function startPostgresCluster(): Promise<PostgresCluster> {
     start: async (name) => void (await until(`${name} starts`, () => world.restart(name).then(() => true))),
     settled: () =>
       until('the range is served and followed', async () => {
-        const running = `select document ->> 'state' as state, generation from meridian.copy
-          join meridian.mark on term = document #>> '{position,term}' where epoch > 0 and barrier is null`
+        const running = `select document ->> 'state' as state, document #>> '{position,generation}' as generation
+          from meridian.copy where document #> '{position,barrier}' is null`
         const copies = await Promise.all(sites.map(async (site) => (await site.sql(running))[0]))
         const led = copies.findIndex((copy) => copy?.['state'] === 'leading')
         const generation = copies[led]?.['generation']

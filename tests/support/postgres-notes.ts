@@ -15,7 +15,8 @@ export async function startNotes(servers: readonly PostgresServer[], more: Parti
   /** Until these standbys have the note, and a mark after it. */
   const write = async (site: Site, id: number, standbys = regions.sites.filter((each) => each !== site)) => {
     await regions.until('the write', () => site.sql('insert into notes values (1, $1) on conflict do nothing', [id]))
-    const marked = `select from notes, meridian.mark where id = $1 and wall_ms > ${Date.now()}`
+    const marked = `select from notes, meridian.copy join meridian.mark on term = split_part(stream, '_', 2)
+      where id = $1 and wall_ms > ${Date.now()}`
     for (const standby of standbys) await regions.until('it arrives', async () => (await standby.sql(marked, [id]))[0])
   }
   /** Until no slot of this owner can send what it has written so far. */

@@ -11,8 +11,11 @@ describe('a copy that differs', () => {
   it('is noticed after a hole between two marks, and replaced when a person says so', async () => {
     await using regions = await startNotes(servers.slice(0, 2))
     const { us, eu } = regions
-    await regions.until('it is compared', async () => (await eu.sql('select from meridian.proof'))[0])
-    const [{ name }] = await us.sql(`select pubname as name from pg_publication where pubname <> 'meridian_all'`)
+    await regions.until(
+      'it is compared',
+      async () => (await eu.sql(`select from meridian.proof, meridian.copy where document -> 'unproven' is null`))[0],
+    )
+    const [{ name }] = await us.sql(`select name from meridian.filter where settled::text <> '[]'`)
     await us.sql(`alter publication ${name} drop table notes; insert into notes values (1, 2)`)
     await regions.noted(eu, /the table notes lacks rows/)
     expect(eu.positions()).toMatchObject([{ installing: true }])

@@ -10,29 +10,24 @@ const IS_WHOLE = inject('isLong')
 /** The steps of each operation, with the region that runs them and about how many statements they have. */
 const STEPS = {
   copy: [
-    ['standby', 'abandon', 12],
-    ['standby', 'copy', 18],
+    ['standby', 'unsubscribe', 9],
+    ['standby', 'subscribe', 9],
+    ['standby', 'abandon', 4],
+    ['standby', 'copy', 22],
     ['standby', 'start', 2],
-    ['standby', 'complete', 7],
+    ['owner', 'hand-over', 7],
   ],
   transfer: [
-    ['owner', 'freeze', 12],
-    ['standby', 'seal', 12],
-    ['standby', 'begin', 9],
-    ['standby', 'open', 16],
-    ['owner', 'retire', 20],
-    ['owner', 'list', 8],
-    ['owner', 'continue', 12],
-    ['owner', 'start', 2],
+    ['owner', 'freeze', 14],
+    ['standby', 'begin', 18],
   ],
-  split: [
-    ['owner', 'retire', 20],
-    ['owner', 'begin', 9],
-    ['owner', 'open', 16],
-    ['standby', 'seal', 12],
-    ['standby', 'continue', 12],
+  split: [['owner', 'begin', 18]],
+  takeover: [
+    ['standby', 'seal', 10],
+    ['standby', 'begin', 18],
+    ['owner', 'retire', 18],
+    ['owner', 'list', 18],
   ],
-  takeover: [['owner', 'list', 22]],
 } as const
 const VICTIMS = ['agent', 'database', 'other database'] as const
 
@@ -68,7 +63,9 @@ it(
     let splitAt = 100
     const begin: Record<keyof typeof STEPS, (owner: Site, standby: Site) => Promise<unknown>> = {
       async copy(_, standby) {
-        const [{ subname } = {}] = await standby.sql('select subname from pg_subscription')
+        const [{ subname } = {}] = await standby.sql(
+          `select name as subname from meridian.stream where document ->> 'kind' = 'steady'`,
+        )
         await standby.sql(`alter subscription ${subname} disable; alter subscription ${subname} set (slot_name = none);
           drop subscription ${subname}`)
       },

@@ -16,7 +16,7 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
     await regions.open()
     await using bank = await startBank(regions, [1, 42])
     await regions.settled()
-    // This standby misses both splits, and then goes through their terms one by one.
+    // The stream takes this standby through both splits without its agent.
     await eu.stopAgent()
     await regions.command(`shard split ${at(42)}`)
     await regions.until('the second split', () => regions.command(`shard split ${at(43)}`))
@@ -82,7 +82,7 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
     }
   })
 
-  it('trap 7: open the parts of a split while an older transaction runs, and the streams survive its commit', async () => {
+  it('open the parts of a split while an older transaction runs, and the streams survive its commit', async () => {
     await using regions = await startPostgresRegions({ servers: servers.slice(0, 2) })
     const { us } = regions
     await regions.open()
@@ -90,7 +90,7 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
     await regions.until('the split', () => regions.command(`shard split ${at(42)}`))
     await regions.until('both parts are open', () => served(us) === 2)
     await regions.settled()
-    // It writes to a published table of another shard before the publications of the parts exist, and commits after.
+    // It writes to another shard before the split, and commits after it.
     const old = await us.database.session()
     await old.query('begin; insert into accounts values (1, 3, 0)')
     await regions.until('the second split', () => regions.command(`shard split ${at(43)}`))
@@ -101,7 +101,7 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
     expect(await bank.missing()).toEqual([])
   })
 
-  it('trap 3: are deleted where they are not followed, with their slots, and no delete reaches another region', async () => {
+  it('are deleted where they are not followed, with their slots, and no delete reaches another region', async () => {
     const { unfollowGraceMs } = REGION_TIMING
     Object.assign(REGION_TIMING, { unfollowGraceMs: 0 })
     onTestFinished(() => void Object.assign(REGION_TIMING, { unfollowGraceMs }))

@@ -11,7 +11,7 @@ const count = async (site: Site, from: string): Promise<number> =>
 describe('streams', () => {
   const servers = sharedServers(2, { settings: { log_statement: 'ddl' } })
 
-  it('traps 4 and 6: copy an adopted database, never over rows that are not theirs, and a transfer waits for the last table', async () => {
+  it('copy an adopted database, never over rows that are not theirs, and a transfer waits for the last table', async () => {
     await using regions = await startPostgresRegions({ servers, adopt: 'us' })
     const { us, eu } = regions
     await using bank = await startBank(regions, [1])
@@ -27,7 +27,7 @@ describe('streams', () => {
       create function hold() returns trigger language plpgsql as 'begin perform pg_advisory_xact_lock(1); return new; end';
       create trigger hold before insert on accounts for each row execute function hold();
       alter table accounts enable replica trigger hold; ${asReplica} delete from accounts`)
-    await regions.until('the mark has arrived', async () => (await count(eu, 'meridian.mark')) === 1)
+    await regions.until('the mark has arrived', async () => (await count(eu, `meridian.mark where term <> ''`)) === 2)
     await regions.until('the copy shows its progress', () => (eu.positions()[0]?.copiedBytes ?? 0n) > 0n)
     await regions.command('range transfer shop/ --to eu --no-wait')
     await regions.until('the transfer tells it', async () =>
@@ -41,7 +41,7 @@ describe('streams', () => {
     expect(await bank.missing()).toEqual([])
   })
 
-  it('traps 2, 5 and 10: take new tables along, tell of other columns, and pass no TRUNCATE on', async () => {
+  it('take new tables along, tell of other columns, and pass no TRUNCATE on', async () => {
     await using regions = await startPostgresRegions({ servers })
     const { us, eu } = regions
     await regions.open()
@@ -75,7 +75,7 @@ describe('streams', () => {
     expect(await count(eu, 'notes')).toBe(2)
   })
 
-  it('traps 8, 9 and 11: go on over rows that differ, and only verify shows them', async () => {
+  it('go on over rows that differ, and only verify shows them', async () => {
     await using regions = await startPostgresRegions({ servers, adopt: 'us' })
     const { us, eu } = regions
     await us.sql('insert into accounts values (1, 1, 0), (1, 2, 0)')
@@ -102,6 +102,7 @@ describe('streams', () => {
     await regions.open()
     await using bank = await startBank(regions, [1])
     await regions.settled()
+    await regions.until('the slot of the first copy is gone', () => us.agent.status().streams === 1)
     regions.cutStreams('eu', true)
     const fill = (): Promise<unknown> => us.sql(`select pg_logical_emit_message(true, 'filler', repeat('x', 11000000))`)
     await fill()
@@ -127,7 +128,7 @@ describe('streams', () => {
     await admin.query('drop event trigger refuse')
     await regions.settled()
     const { rows } = await admin.query(`select query from pg_stat_activity
-      union all select document::text from meridian.copy union all select document::text from meridian.term`)
+      union all select document::text from meridian.copy union all select document::text from meridian.stream`)
     const shown = JSON.stringify([told, rows, regions.log, servers[1]?.logs()])
       // The test's own statement.
       .replaceAll(`login password '${TEST_PASSWORD}'`, '')

@@ -15,15 +15,12 @@ const IS_WHOLE = inject('isLong')
 vi.setConfig({ testTimeout: 1_000_000, hookTimeout: 600_000 })
 
 const stores = (state: string) => ({ table: 'meridian.copy', when: `new.document ->> 'state' = '${state}'` })
-const BARRIER = { table: 'meridian.mark', when: 'new.barrier is not null and not new.ended' }
+const BARRIER = { table: 'meridian.copy', when: `new.document #> '{position,barrier}' is not null` }
 /** The steps of a transfer, each with the database and the row that it writes. */
 const STEPS = {
-  'catch up': { at: 'target', table: 'meridian.mark', when: 'new.barrier is null' },
-  seal: { at: 'target', ...stores('sealed') },
+  'catch up': { at: 'target', table: 'meridian.mark', when: `new.term <> ''` },
   begin: { at: 'target', ...stores('leading') },
   open: { at: 'target', table: 'meridian.shard', when: 'true' },
-  retire: { at: 'source', ...stores('retired') },
-  list: { at: 'source', ...stores('sealed') },
   continue: { at: 'source', ...stores('following') },
   // Last, because a slow restart in these aborts the transfer: see `transfer`.
   freeze: { at: 'source', ...BARRIER },
@@ -35,7 +32,7 @@ const SIDES = ['source', 'target'] as const
 const KILLS = (Object.keys(STEPS) as (keyof typeof STEPS)[]).flatMap((step, at) =>
   KINDS.flatMap((kind) => (at % 2 === 0 ? SIDES : SIDES.toReversed()).map((side) => [kind, side, step] as const)),
 )
-const FEW = ['agent,source,freeze', 'proxy,target,open', 'server,target,seal', 'database,target,continue']
+const FEW = ['agent,source,freeze', 'proxy,target,open', 'server,target,begin', 'database,target,continue']
 
 let cluster: PostgresCluster
 beforeAll(async () => {
@@ -193,7 +190,7 @@ describe('a transfer loses no acknowledged transaction', () => {
       const victim = sides[side].processes[kind]
       {
         using held = await hold(sides[STEPS[step].at], step)
-        const isBehind = 'select from meridian.mark having meridian.now_ms() - max(wall_ms) > 1000'
+        const isBehind = `select from meridian.mark where term <> '' having meridian.now_ms() - max(wall_ms) > 1000`
         if (step === 'catch up') await cluster.until('it lags', async () => (await target.sql(isBehind)).length > 0)
         await transfer(target, ' --no-wait')
         let probes = 0

@@ -10,7 +10,6 @@ import { tablesFile } from '../tables-file.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer, TestDatabase } from '../testing/index.ts'
 import { PostgresAgent } from './postgres-agent.ts'
-import { createSlotAt, createSpare } from './steps/slots.ts'
 
 let server: PostgresServer
 beforeAll(async () => void (server = await startPostgres()))
@@ -148,16 +147,3 @@ it.each([
     expect(region.registrations.at(-1)).toMatchObject({ attempt: region.registrations[0]?.attempt, isOwnAttempt })
   },
 )
-
-it('trap 12: makes a slot that still begins at its LSN after a crash', async () => {
-  const database = await server.createDatabase('slots', 'create table notes (id int)')
-  const db = await database.connect()
-  await createSpare(db)
-  await db.query('insert into public.notes values (1)')
-  const lsn = await value<string>(db, `select pg_current_wal_flush_lsn() - '0/0'`)
-  await createSlotAt(db, 'stream', Number(lsn))
-  await server.kill()
-  await server.start()
-  const begins = `select confirmed_flush_lsn - '0/0' from pg_replication_slots where slot_name = 'stream'`
-  expect(await value(await database.connect(), begins)).toBe(lsn)
-})
