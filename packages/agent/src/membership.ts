@@ -81,7 +81,7 @@ export interface MembershipOptions {
   readonly leasesFromMs?: () => number
   readonly guard: Pick<ClockGuardLoop, 'jumps' | 'cleared'>
   /** (range, generation) of all shards that this node leads. */
-  readonly ledPairs: () => RangeGeneration[]
+  readonly ledPairs: () => readonly RangeGeneration[]
   /** The schema versions on the disk; call `schemasChanged` after each change. Absent: none, so no keyspace with a schema is led. */
   readonly schemas?: () => ReadonlyMap<KeyspaceName, SchemaVersion>
   /** The node has a new epoch, and it is on disk. */
@@ -104,6 +104,11 @@ export interface Assignments {
   readonly removed: readonly string[]
 }
 
+interface Question extends Pick<ConfirmRangesRequest, 'ranges'> {
+  readonly isPartial: boolean
+}
+
+const FEW_PAIRS_MAX = 256
 /** A complete set in several parts may have up to this many shards. */
 const PENDING_SHARDS_MAX = 65_536
 
@@ -283,6 +288,7 @@ export class Membership {
     const api = servers.renewals
     // At least every second renewal must run to its end, however often shards are lost.
     let mayCut = true
+    let askedAllMs = -Infinity
     // The lease counts from the request. So does the pause, or a slow answer would leave less time for retries.
     const pause = (leaseMs: number, spentMs = 0): Promise<void> => {
       const everyMs = Math.min(MEMBERSHIP_LIMITS.renewEveryMs, leaseMs / MEMBERSHIP_LIMITS.renewalsPerLease)
@@ -308,19 +314,23 @@ export class Membership {
             const sentMs = clock.nowMs()
             const { jumps } = guard
             const forgoesLease = leasesOnDemand && !this.#readLease.isWanted(sentMs)
+            // Each shard that it gives up causes a renewal.
+            const isExtra = sentMs - askedAllMs < MEMBERSHIP_LIMITS.renewEveryMs / 2
+            if (!isExtra) askedAllMs = sentMs
+            const question = this.#question(isExtra)
             const request = {
               nodeId,
               nodeEpoch: epoch,
               forgoesLease,
               appliedRevision: this.#appliedRevision,
-              ranges: this.#ledRanges(),
+              ranges: question.ranges,
               ...this.#heldSchemas(),
             }
             const { leaseMs, confirmation } = await client.renewNode(request, {
               timeoutMs: MEMBERSHIP_LIMITS.renewalCallMs,
               signal: unneeded,
             })
-            return { sentMs, leaseMs, confirmation, jumps, forgoesLease }
+            return { sentMs, leaseMs, question, confirmation, jumps, forgoesLease }
           }),
         )
         signal.throwIfAborted()
@@ -331,7 +341,7 @@ export class Membership {
         nodeLease.granted(answered.sentMs, answered.leaseMs)
         if (!answered.forgoesLease) this.#readLease.granted(answered.sentMs, answered.leaseMs)
         if (answered.confirmation !== undefined) {
-          this.#takeConfirmation(answered.sentMs, answered.confirmation)
+          this.#takeConfirmation(answered.sentMs, answered.question, answered.confirmation)
           this.#confirmedWithRenewal = { atMs: clock.nowMs(), server: api.address }
         }
         guard.cleared(answered.jumps)
@@ -378,14 +388,17 @@ export class Membership {
         await this.#confirmSleep.wait(Math.ceil(restMs), signal)
         continue
       }
+      let isPartial = false
       if (ends.length > 0) {
         try {
           await api.ask(async (client) => {
             const sentMs = clock.nowMs()
             const { jumps } = guard
-            const answer = await client.confirmRanges({ nodeId, ranges: this.#ledRanges() }, { timeoutMs, signal })
+            const question = this.#question(ends.some((endMs) => endMs <= sentMs))
+            isPartial = question.isPartial
+            const answer = await client.confirmRanges({ nodeId, ranges: question.ranges }, { timeoutMs, signal })
             signal.throwIfAborted()
-            if (jumps === guard.jumps) this.#takeConfirmation(sentMs, answer)
+            if (jumps === guard.jumps) this.#takeConfirmation(sentMs, question, answer)
           })
           failures = 0
         } catch (error) {
@@ -396,38 +409,51 @@ export class Membership {
         }
       }
       const nowMs = clock.nowMs()
-      const lacks = ledPairs().some((pair) => !regionLeases.check(pair, nowMs))
+      const lacks = isPartial || ledPairs().some((pair) => !regionLeases.check(pair, nowMs))
       refusals = lacks ? refusals + 1 : 0
       // Writes wait, and the server that was asked may be only a moment behind the controller.
       await this.#confirmSleep.wait(lacks ? Math.min(confirmRetryMs, 4 ** refusals) : confirmEveryMs, signal)
     }
   }
 
-  #ledRanges(): ConfirmRangesRequest['ranges'] {
-    const pairs = this.#options.ledPairs().slice(0, CONFIRM_RANGES_MAX)
-    return pairs.map((pair) => ({ rangeId: pair.rangeId, generation: pair.generation, remainingMs: 0 }))
+  /** All pairs that it leads. A node with many asks for those first whose leases run out, so that they do not wait for the rest. */
+  #question(isUrgent: boolean): Question {
+    const { ledPairs, regionLeases, clock } = this.#options
+    const [led, nowMs] = [ledPairs(), clock.nowMs()]
+    const isDue = (pair: RangeGeneration): boolean =>
+      !regionLeases.check(pair, nowMs, MEMBERSHIP_LIMITS.confirmReserveMs)
+    const pairs = (isUrgent && led.length > FEW_PAIRS_MAX ? led.filter(isDue) : led).slice(0, CONFIRM_RANGES_MAX)
+    const ranges = pairs.map((pair) => ({ rangeId: pair.rangeId, generation: pair.generation, remainingMs: 0 }))
+    return { ranges, isPartial: pairs.length < led.length }
   }
 
-  #takeConfirmation(sentMs: number, { remainingMs, confirmed }: ConfirmRangesResponse): void {
+  #takeConfirmation(sentMs: number, { isPartial }: Question, { remainingMs, confirmed }: ConfirmRangesResponse): void {
     if (sentMs < (this.#options.leasesFromMs?.() ?? -Infinity)) return
     const pairs = confirmed.map((pair) => ({
       rangeId: rangeId(pair.rangeId),
       generation: generation(pair.generation),
       remainingMs: pair.remainingMs,
     }))
-    this.#options.regionLeases.confirmed(sentMs, remainingMs, pairs)
-    this.#demands = pairs.flatMap((pair, at) => {
+    const { regionLeases } = this.#options
+    regionLeases.confirmed(sentMs, remainingMs, pairs)
+    const told = new Set(pairs.map((pair) => pair.rangeId))
+    const kept = isPartial
+      ? this.#demands.filter((pair) => !told.has(pair.rangeId) && regionLeases.check(pair, sentMs))
+      : []
+    const demands = pairs.flatMap((pair, at) => {
       const min = confirmed[at]?.minSchema
       return min === undefined ? [] : { ...pair, ...min, keyspace: keyspaceName(min.keyspace) }
     })
+    this.#demands = [...demands, ...kept]
     this.#revokeBelowSchema()
   }
 
   /** Nothing is served without the region lease, so this keeps I38 for every data plane. */
   #revokeBelowSchema(): void {
     const { schemas, regionLeases } = this.#options
+    const held = schemas?.()
     for (const demand of this.#demands)
-      if (!meetsSchema(schemas?.().get(demand.keyspace), demand)) regionLeases.revoke(demand)
+      if (!meetsSchema(held?.get(demand.keyspace), demand)) regionLeases.revoke(demand)
   }
 
   #heldSchemas(): Pick<RenewNodeRequest, 'schemas'> {

@@ -31,7 +31,7 @@ import { regionProbes, silenceQuestions } from './region-probes.ts'
 import { regionSights } from './region-sights.ts'
 import { Rollouts } from './rollouts/rollouts.ts'
 import type { ServerParts } from './server-parts.ts'
-import { standbyFactsOf } from './nodes/standby-facts.ts'
+import { copyTrouble, standbyFactsOf } from './nodes/standby-facts.ts'
 import { standbyLags } from './nodes/standby-lag.ts'
 import type { Tiers } from './start/tiers.ts'
 import { transferPorts } from './nodes/transfer-ports.ts'
@@ -86,6 +86,7 @@ export function composeOperations(sources: OperationSources): Operations {
   const { region, address, globalStore: store, globalView: view, ownership, clock, wallMs, log } = sources
   const { regionView, others, router, pool, hlc, replaceAfterMs, nodesOf, candidate, confinement, aside } = sources
   const ports = transferPorts({ region, regionView, router, others, pool })
+  const troubleOf: RangeLoads['trouble'] = (...copy) => loads.trouble(...copy)
   const standbyFacts = standbyFactsOf(region, {
     globalView: view,
     regionView,
@@ -94,7 +95,7 @@ export function composeOperations(sources: OperationSources): Operations {
     regionalAgeMs: sources.regionalAgeMs,
     lagEntries: (range, standby) => loads.load(range)?.lagEntries.get(standby),
     isUnfinished: (...copy) => loads.isUnfinished(...copy),
-    troubleOf: (...copy) => loads.trouble(...copy),
+    troubleOf,
     lagOf: standbyLags({
       globalView: view,
       nodesOf,
@@ -107,8 +108,9 @@ export function composeOperations(sources: OperationSources): Operations {
     const verdict = authority.regions().find((each) => each.region === target)?.provenVerdict
     return verdict === undefined || verdict === 'renewing' ? undefined : `has a lease that is ${verdict}`
   }
-  const loads = new RangeLoads({
+  const loads: RangeLoads = new RangeLoads({
     ranges: () => view.ranges.list(),
+    lateRegions: () => authority.regions().flatMap((each) => (each.verdict === 'renewing' ? [] : each.region)),
     places: placesIn(regionSights(sources)),
     ask: (place, shards, signal) => askLogPositions(pool, place, shards, signal),
     clock,
@@ -143,6 +145,8 @@ export function composeOperations(sources: OperationSources): Operations {
   const copies: CopySights = {
     ownerPage: (range) => ownerPage(range, sources),
     standbyFacts,
+    trouble: (...copy) => copyTrouble({ globalView: view, nodesOf, troubleOf }, ...copy),
+    isSynchronous: (...copy) => loads.isSynchronous(...copy),
     load: (range) => loads.load(range),
     refresh: (ranges, signal) => loads.refresh(ranges, signal),
     commitFloorMs: sources.commitFloorMs,

@@ -223,6 +223,10 @@ export class RegionView implements Disposable {
     return this.#stored(this.#directory.ofNode(node)).map(({ page }) => page)
   }
 
+  pageCountOf(node: NodeId): number {
+    return this.#directory.ofNode(node).size
+  }
+
   /** The page of a shard, and its position there. If two pages have the shard, the higher generation counts. */
   locate(id: ShardId): ShardLocation | undefined {
     let best: ShardLocation | undefined

@@ -12,7 +12,13 @@ import { methodPath } from './definition.ts'
 import type { MethodDefinition, RequestOf, ResponseOf, ServiceDefinition } from './definition.ts'
 import { fromServiceError } from './errors.ts'
 import { forwardingFor } from './forwarded.ts'
-import { FLOW_CONTROL_WINDOW_BYTES, KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS, MESSAGE_BYTES_MAX } from './limits.ts'
+import {
+  ANSWER_BYTES_MAX,
+  FLOW_CONTROL_WINDOW_BYTES,
+  KEEPALIVE_MS,
+  KEEPALIVE_TIMEOUT_MS,
+  MESSAGE_BYTES_MAX,
+} from './limits.ts'
 import { decodeMessage, encodeMessage } from './stamped-message.ts'
 import { ACCESS_TOKEN_HEADER, FORWARDED_HEADER, INSIDE_HEADER, REASON_HEADER, TRACE_HEADER } from './headers.ts'
 import { tlsCredentials } from './tls-credentials.ts'
@@ -62,7 +68,7 @@ export class GrpcChannel implements Channel {
       'grpc.enable_http_proxy': via.proxy === undefined && isProxied(dialled, process.env) ? 1 : 0,
       'grpc.default_authority': address,
       ...(via.tls === undefined ? {} : check.channel),
-      'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
+      'grpc.max_receive_message_length': ANSWER_BYTES_MAX,
       'grpc.max_send_message_length': MESSAGE_BYTES_MAX,
       'grpc.keepalive_time_ms': KEEPALIVE_MS,
       'grpc.keepalive_timeout_ms': KEEPALIVE_TIMEOUT_MS,

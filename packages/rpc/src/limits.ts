@@ -1,5 +1,7 @@
 /** Largest message in either direction, bytes. Larger ones are refused with REQUEST_TOO_LARGE. */
 export const MESSAGE_BYTES_MAX = 4 * 1024 * 1024
+/** An answer may be larger: that of a node about all its shards has a sentence for each one that has stopped. */
+export const ANSWER_BYTES_MAX = 8 * MESSAGE_BYTES_MAX
 /** Concurrent calls per connection. */
 export const CONCURRENT_CALLS_MAX = 1024
 /** HTTP/2 window, bytes. The default of 64 KiB would limit a stream to 64 KiB per round trip: 0.27 MB/s at 236 ms. */

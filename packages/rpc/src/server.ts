@@ -17,7 +17,13 @@ import { CutShort, cutShort } from './cut-short.ts'
 import { methodPath } from './definition.ts'
 import type { MethodDefinition } from './definition.ts'
 import { toStatus } from './errors.ts'
-import { CONCURRENT_CALLS_MAX, FLOW_CONTROL_WINDOW_BYTES, MESSAGE_BYTES_MAX, SERVER_KEEPALIVE_MS } from './limits.ts'
+import {
+  ANSWER_BYTES_MAX,
+  CONCURRENT_CALLS_MAX,
+  FLOW_CONTROL_WINDOW_BYTES,
+  MESSAGE_BYTES_MAX,
+  SERVER_KEEPALIVE_MS,
+} from './limits.ts'
 import { healthService } from './health.ts'
 import { addReflection } from './reflection.ts'
 import type { Caller, Service } from './service.ts'
@@ -38,7 +44,7 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
   const server = new Server({
     ...(options.tls === undefined ? {} : { interceptors: [certificateInterceptor(gate, callers)] }),
     'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
-    'grpc.max_send_message_length': MESSAGE_BYTES_MAX,
+    'grpc.max_send_message_length': ANSWER_BYTES_MAX,
     // Nobody reads these statistics, and each call pays for them.
     'grpc.enable_channelz': 0,
     'grpc.max_concurrent_streams': CONCURRENT_CALLS_MAX,

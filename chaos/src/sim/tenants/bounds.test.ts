@@ -1,3 +1,4 @@
+import { isRunning } from '@meridian/global'
 import type { ShardPosition, ShardRecord } from '@meridian/protocol'
 import { EMPTY_KEY, isMeridianError, keyOfBytes, keyOfText, KEY_BYTES_MAX, rangesOverlap } from '@meridian/topology'
 import type { Key, KeyRange, OperationId } from '@meridian/topology'
@@ -157,7 +158,7 @@ test.each([11, 12, 13])(
         if (random.chance(0.3)) await world.beginMove(tenant(id), random.int(2)).catch(refused)
         await clock.sleep(random.between(0, 3000))
         needed.delete(job)
-        await world.end(job)
+        await world.end(job).catch(refused)
       }
     }
     const lostMs = random.between(5000, 20_000)
@@ -170,6 +171,7 @@ test.each([11, 12, 13])(
       return world.sim.nowMs > endMs
     })
     await world.finish(workers)
+    for (const job of globalView.jobs.values().filter(isRunning)) await world.finish(world.end(job.operation))
     await world.pass(20_000)
     await served(world, world.ranges.length)
     expect([...broken, ...world.sim.failures]).toEqual([])

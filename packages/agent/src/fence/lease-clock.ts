@@ -51,15 +51,15 @@ export interface RangeGeneration {
   readonly generation: Generation
 }
 
-/** Limit for stored pairs. One node has shards of far fewer ranges. */
-const PAIRS_MAX = 65_536
+/** Limit for stored ranges. One node has shards of fewer. */
+const RANGES_MAX = 65_536
 
 /**
  * The region lease, as one node uses it. It is confirmed per pair (range, generation). An answer extends only the pairs
  * that it confirms. A pair that is not confirmed again expires.
  */
 export class RegionLeases {
-  readonly #untilMs = new Map<string, LeaseClock>()
+  readonly #byRange = new Map<RangeId, readonly { readonly generation: Generation; readonly clock: LeaseClock }[]>()
 
   /**
    * Extends each pair by `remainingMs`, or by its own value if that is longer (a budget or a promise).
@@ -68,41 +68,41 @@ export class RegionLeases {
     for (const pair of pairs) {
       const durationMs = Math.max(remainingMs, pair.remainingMs ?? 0)
       if (durationMs <= 0) continue
-      const key = pairKey(pair)
-      let clock = this.#untilMs.get(key)
-      if (clock === undefined) {
-        if (this.#untilMs.size >= PAIRS_MAX) this.#prune(sentMs)
-        clock = new LeaseClock()
-        this.#untilMs.set(key, clock)
+      const own = this.#byRange.get(pair.rangeId) ?? []
+      let lease = own.find(({ generation }) => generation === pair.generation)
+      if (lease === undefined) {
+        if (this.#byRange.size >= RANGES_MAX) this.#prune(sentMs)
+        lease = { generation: pair.generation, clock: new LeaseClock() }
+        this.#byRange.set(pair.rangeId, [lease, ...own.filter(({ clock }) => clock.check(sentMs))])
       }
-      clock.granted(sentMs, durationMs)
+      lease.clock.granted(sentMs, durationMs)
     }
   }
 
   validUntil(pair: RangeGeneration): number {
-    return this.#untilMs.get(pairKey(pair))?.validUntil ?? Number.NEGATIVE_INFINITY
+    return this.#clockOf(pair)?.validUntil ?? Number.NEGATIVE_INFINITY
   }
 
   check(pair: RangeGeneration, nowMs: number, guardMs = 0): boolean {
-    return this.#untilMs.get(pairKey(pair))?.check(nowMs, guardMs) ?? false
+    return this.#clockOf(pair)?.check(nowMs, guardMs) ?? false
   }
 
   /** Gives up the lease of one pair at once. */
   revoke(pair: RangeGeneration): void {
-    this.#untilMs.delete(pairKey(pair))
+    this.#clockOf(pair)?.drop()
   }
 
   drop(): void {
-    this.#untilMs.clear()
+    this.#byRange.clear()
+  }
+
+  #clockOf(pair: RangeGeneration): LeaseClock | undefined {
+    return this.#byRange.get(pair.rangeId)?.find(({ generation }) => generation === pair.generation)?.clock
   }
 
   #prune(nowMs: number): void {
-    for (const [key, clock] of this.#untilMs) if (!clock.check(nowMs)) this.#untilMs.delete(key)
+    for (const [id, own] of this.#byRange) if (!own.some(({ clock }) => clock.check(nowMs))) this.#byRange.delete(id)
     // Forgetting a valid lease is safe: some requests are refused until the next confirmation.
-    if (this.#untilMs.size >= PAIRS_MAX) this.#untilMs.clear()
+    if (this.#byRange.size >= RANGES_MAX) this.#byRange.clear()
   }
-}
-
-function pairKey(pair: RangeGeneration): string {
-  return `${pair.rangeId}/${pair.generation}`
 }

@@ -122,11 +122,7 @@ function summaryOf(
       isBad: stays > 0,
     },
     ...(brake === '' ? [] : [{ text: `nothing would be taken over: ${brake}`, isBad: true }]),
-    ...ranges.flatMap(({ range, target, trouble }) =>
-      trouble === undefined
-        ? []
-        : { text: `range ${range?.rangeId}: the copy in ${target} is ${trouble.state}: ${trouble.why}`, isBad: true },
-    ),
+    ...troubleLines(ranges).map((text) => ({ text, isBad: true })),
     ...(brake === '' && inherited > 0
       ? [{ text: `the takeover begins in ${formatMs(Number(waitMs))}, when the lease has surely ended`, isBad: false }]
       : []),
@@ -151,4 +147,18 @@ function summaryOf(
       isBad: !works,
     },
   ]
+}
+
+/** One for each cause: a stream that has stopped may have thousands of ranges. */
+function troubleLines(ranges: readonly RangeLoss[]): string[] {
+  const causes = Map.groupBy(
+    ranges,
+    ({ target, trouble }) => trouble && `the copy in ${target} is ${trouble.state}: ${trouble.why}`,
+  )
+  causes.delete(undefined)
+  return Array.from(
+    causes,
+    ([cause, [first, ...alike]]) =>
+      `range ${first?.range?.rangeId}${alike.length === 0 ? '' : ` and ${alike.length} more`}: ${cause}`,
+  )
 }

@@ -24,6 +24,9 @@ export interface CopySights {
   /** The page under which the owner leads the range. Undefined: this server has not seen it yet. */
   ownerPage(range: RangeId): Page | undefined
   standbyFacts(range: RangeId, region: RegionId): StandbyFacts
+  /** Single facts, for those who ask about every range. */
+  trouble?(range: RangeId, region: RegionId): StandbyFacts['trouble']
+  isSynchronous?(range: RangeDescriptor, region: RegionId): boolean
   /** As the nodes last reported. Undefined: there is no recent report. */
   load(range: RangeId): RangeLoad | undefined
   /** Asks the nodes of named pools now, so that a forecast does not rest on the last round. */

@@ -40,6 +40,8 @@ const JOIN_EVERY_MS = 2000
 const JOIN_EVERY_MS_MAX = 16_000
 /** Their shards fit into one question to a node. */
 const BOUNDS_ASKED_MAX = 2048
+/** One node may lead them all. */
+const KEYSPACE_RANGES_MAX = 32_768
 const PAGES_WAIT = { everyMs: 50, limitMs: 10_000 }
 
 interface RangeBoundsOptions {
@@ -72,13 +74,20 @@ export class RangeBounds {
     )
   }
 
-  /** @throws MeridianError KEYSPACE_UNKNOWN, VERSION_MISMATCH, INVALID_ARGUMENT */
-  checkCanCut(keyspace: KeyspaceName): void {
+  /** @throws MeridianError KEYSPACE_UNKNOWN, VERSION_MISMATCH, INVALID_ARGUMENT, TOO_MANY_SHARDS */
+  checkCanCut(keyspace: KeyspaceName, keys: readonly Key[] = []): void {
     const { ranges, clusterVersion } = this.#options.globalView
     const [range] = ranges.list(keyspace)
     if (range === undefined) throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`)
     checkClusterVersion(clusterVersion, SHARED_STREAMS_VERSION, 'to place tenants and to merge their shards')
     if (!this.canRelabel(range)) throw inability(range, 'relabel')
+    const added = new Set(keys.filter((key) => ranges.get(keyspace, key) === undefined)).size
+    const count = ranges.list(keyspace).length + added
+    if (added > 0 && count > KEYSPACE_RANGES_MAX)
+      throw new MeridianError(
+        'TOO_MANY_SHARDS',
+        `${keyspace} would have ${count} ranges of at most ${KEYSPACE_RANGES_MAX}: place fewer single tenants, or transfer whole ranges`,
+      )
   }
 
   /**
@@ -92,7 +101,7 @@ export class RangeBounds {
     const sorted = [...new Set(keys)].toSorted()
     const holdersOf = (at: readonly Key[]) => at.flatMap((key) => globalView.ranges.find(keyspace, key) ?? [])
     for (;;) {
-      this.checkCanCut(keyspace)
+      this.checkCanCut(keyspace, sorted)
       const { wanted, obstacle } = this.#lacking(keyspace, sorted, job)
       if (wanted.size === 0 && obstacle !== undefined)
         throw new MeridianError('RANGE_BUSY', `${obstacle}; try again later`)

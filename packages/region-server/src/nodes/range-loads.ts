@@ -17,10 +17,16 @@ const ROUND_EVERY_MS = 5000
  * round continues after them.
  */
 const ROUND_SHARDS_MAX = 2048
+/** Most shards of named pools that are asked about at once, when a takeover or a person needs to know all. */
+const POOLED_SHARDS_MAX = 32_768
+/** If a round leaves out ranges of named pools, the next one begins so soon after a region is late, ms. */
+const LATE_EVERY_MS = 500
 /** Most shards in one request. */
 const ASK_SHARDS_MAX = 512
 /** Time limit for one node's answer, ms. */
 const ASK_MS_MAX = 2000
+/** Added for each request that the node has to answer before, ms. */
+const PART_MS = 200
 /** Older results are not reported, ms. */
 const LOAD_AGE_MS_MAX = 120_000
 
@@ -59,6 +65,8 @@ export interface RangeLoadsOptions {
   readonly ranges: () => readonly RangeDescriptor[]
   readonly places: (range: RangeDescriptor) => RangePlaces | undefined
   readonly ask: (address: string, shards: readonly ShardId[], signal: AbortSignal) => Promise<readonly LogPosition[]>
+  /** Regions whose ranges may be taken over soon. */
+  readonly lateRegions?: () => readonly RegionId[]
   readonly clock: Clock
   /** Absent: no `freshness` is known. */
   readonly wallMs?: () => number
@@ -79,16 +87,18 @@ interface Sample extends RangeLoad {
  */
 export class RangeLoads {
   readonly #options: RangeLoadsOptions
-  #samples = new Map<RangeId, Sample>()
+  readonly #samples = new Map<RangeId, Sample>()
   /** Of each range, whether the copies of the standby regions that were asked are finished. */
-  #finished = new Map<RangeId, ReadonlyMap<RegionId, boolean>>()
-  #freshness = new Map<RangeId, Freshness>()
-  #conditions = new Map<RangeId, ReadonlyMap<RegionId, Condition>>()
+  readonly #finished = new Map<RangeId, Map<RegionId, boolean>>()
+  readonly #freshness = new Map<RangeId, Freshness>()
+  readonly #conditions = new Map<RangeId, ReadonlyMap<RegionId, Condition>>()
   /** The ranges of the previous round. */
   #seen: Readonly<Record<'all' | 'open', readonly RangeDescriptor[]>> | undefined
   /** The last range of the previous round. The next round starts after it. */
   #cursor: RangeId | undefined
   #unfinishedCursor: RangeId | undefined
+  /** The owners of the ranges of named pools that the previous round left out. */
+  #unasked: ReadonlySet<RegionId> = new Set()
 
   constructor(options: RangeLoadsOptions) {
     this.#options = options
@@ -114,33 +124,42 @@ export class RangeLoads {
     return this.#freshness.get(range)
   }
 
+  isSynchronous({ rangeId, generation }: RangeDescriptor, region: RegionId): boolean {
+    const known = this.#freshness.get(rangeId)
+    return known?.generation === generation && known.copies.get(region)?.synchronous === true
+  }
+
   /** For a region that has an open range of a named pool. Undefined: its nodes have answered, and name no obstacle. */
   trouble(range: RangeId, region: RegionId): Trouble | undefined {
     const condition = this.#conditions.get(range)?.get(region) ?? NOT_ASKED
     return condition === 'works' ? undefined : condition
   }
 
-  /** Renews `trouble` and `freshness` of as many of these ranges as fit into a round. */
+  /** Renews `trouble` and `freshness` of these ranges. */
   async refresh(ranges: readonly RangeDescriptor[], signal: AbortSignal): Promise<void> {
     const { places, wallMs } = this.#options
     const pooled = ranges.filter((range) => range.pool !== undefined && rangeIsOpen(range))
-    const chosen = placesWithin(pooled, places)
+    const chosen = placesWithin(pooled, places, POOLED_SHARDS_MAX)
     const askedWallMs = wallMs?.()
     const heard = await this.#hear([...chosen.values()], signal)
     if (!signal.aborted) for (const [range, at] of chosen) this.#notePooled(range, at, heard, askedWallMs)
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { clock } = this.#options
+    const { clock, lateRegions } = this.#options
     while (!signal.aborted) {
       await this.round(signal)
-      await clock.sleep(ROUND_EVERY_MS, signal).catch(() => {})
+      const stepMs = this.#unasked.size > 0 ? LATE_EVERY_MS : ROUND_EVERY_MS
+      for (let leftMs = ROUND_EVERY_MS; leftMs > 0; leftMs -= stepMs) {
+        await clock.sleep(stepMs, signal).catch(() => {})
+        if (lateRegions?.().some((region) => this.#unasked.has(region))) break
+      }
     }
   }
 
   /** Asks about the shards of the next ranges. */
   async round(signal: AbortSignal): Promise<void> {
-    const { clock, wallMs, ranges, places } = this.#options
+    const { clock, wallMs, ranges, places, lateRegions } = this.#options
     const all = ranges()
     const hasChanged = all !== this.#seen?.all
     const open = (hasChanged ? undefined : this.#seen?.open) ?? all.filter(rangeIsOpen)
@@ -152,7 +171,14 @@ export class RangeLoads {
     )
     const urgent = placesWithin(unfinished, places)
     this.#unfinishedCursor = [...urgent.keys()].at(-1)?.rangeId
-    const chosen = new Map([...next, ...urgent])
+    // Otherwise the lag of a standby would count from a round long before the owner's last write, or not be known at all.
+    const late = new Set(lateRegions?.())
+    const rest = open.filter((range) => range.pool !== undefined && !next.has(range) && !urgent.has(range))
+    const due = rest.filter(
+      ({ rangeId, owner, generation }) => late.has(owner) || this.#freshness.get(rangeId)?.generation !== generation,
+    )
+    this.#unasked = new Set(rest.map(({ owner }) => owner)).difference(late)
+    const chosen = new Map([...next, ...urgent, ...placesWithin(due, places, POOLED_SHARDS_MAX)])
     const askedWallMs = wallMs?.()
     const heard = await this.#hear([...chosen.values()], signal)
     if (signal.aborted) return
@@ -179,18 +205,14 @@ export class RangeLoads {
 
   #keepOnly(open: readonly RangeDescriptor[]): void {
     const known = new Set(open.map(({ rangeId }) => rangeId))
-    this.#samples = new Map([...this.#samples].filter(([id]) => known.has(id)))
-    this.#freshness = new Map([...this.#freshness].filter(([id]) => known.has(id)))
-    this.#conditions = new Map([...this.#conditions].filter(([id]) => known.has(id)))
-    this.#finished = new Map(open.flatMap((range) => this.#stillFinished(range)))
-  }
-
-  /** A region that has left the range begins anew if it comes back. */
-  #stillFinished({ rangeId, owner, standbys }: RangeDescriptor): [RangeId, ReadonlyMap<RegionId, boolean>][] {
-    const finished = this.#finished.get(rangeId)
-    return finished === undefined
-      ? []
-      : [[rangeId, new Map([...finished].filter(([region]) => region === owner || standbys.includes(region)))]]
+    for (const byRange of [this.#samples, this.#freshness, this.#conditions, this.#finished])
+      for (const id of byRange.keys()) if (!known.has(id)) byRange.delete(id)
+    // A region that has left the range begins anew if it comes back.
+    for (const { rangeId, owner, standbys } of open) {
+      const finished = this.#finished.get(rangeId)
+      for (const region of finished?.keys() ?? [])
+        if (region !== owner && !standbys.includes(region)) finished?.delete(region)
+    }
   }
 
   async #hear(places: readonly RangePlaces[], signal: AbortSignal): Promise<Heard> {
@@ -199,11 +221,12 @@ export class RangeLoads {
     const questions = [...asked(places)].map(async ([address, shards]) => {
       const told = new Map<string, LogPosition>()
       try {
-        for (let at = 0; at < shards.length; at += ASK_SHARDS_MAX) {
-          const part = shards.slice(at, at + ASK_SHARDS_MAX)
-          const positions = await withTimeLimit(clock, ASK_MS_MAX, (late) => ask(address, part, late), signal)
-          for (const position of positions) told.set(position.shardId, position)
-        }
+        // All at once: the time until the last answer counts as lag.
+        const parts = Array.from({ length: Math.ceil(shards.length / ASK_SHARDS_MAX) }, (_, at) => {
+          const part = shards.slice(at * ASK_SHARDS_MAX, (at + 1) * ASK_SHARDS_MAX)
+          return withTimeLimit(clock, ASK_MS_MAX + at * PART_MS, (late) => ask(address, part, late), signal)
+        })
+        for (const position of (await Promise.all(parts)).flat()) told.set(position.shardId, position)
         heard.set(address, told)
       } catch (error) {
         if (signal.aborted) return
@@ -226,13 +249,14 @@ function after(ranges: readonly RangeDescriptor[], id: RangeId | undefined): Ran
 function placesWithin(
   ranges: readonly RangeDescriptor[],
   places: RangeLoadsOptions['places'],
+  shardsMax = ROUND_SHARDS_MAX,
 ): Map<RangeDescriptor, RangePlaces> {
   const chosen = new Map<RangeDescriptor, RangePlaces>()
   let shards = 0
   for (const range of ranges) {
     const at = places(range)
     if (at === undefined) continue
-    if (shards > 0 && shards + at.shards.length > ROUND_SHARDS_MAX) break
+    if (shards > 0 && shards + at.shards.length > shardsMax) break
     shards += at.shards.length
     chosen.set(range, at)
   }

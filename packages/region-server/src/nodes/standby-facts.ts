@@ -31,7 +31,7 @@ export interface StandbySources {
   /** See `RangeLoads.isUnfinished`. */
   readonly isUnfinished?: (range: RangeId, region: RegionId, of?: InPool) => boolean
   /** See `RangeLoads.trouble`. */
-  readonly troubleOf?: (range: RangeId, region: RegionId) => Trouble | undefined
+  readonly troubleOf?: ((range: RangeId, region: RegionId) => Trouble | undefined) | undefined
   /** See `standbyLags`. */
   readonly lagOf?: (range: RangeDescriptor, region: RegionId) => StandbyLag | undefined
 }
@@ -68,13 +68,11 @@ export function standbyFactsOf(
     const unfit =
       poolObjection(nodes, descriptor ?? {}) ??
       (descriptor && rangeIsOpen(descriptor) ? heirObjection({ pageOf, nodesOf }, descriptor, region) : undefined)
-    const { down, isRoomy, isDown } = getOrInsert(summaries, nodesIn(nodes ?? [], descriptor), summaryOf)
+    const { down, isRoomy } = getOrInsert(summaries, nodesIn(nodes ?? [], descriptor), summaryOf)
     // A node that is not known here may be up.
     const stopped = hasPage && down.size > 0 ? shardsStopped(page, (node) => !down.has(node)) : undefined
     const strain = strainOf(isRoomy, region === own ? regionalAgeMs() : others.ageMs(region))
-    const isTold = descriptor?.pool !== undefined && rangeIsOpen(descriptor)
-    const hasCopy = descriptor?.owner === region || descriptor?.standbys.includes(region) === true
-    const trouble = isTold && (isDown ? DOWN : hasCopy && troubleOf?.(range, region))
+    const trouble = copyTrouble({ globalView, nodesOf, troubleOf }, range, region)
     return {
       hasPage,
       ...(trouble && { trouble }),
@@ -86,6 +84,18 @@ export function standbyFactsOf(
       ...(strain === undefined ? {} : { strain }),
     }
   }
+}
+
+/** Only `StandbyFacts.trouble`. Each look at the health of a region asks it of all ranges. */
+export function copyTrouble(
+  { globalView, nodesOf, troubleOf }: Pick<StandbySources, 'globalView' | 'nodesOf' | 'troubleOf'>,
+  id: RangeId,
+  region: RegionId,
+): Trouble | undefined {
+  const range = globalView.range(id)
+  if (range?.pool === undefined || !rangeIsOpen(range)) return undefined
+  if (getOrInsert(summaries, nodesIn(nodesOf(region) ?? [], range), summaryOf).isDown) return DOWN
+  return range.owner === region || range.standbys.includes(region) ? troubleOf?.(id, region) : undefined
 }
 
 /** A takeover asks about each range. The nodes of a region are the same list until one of them changes. */

@@ -1,7 +1,7 @@
 import { decodeRegionLease } from '@meridian/global'
 import type { GlobalView } from '@meridian/global'
 import { shardsStopped } from '@meridian/region'
-import { factsOf, nodesById, nodesIn, regionLeaseKey, UnreadableRecords } from '@meridian/topology'
+import { factsOf, getOrInsert, nodesById, nodesIn, regionLeaseKey, UnreadableRecords } from '@meridian/topology'
 import type { Generation, NodeRecord, Page, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
 import type { Heard, LogPosition, RangePlaces } from './range-loads.ts'
 
@@ -80,11 +80,14 @@ export interface LagSources {
  * as the takeover has waited. The sign is the owner's last renewal, which every server can read, also one that started later.
  */
 export function standbyLags(sources: LagSources): (range: RangeDescriptor, region: RegionId) => StandbyLag | undefined {
+  const leases = new WeakMap<object, ReturnType<typeof decodeRegionLease> | undefined>()
   return (range, region) => {
     const known = sources.freshness(range.rangeId)
     const copy = known?.generation === range.generation ? known.copies.get(region) : undefined
     const stored = copy && sources.globalView.record(regionLeaseKey(range.owner))
-    const lease = stored && new UnreadableRecords().read(stored.key, stored.value, decodeRegionLease)
+    const lease =
+      stored &&
+      getOrInsert(leases, stored, () => new UnreadableRecords().read(stored.key, stored.value, decodeRegionLease))
     if (known === undefined || copy === undefined || lease?.renewedWallMs === undefined) return undefined
     const stoppedMs = stoppedSinceMs(range, sources)
     // During a moratorium the owner writes without renewals.
@@ -103,9 +106,10 @@ export function standbyLags(sources: LagSources): (range: RangeDescriptor, regio
 
 /** A region renews its lease for another minute after its nodes have died. Infinity: some shard can be written. */
 function stoppedSinceMs(range: RangeDescriptor, { ownerPage, nodesOf }: LagSources): number {
-  const page = ownerPage(range.rangeId)
+  const own = nodesIn(nodesOf(range.owner) ?? [], range)
+  const page = own.some(({ downSinceMs }) => downSinceMs !== undefined) ? ownerPage(range.rangeId) : undefined
   if (page?.generation !== range.generation) return Infinity
-  const nodes = nodesById(nodesIn(nodesOf(range.owner) ?? [], range))
+  const nodes = nodesById(own)
   const times = [...factsOf(page).held.keys()].flatMap((id) => nodes.get(id)?.downSinceMs ?? [])
   const isStopped = times.length > 0 && shardsStopped(page, (id) => nodes.get(id)?.downSinceMs === undefined) === 'all'
   return isStopped ? Math.max(...times) : Infinity

@@ -28,7 +28,7 @@ export interface HealthParts {
   readonly authority: Pick<Authority, 'regions'>
   readonly agent: Pick<RegionAgent, 'confirm' | 'globalAgeMs'>
   readonly controller: Pick<RegionController, 'controllerAddress' | 'health'>
-  readonly copies: Pick<CopySights, 'load' | 'standbyFacts'>
+  readonly copies: Pick<CopySights, 'load' | 'standbyFacts' | 'trouble'>
   readonly others: Pick<OtherRegions, 'ageMs'>
   /** For how long the promises of all regions still hold while G is away. Only if the configuration enables them. */
   readonly moratorium?: Pick<Moratorium, 'remainingMs'>
@@ -85,7 +85,7 @@ export function factsFrom(server: HealthParts): (region: RegionId) => Omit<Regio
     ranges,
     lagOf: (range) => copies.load(range)?.lagEntries.get(region),
     lagMsOf: (range) => copies.standbyFacts(range, region).lagMs,
-    troubleOf: (range) => copies.standbyFacts(range, region).trouble,
+    troubleOf: (range) => copies.trouble?.(range, region),
     mapAgeMs: region === server.region ? undefined : others.ageMs(region),
   })
 }

@@ -6,16 +6,17 @@ import type { RegionId } from '@meridian/topology'
 export interface SynchronousParts {
   readonly region: RegionId
   readonly globalView: Pick<GlobalView, 'ranges'>
-  readonly copies: Pick<CopySights, 'standbyFacts'>
+  readonly copies: Pick<CopySights, 'isSynchronous'>
   readonly rtts: Pick<RttMatrix, 'lookupFresh'>
 }
 
 /** What commits in this region pay for a synchronous standby: a row for each keyspace and standby. No server sees the commits themselves. */
 export function synchronousRows({ region, globalView, copies, rtts }: SynchronousParts): TaxRow[] {
   const rows = new Map<string, TaxRow>()
-  for (const { rangeId, keyspace, owner, standbys, pool } of globalView.ranges.list()) {
+  for (const range of globalView.ranges.list()) {
+    const { keyspace, owner, standbys, pool } = range
     if (owner !== region || pool === undefined) continue
-    for (const standby of standbys.filter((each) => copies.standbyFacts(rangeId, each).synchronous === true))
+    for (const standby of standbys.filter((each) => copies.isSynchronous?.(range, each)))
       rows.set(`${keyspace} ${standby}`, {
         operation: `commit in ${keyspace}`,
         tier: 'data',

@@ -32,6 +32,9 @@ export interface AssignmentSources {
 /** Shards whose records must be sent to a node again. */
 export type ChangedShards = Set<ShardId>
 
+/** A node with more pages has no digest: each of its changes would wait for one, which only a new stream needs. */
+const DIGEST_PAGES_MAX = 1024
+
 interface TakenShards {
   readonly keys: string
   readonly shards: ReadonlySet<ShardId>
@@ -146,6 +149,7 @@ export class AssignmentBook {
    * page, not per shard. 0 if there is none, as while a range of the node changes its generation.
    */
   digest(node: NodeId): bigint {
+    if (this.#sources.view.pageCountOf(node) > DIGEST_PAGES_MAX) return 0n
     return getOrInsert(this.#nodeDigests, node, () => {
       let digest = 0n
       for (const page of this.#sources.view.pagesOf(node)) {

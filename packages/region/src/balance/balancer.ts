@@ -341,8 +341,8 @@ export class Balancer {
     const tally = new LoadTally(pages === view.pages ? view.load : loadOf({ pages, nodes }))
     for (const move of moves) if (!isOver(move)) tally.add(move.from, { replicas: -1 })
     const suspects = suspectsOf(moves, wallMs())
-    const settled = settledPages({ pages }, ranges)
     const pools = [...nodesByPool(nodes).values()].filter((own) => poolCan(nodes, own[0] ?? {}, 'replicas'))
+    const settled = pools.length === 0 ? [] : settledPages({ pages }, ranges)
     return pools.map((own) => ({
       pages: settled.filter(({ rangeId }) => ranges.get(rangeId)?.pool === own[0]?.pool),
       nodes: own,

@@ -18,8 +18,8 @@ export class PageDirectory {
     }
   }
 
-  ofNode(node: NodeId): Iterable<RangeId> {
-    return this.#byNode.get(node) ?? []
+  ofNode(node: NodeId): ReadonlySet<RangeId> {
+    return this.#byNode.get(node) ?? new Set()
   }
 
   /** Not each of them has the shard. */

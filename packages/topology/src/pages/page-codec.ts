@@ -168,10 +168,13 @@ export function decodePage(bytes: Uint8Array): Page {
  * the bytes. `shards` unpacks them all, which takes up to a millisecond, and keeps them only while somebody uses them.
  */
 export function pageOfPacked(packed: PackedPage): Page {
+  let only: readonly Shard[] | undefined
   let unpacked: WeakRef<readonly Shard[]> | undefined
   const page = {
     ...packed.header(),
     get shards(): readonly Shard[] {
+      // One shard costs less than a weak reference to it.
+      if (packed.count === 1) return (only ??= packed.shards())
       let shards = unpacked?.deref()
       if (shards === undefined) unpacked = new WeakRef((shards = packed.shards()))
       return shards
