@@ -121,6 +121,7 @@ export const ACCESS: AccessTable = {
   },
   TenantRowsService: {
     measureTenants: { processes: servers },
+    expediteDeletion: { processes: servers },
   },
   HoldingService: {
     findCopies: { processes: servers },

@@ -114,11 +114,7 @@ export class PostgresAgent implements AsyncDisposable {
     const { listen, clock, log, protoDir, authorize, services = [] } = this.#config
     this.#server = await this.#transport.serve({
       listen,
-      services: [
-        ...services,
-        shardService(() => this.#current(), clock),
-        tenantService(() => this.#current().session.forSteps),
-      ],
+      services: [...services, shardService(() => this.#current(), clock), tenantService(() => this.#current())],
       log,
       hlc: this.#hlc,
       drainMs: DRAIN_MS,

@@ -1,10 +1,11 @@
 import { InterruptibleSleep, LinkedAbort } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import { formatKeyRange, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
-import type { NodeId } from '@meridian/topology'
+import type { KeyRange, NodeId } from '@meridian/topology'
 import type { DatabaseAddress } from '../address.ts'
 import { connectUntil } from './connections.ts'
 import type { Connections } from './connections.ts'
+import { union } from './../key-sets.ts'
 import type { Obstacle } from './obstacles.ts'
 import { Peer } from './peers.ts'
 import { plan } from './plan/plan.ts'
@@ -23,6 +24,8 @@ const HURRY_MS = 3_000
 const HURRIED_MS = 50
 /** For so long after the server has refused the synchronous mode, the agent does without, ms. */
 const REFUSAL_KEPT_MS = 60_000
+/** A job says again and again which keys are forbidden. Its word counts for so long, ms. */
+const FORBIDDEN_KEPT_MS = 15_000
 /** Steps that run all the time. */
 const ROUTINE: ReadonlySet<Step['kind']> = new Set(['advance-spare', 'remove-gate', 'unfollow', 'release'])
 
@@ -50,6 +53,7 @@ export class Reconciler {
   readonly #upkeep: StreamUpkeep
   #refusedMs = -Infinity
   #waits: readonly Wait[] = []
+  #forbidden: readonly { readonly keys: readonly KeyRange[]; readonly untilMs: number }[] = []
   #isUnsettled = false
   #changedMs = -Infinity
 
@@ -85,11 +89,19 @@ export class Reconciler {
     for (const peer of this.peers.values()) peer[needsPeers ? 'forget' : 'wake']()
   }
 
+  /** Rows of these keys that are not assigned here go without the usual delay. All other conditions of a deletion stay. */
+  forbid(keys: readonly KeyRange[]): void {
+    this.#forbidden = [...this.#forbidden, { keys, untilMs: this.#options.clock.nowMs() + FORBIDDEN_KEPT_MS }]
+    this.wake()
+  }
+
   factsOf(observed: DatabaseState, duties: readonly Duty[]): Facts {
     const { self, synchronousStandby, limits, clock } = this.#options
     const local = clock.nowMs() - this.#refusedMs < REFUSAL_KEPT_MS ? { ...observed, maySynchronize: false } : observed
     const peers = new Map([...this.peers].map(([node, { state }]) => [node, state]))
-    return { self, duties, local, peers, synchronousStandby, limits }
+    this.#forbidden = this.#forbidden.filter(({ untilMs }) => untilMs > clock.nowMs())
+    const forbidden = union(this.#forbidden.flatMap(({ keys }) => keys))
+    return { self, duties, local, peers, synchronousStandby, limits, forbidden }
   }
 
   /** @throws what the reading of the own database throws */

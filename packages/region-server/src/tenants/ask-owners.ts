@@ -2,7 +2,7 @@ import { TenantRowsServiceDefinition } from '@meridian/protocol'
 import type { MeasuredTenant, MeasureTenantsRequest, UnaskedOwner } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
 import { keyOfTenant, messageOf, nodesIn, soleTenantOf } from '@meridian/topology'
-import type { Key, RangeDescriptor, RegionId } from '@meridian/topology'
+import type { InPool, Key, RangeDescriptor, RegionId } from '@meridian/topology'
 import { spanOf } from '../residency/find-copies.ts'
 import type { ServerParts } from '../server-parts.ts'
 import type { TenantKeyspace } from './keyspace.ts'
@@ -14,9 +14,18 @@ export interface FoundTenant extends MeasuredTenant {
   readonly key: Key
 }
 
+/** @throws Error if there is none */
+export function agentIn({ nodesOf, pool }: ServerParts, region: RegionId, of: InPool | undefined) {
+  const node = nodesIn(nodesOf(region) ?? [], of).find(
+    ({ status, duty }) => status !== 'down' && duty !== 'decommissioned',
+  )
+  if (node === undefined) throw new Error('no agent is known to be up')
+  return clientOf(TenantRowsServiceDefinition, pool.channel(node.address))
+}
+
 /** Asks the database of each owner for its tenants in these ranges. Of a silent one, the map tells some, without a size. */
 export async function askOwners(
-  { nodesOf, pool }: ServerParts,
+  server: ServerParts,
   { keyspace, type }: TenantKeyspace,
   ranges: readonly RangeDescriptor[],
   which: Pick<MeasureTenantsRequest, 'limit' | 'largest'>,
@@ -25,11 +34,7 @@ export async function askOwners(
   const unasked: UnaskedOwner[] = []
   const ask = async (region: RegionId, own: readonly RangeDescriptor[]): Promise<MeasuredTenant[]> => {
     try {
-      const node = nodesIn(nodesOf(region) ?? [], own[0]).find(
-        ({ status, duty }) => status !== 'down' && duty !== 'decommissioned',
-      )
-      if (node === undefined) throw new Error('no agent is known to be up')
-      const agent = clientOf(TenantRowsServiceDefinition, pool.channel(node.address))
+      const agent = agentIn(server, region, own[0])
       return (
         await agent.measureTenants({ keyspace, spans: own.map(spanOf), ...which }, { timeoutMs: WAIT_MS, signal })
       ).tenants

@@ -1,9 +1,13 @@
-import { allowedRegions, formatTenant } from '@meridian/topology'
-import type { KeyspaceName } from '@meridian/topology'
+import { allowedRegions, formatTenant, mayHold } from '@meridian/topology'
+import type { KeyspaceName, RangeDescriptor } from '@meridian/topology'
+import { spanOf } from '../residency/find-copies.ts'
 import { askRegions, PAGE_MAX } from '../residency/handlers.ts'
 import { judgeResidency } from '../residency/report.ts'
 import type { ServerParts } from '../server-parts.ts'
+import { agentIn } from './ask-owners.ts'
 import type { Goal } from './goals.ts'
+
+const EXPEDITE_MS = 2000
 
 export interface Leftover {
   readonly text: string
@@ -11,7 +15,7 @@ export interface Leftover {
   readonly needsPerson: boolean
 }
 
-/** Why it is not yet certain that these tenants are only where their rules allow. Undefined: it is. */
+/** Urges forbidden regions to delete. @returns why it is not yet certain that they have; undefined if it is */
 export async function findLeftover(
   server: ServerParts,
   keyspace: KeyspaceName,
@@ -24,6 +28,7 @@ export async function findLeftover(
   })
   while (ruled.length > 0) {
     const page = ruled.splice(0, PAGE_MAX)
+    await expedite(server, keyspace, page, signal)
     const answers = await askRegions(server, page, signal)
     const unasked = [...answers.values()].flatMap((answer) => answer.unasked)
     const judged = judgeResidency(page, answers, unasked)
@@ -34,7 +39,7 @@ export async function findLeftover(
     const old = forbidden.find(({ kind }) => kind === 'leftover')
     if (old !== undefined)
       return {
-        text: `${old.region} still has rows of ${name}; its agent deletes them after timing.deleteAfter`,
+        text: `${old.region} still has rows of ${name}`,
         needsPerson: false,
       }
     const [kept] = forbidden
@@ -47,4 +52,19 @@ export async function findLeftover(
     return { text: `not known whether rows of ${name} are elsewhere; ${silent.join('; ')}`, needsPerson: false }
   }
   return undefined
+}
+
+/** The search that follows tells who does not answer. */
+async function expedite(
+  server: ServerParts,
+  keyspace: KeyspaceName,
+  ranges: readonly RangeDescriptor[],
+  signal: AbortSignal,
+): Promise<void> {
+  const told = [...server.globalView.regions.keys()].map(async (region) => {
+    const spans = ranges.filter((range) => !mayHold(range, region)).map(spanOf)
+    if (spans.length > 0)
+      await agentIn(server, region, ranges[0]).expediteDeletion({ keyspace, spans }, { timeoutMs: EXPEDITE_MS, signal })
+  })
+  await Promise.allSettled(told)
 }

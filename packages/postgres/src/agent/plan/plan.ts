@@ -1,5 +1,5 @@
 import type { Gate } from '../../fence/fence.ts'
-import { covers, minus, overlapping, union, within } from '../../key-sets.ts'
+import { common, covers, minus, overlapping, union, within } from '../../key-sets.ts'
 import { memo } from '../memo.ts'
 import { hasStream, isKept, isTerm, ownMark } from '../state-queries.ts'
 import type { Copy, DatabaseState } from '../state.ts'
@@ -83,6 +83,9 @@ function planFormer(facts: Facts, copy: Copy): Planned[] | undefined {
   return isKept(copy) ? [waitForPerson(copy)] : undefined
 }
 
+/** Pause between two questions whether forbidden rows may go, ms. */
+const FORBIDDEN_MS = 500
+
 /** For rows that this region neither owns nor follows. */
 function planLeftover(facts: Facts, copy: Copy): Planned[] {
   const { deleteAfterMs, idleMs } = facts.limits
@@ -94,6 +97,12 @@ function planLeftover(facts: Facts, copy: Copy): Planned[] {
     const first = [...terms, ...(isUnowned ? [undefined] : [])].flatMap((term) => planLastCopy(facts, copy, term))
     return first.length > 0 ? first : [{ kind: 'forget', on: copy, copy }]
   }
+  const forbidden = common([copy], facts.forbidden ?? []).map(({ start, end }) => ({ ...copy, start, end }))
+  if (forbidden.length === 0) return planRelease(copy, idleMs, deleteAfterMs)
+  return forbidden.flatMap((part) => planRelease(part, FORBIDDEN_MS, FORBIDDEN_MS))
+}
+
+function planRelease(copy: Exclude<Copy, { state: 'void' }>, idleMs: number, deleteAfterMs: number): Planned[] {
   const release = { kind: 'release', on: copy, copy, afterMs: deleteAfterMs } as const
   return hasStream(copy) ? [{ kind: 'unfollow', on: copy, copy, afterMs: idleMs }, release] : [release]
 }

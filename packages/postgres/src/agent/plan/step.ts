@@ -64,6 +64,8 @@ export interface Facts {
   readonly peers: ReadonlyMap<NodeId, DatabaseState | string | undefined>
   readonly synchronousStandby: NodeId | undefined
   readonly limits: AgentLimits
+  /** Keys whose residency forbids this region, and whose deletion somebody waits for. Sorted, without overlaps. */
+  readonly forbidden?: readonly KeyRange[]
 }
 
 /** Where in this database's WAL the transactions begin that another owner lacks, and a slot that has them. */

@@ -159,6 +159,14 @@ export interface MeasuredTenant {
   size: TenantSize | undefined;
 }
 
+export interface ExpediteDeletionRequest {
+  keyspace: string;
+  spans: TenantKeys[];
+}
+
+export interface ExpediteDeletionResponse {
+}
+
 function createBaseTenant(): Tenant {
   return { tenant: "", owner: "", standbys: [], residency: [], size: undefined, rangeId: 0, status: "" };
 }
@@ -1445,6 +1453,98 @@ export const MeasuredTenant: MessageFns<MeasuredTenant> = {
   },
 };
 
+function createBaseExpediteDeletionRequest(): ExpediteDeletionRequest {
+  return { keyspace: "", spans: [] };
+}
+
+export const ExpediteDeletionRequest: MessageFns<ExpediteDeletionRequest> = {
+  encode(message: ExpediteDeletionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    for (const v of message.spans) {
+      TenantKeys.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExpediteDeletionRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExpediteDeletionRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.spans.push(TenantKeys.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseExpediteDeletionResponse(): ExpediteDeletionResponse {
+  return {};
+}
+
+export const ExpediteDeletionResponse: MessageFns<ExpediteDeletionResponse> = {
+  encode(_: ExpediteDeletionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExpediteDeletionResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExpediteDeletionResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 /** The tenants of a keyspace on PostgreSQL. A tenant is named by the value of its column, as text: "42", a UUID, "FR". */
 export type TenantServiceDefinition = typeof TenantServiceDefinition;
 export const TenantServiceDefinition = {
@@ -1628,7 +1728,7 @@ export const TenantServiceDefinition = {
   },
 } as const;
 
-/** What an agent of PostgreSQL tells region servers. */
+/** Region servers ask this of the agents of PostgreSQL. */
 export type TenantRowsServiceDefinition = typeof TenantRowsServiceDefinition;
 export const TenantRowsServiceDefinition = {
   name: "TenantRowsService",
@@ -1639,6 +1739,15 @@ export const TenantRowsServiceDefinition = {
       requestType: MeasureTenantsRequest as typeof MeasureTenantsRequest,
       requestStream: false,
       responseType: MeasureTenantsResponse as typeof MeasureTenantsResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** For 15 s, old rows of these keys do not wait for `timing.deleteAfter`. Their region must still release them. */
+    expediteDeletion: {
+      name: "ExpediteDeletion",
+      requestType: ExpediteDeletionRequest as typeof ExpediteDeletionRequest,
+      requestStream: false,
+      responseType: ExpediteDeletionResponse as typeof ExpediteDeletionResponse,
       responseStream: false,
       options: {},
     },
