@@ -48,7 +48,7 @@ test('a tenant that moves back leaves no trace, and the shards of the opening st
 test('a bound stays while any job needs it, and that of a person until a person merges', async () => {
   const world = await new TenantWorld(2).open()
   const [first, second] = [await cutAt(world, 1, 2, 7, 8), await cutAt(world, 2, 3)]
-  await world.finish(world.mutate({ kind: 'split', keyspace, at: [tenant(7), tenant(9)] }))
+  await world.finish(world.mutate({ kind: 'split', keyspace, at: [EMPTY_KEY, tenant(7), tenant(9)] }))
   await world.finish(world.end(first))
   await world.pass(10_000)
   expect(startsOf(world)).toEqual([0, 2, 3, 7, 9])

@@ -29,11 +29,13 @@ export function split(map: RangeMap, command: SplitCommand, context: OwnershipCo
   const { keyspace, at } = command
   checkBatch(at.length, 'split points', 'at')
   const sorted = at.toSorted()
+  // A caller takes the refusal to mean that its bounds are there, and stay.
+  const keepsSome = at.some((point) => map.get(keyspace, point)?.cutFor !== undefined)
   for (const [index, point] of sorted.entries()) {
     const range = holderOf(map, keyspace, point)
     checkSettled(range)
     checkMergeFinished(range)
-    if ((point === range.start && range.cutFor === undefined) || point === sorted[index - 1]) {
+    if ((point === range.start && !keepsSome) || point === sorted[index - 1]) {
       const key = formatKey(point)
       refuse('RANGE_EMPTY', `a range starts at ${key} already: splitting there would leave an empty range`, {
         keyspace,
