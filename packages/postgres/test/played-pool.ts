@@ -1,0 +1,219 @@
+import { silentLogger, systemClock as clock } from '@meridian/loop'
+import { startTcpCutter, waitFor } from '@meridian/testkit'
+import { EMPTY_KEY, messageOf, nodeId, parseShardId, rangeId } from '@meridian/topology'
+import type { KeyRange, NodeId, OperationId } from '@meridian/topology'
+import { writeMarks } from '../src/agent/heartbeat.ts'
+import { isReadyToLead } from '../src/agent/plan/readiness.ts'
+import { AGENT_LIMITS } from '../src/agent/plan/step.ts'
+import type { Duty } from '../src/agent/plan/step.ts'
+import { barriersOf, positionsOf } from '../src/agent/positions.ts'
+import { Reconciler } from '../src/agent/reconciler.ts'
+import { removeStreams } from '../src/agent/remove-streams.ts'
+import { Session } from '../src/agent/session.ts'
+import { install } from '../src/install/install.ts'
+import { keyOfTenant } from '../src/keys.ts'
+import type { KeyType } from '../src/keys.ts'
+import { tablesFile } from '../src/tables-file.ts'
+import type { PostgresServer } from '../src/testing/index.ts'
+
+// Three databases of one server, with their reconcilers. The test plays the control plane, so it decides who hears what.
+
+export const [A, B, C] = [nodeId('a'), nodeId('b'), nodeId('c')]
+const NODES = [A, B, C]
+const FREEZE = 'move' as OperationId
+
+export interface PlayedRange extends KeyRange {
+  readonly id: number
+  generation: number
+  epoch: number
+  owner: NodeId
+  /** With the owner. */
+  holders: readonly NodeId[]
+  freeze?: OperationId | undefined
+}
+
+let pools = 0
+
+/** @param before SQL that a superuser runs in each database first */
+export async function startPool(server: PostgresServer, keyType: KeyType = 'bigint', before = '') {
+  await using stack = new AsyncDisposableStack()
+  const ended = new AbortController()
+  const { signal } = ended
+  const [lines, broken, down] = [[] as string[], [] as string[], new Set<string>()]
+  const links = new Map<string, () => void>()
+  const schema = `create table notes (tenant ${keyType}, id int, body text, primary key (tenant, id))`
+  const prefix = `pool_${++pools}`
+  for (const node of NODES) {
+    const database = await server.createDatabase(`${prefix}_${node}`, schema)
+    const [db, admin] = [await database.connect(), await database.connect('postgres')]
+    await admin.query(before.replaceAll('$DATABASE', database.name))
+    await install(db, tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['notes'] }), { keyType })
+    stack.defer(() =>
+      removeStreams(db)
+        .then(() => Promise.all([db.end(), admin.end()]))
+        .then(() => {}),
+    )
+  }
+  stack.defer(() => ended.abort(new Error('the test has ended')))
+
+  async function start(self: NodeId) {
+    const database = server.database(`${prefix}_${self}`)
+    const peers = NODES.filter((node) => node !== self).map(async (node) => {
+      const cutter = stack.use(await startTcpCutter(`127.0.0.1:${server.port}`))
+      cutter.onBytes('upstream', () => (down.has(`${node} ${self}`) ? 'cut' : 'pass'))
+      links.set(`${node} ${self}`, () => cutter.cutAll())
+      const hosts = [{ host: '127.0.0.1', port: Number(cutter.address.split(':')[1]) }]
+      return [node, { ...server.database(`${prefix}_${node}`).address(), hosts }] as const
+    })
+    const session = await Session.open(database.address(), self, signal)
+    const note = (fields: object, event: string): void => void lines.push(`${self} ${event} ${JSON.stringify(fields)}`)
+    const told = { duties: [] as Duty[] }
+    const reconciler = new Reconciler({
+      self,
+      connections: session.forSteps,
+      observe: session.observe,
+      peers: new Map(await Promise.all(peers)),
+      duties: () => told.duties,
+      synchronousStandby: undefined,
+      limits: { ...AGENT_LIMITS, idleMs: 2_000, settleMs: 60_000 },
+      leaseLeft: () => 3_600_000,
+      isReleased: () => Promise.resolve(true),
+      clock,
+      log: { ...silentLogger, info: note, warn: note },
+      random: Math.random,
+    })
+    session.onNews(() => reconciler.wake())
+    const loops = [session.watch(clock, signal), reconciler.run(signal), writeMarks(session, undefined, clock, signal)]
+    for (const loop of [...loops, ...reconciler.peers.values().map((peer) => peer.run(signal))])
+      loop.catch((error: unknown) => broken.push(messageOf(error)))
+    const app = await database.session()
+    stack.defer(() => app.end())
+    const facts = () => reconciler.factsOf(session.state, told.duties)
+    return {
+      self,
+      told,
+      database,
+      reconciler,
+      facts,
+      sql: async (text: string, values?: unknown[]) => [await app.query(text, values)].flat().at(-1)?.rows ?? [],
+      positions: () => positionsOf({ ...facts(), obstacles: [], lost: new Map(), copiedBytes: new Map() }),
+      /** How often it has done a step. */
+      count: (step: string) => lines.filter((line) => line.startsWith(`${self} step done {"step":"${step}"`)).length,
+    }
+  }
+  const [a, b, c] = [await start(A), await start(B), await start(C)]
+  const sites = [a, b, c]
+  const siteOf = (node: NodeId) => (node === A ? a : node === B ? b : c)
+  const until = (what: string, probe: () => unknown) =>
+    waitFor(what, async () => Boolean(await probe()), {
+      timeoutMs: 100_000,
+      everyMs: 50,
+      giveUp: () => broken[0],
+      diagnose: () => [...lines.slice(-30), ...(server.logs().match(/^.*ERROR.*$/gm) ?? []).slice(-5)].join('\n'),
+    })
+  const shardOf = ({ id }: PlayedRange) => parseShardId(`${id}.0`)
+  let [ranges, ids] = [[] as PlayedRange[], 0]
+
+  /** These nodes hear of the ranges as they are now. */
+  function tell(nodes = NODES): void {
+    for (const { self, told, reconciler } of nodes.map(siteOf)) {
+      told.duties = ranges
+        .filter(({ holders }) => holders.includes(self))
+        .map((range) => ({
+          ...range,
+          shard: shardOf(range),
+          rangeId: rangeId(range.id),
+          leased: true,
+          ...(range.owner === self
+            ? { role: 'leader', freeze: range.freeze, learners: range.holders.filter((node) => node !== self) }
+            : { role: 'standby', freeze: undefined, learners: [] }),
+        }))
+      reconciler.reassigned()
+      reconciler.wake()
+    }
+  }
+
+  /** Until these nodes serve or follow all their ranges, and could take each over without a new copy for anybody. */
+  const settled = (nodes = NODES) =>
+    until('all ranges are served and followed', () =>
+      nodes.map(siteOf).every((site) => {
+        const facts = site.facts()
+        const isCurrent = site
+          .positions()
+          .every(
+            ({ role, installing, lastToken, promised }) =>
+              ['serving', 'follower'].includes(role) &&
+              !installing &&
+              lastToken?.generation === promised?.generation &&
+              lastToken?.epoch === promised?.epoch,
+          )
+        return (
+          isCurrent &&
+          (nodes !== NODES ||
+            (![...facts.peers.values()].includes(undefined) &&
+              facts.duties.every((duty) => duty.role === 'leader' || isReadyToLead(facts, duty))))
+        )
+      }),
+    )
+
+  /** Until the target has the barriers of these ranges. */
+  async function freeze(some: readonly PlayedRange[], target: NodeId): Promise<void> {
+    for (const range of some) range.freeze = FREEZE
+    tell([...new Set(some.map(({ owner }) => owner))])
+    await until('the target has the barriers', () => {
+      const barriers = new Map(
+        sites.flatMap((site) => barriersOf(site.facts(), FREEZE)).map(({ shardId, index }) => [shardId, index]),
+      )
+      const reached = new Map(
+        siteOf(target)
+          .positions()
+          .map(({ shardId, lastIndex }) => [shardId, lastIndex]),
+      )
+      return some.map(shardOf).every((shard) => (reached.get(shard) ?? 0n) >= (barriers.get(shard) ?? Infinity))
+    })
+  }
+
+  /** The commit of a transfer, or a takeover. Nobody hears of it yet. */
+  function give(some: readonly PlayedRange[], owner: NodeId): void {
+    for (const range of some) Object.assign(range, { owner, generation: range.generation + 1, freeze: undefined })
+  }
+
+  const owned = stack.move()
+  return {
+    a,
+    b,
+    c,
+    sites,
+    lines,
+    until,
+    tell,
+    settled,
+    freeze,
+    give,
+    /** Cuts and merges the ranges, which A must own, so that one begins at each of these tenants. Nobody hears of it yet. */
+    layOut(tenants: readonly (string | number)[], holders: readonly NodeId[] = NODES): PlayedRange[] {
+      const generation = ranges.reduce((most, range) => Math.max(most, range.generation), 0) + 1
+      const starts = [EMPTY_KEY, ...tenants.map((tenant) => keyOfTenant(keyType, String(tenant))).toSorted()]
+      return (ranges = starts.map((first, at) => ({
+        id: ++ids,
+        start: first,
+        end: starts[at + 1] ?? EMPTY_KEY,
+        generation,
+        epoch: 1,
+        owner: A,
+        holders,
+      })))
+    },
+    async move(some: readonly PlayedRange[], target: NodeId): Promise<void> {
+      await freeze(some, target)
+      give(some, target)
+      tell()
+    },
+    /** The way on which `reader` reaches the database of `source`. */
+    link(source: NodeId, reader: NodeId, isUp: boolean): void {
+      down[isUp ? 'delete' : 'add'](`${source} ${reader}`)
+      if (!isUp) links.get(`${source} ${reader}`)?.()
+    },
+    [Symbol.asyncDispose]: () => owned.disposeAsync(),
+  }
+}
