@@ -19,10 +19,10 @@ import type { Key, RangeDescriptor, ShardId } from '@meridian/topology'
 import { describe, expect, it, vi } from 'vitest'
 import { CITIES, EAST, nextOperation, openGlobalServer, WEST } from '../../test/world.ts'
 import { registerRegion } from '../region-lease/region-registry.ts'
+import { FROZEN_MAX } from './freeze-pace.ts'
 import { TransferDriver } from './transfer-driver.ts'
 import type { TransferPorts } from './transfer-driver.ts'
 import { Transfers } from './transfer-requests.ts'
-import { FROZEN_MAX } from './transfer-rounds.ts'
 
 const keyOf = (at: number): Key => keyOfBytes(Buffer.from(at === 0 ? '' : String(at).padStart(5, '0')))
 
@@ -42,7 +42,7 @@ async function tenantsWorld(count: number) {
     await store.txn({ guards: [], operations: [{ kind: 'put', key: rangeKey(CITIES, keys.start), value }] })
   }
   await ownership.catchUp(signal)
-  const stream = { appliedMs: (): number => clock.nowMs(), writingSinceMs: Infinity, questions: 0 }
+  const stream = { appliedMs: (): number => clock.nowMs(), writingSinceMs: Infinity, questions: 0, drainMs: 0 }
   const freezes = new Map<string, { fromMs: number; toMs?: number }>()
   let mostFrozen = 0
   view.subscribe(() => {
@@ -67,6 +67,7 @@ async function tenantsWorld(count: number) {
     askBarriers: (_, freeze, shards, late) =>
       answer(shards, late, (id) => {
         if (view.range(shardIdParts(id).range)?.freezeId !== freeze) return []
+        if (clock.nowMs() < (freezes.get(freeze)?.fromMs ?? 0) + stream.drainMs) return []
         return [{ shardId: id, token: token(1, 1), index: BigInt((freezes.get(freeze)?.fromMs ?? 0) + 30) }]
       }),
     askPositions: (node, shards, late) =>
@@ -130,6 +131,15 @@ describe('many transfers', () => {
     expect(w.stream.questions).toBeLessThan(150)
     expect(w.mostFrozen()).toBe(FROZEN_MAX)
     expect(Math.max(...w.pausesMs())).toBeLessThanOrEqual(150)
+  }, 60_000)
+
+  it('learn from each other that freezes are slow here', async () => {
+    await using w = await tenantsWorld(300)
+    w.stream.drainMs = 2000
+    await Promise.all(Array.from({ length: 300 }, (_, at) => w.begin(at)))
+    await w.end(20_000)
+    expect(w.view.ranges.list().filter(({ owner }) => owner !== WEST)).toHaveLength(0)
+    expect(w.pausesMs().filter((ms) => ms < 2000).length).toBeLessThanOrEqual(4)
   }, 60_000)
 
   it('are refused one by one', async () => {

@@ -38,6 +38,11 @@ export class RunningTransfer {
     return isFrozenStage(this.state.phase)
   }
 
+  /** Writes wait, or are about to. In `clean`, the score rises when the target leads. */
+  get isPaused(): boolean {
+    return this.isFreezing || this.isFrozen || (this.state.phase === 'clean' && this.state.score < 1)
+  }
+
   /** Between two questions to a node. */
   get everyMs(): number {
     return this.state.timing[this.isFrozen ? 'frozenEveryMs' : 'followEveryMs']

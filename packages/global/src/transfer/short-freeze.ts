@@ -2,21 +2,25 @@ import { formatMs } from '@meridian/topology'
 import { positionsOf } from './transfer-findings.ts'
 import type { TransferFacts, TransferState } from './transfer-state.ts'
 
-/** What the first freeze may take besides its round trips. */
+/** What the first freeze may take besides twice the usual time. */
 const FREEZE_MS = 500
+/** The freeze after so many thaws lasts up to `frozenMsMax`, and is the last. */
+const THAWS_MAX = 8
 /** Writes go on for so long between two freezes. */
 const THAWED_MS = 2000
 /** Of the time that the freeze was put off: transactions that are younger no longer count. Some tenants always have one. */
 const TOLERATED_SHARE = 0.1
 
-/** It doubles with every second thaw. So a range whose freeze is always slow still moves, or reaches `frozenMsMax`. */
-const deadlineMs = ({ entry, roundTripMs = 0 }: TransferFacts): number =>
-  (FREEZE_MS + 2 * roundTripMs) * Math.SQRT2 ** (entry.thaws ?? 0)
+/** It doubles with every second thaw. So a range whose freeze is always slow still moves. */
+const deadlineMs = ({ entry, usualMs = 0 }: TransferFacts): number =>
+  (FREEZE_MS + 2 * usualMs) * Math.SQRT2 ** (entry.thaws ?? 0)
 
 /** Whether writes should go on at the source. Only a freeze with an id of its own can be repeated. */
-export function isToThaw({ frozenMs }: TransferState, facts: TransferFacts, nowMs: number): boolean {
-  const { phase, freezeId } = facts.entry
-  return phase === 'freeze' && freezeId !== undefined && nowMs - (frozenMs ?? nowMs) >= deadlineMs(facts)
+export function isToThaw(state: TransferState, facts: TransferFacts, nowMs: number): boolean {
+  const { phase, freezeId, thaws = 0 } = facts.entry
+  const { frozenMs = nowMs, pausedMs = nowMs, timing } = state
+  if (phase !== 'freeze' || freezeId === undefined || thaws >= THAWS_MAX) return false
+  return nowMs - pausedMs >= deadlineMs(facts) || nowMs - frozenMs >= timing.frozenMsMax
 }
 
 /** What a transfer waits for although its target is close. Undefined: it may freeze. */

@@ -1,7 +1,7 @@
 import type { NodeId, ShardId } from '@meridian/topology'
 import type { AbortCause, TransferEntry, TransferPhase } from '../journal/journal.ts'
 import { isToThaw, whyDeferred } from './short-freeze.ts'
-import { find, isBehind, isFrozenStage } from './transfer-findings.ts'
+import { find, freezeOf, isBehind, isFrozenStage } from './transfer-findings.ts'
 import type { Finding, TransferSignal } from './transfer-findings.ts'
 import { counts } from './transfer-lag.ts'
 import { TRANSFER_TIMING } from './transfer-state.ts'
@@ -128,6 +128,8 @@ function observed(
   if (state.streamedMs === 'just now') state = { ...state, streamedMs: nowMs }
   if (state.busy) return [state, []]
   if (isFrozenStage(state.phase)) state = { ...state, frozenMs: state.frozenMs ?? nowMs }
+  if (isFrozenStage(state.phase) && facts.source?.frozenFor === freezeOf(facts.entry))
+    state = { ...state, pausedMs: state.pausedMs ?? nowMs }
   for (;;) {
     let finding = find(state, facts)
     const deferred = finding.signal === 'close' ? whyDeferred(state, facts, nowMs) : undefined
@@ -139,7 +141,7 @@ function observed(
     const late = finding.signal === undefined ? lateness(state, finding, facts, nowMs) : undefined
     const signal = finding.signal ?? (late === undefined ? undefined : 'late')
     if (state.phase === 'commit' && signal === 'caught') return commanded(state, 'commit', 'clean', finding.note)
-    if (signal === undefined && isToThaw(state, facts, nowMs))
+    if (finding.signal === undefined && late?.cause !== 'refused' && isToThaw(state, facts, nowMs))
       return commanded(state, 'thaw', 'follow', `to freeze again: writes waited too long ${finding.note}`)
     const next = signal === undefined ? state.phase : TRANSFER_TRANSITIONS[state.phase][signal]
     if (next === state.phase) return waiting(state, facts, finding, nowMs)

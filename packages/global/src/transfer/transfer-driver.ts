@@ -8,7 +8,6 @@ import { TransferRounds } from './transfer-rounds.ts'
 import type { Mandate } from './transfer-rounds.ts'
 
 export type { TransferDriverOptions, TransferPorts } from './transfer-ports.ts'
-export { TRANSFERS_MAX } from './transfer-rounds.ts'
 
 /**
  * Continues all transfers of the journal while this server is elected. It keeps nothing that it cannot learn again from

@@ -4,6 +4,7 @@ import type { Leadership } from '@meridian/store'
 import { getOrInsert, isMeridianError, operationId, SHARED_STREAMS_VERSION } from '@meridian/topology'
 import type { OperationId, RangeId, RegionId } from '@meridian/topology'
 import type { TransferEntry } from '../journal/journal.ts'
+import { FreezePace } from './freeze-pace.ts'
 import { RunningTransfer } from './running-transfer.ts'
 import { SharedCommits } from './shared-commits.ts'
 import type { TransferDriverOptions } from './transfer-ports.ts'
@@ -13,11 +14,9 @@ import { commitStep, storedTransfer } from './transfer-steps.ts'
 import type { StepMeans, StoredTransfer, TransferStep } from './transfer-steps.ts'
 
 /** Most transfers of named pools that run at once. Others wait; the oldest starts first. */
-export const TRANSFERS_MAX = 1024
+const TRANSFERS_MAX = 1024
 /** The same for transfers that share nothing. */
 const UNSHARED_MAX = 16
-/** Most ranges that are frozen at once. The work for each of them lengthens the pause of all. */
-export const FROZEN_MAX = 112
 /** Pause after a command without effect, ms. */
 const RETRY_MS = 250
 
@@ -36,6 +35,7 @@ export class TransferRounds {
   readonly #pause: InterruptibleSleep
   readonly #running = new Map<OperationId, RunningTransfer>()
   #comparison: { readonly id: OperationId; readonly ranges: Set<RangeId> } | undefined
+  #pace = new FreezePace()
   #ids = 0
   #beat = -1
 
@@ -70,9 +70,13 @@ export class TransferRounds {
       this.#running.set(entry.operation, new RunningTransfer(entry, ways, clock.nowMs(), timing))
     for (const [operation, transfer] of this.#running) {
       const entry = view.journal.get(operation)
+      const { pausedMs } = transfer.state
+      if (entry?.kind === 'transfer' && transfer.isFrozen && pausedMs !== undefined)
+        this.#pace.ended(entry, clock.nowMs() - pausedMs)
       if (entry?.kind !== 'transfer' || !covers(entry)) this.#running.delete(operation)
       else if (entry.thaws !== transfer.entry.thaws) begin(entry, transfer)
     }
+    if (this.#running.size <= 1) this.#pace = new FreezePace()
     const waiting = [...view.journal.values()]
       .filter((entry) => entry.kind === 'transfer')
       .filter((entry) => covers(entry) && !this.#running.has(entry.operation))
@@ -93,15 +97,15 @@ export class TransferRounds {
     const { view, ports, clock, timing, objection } = this.#options
     const nowMs = clock.nowMs()
     const beat = Math.floor(nowMs / timing.followEveryMs)
-    // Among many, only frozen transfers look at each change of a page.
+    // Among many, only paused transfers look at each change of a page.
     const areAllDue = beat !== this.#beat || this.#running.size <= UNSHARED_MAX
     this.#beat = beat
     const questions = new Questions(nowMs)
     const objections = new Map<RegionId, string | undefined>()
     const freezeId = this.#newId('freeze')
-    let frozen = this.#count(({ isFreezing, entry }) => isFreezing || view.range(entry.rangeId)?.status === 'frozen')
+    let frozen = this.#count((transfer) => transfer.isPaused || view.range(transfer.entry.rangeId)?.status === 'frozen')
     for (const [operation, transfer] of this.#running) {
-      const isDue = areAllDue || transfer.hasNews || transfer.isFrozen || view.journal.get(operation) !== transfer.entry
+      const isDue = areAllDue || transfer.hasNews || transfer.isPaused || view.journal.get(operation) !== transfer.entry
       const stored = isDue ? storedTransfer(view, operation) : undefined
       if (stored === undefined) continue
       const entry = (transfer.entry = stored.entry)
@@ -111,9 +115,9 @@ export class TransferRounds {
         source: ports.page(entry.rangeId, entry.source),
         target: ports.page(entry.rangeId, entry.target),
         objection: getOrInsert(objections, entry.target, objection),
-        isCrowded: frozen >= FROZEN_MAX,
+        isCrowded: transfer.shares && frozen >= this.#pace.window,
         // A server that cannot thaw goes on asking.
-        roundTripMs: this.#mandate.leadership ? Math.max(0, ...transfer.roundTripsMs.values()) : Infinity,
+        usualMs: this.#mandate.leadership ? Math.max(this.#pace.usualMs, ...transfer.roundTripsMs.values()) : Infinity,
       }
       for (const effect of transfer.tell({ kind: 'observed', nowMs, facts })) {
         if (effect.kind !== 'command') questions.add(transfer, effect)

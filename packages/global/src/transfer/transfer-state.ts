@@ -92,8 +92,8 @@ export interface TransferFacts {
   readonly objection: string | undefined
   /** Too many ranges are frozen for another one to freeze. */
   readonly isCrowded?: boolean
-  /** How long the slowest node took to answer before the freeze. */
-  readonly roundTripMs?: number
+  /** How long the slowest node took to answer before the freeze, or the last freeze of other ranges if that is more. */
+  readonly usualMs?: number
 }
 
 export interface TransferState {
@@ -103,6 +103,8 @@ export interface TransferState {
   readonly sinceMs: number
   /** When this process learned that the range is frozen. */
   readonly frozenMs: number | undefined
+  /** When it learned that the page of the source is frozen too. Only then do writes wait. */
+  readonly pausedMs?: number
   /** When the transfer last made progress. */
   readonly progressMs: number
   /** Measures progress. Only comparisons of it have a meaning. */
