@@ -11,7 +11,24 @@ const invariants = rows.filter(([, , text = '']) => text.startsWith('**')).map((
 const proofs = rows.filter(([, , text = '']) => !text.startsWith('**'))
 
 test('every invariant has a row of tests', () => {
-  expect(invariants).toEqual(['T1', 'T2', 'T3', 'T4', 'T5', 'T6', 'T7', 'T8', 'T9', 'T10', 'T11', 'T12', 'T13', 'T14'])
+  expect(invariants).toEqual([
+    'T1',
+    'T2',
+    'T3',
+    'T4',
+    'T5',
+    'T6',
+    'T7',
+    'T8',
+    'T9',
+    'T10',
+    'T11',
+    'T12',
+    'T13',
+    'T14',
+    'T15',
+    'T16',
+  ])
   expect(proofs.map(([, name]) => name)).toEqual(invariants)
 })
 

@@ -91,7 +91,7 @@ export const COMMANDS: readonly Question[] = [
   ['replication set shop/1 --standbys ap-southeast --dry-run', ['exit 1', NO_NODES]],
   ['replication set shop/1 --replicas 3 --dry-run', ['exit 2', 'keep one replica']],
   ['shard split shop/25 --dry-run', NO_ANSWER],
-  ['shard merge shop/43 --dry-run', ['exit 2', 'cannot merge']],
+  ['shard merge shop/43 --dry-run', ['exit 0', 'would merge shards']],
   ['shard move SHARD_20 --from ap-southeast-shop-agent --dry-run', ['exit 3', 'are not known']],
   ['shard moves --region ap-southeast', NO_ANSWER],
   ['node drain ap-southeast-shop-agent --dry-run', ['exit 1', NO_MAP]],

@@ -63,7 +63,7 @@ export const ROUTES: readonly Question[] = [
   [dry('POST /v1/keyspaces/shop/ranges:setReplication', { starts: [''], replicas: 3 }), ONE_REPLICA],
   [dry('POST /v1/keyspaces/shop/ranges:markLost', { key: key(20) }), ['status 409', 'is not lost']],
   [dry('POST /v1/keyspaces/shop/shards:split', { key: key(25) }), ['status 503']],
-  [dry('POST /v1/keyspaces/shop/shards:merge', { key: key(43) }), ['status 400', 'cannot merge']],
+  [dry('POST /v1/keyspaces/shop/shards:merge', { key: key(43) }), ['status 200', 'parts']],
   [dry('PUT /replication/config', { keyspace: 'shop', replication_factor: 3 }), ONE_REPLICA],
   [dry('DELETE /cluster/nodes/us-east-shop-agent'), ONE_REPLICA],
   [dry('DELETE /cluster/nodes/eu-west-shop-agent'), ['NOT_ENOUGH_NODES']],

@@ -13,7 +13,8 @@ export function addShardMerge(group: Command): void {
     .summary('Merge two small neighbouring shards, while clients write.')
     .description(
       'Merges the two shards that meet at the key into one, in a range of its own. Their requests wait meanwhile. Each may ' +
-        'have up to 8 MiB, and all their replicas must be up, in standby regions too. It is safe to repeat the command.',
+        'have up to 8 MiB, and all their replicas must be up, in standby regions too. It is safe to repeat the command. ' +
+        'Shards of PostgreSQL may have any size, because nothing is copied; their ranges become one.',
     )
     .argument('<keyspace/key>', 'the bound that vanishes: first key of the right shard', parseKeyPath)
     .option('--dry-run', 'only say which shards would be merged, and whether that is possible now')

@@ -9,6 +9,8 @@ import { rowsShown, tableLines, wrapText } from './table.ts'
 import type { Cell, Layout } from './table.ts'
 import { pauseJson, pauseLines } from './takeover-pause.ts'
 
+const TRANSFERS_MAX = 10
+
 /** The answer of a region, or why there is none. */
 export interface RegionStatus {
   readonly region: string
@@ -113,7 +115,16 @@ export function statusLines(
   if (pause !== undefined) lines.push('', ...pauseLines(pause, layout))
   lines.push(...overdueLines(backups, wallMs, layout), ...haltedLines(halts, layout))
   if (operations.length === 0) return lines
-  return [...lines, '', layout.paint('title', 'operations'), ...operationLines(operations, wallMs, layout)]
+  // A job that places tenants must not be lost among its thousand transfers.
+  const hidden = new Set(operations.filter(({ kind }) => kind === 'transfer').slice(TRANSFERS_MAX))
+  const shown = operationLines(
+    operations.filter((each) => !hidden.has(each)),
+    wallMs,
+    layout,
+  )
+  if (hidden.size > 0)
+    shown.push(layout.paint('faint', `and ${counted(hidden.size, 'more transfer')}: meridian ops list`))
+  return [...lines, '', layout.paint('title', 'operations'), ...shown]
 }
 
 /** A halted rollout waits for a person, so it must not be lost among the operations that go on by themselves. */

@@ -20,6 +20,7 @@ import { tenantKeyspace } from './keyspace.ts'
 import { PLACE_TENANTS } from './place-job.ts'
 import { sameList, samePlacement } from './placement.ts'
 import type { Placement } from './placement.ts'
+import { withRuns } from './next-step.ts'
 import { obstaclesTo, permissionsFor, planGoals } from './plan.ts'
 
 const LISTED_MAX = 1000
@@ -52,6 +53,10 @@ export async function placeTenants(
   server.bounds.checkCanCut(keyspace)
   const goals = planGoals(server, { keyspace, type }, tenants, await busyTenants(server, keyspace, signal))
   const changing = goals.filter(({ from, to }) => !samePlacement(from, to))
+  server.bounds.checkCanCut(
+    keyspace,
+    withRuns(changing).flatMap(({ run }) => [run.start, run.end]),
+  )
   const rangeOf = (key: Key) => ownership.lookupLocal(keyspace, key)
   for (const permission of permissionsFor(changing, rangeOf)) checkPermission(globalView.access, caller, permission)
   const value = encodeGoals(type, goals)

@@ -1,0 +1,44 @@
+import { expect, it } from 'vitest'
+import { startBank } from '../../support/postgres-bank.ts'
+import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
+
+const servers = sharedServers(2)
+
+it('merges ranges and shards without a copy, and keeps the lists of lost transactions that are owed or stored', async () => {
+  await using regions = await startPostgresRegions({ servers })
+  const { us, eu, command, until } = regions
+  await regions.open()
+  await using bank = await startBank(regions, [1, 15, 25, 35])
+  for (const tenant of [10, 20, 30]) await until('the split', () => command(`shard split shop/${tenant}`))
+  await regions.settled()
+  const copies = eu.count('copy')
+  expect(await until('the merge', () => command('shard merge shop/30'))).toMatch(/^shards \S+ and \S+ -> /)
+  await regions.settled()
+  await bank.wrote(us)
+  expect(eu.count('copy')).toBe(copies)
+
+  regions.cutStreams('us', true)
+  await bank.wrote(us)
+  await bank.stop()
+  regions.cutOff('us', true)
+  await regions.failOver('us')
+  await regions.settled(0)
+  expect(await command('shard merge shop/10 --timeout 60s', [1, 4])).toContain('us has not set up the shards yet')
+  for (const start of ['', 10]) await command(`range standbys shop/${start} --set none`)
+  await until('the merge of ranges', () => command('range merge shop/10'))
+  await until('the merge while a list is owed', () => command('shard merge shop/10'))
+  await command('quarantine list', [6])
+
+  regions.cutOff('us', false)
+  const listed = async () =>
+    (await regions.lost()).flatMap(({ document }) => document.changes.filter(({ table }) => table.includes('ledger')))
+  const lost = await listed()
+  await command('range standbys shop/ --set us')
+  await regions.settled()
+  expect(lost.length).toBeGreaterThan(0)
+  expect(lost).toHaveLength((await bank.missing()).length)
+  await until('the merge with stored lists', () => command('shard merge shop/20'))
+  await regions.settled()
+  expect(await listed()).toEqual(lost)
+  expect(await regions.differences()).toEqual([])
+})
