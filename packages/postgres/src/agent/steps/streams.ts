@@ -16,7 +16,7 @@ import { changeCopies, storeCopies, voided } from './copies.ts'
 import { appliedLsn, detached, reachedBy, sealed } from './detach.ts'
 import { publishAt } from './publications.ts'
 import { purge } from './purge.ts'
-import { createSlot } from './slots.ts'
+import { createSlot, dropSlot } from './slots.ts'
 import { dropSubscription, reconnect, stopSubscription, subscribe } from './subscriptions.ts'
 import type { Source } from './subscriptions.ts'
 
@@ -73,6 +73,10 @@ export async function makeStream(
     await subscribe(db, name, sourceOf(context, source), { publication: publicationOf(stream, self), copies, twin })
     await storeStream(db, stream)
     await storeCopies(db, local, originals.map(copyOf))
+  }).catch(async (error: unknown) => {
+    // The source would drop it only after a while, and the next attempt makes another.
+    await dropSlot(other, name).catch(() => {})
+    throw error
   })
 }
 
