@@ -97,7 +97,10 @@ export class Destinations implements Disposable {
     const known = this.#watches.get(address)
     if (known?.isSpent === false) return known
     const watch = new FenceWatch(address, login, this.keyspace, {
-      onChange: () => this.#wake(),
+      onChange: (taken = []) => {
+        this.#wake()
+        this.#releaseLeaving(taken)
+      },
       onAbort: (processId) =>
         this.running
           .values()

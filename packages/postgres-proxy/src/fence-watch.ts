@@ -1,6 +1,7 @@
 import { systemClock, withTimeLimit } from '@meridian/loop'
-import { PAUSE_CHANNEL, READ_LEASE } from '@meridian/postgres'
-import { keyOfBytes, messageOf, rangeContains, rangesOverlap, token } from '@meridian/topology'
+import { mirrorFence, overlapping, PAUSE_CHANNEL, READ_LEASE } from '@meridian/postgres'
+import type { FenceMirror, ShardRow } from '@meridian/postgres'
+import { lastAtOrBelow, messageOf, rangeContains } from '@meridian/topology'
 import type { Key, KeyRange, Token } from '@meridian/topology'
 import type { ServedKeyspace } from './routes.ts'
 import { rowOf, ServerConnection } from './server-connection.ts'
@@ -17,9 +18,12 @@ const SAFE_SHARE = 0.98
 const SILENT_MS = 5_000
 const AGAIN_MS = 200
 const LOOKS_MAX = 256
-const MESSAGE_BYTES_MAX = 64 * 1024
-/** `meridian` or its table does not exist. */
-const NOT_INSTALLED = ['3F000', '42P01']
+/** Each is a lock in the database. A freeze of more shards costs a round trip. */
+const REPORTS_MAX = 32
+/** The first look has all shards. */
+const MESSAGE_BYTES_MAX = 256 * 1024 * 1024
+/** `meridian`, its table or its function does not exist. */
+const NOT_INSTALLED = ['3F000', '42P01', '42883']
 /** They replace those of the role and of the database. */
 const SETTINGS = Object.entries({
   application_name: 'meridian proxy',
@@ -35,7 +39,7 @@ const SETTINGS = Object.entries({
 export interface ReadLease extends KeyRange {
   readonly opening: number
   readonly token: Token
-  /** `recalled`: by a freeze, after the last commit. `expired`: the owner's lease has ended. None is ever `held` again. */
+  /** `recalled`: by a freeze after the last commit, or by a cut or a merge. `expired`: the owner's lease has ended. None is ever `held` again. */
   state: 'held' | 'recalled' | 'expired' | 'none'
   /** By `systemClock`. */
   untilMs: number
@@ -47,9 +51,18 @@ export interface ReadLease extends KeyRange {
   users: number
   /** The map shows a freeze or another owner, so the last transaction releases it. */
   isLeaving: boolean
+  /** Those that a cut or a merge put in its place while it was valid. */
+  heirs: readonly ReadLease[]
 }
 
 export const isValid = (lease: ReadLease): boolean => lease.state === 'held' && systemClock.nowMs() < lease.untilMs
+
+/** Whether no other database can have owned the key between the two. */
+export function continues(lease: ReadLease, next: ReadLease, key: Key): boolean {
+  if (lease.token.generation === next.token.generation) return true
+  const heir = lease.heirs.find((each) => rangeContains(each, key))
+  return heir !== undefined && continues(heir, next, key)
+}
 
 /** No transaction begins until the fence is seen open again. */
 export function doubt(lease: ReadLease): void {
@@ -57,8 +70,29 @@ export function doubt(lease: ReadLease): void {
   lease.doubtedAtMs = systemClock.nowMs()
 }
 
+function end(lease: ReadLease, state: Exclude<ReadLease['state'], 'held'>): void {
+  if (lease.state !== 'held') return
+  lease.state = state
+  if (state !== 'recalled') lease.untilMs = -Infinity
+}
+
+const leaseFor = (shard: ShardRow, state: ReadLease['state']): ReadLease => ({
+  opening: shard.opening,
+  token: shard.token,
+  start: shard.start,
+  end: shard.end,
+  state,
+  untilMs: -Infinity,
+  isOpen: false,
+  doubtedAtMs: -Infinity,
+  users: 0,
+  isLeaving: false,
+  heirs: [],
+})
+
 export interface FenceEvents {
-  onChange(): void
+  /** @param taken the first keys of new leases */
+  onChange(taken?: readonly Key[]): void
   /** The transaction of this process of the database holds up a freeze. */
   onAbort(processId: number): void
 }
@@ -68,7 +102,7 @@ interface Question {
   readonly onRow: (row: Row, sentAtMs: number) => void
 }
 
-/** The proxy's own connection to one database. It takes and renews read leases, and hears of freezes and pauses. */
+/** The proxy's own connection to one database. It keeps a read lease on every open shard, and hears of freezes and pauses. */
 export class FenceWatch {
   /** By opening. They do not overlap. */
   readonly leases = new Map<number, ReadLease>()
@@ -80,7 +114,15 @@ export class FenceWatch {
   readonly #closed = new AbortController()
   /** Without an answer, oldest first. */
   readonly #questions: Question[] = []
-  readonly #lookedAtMs = new Map<string, number>()
+  /** Openings that were released: only a look after this time gives a lease again. Infinity until one is wanted. */
+  readonly #releasedAtMs = new Map<number, number>()
+  /** Openings that are reported as drained, and since when. */
+  readonly #reports = new Map<number, number>()
+  #fence: FenceMirror | undefined
+  #lookedAtMs = -Infinity
+  #confirmed = 0
+  /** A recall has named an opening that no look has shown, so its keys may be under an older lease. */
+  #isBehind = false
   #server: ServerConnection | undefined
   #failedAtMs = Infinity
 
@@ -93,7 +135,7 @@ export class FenceWatch {
       const isFinal = error instanceof SqlError && error.code === SQLSTATE.unknownDatabase
       this.failure = isFinal ? error : new Error(`the proxy cannot read the fence: ${messageOf(error)}`)
       this.#failedAtMs = systemClock.nowMs()
-      for (const lease of this.leases.values()) this.release(lease)
+      for (const lease of this.leases.values()) end(lease, 'none')
       events.onChange()
     })
   }
@@ -104,23 +146,32 @@ export class FenceWatch {
   }
 
   leaseOf(key: Key): ReadLease | undefined {
-    return this.leases.values().find((lease) => rangeContains(lease, key))
+    const shards = this.#fence?.shards ?? []
+    const shard = shards[lastAtOrBelow(shards, key)]
+    return shard !== undefined && rangeContains(shard, key) ? this.leases.get(shard.opening) : undefined
   }
 
-  /** Tries to take the lease, unless that has just begun for this shard. An older look may be a round trip behind. */
-  look(key: Key, shard: string): void {
-    const nowMs = systemClock.nowMs()
-    if (this.#questions.length >= LOOKS_MAX || nowMs - (this.#lookedAtMs.get(shard) ?? -Infinity) < FENCE_EVERY_MS)
-      return
-    this.#lookedAtMs.set(shard, nowMs)
-    this.#ask(READ_LEASE.takeSql(key), this.#note)
+  /** Tries to get the lease, unless a look has just begun. An older one may be a round trip behind. */
+  look(key: Key, _shard?: string): void {
+    const opening = this.leaseOf(key)?.opening ?? 0
+    if (this.#releasedAtMs.get(opening) === Infinity) {
+      this.#withdraw(opening)
+      this.#releasedAtMs.set(opening, systemClock.nowMs())
+    }
+    if (this.#questions.length < LOOKS_MAX && systemClock.nowMs() - this.#lookedAtMs >= FENCE_EVERY_MS) {
+      this.#lookedAtMs = systemClock.nowMs()
+      this.#look('a statement waits')
+    }
   }
 
-  release(lease: ReadLease, state: Exclude<ReadLease['state'], 'held'> = 'none'): void {
-    if (lease.state !== 'held') return
-    lease.state = state
-    if (state !== 'recalled') lease.untilMs = -Infinity
-    this.#ask(READ_LEASE.releaseSql(lease.opening))
+  /** Gives the lease up until the next {@link look} for it, and tells a freeze that it need not wait for this proxy. */
+  release(lease: ReadLease): void {
+    if (lease.state !== 'held' && this.#releasedAtMs.get(lease.opening) !== Infinity) return
+    end(lease, 'none')
+    this.#releasedAtMs.set(lease.opening, Infinity)
+    if (this.#reports.size >= REPORTS_MAX || this.#reports.has(lease.opening)) return
+    this.#reports.set(lease.opening, systemClock.nowMs())
+    this.#ask(READ_LEASE.drainedSql(lease.opening))
   }
 
   close(): void {
@@ -136,9 +187,12 @@ export class FenceWatch {
     const renewals = setInterval(() => this.#renew(), RENEW_EVERY_MS).unref()
     try {
       this.#ask(
-        `listen ${PAUSE_CHANNEL}; listen ${READ_LEASE.channel}; select keyspace, key_type from meridian.installation`,
+        `listen ${PAUSE_CHANNEL}; listen ${READ_LEASE.channel}; listen ${READ_LEASE.mirrorChannel};
+         select keyspace, key_type from meridian.installation`,
         (row) => this.#check(row),
       )
+      this.#ask(READ_LEASE.joinSql)
+      this.#look('renewal')
       for (;;) this.#hear(await server.peer.next(MESSAGE_BYTES_MAX, signal))
     } finally {
       clearInterval(renewals)
@@ -156,9 +210,22 @@ export class FenceWatch {
   #renew(): void {
     if (systemClock.nowMs() - (this.#questions[0]?.sentAtMs ?? Infinity) > SILENT_MS)
       return this.#closed.abort(new Error('the database does not answer'))
-    this.#lookedAtMs.clear()
-    const held = [...this.leases.values()].filter(({ state }) => state === 'held')
-    this.#ask(READ_LEASE.renewSql(held.map(({ opening }) => opening)), this.#note)
+    // Those of freezes that were called off make room.
+    for (const [opening, atMs] of this.#reports)
+      if (this.#reports.size > REPORTS_MAX / 2 && systemClock.nowMs() - atMs > SILENT_MS) this.#withdraw(opening)
+    this.#look('renewal')
+  }
+
+  /** @param why for `pg_stat_activity` */
+  #look(why: string, then?: () => void): void {
+    this.#ask(`${READ_LEASE.lookSql} -- ${why}`, ([json = ''], sentAtMs) => {
+      this.#note(mirrorFence(this.#fence, json), sentAtMs)
+      then?.()
+    })
+  }
+
+  #withdraw(opening: number): void {
+    if (this.#reports.delete(opening)) this.#ask(READ_LEASE.resumeSql(opening))
   }
 
   /** Rows and notifications count in the order of their arrival. */
@@ -169,7 +236,9 @@ export class FenceWatch {
     else if (type === SERVER.notification) this.#notified(new Fields(whole))
     else if (type === SERVER.error) {
       const error = errorOf(whole)
-      throw NOT_INSTALLED.includes(error.code) ? this.#wrong('has no fence', 'Run: meridian postgres install') : error
+      throw NOT_INSTALLED.includes(error.code)
+        ? this.#wrong('has no fence of this release', 'Run: meridian postgres install')
+        : error
     }
   }
 
@@ -177,56 +246,81 @@ export class FenceWatch {
     fields.int32()
     if (fields.string() === PAUSE_CHANNEL) return this.leases.forEach(doubt)
     const [order, number] = fields.string().split(' ')
-    if (order === 'abort') return this.#events.onAbort(Number(number))
-    const lease = this.leases.get(Number(number))
-    if (lease !== undefined) this.release(lease, 'recalled')
+    if (order === 'abort') this.#events.onAbort(Number(number))
+    else if (order === 'release') this.#recall(Number(number))
+    else if (order === 'changed') this.#look('change')
+    else if (order === 'confirm' && this.#isBehind) this.#look('recall', () => this.#confirm(Number(number)))
+    else if (order === 'confirm') this.#confirm(Number(number))
+  }
+
+  #recall(opening: number): void {
+    const lease = this.leases.get(opening)
+    if (lease === undefined) this.#isBehind = true
+    else end(lease, 'recalled')
+    if (this.#fence?.isOld !== true) return
+    this.#ask(READ_LEASE.releaseSql(opening))
+    this.#releasedAtMs.set(opening, Math.max(systemClock.nowMs(), this.#releasedAtMs.get(opening) ?? 0))
     this.#events.onChange()
   }
 
-  readonly #note = (row: Row, sentAtMs: number): void => {
-    const [opening, , , , gate, leftMs, paused, locked] = row
-    let lease = this.leases.get(Number(opening))
-    const wasUsable = lease !== undefined && lease.isOpen && isValid(lease)
-    const hasExpired = Number(leftMs ?? 0) <= 0
-    if (lease?.state === 'held') {
-      if (locked === 't') this.#ask(READ_LEASE.releaseSql(lease.opening))
-      // A switchover: the agent has given its lease up, and recalls this one after the last commit.
-      if (leftMs === undefined && isValid(lease)) return doubt(lease)
-    } else if (locked === 't') {
-      lease = this.#add(row, 'held')
-      // The freeze may have passed before the lock was taken.
-      if (gate !== 'open') return this.release(lease)
-    } else {
-      if (hasExpired && lease?.state !== 'expired') this.#add(row, 'expired')
-      return
-    }
-    lease.untilMs = sentAtMs + Math.min(READ_LEASE.ms, Number(leftMs ?? 0)) * SAFE_SHARE
-    lease.isOpen = gate === 'open' && paused !== 't' && sentAtMs > lease.doubtedAtMs
-    if (hasExpired || gate === 'closed') this.release(lease, hasExpired ? 'expired' : 'none')
-    if (lease.state !== 'held' || (lease.isOpen && !wasUsable)) this.#events.onChange()
+  #confirm(recall: number): void {
+    if (recall <= this.#confirmed) return
+    this.#ask(READ_LEASE.confirmSql(recall, this.#confirmed))
+    this.#confirmed = recall
+    this.#events.onChange()
   }
 
-  #add([opening, text = '', start = '', end = '']: Row, state: ReadLease['state']): ReadLease {
-    const [generation = '', epoch = ''] = text.slice(1).split('.e')
-    const lease: ReadLease = {
-      opening: Number(opening),
-      token: token(BigInt(generation), BigInt(epoch)),
-      start: keyOfBytes(Buffer.from(start, 'hex')),
-      end: keyOfBytes(Buffer.from(end, 'hex')),
-      state,
-      untilMs: -Infinity,
-      isOpen: false,
-      doubtedAtMs: -Infinity,
-      users: 0,
-      isLeaving: false,
+  #note(fence: FenceMirror, sentAtMs: number): void {
+    const nowMs = systemClock.nowMs()
+    const isUsable = (lease?: ReadLease): boolean => lease?.state === 'held' && lease.isOpen && nowMs < lease.untilMs
+    this.#fence = fence
+    this.#isBehind = false
+    const taken: Key[] = []
+    let hasChanged = false
+    for (const shard of fence.shards) {
+      const before = this.leases.get(shard.opening)
+      const [state, wasUsable] = [before?.state, isUsable(before)]
+      const lease = this.#renewed(before, shard, fence, sentAtMs)
+      if (lease !== before) this.leases.set(shard.opening, lease)
+      if (lease !== before && lease.state === 'held') taken.push(lease.start)
+      hasChanged ||= lease.state !== state || (isUsable(lease) && !wasUsable)
     }
-    for (const other of this.leases.values()) {
-      if (!rangesOverlap(other, lease)) continue
-      this.release(other)
-      this.leases.delete(other.opening)
+    if (this.leases.size > fence.shards.length) this.#forgetRemoved(fence)
+    else if (!hasChanged) return
+    this.#events.onChange(taken)
+  }
+
+  #renewed(before: ReadLease | undefined, shard: ShardRow, fence: FenceMirror, sentAtMs: number): ReadLease {
+    const endMs = fence.leases[shard.lease] ?? 0
+    const hasExpired = endMs <= fence.nowMs
+    let lease = before
+    if (lease?.state !== 'held') {
+      if (hasExpired) return lease?.state === 'expired' ? lease : leaseFor(shard, 'expired')
+      if (shard.state !== 'open' || sentAtMs <= (this.#releasedAtMs.get(shard.opening) ?? -Infinity))
+        return lease === undefined || lease.state === 'expired' ? leaseFor(shard, 'none') : lease
+      lease = leaseFor(shard, 'held')
     }
-    this.leases.set(lease.opening, lease)
+    // A switchover: the agent has given its lease up, and recalls this one after the last commit.
+    if (endMs === 0 && isValid(lease)) doubt(lease)
+    else if (hasExpired || shard.state === 'closed') end(lease, hasExpired ? 'expired' : 'none')
+    else {
+      lease.untilMs = sentAtMs + Math.min(READ_LEASE.ms, endMs - fence.nowMs) * SAFE_SHARE
+      lease.isOpen = shard.state === 'open' && !fence.isPaused && sentAtMs > lease.doubtedAtMs
+    }
     return lease
+  }
+
+  #forgetRemoved({ shards }: FenceMirror): void {
+    const present = new Set(shards.map(({ opening }) => opening))
+    for (const [opening, lease] of this.leases) {
+      if (present.has(opening)) continue
+      if (isValid(lease))
+        lease.heirs = overlapping(shards, lease).flatMap((heir) => this.leases.get(heir.opening) ?? [])
+      end(lease, lease.heirs.length > 0 ? 'recalled' : 'none')
+      this.leases.delete(opening)
+      this.#releasedAtMs.delete(opening)
+      this.#withdraw(opening)
+    }
   }
 
   #check([name, keyType]: Row): void {

@@ -203,7 +203,7 @@ describe('a move', () => {
     await waitFor('a transaction is held', async () => {
       await agent.query(`notify ${PAUSE_CHANNEL}`)
       answer ??= here(client).finally(() => (answer = undefined))
-      const sql = `select 1 from pg_stat_activity where application_name = 'meridian proxy' and query like '%advisory%' and query_start > $1`
+      const sql = `select 1 from pg_stat_activity where application_name = 'meridian proxy' and query like '%a statement waits' and query_start > $1`
       return (await value(agent, sql, [since])) && answer !== undefined
     })
     const held = answer

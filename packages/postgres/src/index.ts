@@ -13,7 +13,15 @@ export {
 } from './fence/fence.ts'
 export type { DrainOptions, FencedShard, LeaseLeft } from './fence/fence.ts'
 /** @internal */
+export { DRAINED_LOCKS, PROXY_LOCKS } from './fence/locks.ts'
+/** @internal */
 export { READ_LEASE } from './fence/read-lease.ts'
+/** @internal */
+export { openShards, renewLeases } from './fence/fence.ts'
+/** @internal */
+export { mirrorFence, overlapping } from './fence/mirror.ts'
+/** @internal */
+export type { FenceMirror, ShardRow } from './fence/mirror.ts'
 export { agentGrants } from './install/agent-role.ts'
 export { install, installSteps } from './install/install.ts'
 export { findInstallation, readInstallation } from './install/installation.ts'

@@ -2,7 +2,7 @@ import { systemClock } from '@meridian/loop'
 import { formatMs } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import type { Destinations, Running } from '../destinations.ts'
-import { FENCE_EVERY_MS, isValid } from '../fence-watch.ts'
+import { continues, FENCE_EVERY_MS, isValid } from '../fence-watch.ts'
 import type { ReadLease } from '../fence-watch.ts'
 import type { ServerConnection, ServerLogin } from '../server-connection.ts'
 
@@ -24,7 +24,7 @@ export interface PermitEvents {
 
 /**
  * The right of a running transaction to use its database. It rests on a read lease. Without one it waits, and takes the next
- * lease of the same generation: then no other database has owned the tenant in between.
+ * lease if no other database has owned the tenant in between.
  */
 export class Permit implements Running {
   readonly server: ServerConnection
@@ -75,7 +75,7 @@ export class Permit implements Running {
         watch.look(this.#key, typeof found === 'string' ? this.#key : found.shardId)
         return void this.#wait()
       }
-      if (next.token.generation !== this.#lease.token.generation) return this.lose(MOVED)
+      if (!continues(this.#lease, next, this.#key)) return this.lose(MOVED)
       this.#lease = next
       next.users++
     }

@@ -8,6 +8,8 @@ import {
   install,
   keyOfTenant,
   openShard,
+  DRAINED_LOCKS,
+  PROXY_LOCKS,
   READ_LEASE,
   renewLease,
   tablesFile,
@@ -156,13 +158,14 @@ export class TwoRegions implements Routes, AsyncDisposable {
   /** Waits until a proxy looks at the fence there, as it does while it holds a statement. */
   holding(name: RegionName): Promise<void> {
     const since = new Date().toISOString()
-    return this.activity(name, 'meridian proxy', `query like '%advisory%' and query_start > '${since}'`)
+    return this.activity(name, 'meridian proxy', `query like '%a statement waits' and query_start > '${since}'`)
   }
 
-  /** Waits until no proxy has a read lease on the tenants that move. */
+  /** Waits until each proxy reports that it has drained the tenants that move. */
   async drained(): Promise<void> {
-    const sql = `select not exists (select from pg_locks join meridian.shard on objid = opening::oid
-      where locktype = 'advisory' and start_key = '')`
+    const sql = `select not exists (select pid from pg_locks where classid = ${PROXY_LOCKS}
+      except select pid from pg_locks join meridian.shard on objid = opening::oid
+      where locktype = 'advisory' and start_key = '' and classid = ${DRAINED_LOCKS})`
     await waitFor('no read lease is left', () => value(this[this.owner].agent, sql), { everyMs: 1 })
   }
 

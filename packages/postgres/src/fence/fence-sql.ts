@@ -2,35 +2,32 @@ import type { KeyType } from '../keys.ts'
 import { quoteName, quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import type { ShardedTable } from '../tables-file.ts'
+import { entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
+import { LEASES } from './lease-groups.ts'
+import { CHANGE_LOCK } from './locks.ts'
+import { CHANGES_SQL } from './mirror.ts'
+import { WATCH_SQL } from './read-lease.ts'
 
-/** First keys of our advisory locks. The second key is the number of a gate, a layout, or an opening. */
-export const GATE_LOCKS = 1_296_388_676
-export const LAYOUT_LOCKS = GATE_LOCKS + 1
-export const READ_LOCKS = GATE_LOCKS - 1
-
-/** No region owns such a tenant, so its writer must not try again. */
-const NEGATIVE = `
-    if tenant < 0 then
-      raise exception using errcode = '23514', message = format('meridian: the tenant %s is negative', tenant);
-    end if;`
+export { GATE_LOCKS } from './locks.ts'
 
 /**
- * The schema of the fence. It can be applied again.
+ * The schema of the fence. It can be applied again. Its sequences and locks do not grow with the shards.
  *
- * A row of `meridian.shard` has a gate: an advisory lock, and the sequences `open_N` and `until_N`. No snapshot hides the
- * value of a sequence, so every isolation level sees a freeze at once. They are unlogged, so a crash or a promotion
- * closes every gate. `open_N` is the row's `opening` while it admits writes, its negative while frozen, and else 0.
- * Openings are never reused, so a row from an old snapshot admits nothing. `until_N` is the end of the lease, in
- * milliseconds of the database's clock.
+ * A row of `meridian.shard` has a state, an opening that is never reused, and the number of a sequence `lease_N`. That holds
+ * the end of the lease, in milliseconds of the database's clock. It is unlogged, so a crash or a promotion closes every shard.
+ *
+ * Each change of rows raises the version. An old snapshot hides it, but neither a row's `xmax` nor a sequence. Three hold the
+ * last version that has taken something away: `narrowed` from new writers, `revoked` from running ones, and `replaced` an
+ * opening. A changed row counts until they pass the version of its reader. So a cut or a merge disturbs nobody.
  *
  * A row without an id holds keys of an adopted database that no shard has claimed yet. They need no lease. Each claim
- * rewrites these rows with the next layout. Transactions that see an older layout go on until a freeze raises
- * `layout_floor` and waits for them.
+ * rewrites these rows with the next layout, and a freeze waits for the writers of older ones.
  */
 export function fenceSql(type: KeyType): string {
-  const exact = type === 'text' ? ' collate "C"' : ''
+  const exact = exactly(type)
   const holds = (tenant: string): string => `low <= ${tenant}${exact} and (high is null or ${tenant}${exact} < high)`
   return `
+select pg_advisory_xact_lock(${CHANGE_LOCK});
 create schema if not exists meridian;
 create table if not exists meridian.installation (
   single boolean primary key default true check (single),
@@ -53,84 +50,58 @@ create table if not exists meridian.shard (
   layout integer
 );
 create sequence if not exists meridian.openings;
-create unlogged sequence if not exists meridian.layout_floor;
+create table if not exists meridian.fence (
+  single boolean primary key default true check (single),
+  version integer not null default 1,
+  changed_ms bigint not null default 0,
+  is_compiled boolean not null default false,
+  -- It works as in 0.4.0, until a later agent converts it.
+  is_old boolean not null
+);
+create table if not exists meridian.removed_shards (version integer primary key, openings bigint[] not null);
+do $$ begin
+  if exists (select from meridian.fence) then return; end if;
+  insert into meridian.fence (is_old) select exists (select from meridian.installation);
+  -- Versions: of the row's last change, and of that which ended its state 'open'.
+  alter table meridian.shard add state text not null default 'closed', add lease integer, add version integer, add shut integer;
+  create index on meridian.shard (low${exact});
+  create index on meridian.shard (opening);
+  create index on meridian.shard (version);
+  for n in 1..${LEASES} loop
+    execute format('create unlogged sequence meridian.lease_%1$s minvalue 0; grant select on meridian.lease_%1$s to public', n);
+  end loop;
+end $$;
+create unlogged sequence if not exists meridian.calm minvalue ${-(2n ** 63n)};
+create unlogged sequence if not exists meridian.narrowed;
+create unlogged sequence if not exists meridian.revoked;
+create unlogged sequence if not exists meridian.replaced;
+create unlogged sequence if not exists meridian.recalls;
 -- Until this time, the shards are frozen for a change of the schema, or about to be.
 create unlogged sequence if not exists meridian.paused_until minvalue 0;
 grant usage on schema meridian to public;
-grant select on meridian.installation, meridian.shard, meridian.layout_floor, meridian.paused_until to public;
+grant select on meridian.installation, meridian.shard, meridian.fence, meridian.removed_shards,
+  meridian.calm, meridian.narrowed, meridian.revoked, meridian.replaced, meridian.paused_until to public;
 
 create or replace function meridian.now_ms() returns bigint language sql volatile
   return (date_part('epoch', clock_timestamp()) * 1000)::bigint;
 
-create or replace function meridian.gauge(kind text, gate integer) returns bigint language sql volatile
-  return coalesce(pg_sequence_last_value(textcat(kind, gate::text)::regclass), 0);
+create or replace function meridian.lease_end(lease integer) returns bigint language sql volatile
+  return pg_sequence_last_value(textcat('meridian.lease_', lease::text)::regclass);
 
 create or replace function meridian.refuse(code text, detail text) returns void language plpgsql as $$
 begin
   raise exception using errcode = '40001', message = 'meridian: ' || code, detail = detail,
     hint = 'Run the transaction again, in the region that owns the tenant.';
 end $$;
+${lookUpSql(type)}
+${CHANGES_SQL}
+${WATCH_SQL}
 
--- Returns whether the transaction needs one more check at its commit.
-create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql as $$
-declare
-  s record;
-  state bigint;
-  asked text;
-  gates text;
-  is_new boolean;
-begin
-  if current_setting('meridian.admitted', true) = ('=' || tenant::text) collate "C" then return false; end if;
-  asked := current_setting('meridian.token', true);
-  gates := coalesce(current_setting('meridian.gates', true), '');
-  select gate, opening, token, layout into s from meridian.shard
-    where ${holds('tenant')};
-  if not found then${type === 'bigint' ? NEGATIVE : ''}
-    perform meridian.refuse('NOT_LEADER', format('This database does not own tenant %s.', tenant));
-  elsif s.gate is null then
-    if not pg_try_advisory_xact_lock_shared(${LAYOUT_LOCKS}, s.layout) then
-      perform meridian.refuse('RANGE_FROZEN', format('The range of tenant %s is frozen.', tenant));
-    elsif s.layout < pg_sequence_last_value('meridian.layout_floor') then
-      perform meridian.refuse('TOKEN_MISMATCH', 'The ranges have changed since this transaction began.');
-    end if;
-  elsif asked <> '' and asked <> s.token then
-    perform meridian.refuse('TOKEN_MISMATCH', format('Tenant %s has token %s, not %s.', tenant, s.token, asked));
-  elsif strpos(gates || ' ', ' ' || s.gate || ':' || s.opening || ' ') = 0 then
-    -- Lock first, then read. A freeze writes first, then waits for the lock.
-    if not pg_try_advisory_xact_lock_shared(${GATE_LOCKS}, s.gate) then
-      perform meridian.refuse('RANGE_FROZEN', format('The range of tenant %s is frozen.', tenant));
-    end if;
-    state := meridian.gauge('meridian.open_', s.gate);
-    if state = -s.opening then
-      perform meridian.refuse('RANGE_FROZEN', format('The range of tenant %s is frozen.', tenant));
-    elsif state <> s.opening then
-      perform meridian.refuse('NOT_LEADER', format('This database does not own tenant %s.', tenant));
-    elsif meridian.gauge('meridian.until_', s.gate) <= meridian.now_ms() then
-      perform meridian.refuse('NO_REGION_LEASE', format('The lease for tenant %s has ended.', tenant));
-    end if;
-    gates := set_config('meridian.gates', gates || ' ' || s.gate || ':' || s.opening, true);
-    is_new := true;
-  end if;
-  -- These settings end with the transaction or its savepoint, as the lock does. An ended one reads as ''.
-  gates := set_config('meridian.admitted', '=' || tenant::text, true);
-  return is_new is true;
-end $$;
-
-create or replace function meridian.at_commit() returns trigger language plpgsql as $$
-declare
-  entry text;
-  gate integer;
-begin
-  foreach entry in array string_to_array(ltrim(current_setting('meridian.gates')), ' ') loop
-    gate := split_part(entry, ':', 1);
-    if meridian.gauge('meridian.open_', gate) = 0 then
-      perform meridian.refuse('NOT_LEADER', 'This database lost the range before the commit.');
-    elsif meridian.gauge('meridian.until_', gate) <= meridian.now_ms() then
-      perform meridian.refuse('NO_REGION_LEASE', 'The lease ended before the commit.');
-    end if;
-  end loop;
-  return null;
-end $$;
+do $entrances$ begin
+if exists (select from meridian.fence, meridian.installation where is_old and complete) then return; end if;
+update meridian.fence set is_compiled = false;
+${entrancesSql(type)}
+end $entrances$;
 
 create or replace function meridian.forbid() returns trigger language plpgsql as $$
 begin
@@ -146,12 +117,14 @@ create or replace function meridian.open_token(tenant text) returns text languag
                        and coalesce(pg_sequence_last_value('meridian.paused_until'::text::regclass), 0) <= meridian.now_ms() then token end
           from meridian.shard where gate is not null and ${holds(`tenant::${type}`)});
 
-grant execute on function meridian.now_ms, meridian.gauge, meridian.refuse, meridian.admit, meridian.open_token to public;
+grant execute on function meridian.now_ms, meridian.gauge, meridian.refuse, meridian.admit, meridian.open_token,
+  meridian.lease_end, meridian.look_up, meridian.check_gates, meridian.fence_changes, meridian.watch_fence to public;
 `
 }
 
 /** Makes the triggers admit everything, without a lock on any table. {@link fenceSql} undoes it. */
 export const openFenceSql = (type: KeyType): string => `
+select pg_advisory_xact_lock(${CHANGE_LOCK});
 create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql as $$ begin return false; end $$;
 create or replace function meridian.at_commit() returns trigger language plpgsql as $$ begin return null; end $$;`
 
@@ -169,7 +142,7 @@ export function rowTriggerSql(type: KeyType, table: ShardedTable): Record<(typeo
     `create constraint trigger ${name} after ${events} on ${quoteTable(table)} initially deferred for each row
        when (meridian.admit(${tenant(row)}::${type}))
        execute function meridian.at_commit()`
-  const exact = type === 'text' ? ' collate "C"' : ''
+  const exact = exactly(type)
   return {
     meridian_write: admits('meridian_write', 'insert or update', 'new'),
     meridian_delete: admits('meridian_delete', 'delete', 'old'),

@@ -8,6 +8,7 @@ import { keyOfTenant } from '../keys.ts'
 import type { KeyType } from '../keys.ts'
 import { findPostgres } from '../local/programs.ts'
 import { tablesFile } from '../tables-file.ts'
+import { isDraining, outcome, write } from '../testing/fenced-notes.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer, TestDatabase } from '../testing/index.ts'
 import {
@@ -15,27 +16,38 @@ import {
   endLeases,
   fencedShards,
   freezeShard,
+  freezeShards,
   openShard,
+  openShards,
+  readGates,
+  removeShards,
+  renewLeases,
+  writingMs,
   removeShard,
   renewLease,
   unclaimedRanges,
 } from './fence.ts'
+import { mirrorFence } from './mirror.ts'
+import type { FenceMirror } from './mirror.ts'
 import { READ_LEASE } from './read-lease.ts'
 
 const TEN = keyOfTenant('bigint', '10')
 const LOW = { id: parseShardId('1.0'), range: { start: EMPTY_KEY, end: TEN }, token: token(1, 1) }
 const HIGH = { id: parseShardId('2.0'), range: { start: TEN, end: EMPTY_KEY }, token: token(1, 1) }
+const TENANTS = {
+  bigint: String,
+  uuid: (n: number) => n.toString(16).padStart(32, '0'),
+  text: (n: number) => `'$$"\\é${String(n).padStart(5, '0')}`,
+}
+const KEY_TYPES = ['bigint', 'uuid', 'text'] as const
+const LEVELS = ['read committed', 'repeatable read', 'serializable']
+/** The shard of one tenant. */
+function placed(type: KeyType, n: number): typeof LOW {
+  const start = keyOfTenant(type, TENANTS[type](n))
+  const end = type === 'text' ? keyOfText(`${TENANTS.text(n)}\0`) : keyOfTenant(type, TENANTS[type](n + 1))
+  return { id: parseShardId(`${n + 10}.0`), range: { start, end }, token: token(2, 1) }
+}
 const HOUR = (): number => 3_600_000
-
-/** `ok`, or the code of the refusal. */
-const outcome = (session: Client, sql: string, values?: unknown[]): Promise<string> =>
-  session.query(sql, values).then(
-    () => 'ok',
-    (error: Error & { code: string }) =>
-      error.code === '40001' ? error.message.replace('meridian: ', '') : error.code,
-  )
-const write = (session: Client, tenant: number | string): Promise<string> =>
-  outcome(session, 'insert into notes (tenant) values ($1)', [tenant])
 
 describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
   let server: PostgresServer
@@ -59,8 +71,14 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     })
     return { database, agent, app: await database.session() }
   }
-  const waitsForLock = (db: Client): Promise<unknown> =>
-    waitFor('the freeze waits', () => value(db, `select 1 from pg_locks where locktype = 'advisory' and not granted`))
+  async function waits(database: TestDatabase, freeze: Promise<unknown>): Promise<void> {
+    const observer = await database.connect()
+    await waitFor('the freeze looks for writers', () => isDraining(observer))
+    const lastLook = `select max(query_start)::text from pg_stat_activity where query like 'select classid%'`
+    const looks = new Set<unknown>()
+    const goesOn = waitFor('it looks again and again', async () => looks.add(await value(observer, lastLook)).size > 3)
+    expect(await Promise.race([goesOn, freeze])).toBe(true)
+  }
 
   it('admits every kind of write only while the shard is open', async () => {
     const { agent, app } = await fenced({ column: 'integer' })
@@ -130,7 +148,7 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     await openShard(agent, HIGH, HOUR)
     await app.query('begin; insert into notes values (1)')
     const frozen = freezeShard(agent, LOW.id, { graceMs: 60_000 })
-    await waitsForLock(other)
+    await waits(database, frozen)
     expect([await write(other, 2), await write(other, 10), await write(app, 2)]).toEqual(['RANGE_FROZEN', 'ok', 'ok'])
     await app.query('commit')
     expect(await frozen).toBe(0)
@@ -147,11 +165,10 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
 
   it('waits at the end of the leases for a transaction that has passed its last check', async () => {
     const { database, agent, app } = await fenced()
-    const other = await database.session()
     await openShard(agent, LOW, HOUR)
     await app.query('begin; set constraints all immediate; insert into notes values (1)')
     const ended = endLeases(agent, { graceMs: 60_000 })
-    await waitsForLock(other)
+    await waits(database, ended)
     await app.query('commit')
     await ended
     expect(await write(app, 2)).toBe('NO_REGION_LEASE')
@@ -178,7 +195,7 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     expect(await unclaimedRanges(agent)).toEqual([HIGH.range])
     expect([await write(early, 1), await outcome(early, 'commit')]).toEqual(['ok', 'ok'])
     const frozen = freezeShard(agent, LOW.id, { graceMs: 60_000 })
-    await waitsForLock(early)
+    await waits(database, frozen)
     await app.query('commit')
     await frozen
     expect(await write(late, 1)).toBe('TOKEN_MISMATCH')
@@ -209,16 +226,110 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
       await openShard(agent, LOW, () => 3_600_000)
       const proxy = await database.connect('app')
       await proxy.query(`listen ${READ_LEASE.channel}`)
-      const take = async () => (await proxy.query(READ_LEASE.takeSql(LOW.range.start))).rows[0]
-      const { opening, locked } = await take()
-      expect(locked).toBe(true)
+      await proxy.query(READ_LEASE.joinSql)
+      let fence: FenceMirror | undefined
+      const leased = async (): Promise<number[]> => {
+        const { shards, leases, nowMs } = (fence = mirrorFence(
+          fence,
+          JSON.stringify(await value(proxy, READ_LEASE.lookSql)),
+        ))
+        return shards
+          .filter(({ state, lease }) => state === 'open' && Number(leases[lease]) > nowMs)
+          .map((each) => each.opening)
+      }
+      const [opening] = await leased()
       const recalled = new Promise((resolve) => proxy.once('notification', resolve))
       const startMs = performance.now()
       await (what === 'a freeze' ? freezeShard(agent, LOW.id) : endLeases(agent))
       expect(performance.now() - startMs).toBeGreaterThan(READ_LEASE.ms)
       expect(await recalled).toMatchObject({ payload: `release ${opening}` })
-      expect(await take()).toMatchObject({ locked: null })
+      expect(await leased()).toEqual([])
     },
+  )
+
+  it.each(KEY_TYPES)('lets other %s tenants write while one is cut out, leaves, returns and merges', async (type) => {
+    const { database, agent, app } = await fenced({ column: type, keyType: type })
+    const tenant = TENANTS[type]
+    const whole = { ...LOW, range: EVERY_KEY }
+    await openShard(agent, whole, HOUR)
+    await renewLeases(agent, HOUR, 0)
+    const others = await Promise.all(LEVELS.map(() => database.session()))
+    const allWrite = (n: number): Promise<string[]> => Promise.all(others.map((other) => write(other, tenant(n))))
+    for (const [at, other] of others.entries()) await other.query(`begin isolation level ${LEVELS[at]}`)
+    await app.query('begin')
+    expect([await write(app, tenant(42)), ...(await allWrite(5))]).toEqual(['ok', 'ok', 'ok', 'ok'])
+
+    const one = placed(type, 42)
+    const below = { ...placed(type, 1), range: { start: EMPTY_KEY, end: one.range.start } }
+    const above = { ...placed(type, 2), range: { start: one.range.end, end: EMPTY_KEY } }
+    await openShards(agent, [below, one, above], HOUR)
+    expect(await allWrite(50)).toEqual(['ok', 'ok', 'ok'])
+    await expect(freezeShards(agent, [whole.id])).rejects.toMatchObject({ code: 'RANGE_BUSY' })
+    expect((await writingMs(agent)).has(one.id)).toBe(true)
+    await expect(freezeShards(agent, [one.id], { signal: AbortSignal.abort(new Error('thaw')) })).rejects.toThrow(
+      'thaw',
+    )
+    const frozen = freezeShards(agent, [one.id], { graceMs: 60_000 })
+    await waits(database, frozen)
+    expect([await write(app, tenant(42)), await outcome(app, 'commit'), await frozen]).toEqual(['ok', 'ok', 0])
+    expect((await writingMs(agent)).has(one.id)).toBe(false)
+    for (const other of others) await other.query('savepoint s')
+    expect(await allWrite(42)).toEqual(['RANGE_FROZEN', 'NOT_LEADER', 'NOT_LEADER'])
+    for (const other of others) await other.query('rollback to s')
+
+    await removeShards(agent, [one.id])
+    await openShard(agent, { ...one, token: token(4, 1) }, HOUR)
+    await openShard(agent, { ...whole, token: token(5, 1) }, HOUR)
+    expect(await allWrite(5)).toEqual(['ok', 'ok', 'ok'])
+    for (const other of others) await other.query('commit')
+    expect(await value(app, 'select count(*)::int from notes')).toBe(11)
+  })
+
+  it.each(LEVELS)('ends the lease of one shard alone, and closes one alone, in %s', async (level) => {
+    const { database, agent, app } = await fenced()
+    const other = await database.session()
+    for (const end of [() => closeShard(agent, LOW.id), () => renewLease(agent, [LOW.id], () => 0)]) {
+      await openShards(agent, [LOW, HIGH], HOUR)
+      await renewLeases(agent, HOUR, 0)
+      await app.query(`begin isolation level ${level}; insert into notes values (1)`)
+      await other.query(`begin isolation level ${level}; insert into notes values (10)`)
+      await end()
+      await renewLeases(agent, () => undefined, 0)
+      expect(await outcome(app, 'commit')).toMatch(/NOT_LEADER|NO_REGION_LEASE/)
+      expect(await outcome(other, 'commit')).toBe('ok')
+    }
+  })
+
+  it.each(KEY_TYPES)(
+    'opens, renews, writes and freezes 10,000 ranges of %s keys with few locks',
+    async (type) => {
+      const { database, agent, app } = await fenced({ column: type, keyType: type })
+      const owned = Array.from({ length: 10_000 }, (_, n) => 2 * n)
+      const shards = owned.map((n) => placed(type, n))
+      const ids = shards.map(({ id }) => id)
+      await openShards(agent, shards, HOUR)
+      const gates = await readGates(agent)
+      await renewLeases(agent, HOUR, 0)
+      expect(await readGates(agent)).toBe(gates)
+      await app.query('begin')
+      for (const n of [0, 7776, 10_000, 19_998]) expect(await write(app, TENANTS[type](n))).toBe('ok')
+      const lookedUp = `select count(*)::int from pg_locks where pid = pg_backend_pid() and relation = 'meridian.shard'::regclass`
+      expect(await value(app, lookedUp)).toBe(0)
+      await app.query('commit')
+      for (const n of [1, 7777, 9999, 19_999]) expect(await write(app, TENANTS[type](n))).toBe('NOT_LEADER')
+
+      await app.query('begin')
+      await app.query(`insert into notes select unnest($1::${type}[])`, [owned.map((n) => TENANTS[type](n))])
+      expect(await value(app, 'select count(*)::int from pg_locks where pid = pg_backend_pid()')).toBeLessThan(64)
+      const frozen = freezeShards(agent, ids.slice(-1), { graceMs: 60_000 })
+      await waits(database, frozen)
+      await app.query('commit')
+      expect([await frozen, await freezeShards(agent, ids)]).toEqual([0, 0])
+      expect(await write(app, TENANTS[type](0))).toBe('RANGE_FROZEN')
+      await openShards(agent, shards, HOUR)
+      expect(await readGates(agent)).toEqual(gates)
+    },
+    120_000,
   )
 
   it('is closed after a promotion and after a crash', async () => {

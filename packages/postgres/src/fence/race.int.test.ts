@@ -5,15 +5,15 @@ import { rows, value } from '../connection.ts'
 import { install } from '../install/install.ts'
 import { findPostgres } from '../local/programs.ts'
 import { tablesFile } from '../tables-file.ts'
+import { isDraining } from '../testing/fenced-notes.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer } from '../testing/index.ts'
-import { fenceSql, GATE_LOCKS } from './fence-sql.ts'
-import { freezeShard, openShard } from './fence.ts'
+import { freezeShard, openShard, renewLeases } from './fence.ts'
 
 const FREEZES = Number(process.env['MERIDIAN_FENCE_FREEZES'] ?? 12)
 const LEVELS = ['read committed', 'repeatable read', 'serializable']
 const SHARD = { id: parseShardId('1.0'), range: EVERY_KEY, token: token(1, 1) }
-const LOCK = `pg_try_advisory_xact_lock_shared(${GATE_LOCKS}, s.gate)`
+const LOCK = 'pg_try_advisory_xact_lock_shared('
 
 describe.each(findPostgres())('writers that race freezes on PostgreSQL $major', { timeout: 0 }, (programs) => {
   let server: PostgresServer
@@ -24,7 +24,7 @@ describe.each(findPostgres())('writers that race freezes on PostgreSQL $major', 
 
   /**
    * Two writers for each isolation level. After each freeze the agent commits `barrier`, and `thaw` before it opens again.
-   * The WAL tells which rows committed between the two.
+   * The WAL tells which rows committed between the two. Every second round has a compiled fence.
    */
   async function race(name: string, hasLock: boolean): Promise<{ before: string[]; after: string[] }> {
     const schema = 'create table notes (tenant int not null, level text); create table events (kind text)'
@@ -33,8 +33,12 @@ describe.each(findPostgres())('writers that race freezes on PostgreSQL $major', 
     await install(agent, tablesFile.parse({ keyspace: 'k', column: 'tenant', tables: ['notes'] }), {
       keyType: 'bigint',
     })
-    expect(fenceSql('bigint')).toContain(LOCK)
-    if (!hasLock) await agent.query(fenceSql('bigint').replace(LOCK, 'true'))
+    const dropLock = async (from: string): Promise<void> => {
+      const sql = (await value<string>(agent, `select pg_get_functiondef('meridian.${from}'::regproc)`)) ?? ''
+      expect(sql).toContain(LOCK)
+      if (!hasLock) await agent.query(sql.replace(LOCK, 'int4ne('))
+    }
+    await dropLock('look_up')
     await agent.query(`select pg_create_logical_replication_slot('${name}', 'test_decoding')`)
     const stop = new AbortController()
     const [commits, refusals] = [new Map<number, number>(), new Map<number, number>()]
@@ -67,6 +71,10 @@ describe.each(findPostgres())('writers that race freezes on PostgreSQL $major', 
       for (let round = 0; round < FREEZES; round++) {
         await agent.query(`insert into public.events values ('thaw')`)
         await openShard(agent, SHARD, () => 3_600_000)
+        if (round % 2 === 1) {
+          await renewLeases(agent, () => undefined, 0)
+          await dropLock('admit')
+        }
         await everyWriter(commits)
         // This writer commits as late as the freeze lets it.
         await late.query(`begin; insert into notes values (99, '${LEVELS[round % LEVELS.length]}')`)
@@ -75,10 +83,13 @@ describe.each(findPostgres())('writers that race freezes on PostgreSQL $major', 
           await agent.query(`insert into public.events values ('barrier')`)
           isFrozen = true
         })
-        const isWaiting = () => value<boolean>(observer, `select bool_or(not granted) from pg_locks`)
-        await waitFor('the freeze waits or has ended', async () => isFrozen || (hasLock && (await isWaiting())), {
-          everyMs: 2,
-        })
+        await waitFor(
+          'the freeze waits or has ended',
+          async () => isFrozen || (hasLock && (await isDraining(observer))),
+          {
+            everyMs: 2,
+          },
+        )
         await late.query('commit')
         await frozen
         await everyWriter(refusals)

@@ -1,38 +1,53 @@
-import { keyBytes } from '@meridian/topology'
-import type { Key } from '@meridian/topology'
-import { READ_LOCKS } from './fence-sql.ts'
+import { DRAINED_LOCKS, PROXY_LOCKS, READ_LOCKS, SHARED_LOCKS } from './locks.ts'
+import { ROW_FIELDS } from './mirror.ts'
 
-const FIELDS = `opening, token, encode(start_key, 'hex'), encode(end_key, 'hex'),
-  case meridian.gauge('meridian.open_', gate) when opening then 'open' when -opening then 'frozen' else 'closed' end,
-  nullif(meridian.gauge('meridian.until_', gate), 0) - meridian.now_ms(),
-  pg_sequence_last_value('meridian.paused_until') > meridian.now_ms()`
+const OLD_LOCKS = `(select objid::integer as held from pg_locks where ${SHARED_LOCKS} and classid = ${READ_LOCKS} and pid = pg_backend_pid())`
+const UNLOCK_OLD = `pg_advisory_unlock_shared(${READ_LOCKS}, held) from ${OLD_LOCKS} own`
+
+/** What has changed since this session asked last. An agent of 0.4.0 looks for a lock on each opening, so it gets them. */
+export const WATCH_SQL = `
+create or replace function meridian.watch_fence() returns jsonb language plpgsql as $$
+declare
+  seen integer := coalesce(nullif(current_setting('meridian.seen', true), ''), '0');
+  changes jsonb := meridian.fence_changes(seen);
+begin
+  if not (changes->'isOld')::boolean then
+    if seen = 0 then perform ${UNLOCK_OLD}; end if;
+    perform set_config('meridian.seen', changes->>'version', false);
+    return changes;
+  end if;
+  perform pg_try_advisory_lock_shared(${READ_LOCKS}, opening::integer) from meridian.shard where opening not in ${OLD_LOCKS}
+    and meridian.gauge('meridian.open_', gate) = opening and meridian.gauge('meridian.until_', gate) > meridian.now_ms();
+  return changes || (select jsonb_build_object(
+      'rows', coalesce(jsonb_agg(jsonb_build_array(${ROW_FIELDS},
+        case when abs(gauge) <> opening then 'closed' when gauge > 0 and opening in ${OLD_LOCKS} then 'open' else 'frozen' end, gate, null)), '[]'),
+      'leases', coalesce(jsonb_object_agg(gate, meridian.gauge('meridian.until_', gate)), '{}'))
+    from meridian.shard, meridian.gauge('meridian.open_', gate) where gate is not null);
+end $$;`
 
 /**
- * Triggers see only writes. So a proxy passes statements and answers only under a read lease: a shared advisory lock on
- * the opening of a shard, taken while it is open. The proxy counts the lease from before it sent the statement that took
- * or renewed it, for `ms` or for the rest of the shard's lease, whichever is shorter.
+ * Triggers see only writes. So a proxy passes statements and answers only under a read lease. It listens, takes one lock to
+ * make itself known, and mirrors the fence. Each look gives it a lease on every open shard, and renews those that it has. It
+ * counts from before the look was sent, for `ms` or for the rest of the shard's lease, whichever is shorter.
  *
- * A freeze notifies `release OPENING`, and waits for the lock, or until the read leases have run out. A renewal that is
- * sent after this notification is answered after it, so it extends nothing. `abort PID` asks a proxy to roll back the
- * transaction of that process, which holds up a freeze.
- *
- * Rows have: opening, token, both keys in hex, state, the rest of the shard's lease in ms (NULL if it was given up),
- * whether a change of the schema pauses it, and whether the statement took the lock.
- * A session must release a lock as often as it took it.
+ * A freeze notifies `release OPENING` and then `confirm N`. It waits until each proxy has confirmed, or until the read
+ * leases have run out. A look that is sent after the notification is answered after it, so it extends nothing. A proxy that
+ * has reported the shard as drained is not waited for. `abort PID` asks a proxy to roll back the transaction of that process.
  */
 export const READ_LEASE = {
   ms: 2000,
+  /** For `release` and `abort`. */
   channel: 'meridian_read_lease',
-  /** Locks first, then reads. A freeze writes first, then waits for the lock. */
-  takeSql: (key: Key): string => `
-    with found as materialized (
-      select *, case when meridian.gauge('meridian.open_', gate) = opening
-                      and meridian.gauge('meridian.until_', gate) > meridian.now_ms()
-                     then pg_try_advisory_lock_shared(${READ_LOCKS}, opening::integer) end as locked
-      from meridian.shard, decode('${Buffer.from(keyBytes(key)).toString('hex')}', 'hex') as key
-      where gate is not null and start_key <= key and (end_key = '' or key < end_key))
-    select ${FIELDS}, locked from found`,
-  renewSql: (openings: readonly number[]): string =>
-    `select ${FIELDS}, false from meridian.shard where opening = any('{${openings.join(',')}}')`,
-  releaseSql: (opening: number): string => `select pg_advisory_unlock_shared(${READ_LOCKS}, ${opening})`,
+  /** For `confirm` and `changed`, which a proxy of 0.4.0 would misread. */
+  mirrorChannel: 'meridian_fence',
+  /** `listen` must have committed. */
+  joinSql: `select pg_advisory_lock_shared(${PROXY_LOCKS}, 0)`,
+  lookSql: 'select meridian.watch_fence()',
+  confirmSql: (recall: number, last: number): string =>
+    `select pg_advisory_lock_shared(${PROXY_LOCKS}, ${recall}); select pg_advisory_unlock_shared(${PROXY_LOCKS}, ${last})`,
+  drainedSql: (opening: number): string => `select pg_advisory_lock_shared(${DRAINED_LOCKS}, ${opening})`,
+  /** Only a later look gives a lease again. */
+  resumeSql: (opening: number): string => `select pg_advisory_unlock_shared(${DRAINED_LOCKS}, ${opening})`,
+  /** The answer to `release` for an agent of 0.4.0. */
+  releaseSql: (opening: number): string => `select ${UNLOCK_OLD} where held = ${opening}`,
 } as const

@@ -14,7 +14,7 @@ import { runSteps } from './steps.ts'
 import type { Step, StepOptions } from './steps.ts'
 
 const AGENT_END_MS = 5_000
-const GATE = /^(open|until)_\d+$/
+const GATE = /^((open|until|lease)_\d+|layout_floor)$/
 
 /** Why the database should keep its fence: without it, it takes writes for all the rows that it has. */
 export async function uninstallObjections(db: Database): Promise<string[]> {
