@@ -34,6 +34,9 @@ it('moves tenants under writes, restricts one, and leaves no trace when all are 
   expect(await command(`tenant move shop --from-file ${moves} --dry-run`, [0, 6])).toContain(
     '2 of 3 tenants would change',
   )
+  expect((await json('tenant move shop/2 --to eu --dry-run', [0, 6])).warnings).toEqual([
+    expect.stringContaining('without rows: 2'),
+  ])
   expect(await owners(' --owner eu')).toEqual([])
   await command(`tenant move shop --from-file ${moves}`)
   expect(await command('tenant move shop/7 --to eu')).toContain('nothing to do')

@@ -22,7 +22,7 @@ async function shop(keyType: KeyType, tables: string[], schema: string) {
       start: Buffer.from(keyBytes(start)),
       end: Buffer.from(keyBytes(end)),
     }))
-    return measureTenants(db, { keyspace: 'shop', spans, limit, largest })
+    return measureTenants(db, { keyspace: 'shop', spans, limit, largest, namesOnly: false })
   }
   const counts = async (...asked: Parameters<typeof measure>) =>
     (await measure(...asked)).map(({ tenant, size }) => [tenant, size?.rows])

@@ -28,9 +28,10 @@ export async function measureTenants(db: Database, request: MeasureTenantsReques
   const measure = async (): Promise<MeasuredTenant[]> => {
     tables = await tenantTables(db)
     if (tables.length === 0 || spans.length === 0) return []
-    if (sole !== undefined) return (await hasRows(db, type, tables, sole)) ? sizesOf(db, type, tables, [sole]) : []
+    if (sole !== undefined && !(await hasRows(db, type, tables, sole))) return []
     const find = request.largest ? largestTenants : firstTenants
-    return sizesOf(db, type, tables, await find(db, { type, tables, spans, limit: request.limit }))
+    const names = sole === undefined ? await find(db, { type, tables, spans, limit: request.limit }) : [sole]
+    return request.namesOnly ? names.map((tenant) => ({ tenant, size: undefined })) : sizesOf(db, type, tables, names)
   }
   try {
     return await transaction(db, measure, SETTINGS)

@@ -1,11 +1,9 @@
 import { TenantRowsServiceDefinition } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
-import { invalidField, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
+import { invalidField, isMeridianError, MeridianError, messageOf, TENANT_ORDERS_MAX } from '@meridian/topology'
 import type { AgentRun } from '../agent/agent-run.ts'
 import { keysOf, measureTenants } from './measure-tenants.ts'
-
-const LIMIT_MAX = 1001
 
 /** Measures for one caller at a time, so that lists take at most one core of the database. */
 export function tenantService(current: () => AgentRun): Service {
@@ -17,7 +15,8 @@ export function tenantService(current: () => AgentRun): Service {
       return {}
     },
     measureTenants: async (request, { signal }) => {
-      if (request.limit < 1 || request.limit > LIMIT_MAX) throw invalidField('limit', `limit: 1 to ${LIMIT_MAX}`)
+      if (request.limit < 1 || request.limit > TENANT_ORDERS_MAX)
+        throw invalidField('limit', `limit: 1 to ${TENANT_ORDERS_MAX}`)
       const measured = last.then(() => {
         signal.throwIfAborted()
         return current().session.forSteps.use((db) => measureTenants(db, request))

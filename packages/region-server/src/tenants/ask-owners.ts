@@ -8,7 +8,7 @@ import type { ServerParts } from '../server-parts.ts'
 import type { TenantKeyspace } from './keyspace.ts'
 
 /** Below the usual limit of a call, so that a silent owner costs only its own answer, ms. */
-const WAIT_MS = 6500
+const WAIT_MS = { sizes: 6500, names: 1500 }
 
 export interface FoundTenant extends MeasuredTenant {
   readonly key: Key
@@ -28,15 +28,19 @@ export async function askOwners(
   server: ServerParts,
   { keyspace, type }: TenantKeyspace,
   ranges: readonly RangeDescriptor[],
-  which: Pick<MeasureTenantsRequest, 'limit' | 'largest'>,
+  { limit = 1, largest = false, namesOnly = false }: Partial<Omit<MeasureTenantsRequest, 'keyspace' | 'spans'>>,
   signal: AbortSignal,
 ): Promise<{ found: FoundTenant[]; unasked: UnaskedOwner[] }> {
   const unasked: UnaskedOwner[] = []
+  const timeoutMs = namesOnly ? WAIT_MS.names : WAIT_MS.sizes
   const ask = async (region: RegionId, own: readonly RangeDescriptor[]): Promise<MeasuredTenant[]> => {
     try {
       const agent = agentIn(server, region, own[0])
       return (
-        await agent.measureTenants({ keyspace, spans: own.map(spanOf), ...which }, { timeoutMs: WAIT_MS, signal })
+        await agent.measureTenants(
+          { keyspace, spans: own.map(spanOf), limit, largest, namesOnly },
+          { timeoutMs, signal },
+        )
       ).tenants
     } catch (error) {
       unasked.push({ region, reason: messageOf(error) })

@@ -71,7 +71,7 @@ export async function getTenant(
   const of = tenantKeyspace(server, request.keyspace)
   const key = keyOfTenant(of.type, request.tenant)
   const range = { ...server.ownership.lookupLocal(of.keyspace, key), ...spanOfTenant(of.type, request.tenant) }
-  const { found, unasked } = await askOwners(server, of, [range], { largest: false, limit: 1 }, signal)
+  const { found, unasked } = await askOwners(server, of, [range], { limit: 1 }, signal)
   const empty = { tenant: tenantAtOrAbove(of.type, key) ?? '', key, size: { rows: 0, rowsExact: true, bytes: 0 } }
   const [tenant] = await described(server, of.keyspace, [found[0] ?? empty], signal)
   return { tenant, unasked }

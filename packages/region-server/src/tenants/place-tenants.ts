@@ -14,9 +14,11 @@ import {
 import type { Key, KeyspaceName, OperationId } from '@meridian/topology'
 import { askedBy } from '../jobs/job-request.ts'
 import type { ServerParts } from '../server-parts.ts'
+import { askOwners } from './ask-owners.ts'
 import { encodeGoals, readGoals } from './goals.ts'
 import type { Goal } from './goals.ts'
 import { tenantKeyspace } from './keyspace.ts'
+import type { TenantKeyspace } from './keyspace.ts'
 import { PLACE_TENANTS } from './place-job.ts'
 import { sameList, samePlacement } from './placement.ts'
 import type { Placement } from './placement.ts'
@@ -24,6 +26,7 @@ import { withRuns } from './next-step.ts'
 import { obstaclesTo, permissionsFor, planGoals } from './plan.ts'
 
 const LISTED_MAX = 1000
+const NAMED_MAX = 3
 const SUBJECT_CHARS_MAX = 200
 
 /** Checks all orders, and begins their job. */
@@ -63,6 +66,7 @@ export async function placeTenants(
   if (validateOnly) await server.copies.refresh?.([...new Set(changing.map(({ key }) => rangeOf(key)))], signal)
   const obstacles = obstaclesTo(server, keyspace, changing)
   const answer = { ...described(changing), operation: undefined, obstacles: obstacles.map(({ text }) => text) }
+  answer.warnings.push(...(await withoutRows(server, { keyspace, type }, goals, signal)))
   if (asked === undefined || goals.length === 0) return answer
 
   const blocking = obstacles.find(({ blocks }) => blocks)
@@ -87,6 +91,21 @@ async function busyTenants(
     for (const { key } of (await readGoals(globalStore, job.operation, signal)) ?? []) busy.set(key, job.operation)
   }
   return busy
+}
+
+/** A tenant may be placed before its first row, but more often its name is misspelled. */
+async function withoutRows(
+  server: ServerParts,
+  of: TenantKeyspace,
+  goals: readonly Goal[],
+  signal: AbortSignal,
+): Promise<string[]> {
+  const spans = goals.map(({ key, start, end }) => ({ ...server.ownership.lookupLocal(of.keyspace, key), start, end }))
+  const { found } = await askOwners(server, of, spans, { limit: goals.length, namesOnly: true }, signal)
+  const known = new Set(found.map(({ key }) => key))
+  const empty = goals.filter(({ key }) => !known.has(key)).map(({ tenant }) => formatTenant(tenant))
+  const named = `${empty.slice(0, NAMED_MAX).join(', ')}${empty.length > NAMED_MAX ? ', ...' : ''}`
+  return empty.length === 0 ? [] : [`${counted(empty.length, 'tenant')} without rows: ${named}. Check the spelling`]
 }
 
 const toWire = ({ owner, standbys, residency = [] }: Placement): TenantPlacement => ({

@@ -139,10 +139,12 @@ export interface MeasureTenantsRequest {
   keyspace: string;
   /** In key order, without overlaps. */
   spans: TenantKeys[];
-  /** 1 to 1,001. */
+  /** 1 to 10,000. */
   limit: number;
   /** The largest tenants of the spans. Otherwise the first. */
   largest: boolean;
+  /** Without sizes. */
+  namesOnly: boolean;
 }
 
 export interface TenantKeys {
@@ -1215,7 +1217,7 @@ export const TenantPlacement: MessageFns<TenantPlacement> = {
 };
 
 function createBaseMeasureTenantsRequest(): MeasureTenantsRequest {
-  return { keyspace: "", spans: [], limit: 0, largest: false };
+  return { keyspace: "", spans: [], limit: 0, largest: false, namesOnly: false };
 }
 
 export const MeasureTenantsRequest: MessageFns<MeasureTenantsRequest> = {
@@ -1231,6 +1233,9 @@ export const MeasureTenantsRequest: MessageFns<MeasureTenantsRequest> = {
     }
     if (message.largest !== false) {
       writer.uint32(32).bool(message.largest);
+    }
+    if (message.namesOnly !== false) {
+      writer.uint32(40).bool(message.namesOnly);
     }
     return writer;
   },
@@ -1278,6 +1283,14 @@ export const MeasureTenantsRequest: MessageFns<MeasureTenantsRequest> = {
             }
 
             message.largest = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.namesOnly = reader.bool();
             continue;
           }
         }
