@@ -47,10 +47,19 @@ export interface PostgresCluster extends Pick<PostgresRegions, 'until' | 'comman
   settled(): Promise<[ClusterSite, ClusterSite]>
 }
 
+/** What starts the cluster, and the program that its processes run. */
+interface Release {
+  readonly startWorld: typeof startWorld
+  readonly worldDefaults: typeof worldDefaults
+  readonly main: string
+}
+
+const THIS_RELEASE: Release = { startWorld, worldDefaults, main: MAIN }
+
 /** The keyspace `shop` is one range, owned by the first region and followed by the second. Only a person takes it over. */
-export async function startPostgresCluster(): Promise<PostgresCluster> {
+export async function startPostgresCluster(release: Release = THIS_RELEASE): Promise<PostgresCluster> {
   await using stack = new AsyncDisposableStack()
-  const defaults = worldDefaults(join(stack.use(await tempDir('postgres-cluster-')).path, 'world'))
+  const defaults = release.worldDefaults(join(stack.use(await tempDir('postgres-cluster-')).path, 'world'))
   const postgres: WorldPostgres = {
     programs: findPostgres()[0],
     keyType: 'bigint',
@@ -59,10 +68,10 @@ export async function startPostgresCluster(): Promise<PostgresCluster> {
     // A killed process loses nothing by that.
     settings: { fsync: 'off', log_statement: 'ddl' },
   }
-  const options = { ...defaults, binaries: { ...defaults.binaries, main: MAIN }, postgres, calibrationSamples: 5 }
+  const options = { ...defaults, binaries: { ...defaults.binaries, main: release.main }, postgres, calibrationSamples: 5 }
   const world = stack.use(
     await onFreePorts(async () =>
-      startWorld({ ...options, basePort: await freeBasePort(), regions: 3, etcdMembers: 1, fresh: true }),
+      release.startWorld({ ...options, basePort: await freeBasePort(), regions: 3, etcdMembers: 1, fresh: true }),
     ),
   )
   const sites = await Promise.all(world.regions.map((region) => siteOf(stack, world, region)))

@@ -16,8 +16,8 @@ import { grpcTransport } from '@meridian/rpc'
 import { MemoryCluster, MemoryStore } from '@meridian/store/memory'
 import { freePort, startTcpCutter, tempDir, waitFor } from '@meridian/testkit'
 import type { NotYet, TcpCutter } from '@meridian/testkit'
-import { messageOf, nodeId, poolName, regionId, zoneId } from '@meridian/topology'
-import type { NodeId } from '@meridian/topology'
+import { messageOf, nodeId, poolName, regionId, RELEASE, zoneId } from '@meridian/topology'
+import type { NodeId, Release } from '@meridian/topology'
 import { afterAll, beforeAll, vi } from 'vitest'
 import { removeStreams } from '../../packages/postgres/src/agent/remove-streams.ts'
 import { systemPorts } from '../../packages/server/src/region-server.ts'
@@ -45,6 +45,8 @@ export interface RegionsOptions {
   readonly prepare?: (databases: readonly TestDatabase[]) => Promise<void>
   /** Starts the first agent of each site, such as one of another release. */
   readonly firstAgent?: Pick<typeof PostgresAgent, 'start'>
+  /** What the region servers call themselves. Its format is the cluster version. */
+  readonly release?: Release
   readonly agent?: (name: Name) => Partial<PostgresAgentConfig>
 }
 
@@ -130,7 +132,7 @@ export async function startPostgresRegions(options: RegionsOptions): Promise<Pos
   }
   const broken: string[] = []
   const [control, made] = await Promise.all([
-    startControlPlane(stack, logger, broken),
+    startControlPlane(stack, logger, broken, options.release),
     Promise.all(servers.map((server) => server.createDatabase(`shop_${++databases}`, schema))),
   ])
   const cut = { streams: new Set<Name>(), regions: new Set<Name>() }
@@ -312,7 +314,7 @@ export async function startPostgresRegions(options: RegionsOptions): Promise<Pos
   }
 }
 
-async function startControlPlane(stack: AsyncDisposableStack, logger: (name: string) => Logger, broken: string[]) {
+async function startControlPlane(stack: AsyncDisposableStack, logger: (name: string) => Logger, broken: string[], release = RELEASE) {
   const { path } = stack.use(await tempDir('postgres-regions-'))
   const addresses = new Map<Name, string>()
   for (const name of NAMES) addresses.set(name, `127.0.0.1:${await freePort()}`)
@@ -366,7 +368,7 @@ async function startControlPlane(stack: AsyncDisposableStack, logger: (name: str
           [Symbol.asyncDispose]: () => Promise.resolve(),
         }),
     }
-    stack.use(await startRegionServer({ config, place, ports, log, onFailure }))
+    stack.use(await startRegionServer({ config, place, ports, log, onFailure, release }))
   }
   // The first one becomes the authority, and no test cuts it off.
   for (const name of NAMES.toReversed()) await start(name)

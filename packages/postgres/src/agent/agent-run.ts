@@ -29,6 +29,7 @@ import { SchemaTarget } from './schema/schema-target.ts'
 import type { Session } from './session.ts'
 import { Stalls } from './stall/stalls.ts'
 import type { Copy, DatabaseState } from './state.ts'
+import { finishUpgrade } from './upgrade/convert.ts'
 
 /** The agent is the only node of its pool in its region, so this number decides nothing. */
 const CAPACITY = 1_000
@@ -162,6 +163,8 @@ export class AgentRun {
       },
       marks: (signal) => writeMarks(this.session, synchronousStandby, clock, signal),
       partitions: (signal) => watchPartitions(this.session, clock, log, signal),
+      upgrade: (signal) =>
+        finishUpgrade({ connections: this.session.connections, facts: () => this.reported(), clock, log }, signal),
       quarantine: async (signal) => {
         for (; ; await clock.sleep(COUNT_EVERY_MS, signal)) await this.#countLost()
       },

@@ -7,6 +7,7 @@ import { FILTER_SQL } from './sql/filter-sql.ts'
 import { guardSql } from './sql/guard-sql.ts'
 import { MARK_SQL } from './sql/mark-sql.ts'
 import { RECEIVER_SQL } from './sql/receiver-sql.ts'
+import { PIN_OLD_MARKS } from './upgrade/old-sql.ts'
 
 /** The agent's tables and functions. It can be applied again. `state.ts` describes the documents. */
 export const agentSql = (type: KeyType): string => `
@@ -46,7 +47,7 @@ exception when others or query_canceled then
   raise exception using errcode = sqlstate, message = sqlerrm;
 end $$;
 revoke all on function meridian.secretly from public;
-${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${RECEIVER_SQL}`
+${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${RECEIVER_SQL}${PIN_OLD_MARKS}`
 
 /**
  * Makes the fence's unlogged sequences again if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was

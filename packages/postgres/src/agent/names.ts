@@ -33,8 +33,8 @@ export const steadyPublication = (reader: NodeId): string => `meridian_${tagOf(r
 
 export const temporaryPublication = (stream: string): string => `meridian_${idOfStream(stream)}`
 
-export const publicationOf = ({ kind, name }: Stream, reader: NodeId): string =>
-  kind === 'steady' ? steadyPublication(reader) : temporaryPublication(name)
+export const publicationOf = ({ kind, name, oldPublication }: Stream, reader: NodeId): string =>
+  kind === 'steady' ? steadyPublication(reader) : (oldPublication ?? temporaryPublication(name))
 
 /** In `synchronous_standby_names` it shows whose setting that is. No standby has this name. */
 export const signatureOf = (node: NodeId): string => `meridian_of_${tagOf(node)}`

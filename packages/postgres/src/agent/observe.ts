@@ -10,6 +10,8 @@ import { SPARE_SQL } from './names.ts'
 import { BOOT_ID_SQL } from './proof/proof-sql.ts'
 import { UNFENCED } from './state.ts'
 import type { Copy, DatabaseState, Filter, Overview } from './state.ts'
+import { OLD_PUBLICATIONS } from './upgrade/old-sql.ts'
+import { assertConverted } from './upgrade/old-state.ts'
 
 const all = (select: string): string => `(select coalesce(json_agg(each), '[]') from (${select}) each)`
 
@@ -65,7 +67,8 @@ select json_build_object(
   'streams', (select coalesce(json_agg(document order by name), '[]') from meridian.stream),
   'marks', ${all(`
     select term as id, n, wall_ms as "wallMs", boot, lsn, barrier, tables, columns, synchronous, level, freezes,
-      frozen_at as "frozenAt", handover, has_hole as "hasHole", compared
+      frozen_at as "frozenAt", handover, has_hole as "hasHole", compared,
+      case when shard <> '' then json_build_object('epoch', epoch, 'ended', ended) end as "oldTerm"
     from meridian.mark left join meridian.proof on id = term`)},
   'slots', ${all(`select * from slots where name <> ${SPARE_SQL}`)},
   'spare', (select to_json(slots) from slots where name = ${SPARE_SQL}),
@@ -84,7 +87,7 @@ select json_build_object(
     select pubname as name, case own when found then other else found end as version,
       array(select prrelid from pg_publication_rel where prpubid = p.oid order by 1) = array(select oid from listed order by 1) as current
     from pg_publication p left join meridian.stamp on name = pubname, meridian.stamp_of(pubname) found
-    where pubname ~ '^meridian_([0-9a-f]{12}|all)$'`)},
+    where pubname ~ '^meridian_([0-9a-f]{12}|all)$' and p.oid not in (select prpubid from ${OLD_PUBLICATIONS})`)},
   'unclaimed', ${all(`select encode(start_key, 'hex') as start, encode(end_key, 'hex') as end from meridian.shard where id is null order by start_key`)}
 ) as state from meridian.installation`
 
@@ -128,6 +131,7 @@ function updated(before: Known, { changes, filters }: Reading): Known {
 
 /** Reads the state without the fence. After the first time, a connection reads only the copies that have changed. */
 export async function observe(db: Database): Promise<DatabaseState> {
+  if (!known.has(db)) await assertConverted(db)
   const before = known.get(db) ?? { version: 0, copies: [], filters: [] }
   const reading = await read(db, before.version)
   const after = updated(before, reading)

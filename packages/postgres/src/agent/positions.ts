@@ -24,6 +24,7 @@ import {
 } from './state-queries.ts'
 import { UNFENCED } from './state.ts'
 import type { DatabaseState, FilledCopy, Position } from './state.ts'
+import { upgradeObstacle } from './upgrade/old-streams.ts'
 
 const IN_SYNC_MS = 1_000
 
@@ -57,7 +58,11 @@ export function barriersOf(facts: Facts, operation: OperationId, asked?: Readonl
 /** One for each shard that the node is given, for each that it still owes a list of, and for each with a quarantine. */
 export function positionsOf(reported: Reported, asked?: ReadonlySet<ShardId>): ShardPosition[] {
   const { local, duties, lost } = reported
-  const positions = new Map(dutiesAmong(reported, asked).map((duty) => [duty.shard, assigned(reported, duty)]))
+  const positions = new Map<ShardId, ShardPosition>()
+  for (const duty of dutiesAmong(reported, asked)) {
+    const position = assigned(reported, duty)
+    positions.set(duty.shard, { ...position, obstacle: position.obstacle ?? upgradeObstacle(reported, duty) })
+  }
   if (positions.size === asked?.size) return [...positions.values()]
   const isMissing = (shard: ShardId): boolean => !positions.has(shard) && asked?.has(shard) !== false
   for (const term of ownTerms(local.copies)) {

@@ -17,6 +17,7 @@ import { OWN_MARK } from './sql/mark-sql.ts'
 import { COPIES_CHANNEL } from './sql/receiver-sql.ts'
 import type { DatabaseState } from './state.ts'
 import { durably } from './steps/context.ts'
+import { convert } from './upgrade/convert.ts'
 
 /** The advisory lock that a running agent holds. */
 export const AGENT_LOCK = GATE_LOCKS + 2
@@ -89,6 +90,7 @@ export class Session {
     while ((await value(control, earlier, [APPLICATION])) !== 0) await control.query('select pg_sleep(0.01)')
     await control.query(REPAIR_SEQUENCES)
     await control.query(OWN_MARK)
+    await convert(control, node)
     await recordBoot(control)
     await control.query(`listen ${COPIES_CHANNEL}`)
     await control.query(resumePauseSql(RESUMED_PAUSE_MS))

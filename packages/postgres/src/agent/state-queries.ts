@@ -16,6 +16,7 @@ import type {
   Subscription,
   Term,
 } from './state.ts'
+import { oldPosition } from './upgrade/old-position.ts'
 
 export const hasStream = (copy: Copy): copy is StreamCopy => 'stream' in copy
 
@@ -82,13 +83,14 @@ export function positionOf(state: Overview, copy: FilledCopy): Position {
   if (standsStill(copy) || copy.state === 'fetching' || copy.position.barrier !== undefined) return copy.position
   const mark = hasStream(copy) ? markOf(state, copy.stream) : ownMark(state)
   if (mark === undefined) return copy.position
+  if (mark.oldTerm && hasStream(copy)) return oldPosition(state, copy, mark)
   const { n, wallMs, boot, lsn } = mark
   return { ...copy.position, n, wallMs, boot, lsn }
 }
 
 /** Whether a position is in the past of the database that wrote it. False after a restore. Undefined: this state cannot tell. */
 export function stillKnows(writer: Overview, { boot, wallMs, lsn = 0 }: Position | Mark): boolean | undefined {
-  if (boot === undefined) return true
+  if (!boot) return true
   const known = writer.boots.find(({ id }) => id === boot)
   if (writer.standing === 'unrecorded' || (known === undefined && writer.nowMs < wallMs)) return undefined
   return known !== undefined && wallMs <= (known.endedMs ?? Infinity) && lsn <= (known.endedLsn ?? Infinity)

@@ -20,6 +20,8 @@ export interface Position {
   readonly lsn?: number | undefined
   /** Set if the owner had stopped all writes. Copies with the same barrier have the same rows. */
   readonly barrier?: string | undefined
+  /** Set if a stream of 0.4.0 has ended here: its slot at the owner. */
+  readonly slot?: string | undefined
   /** The copy may lack earlier commits. */
   readonly doubted?: boolean | undefined
   /** Its rows were found to differ from the owner's. */
@@ -118,6 +120,8 @@ export interface Stream {
   readonly madeMs: number
   /** Its slot is to survive a failover of the source. */
   readonly failover: boolean
+  /** Set if 0.4.0 has made it. */
+  readonly oldPublication?: string
 }
 
 /** What a database sends in all its streams, several times a second and with each change of a term. */
@@ -143,6 +147,8 @@ export interface Mark {
   readonly frozenAt: string | null
   /** The last handover: the temporary stream, and the `n` of its mark. */
   readonly handover: { readonly stream: string; readonly n: number } | null
+  /** Set at both ends of a stream of 0.4.0, whose marks are those of one term and name no boot. */
+  readonly oldTerm?: { readonly epoch: number; readonly ended: boolean } | null
   /** The next two are the receiver's own. Its stream has skipped something after this mark. */
   readonly hasHole?: boolean | null
   /** Stands for the worker and the publication under which its rows were last compared with the sender's. */

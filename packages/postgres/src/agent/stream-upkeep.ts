@@ -8,6 +8,7 @@ import type { Connections } from './connections.ts'
 import type { DatabaseState } from './state.ts'
 import { reconnect } from './steps/subscriptions.ts'
 import { pinStreamSettings } from './stream-settings.ts'
+import { isOldStream } from './upgrade/old-streams.ts'
 
 const PASSWORD_EVERY_MS = 1_000
 const SETTINGS_EVERY_MS = 5_000
@@ -65,7 +66,8 @@ export class StreamUpkeep {
     if (this.#passwords.get(node) === password) return
     this.#passwords.delete(node)
     const { streams: all, major } = await observe()
-    const streams = all.filter(({ source }) => source === node)
+    // A new login restarts the worker. A stream of 0.4.0 gets it only when it has none.
+    const streams = all.filter((stream) => stream.source === node && !isOldStream(stream))
     // A file that changes before the role does must not end a stream that runs.
     if (streams.length > 0 && !(await logsIn(address, signal))) return
     for (const { name } of streams)

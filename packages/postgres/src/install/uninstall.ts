@@ -1,6 +1,7 @@
 import { counted, EVERY_KEY } from '@meridian/topology'
 import { agentSql } from '../agent/agent-sql.ts'
 import { removeStreams } from '../agent/remove-streams.ts'
+import { OLD_OBJECTS } from '../agent/upgrade/old-sql.ts'
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fenceSql, openFenceSql } from '../fence/fence-sql.ts'
@@ -109,7 +110,10 @@ async function dropSchema(db: Database): Promise<Step> {
   )
   const drop = (kind: string, which: (name: string) => boolean = () => true): string[] => {
     const ids = objects.filter(
-      (each) => each.kind === kind && (ours.has(each.name) || GATE.test(each.name)) && which(each.name),
+      (each) =>
+        each.kind === kind &&
+        (ours.has(each.name) || OLD_OBJECTS.has(each.name) || GATE.test(each.name)) &&
+        which(each.name),
     )
     return ids.length === 0 ? [] : [`drop ${kind} ${ids.map(({ id }) => id).join(', ')};`]
   }

@@ -2,6 +2,8 @@ import { isMeridianError, MeridianError } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import { observe } from '../agent/observe.ts'
 import { hasStream } from '../agent/state-queries.ts'
+import type { Copy } from '../agent/state.ts'
+import { readOldState } from '../agent/upgrade/old-state.ts'
 import { isSame, readRelations } from '../check/catalog.ts'
 import type { Relation } from '../check/catalog.ts'
 import { findDuplicates } from '../check/duplicates.ts'
@@ -51,6 +53,9 @@ interface Member {
   readonly relations: readonly Relation[]
 }
 
+const copiesOf = async (db: Database): Promise<readonly Copy[]> =>
+  ((await readOldState(db)) ?? (await observe(db))).copies
+
 /** Compares each shard's rows at its owner and its standbys, while they take writes. @param databases by a name for people */
 export async function verify(databases: ReadonlyMap<string, Database>, options: VerifyOptions = {}): Promise<Verified> {
   const { lagMsMax = 30_000, differentMax = 10, onProgress } = options
@@ -89,7 +94,7 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
       owned.add(id)
       let isFollowed = false
       for (const standby of others) {
-        const copies = overlapping((await observe(standby.db)).copies, range).filter(hasStream)
+        const copies = overlapping(await copiesOf(standby.db), range).filter(hasStream)
         const [copy] = copies
         if (copy === undefined) continue
         isFollowed = true
@@ -122,7 +127,7 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
         await compareTable([owner, standby], undefined, table, 'true', () => Promise.resolve())
   }
   for (const { name, db } of members) {
-    for (const { shard: id, state } of (await observe(db)).copies) {
+    for (const { shard: id, state } of await copiesOf(db)) {
       if (['following', 'leading'].includes(state) && !owned.has(id))
         unchecked.push(`${name} has shard ${id}, and none of these databases takes its writes now`)
     }

@@ -1,6 +1,7 @@
 import { clip, keysOf, overlapping } from '../../key-sets.ts'
 import { slotReaching, stillKnows } from '../state-queries.ts'
 import type { Position, Term } from '../state.ts'
+import { lostFromOldSlot } from '../upgrade/old-streams.ts'
 import { fallsShort, isKnownToWriter, isOpenEnded, RESTORED } from './last-copy.ts'
 import { termsIn, waitForPeers } from './step.ts'
 import type { ActionOf, Facts, Planned } from './step.ts'
@@ -42,8 +43,8 @@ const isInTerm = (at: Position, { since }: Term): boolean =>
 function lossOf(facts: Facts, term: Term, successor: Term): Loss {
   const after = (at: Position, unchanged: Position | undefined, gap: string | undefined): Loss => {
     const slot = slotReaching(facts.local, at)
-    if (slot === undefined || at.lsn === undefined) return { from: undefined, unchanged: undefined, gap: NO_SLOT }
-    return { from: { slot: slot.name, lsn: at.lsn }, unchanged, gap }
+    const from = slot && at.lsn !== undefined ? { slot: slot.name, lsn: at.lsn } : lostFromOldSlot(facts.local, at)
+    return from === undefined ? { from, unchanged: undefined, gap: NO_SLOT } : { from, unchanged, gap }
   }
   const taken = successor.history[facts.self]
   const doubt = taken?.doubted ? DOUBTED : undefined

@@ -3,6 +3,8 @@ import { common } from '../../key-sets.ts'
 import { temporaryPublication } from '../names.ts'
 import { filterFor, filterOf, isSound, ledIn, markOf, ownMark, steadyFrom, subscriptionOf } from '../state-queries.ts'
 import type { DatabaseState, Stream, Term } from '../state.ts'
+import { isOldStream } from '../upgrade/old-streams.ts'
+import { mayStop } from '../upgrade/old-synchronous.ts'
 import { copiesOn } from './copy-index.ts'
 import type { Facts, Planned } from './step.ts'
 
@@ -24,17 +26,21 @@ export function planHandovers(facts: Facts): Planned[] {
   })
 }
 
-function isReady({ local, self }: Facts, theirs: DatabaseState, { name }: Stream): boolean {
+function isReady(facts: Facts, theirs: DatabaseState, stream: Stream): boolean {
+  const [{ local, self }, { name }] = [facts, stream]
   const steady = steadyFrom(theirs, self)?.name ?? ''
   const [ahead, behind] = [markOf(theirs, steady), markOf(theirs, name)]
   if (ahead === undefined || behind === undefined || ahead.wallMs - behind.wallMs > BEHIND_MS_MAX) return false
+  if (!mayStop(facts, stream, steady)) return false
   const isUnderWay = ahead.n < (ownMark(local)?.handover?.n ?? 0)
   return !isUnderWay && [steady, name].every((each) => isSound(theirs, each) && subscriptionOf(theirs, each)?.enabled)
 }
 
 /** The terms that have lasted through the whole copy, as far as both streams send them. */
-function partsOf(local: DatabaseState, reader: NodeId, theirs: DatabaseState, { name }: Stream): Term[] {
-  const sent = common(filterOf(local, temporaryPublication(name))?.keys ?? [], filterFor(local, reader)?.settled ?? [])
+function partsOf(local: DatabaseState, reader: NodeId, theirs: DatabaseState, stream: Stream): Term[] {
+  const { name } = stream
+  const keys = isOldStream(stream) ? copiesOn(theirs, name) : filterOf(local, temporaryPublication(name))?.keys
+  const sent = common(keys ?? [], filterFor(local, reader)?.settled ?? [])
   return common(copiesOn(theirs, name), sent).flatMap((copy) =>
     ledIn(local, copy).filter(({ position }) => position.term === copy.position.term),
   )

@@ -4,6 +4,7 @@ import { memo } from '../memo.ts'
 import { isReadBy, isStreamName, parseCopySlotName } from '../names.ts'
 import { filterFor, hasAgent, markOf, steadyFrom, streamOf } from '../state-queries.ts'
 import type { Copy, Slot, Term } from '../state.ts'
+import { isDismissed, isKeptForList } from '../upgrade/old-streams.ts'
 import { copiesOn, liveKeys, ownTerms } from './copy-index.ts'
 import { peerState, reachable } from './step.ts'
 import type { Facts, Step } from './step.ts'
@@ -39,7 +40,12 @@ function planSlot(facts: Facts, slot: Slot): Step[] {
   if (reader === undefined) return [drop(slot, 'its reader is no database of this pool')]
   const theirs = peerState(facts, reader)
   if (isUnneeded(facts, slot, reader)) return [{ ...drop(slot, 'the two databases share no range'), afterMs: idleMs }]
+  if (isDismissed(facts, slot, reader))
+    return [
+      { ...drop(slot, 'its reader is no standby of its keys'), afterMs: Math.max(facts.limits.deleteAfterMs, idleMs) },
+    ]
   if (slot.active || theirs === undefined || streamOf(theirs, slot.name) !== undefined) return []
+  if (isKeptForList(facts, slot)) return []
   // A slot is made before its stream. But one that was handed over has had its stream.
   const isDone = theirs.marks.some(({ handover }) => handover?.stream === slot.name)
   return [{ ...drop(slot, 'nobody will read it'), ...(!isDone && { afterMs: idleMs }) }]

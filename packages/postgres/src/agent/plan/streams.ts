@@ -13,6 +13,7 @@ import {
   usableSlot,
 } from '../state-queries.ts'
 import type { DatabaseState, Mark, Stream, Subscription } from '../state.ts'
+import { whyOldStreamEnds } from '../upgrade/old-streams.ts'
 import { copiesOn, liveKeys, ownTerms } from './copy-index.ts'
 import { stillHas } from './fetch.ts'
 import { peerState, waitForPeers } from './step.ts'
@@ -65,7 +66,7 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
   if (subscription === undefined) return [end(stream, 'its subscription is gone')]
   if (isEmpty && (kind !== 'steady' || !facts.peers.has(stream.source))) return [end(stream, 'it has done its work')]
   if (kind === 'fetch') return planFetching(facts, stream, subscription)
-  const damage = source && damageOf(local, stream, source)
+  const damage = whyOldStreamEnds(local, stream, source) ?? (source && damageOf(local, stream, source))
   if (damage !== undefined) return [end(stream, damage)]
   if (mark?.hasHole)
     return [

@@ -2,6 +2,7 @@ import { holds, overlapping } from '../../key-sets.ts'
 import { signatureOf } from '../names.ts'
 import { markOf, steadyFrom, usableSlot } from '../state-queries.ts'
 import type { Overview } from '../state.ts'
+import { awaitedWithOld } from '../upgrade/old-synchronous.ts'
 import { ownTerms } from './copy-index.ts'
 import { peerState } from './step.ts'
 import type { Facts, Step } from './step.ts'
@@ -27,12 +28,18 @@ export function planSynchronous(facts: Facts): Step[] {
   const theirs = peerState(facts, synchronousStandby)
   const stream = theirs && steadyFrom(theirs, self)?.name
   const isClose = theirs !== undefined && local.nowMs - (markOf(theirs, stream)?.wallMs ?? -Infinity) <= BEHIND_MS_MAX
-  const names = `ANY 1 (${stream}, ${signatureOf(self)})`
-  if (isClose && usableSlot(local, stream)?.active && names !== local.synchronousNames) return [set(names)]
+  const joins = isClose && usableSlot(local, stream)?.active
+  const old = awaitedWithOld(facts, joins ? stream : undefined)
+  const names = old?.names ?? `ANY 1 (${stream}, ${signatureOf(self)})`
+  if ((old || joins) && names !== local.synchronousNames) return [set(names)]
   if (!isSynchronous(local)) return []
   const slot = local.slots.find(({ name, lost }) => !lost && local.synchronousNames.includes(name))
   const isGone = slot === undefined || (theirs !== undefined && !theirs.streams.some(({ name }) => name === slot.name))
-  return [isGone ? set('') : { ...set(''), afterMs: limits.synchronousWaitMs, progress: slot.confirmed ?? 0 }]
+  return [
+    isGone
+      ? set('')
+      : { ...set(''), afterMs: limits.synchronousWaitMs, progress: old?.confirmed ?? slot.confirmed ?? 0 },
+  ]
 }
 
 /** Without the lease, the standby may be the owner by now. Then a commit that waits must never be acknowledged. */

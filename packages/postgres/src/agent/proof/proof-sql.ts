@@ -29,7 +29,7 @@ begin
   return null;
 end $$;
 create or replace trigger after_hole before update on meridian.mark
-  for each row when (new.n <> old.n + 1 or new.prior_boot <> old.boot) execute function meridian.after_hole();
+  for each row when (new.shard = '' and (new.n <> old.n + 1 or new.prior_boot <> old.boot)) execute function meridian.after_hole();
 alter table meridian.mark enable replica trigger after_hole;
 `
 

@@ -5,6 +5,7 @@ import { rows, value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { formatTable, quoteName, quoteTable } from '../../quoting.ts'
 import type { QualifiedName } from '../../quoting.ts'
+import { isUnconverted } from '../upgrade/old-state.ts'
 import type { SchemaContext, Version } from './context.ts'
 import { differing, tableDigests } from './drift.ts'
 import { readJournal, stepsLeft } from './journal.ts'
@@ -81,6 +82,7 @@ async function assertNoDrift(context: SchemaContext, { plan }: Version, complete
       `drift: changed by hand since the active version: ${drift}. Undo that, or make it in every region and run \`meridian schema baseline\``,
     )
   const silent = await visitPeers(context, async (peer) => {
+    if (await isUnconverted(peer.db)) throw refusal(`upgrade the agent of ${peer.node} first`)
     const names = peer.completed === completed ? differing(own, await tableDigests(peer.db)) : undefined
     if (names !== undefined) throw refusal(`drift: not the same as in ${peer.node}: ${names}. Make them equal`)
   })

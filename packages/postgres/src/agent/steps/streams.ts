@@ -25,7 +25,7 @@ const sourceOf = ({ addressOf, local }: StepContext, node: NodeId): Source => ({
   major: local.major,
 })
 
-async function storeStream(db: Database, stream: Stream): Promise<void> {
+export async function storeStream(db: Database, stream: Stream): Promise<void> {
   await db.query('insert into meridian.stream values ($1, $2) on conflict (name) do update set document = $2', [
     stream.name,
     stream,
