@@ -16,9 +16,10 @@ import type { ServerParts } from '../server-parts.ts'
 import type { Goal } from './goals.ts'
 import { nextStep, withRuns } from './next-step.ts'
 import type { GoalInRun, Step } from './next-step.ts'
+import { Waves } from './waves.ts'
 
-/** Ranges that one job works on at a time. */
-const RANGES_MAX = 1000
+/** After so many ranges have failed in a row, no more begin. */
+const FAILURES_MAX = 16
 /** Changes of rules at a time: each is a commit. */
 const RULES_MAX = 32
 /** A tenant is given up when its next step has failed for so long, ms. */
@@ -44,7 +45,8 @@ export class Mover {
   /** The ids of its transfers and changes begin with this. */
   readonly #prefix: string
   readonly #troubles = new Map<Goal, { readonly sinceMs: number; readonly why: string }>()
-  #pending = new Set<GoalInRun>()
+  #waves = new Waves([])
+  #failures = 0
   #hasErred = false
 
   constructor(server: ServerParts, job: JobRecord, keyspace: KeyspaceName, signal: AbortSignal) {
@@ -57,15 +59,22 @@ export class Mover {
 
   /** Until each goal is reached or given up, or `isStopped`. @param tell gets a line of progress */
   async reach(goals: readonly Goal[], tell: (note: string) => void, isStopped = (): boolean => false): Promise<void> {
-    this.#pending = new Set(withRuns(goals))
+    // Those that an earlier server has placed would look like a fast wave.
+    const open = withRuns(goals).filter((goal) => {
+      const range = this.#server.globalView.ranges.find(this.#keyspace, goal.key)
+      return range === undefined || this.#stepOf(range, goal).kind !== 'done'
+    })
+    this.#waves = new Waves(open)
+    this.#failures = 0
     this.#troubles.clear()
     while (!isStopped()) {
+      this.#waves.advance(this.#server.clock.nowMs())
       const tasks = this.#tasks()
-      if (tasks.length === 0) return
+      if (this.#waves.left === 0) return
       tell(this.#progress(goals.length, tasks))
       this.#hasErred = false
       await this.#carryOut(tasks)
-      const pauseMs = Math.min(PAUSE_MS.most, PAUSE_MS.least + this.#pending.size / 10)
+      const pauseMs = Math.min(PAUSE_MS.most, PAUSE_MS.least + this.#waves.begun.size / 5)
       await this.#server.clock.sleep(this.#hasErred ? PAUSE_MS.afterError : pauseMs, this.#signal)
     }
   }
@@ -79,16 +88,17 @@ export class Mover {
   #tasks(): Task[] {
     const { ranges } = this.#server.globalView
     const tasks = new Map<string, Task>()
-    for (const goal of this.#pending) {
-      if (tasks.size >= RANGES_MAX) break
+    for (const goal of this.#waves.begun) {
       const range = ranges.find(this.#keyspace, goal.key)
       if (range === undefined || range.status === 'vacant') {
-        this.#giveUp(goal, 'its range was deleted or marked as lost')
+        this.#giveUp([goal], 'its range was deleted or marked as lost')
         continue
       }
       const step = this.#stepOf(range, goal)
-      if (step.kind === 'done') this.#pending.delete(goal)
-      else
+      if (step.kind === 'done') {
+        this.#waves.begun.delete(goal)
+        this.#failures = 0
+      } else
         getOrInsert(tasks, `${range.rangeId} ${goal.run.start}`, () => ({ range, step, goal, goals: [] })).goals.push(
           goal,
         )
@@ -140,7 +150,7 @@ export class Mover {
     await Promise.all(work)
   }
 
-  /** A transfer that was aborted is not tried again: it has waited already, and failures make its target suspect. */
+  /** A transfer that was aborted is not tried again: it has waited already. */
   async #transfer({ range, goal, goals }: Task): Promise<void> {
     const { keyspace, start: key, rangeId, generation } = range
     const { reason, requester } = this.#job
@@ -152,10 +162,12 @@ export class Mover {
         target: goal.to.owner,
         reason: cutText(`for ${requester}${reason && `: ${reason}`}`, REASON_CHARS_MAX),
         expectedGeneration: generation,
+        // Two tenants with a fault of their own must not stop all others.
+        evenSuspect: true,
       },
       this.#signal,
     )
-    if (phase === 'aborted') for (const each of goals) this.#giveUp(each, `its transfer was aborted: ${note}`)
+    if (phase === 'aborted') this.#giveUp(goals, `its transfer was aborted: ${note}`)
   }
 
   /** It is refused if a range has other bounds by now, so it never reaches a neighbour. */
@@ -193,19 +205,22 @@ export class Mover {
     const nowMs = this.#server.clock.nowMs()
     const sinceMs = this.#troubles.get(goal)?.sinceMs ?? nowMs
     this.#troubles.set(goal, { sinceMs, why })
-    if (nowMs - sinceMs >= PATIENCE_MS) for (const each of goals) this.#giveUp(each, why)
+    if (nowMs - sinceMs >= PATIENCE_MS) this.#giveUp(goals, why)
   }
 
-  #giveUp(goal: GoalInRun, why: string): void {
-    this.#pending.delete(goal)
-    getOrInsert(this.failed, goal.tenant, () => why)
+  #giveUp(goals: readonly GoalInRun[], why: string): void {
+    this.#failures += 1
+    for (const goal of [...goals, ...(this.#failures < FAILURES_MAX ? [] : this.#waves.cancel())]) {
+      this.#waves.begun.delete(goal)
+      getOrInsert(this.failed, goal.tenant, () => why)
+    }
   }
 
   #progress(all: number, tasks: readonly Task[]): string {
     const task = tasks.find(({ goal }) => this.#troubles.has(goal)) ?? tasks[0]
     const failed = this.failed.size > 0 ? `, ${this.failed.size} failed` : ''
     const doing = task === undefined ? '' : `; ${formatTenant(task.goal.tenant)}: ${this.#doing(task)}`
-    return `${this.#pending.size} of ${counted(all, 'tenant')} left${failed}${doing}`
+    return `${this.#waves.left} of ${counted(all, 'tenant')} left${failed}${doing}`
   }
 
   #doing({ range, step, goal }: Task): string {
