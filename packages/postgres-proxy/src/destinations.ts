@@ -36,6 +36,8 @@ export class Destinations implements Disposable {
   readonly #routes: Routes
   readonly #unsubscribe: () => void
   readonly #waiting = new Set<() => void>()
+  /** First keys of the shards that are frozen, or have just changed. Undefined: any may be. */
+  #leaving: Set<Key> | undefined
   /** By address. */
   readonly #watches = new Map<string, FenceWatch>()
 
@@ -44,7 +46,7 @@ export class Destinations implements Disposable {
     this.#routes = routes
     this.#unsubscribe = routes.subscribe((starts) => {
       this.version++
-      this.#releaseLeaving(starts)
+      this.#leaving = starts && new Set([...(this.#leaving ?? this.#allStarts()), ...starts])
       this.#wake()
       onMapChange()
     })
@@ -97,10 +99,7 @@ export class Destinations implements Disposable {
     const known = this.#watches.get(address)
     if (known?.isSpent === false) return known
     const watch = new FenceWatch(address, login, this.keyspace, {
-      onChange: (taken = []) => {
-        this.#wake()
-        this.#releaseLeaving(taken)
-      },
+      onChange: () => this.#wake(),
       onAbort: (processId) =>
         this.running
           .values()
@@ -141,16 +140,24 @@ export class Destinations implements Disposable {
     this.closeWatches()
   }
 
+  #allStarts(): Key[] {
+    return [...this.#watches.values()].flatMap(({ starts }) => starts)
+  }
+
   #wake(): void {
     for (const transaction of this.running) transaction.review()
+    this.#releaseLeaving()
     for (const wake of this.#waiting) wake()
   }
 
   /** A release tells the freeze that this proxy has drained, and spares it a round trip. */
-  #releaseLeaving(starts: readonly Key[] | undefined): void {
-    for (const [address, watch] of this.#watches)
-      for (const lease of starts?.flatMap((start) => watch.leaseOf(start) ?? []) ?? watch.leases.values()) {
-        const found = this.find(lease.start)
+  #releaseLeaving(): void {
+    for (const start of this.#leaving ?? this.#allStarts()) {
+      const found = this.find(start)
+      if (typeof found === 'string' || found.frozen !== true) this.#leaving?.delete(start)
+      for (const [address, watch] of this.#watches) {
+        const lease = watch.leaseOf(start)
+        if (lease?.start !== start) continue
         lease.isLeaving =
           typeof found !== 'string' &&
           (found.frozen === true || found.clientAddress !== address) &&
@@ -159,6 +166,7 @@ export class Destinations implements Disposable {
           compareEnds(lease.end, found.end) <= 0
         if (lease.isLeaving && lease.users === 0) watch.release(lease)
       }
+    }
   }
 }
 

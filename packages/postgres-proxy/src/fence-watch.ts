@@ -1,7 +1,7 @@
 import { systemClock, withTimeLimit } from '@meridian/loop'
 import { mirrorFence, overlapping, PAUSE_CHANNEL, READ_LEASE } from '@meridian/postgres'
 import type { FenceMirror, ShardRow } from '@meridian/postgres'
-import { lastAtOrBelow, messageOf, rangeContains } from '@meridian/topology'
+import { getOrInsert, lastAtOrBelow, messageOf, rangeContains } from '@meridian/topology'
 import type { Key, KeyRange, Token } from '@meridian/topology'
 import type { ServedKeyspace } from './routes.ts'
 import { rowOf, ServerConnection } from './server-connection.ts'
@@ -91,8 +91,7 @@ const leaseFor = (shard: ShardRow, state: ReadLease['state']): ReadLease => ({
 })
 
 export interface FenceEvents {
-  /** @param taken the first keys of new leases */
-  onChange(taken?: readonly Key[]): void
+  onChange(): void
   /** The transaction of this process of the database holds up a freeze. */
   onAbort(processId: number): void
 }
@@ -104,8 +103,8 @@ interface Question {
 
 /** The proxy's own connection to one database. It keeps a read lease on every open shard, and hears of freezes and pauses. */
 export class FenceWatch {
-  /** By opening. They do not overlap. */
-  readonly leases = new Map<number, ReadLease>()
+  /** By opening, for the shards in use. The last look stands for the others, so a renewal costs nothing for them. */
+  readonly #leases = new Map<number, ReadLease>()
   /** Why it has ended. An SqlError if trying again is of no use. */
   failure: Error | undefined
   readonly #address: string
@@ -119,6 +118,9 @@ export class FenceWatch {
   /** Openings that are reported as drained, and since when. */
   readonly #reports = new Map<number, number>()
   #fence: FenceMirror | undefined
+  /** When the look was sent that `#fence` answers. */
+  #sentAtMs = -Infinity
+  #pausedAtMs = -Infinity
   #lookedAtMs = -Infinity
   #confirmed = 0
   /** A recall has named an opening that no look has shown, so its keys may be under an older lease. */
@@ -135,7 +137,8 @@ export class FenceWatch {
       const isFinal = error instanceof SqlError && error.code === SQLSTATE.unknownDatabase
       this.failure = isFinal ? error : new Error(`the proxy cannot read the fence: ${messageOf(error)}`)
       this.#failedAtMs = systemClock.nowMs()
-      for (const lease of this.leases.values()) end(lease, 'none')
+      this.#fence = undefined
+      for (const lease of this.#leases.values()) end(lease, 'none')
       events.onChange()
     })
   }
@@ -145,14 +148,25 @@ export class FenceWatch {
     return systemClock.nowMs() - this.#failedAtMs > AGAIN_MS
   }
 
+  /** The first keys of all shards. */
+  get starts(): Key[] {
+    return this.#fence?.shards.map(({ start }) => start) ?? []
+  }
+
   leaseOf(key: Key): ReadLease | undefined {
+    const [fence, shard] = [this.#fence, this.#shardOf(key)]
+    if (fence === undefined || shard === undefined) return undefined
+    return getOrInsert(this.#leases, shard.opening, () => this.#renewed(undefined, shard, fence, this.#sentAtMs))
+  }
+
+  #shardOf(key: Key): ShardRow | undefined {
     const shards = this.#fence?.shards ?? []
     const shard = shards[lastAtOrBelow(shards, key)]
-    return shard !== undefined && rangeContains(shard, key) ? this.leases.get(shard.opening) : undefined
+    return shard !== undefined && rangeContains(shard, key) ? shard : undefined
   }
 
   /** Tries to get the lease, unless a look has just begun. An older one may be a round trip behind. */
-  look(key: Key, _shard?: string): void {
+  look(key: Key): void {
     const opening = this.leaseOf(key)?.opening ?? 0
     if (this.#releasedAtMs.get(opening) === Infinity) {
       this.#withdraw(opening)
@@ -213,7 +227,7 @@ export class FenceWatch {
     // Those of freezes that were called off make room.
     for (const [opening, atMs] of this.#reports)
       if (this.#reports.size > REPORTS_MAX / 2 && systemClock.nowMs() - atMs > SILENT_MS) this.#withdraw(opening)
-    this.#look('renewal')
+    this.#look('renewal', () => this.#forgetUnused())
   }
 
   /** @param why for `pg_stat_activity` */
@@ -244,7 +258,10 @@ export class FenceWatch {
 
   #notified(fields: Fields): void {
     fields.int32()
-    if (fields.string() === PAUSE_CHANNEL) return this.leases.forEach(doubt)
+    if (fields.string() === PAUSE_CHANNEL) {
+      this.#pausedAtMs = systemClock.nowMs()
+      return this.#leases.forEach(doubt)
+    }
     const [order, number] = fields.string().split(' ')
     if (order === 'abort') this.#events.onAbort(Number(number))
     else if (order === 'release') this.#recall(Number(number))
@@ -254,7 +271,8 @@ export class FenceWatch {
   }
 
   #recall(opening: number): void {
-    const lease = this.leases.get(opening)
+    const shard = this.#leases.get(opening) ?? this.#fence?.shards.find((each) => each.opening === opening)
+    const lease = shard && this.leaseOf(shard.start)
     if (lease === undefined) this.#isBehind = true
     else end(lease, 'recalled')
     if (this.#fence?.isOld !== true) return
@@ -273,21 +291,22 @@ export class FenceWatch {
   #note(fence: FenceMirror, sentAtMs: number): void {
     const nowMs = systemClock.nowMs()
     const isUsable = (lease?: ReadLease): boolean => lease?.state === 'held' && lease.isOpen && nowMs < lease.untilMs
+    let hasChanged = fence.shards !== this.#fence?.shards
     this.#fence = fence
+    this.#sentAtMs = sentAtMs
     this.#isBehind = false
-    const taken: Key[] = []
-    let hasChanged = false
-    for (const shard of fence.shards) {
-      const before = this.leases.get(shard.opening)
-      const [state, wasUsable] = [before?.state, isUsable(before)]
+    for (const [opening, before] of this.#leases) {
+      const shard = this.#shardOf(before.start)
+      if (shard?.opening !== opening) {
+        this.#forgetRemoved(before, fence)
+        continue
+      }
+      const [state, wasUsable] = [before.state, isUsable(before)]
       const lease = this.#renewed(before, shard, fence, sentAtMs)
-      if (lease !== before) this.leases.set(shard.opening, lease)
-      if (lease !== before && lease.state === 'held') taken.push(lease.start)
+      this.#leases.set(opening, lease)
       hasChanged ||= lease.state !== state || (isUsable(lease) && !wasUsable)
     }
-    if (this.leases.size > fence.shards.length) this.#forgetRemoved(fence)
-    else if (!hasChanged) return
-    this.#events.onChange(taken)
+    if (hasChanged) this.#events.onChange()
   }
 
   #renewed(before: ReadLease | undefined, shard: ShardRow, fence: FenceMirror, sentAtMs: number): ReadLease {
@@ -305,21 +324,27 @@ export class FenceWatch {
     else if (hasExpired || shard.state === 'closed') end(lease, hasExpired ? 'expired' : 'none')
     else {
       lease.untilMs = sentAtMs + Math.min(READ_LEASE.ms, endMs - fence.nowMs) * SAFE_SHARE
-      lease.isOpen = shard.state === 'open' && !fence.isPaused && sentAtMs > lease.doubtedAtMs
+      lease.isOpen =
+        shard.state === 'open' && !fence.isPaused && sentAtMs > Math.max(lease.doubtedAtMs, this.#pausedAtMs)
     }
     return lease
   }
 
-  #forgetRemoved({ shards }: FenceMirror): void {
-    const present = new Set(shards.map(({ opening }) => opening))
-    for (const [opening, lease] of this.leases) {
-      if (present.has(opening)) continue
-      if (isValid(lease))
-        lease.heirs = overlapping(shards, lease).flatMap((heir) => this.leases.get(heir.opening) ?? [])
-      end(lease, lease.heirs.length > 0 ? 'recalled' : 'none')
-      this.leases.delete(opening)
+  #forgetRemoved(lease: ReadLease, { shards }: FenceMirror): void {
+    if (isValid(lease)) lease.heirs = overlapping(shards, lease).flatMap((heir) => this.leaseOf(heir.start) ?? [])
+    end(lease, lease.heirs.length > 0 ? 'recalled' : 'none')
+    this.#leases.delete(lease.opening)
+    this.#releasedAtMs.delete(lease.opening)
+    this.#withdraw(lease.opening)
+  }
+
+  /** Only leases that `leaseOf` would make again just as they are. */
+  #forgetUnused(): void {
+    for (const [opening, lease] of this.#leases) {
+      if (lease.users > 0 || lease.isLeaving || !lease.isOpen || lease.state !== 'held') continue
+      end(lease, 'none')
+      this.#leases.delete(opening)
       this.#releasedAtMs.delete(opening)
-      this.#withdraw(opening)
     }
   }
 

@@ -6,7 +6,7 @@ import { doubt, FENCE_EVERY_MS, isValid } from '../fence-watch.ts'
 import type { ReadLease } from '../fence-watch.ts'
 import { ServerConnection } from '../server-connection.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import { awaitedLease } from './send-ahead.ts'
+import { awaitedLease, fenceWait } from './send-ahead.ts'
 import { Permit } from './permit.ts'
 import type { PermitEvents, PermitOptions } from './permit.ts'
 import { readState, restoreState } from './session-state.ts'
@@ -26,7 +26,7 @@ export interface PlacementOptions extends PermitOptions {
 }
 
 /** Sends a batch to the new owner, where it waits for the fence. False if it has not run. */
-export type Ahead = (destination: Destination, key: Key, step: Step) => Promise<boolean>
+export type Ahead = (wait: Buffer, permit: (events: PermitEvents) => Permit) => Promise<boolean>
 
 /** A connection that is not in use, and the state in which it was left. */
 interface Spare {
@@ -97,7 +97,7 @@ export class Placement {
   }
 
   /** For a transaction that has begun when the fence had the generation of `token`. Its answers wait for the read lease. */
-  permitAhead(key: Key, token: Token, events: PermitEvents): Permit {
+  #permitAhead(key: Key, token: Token, events: PermitEvents): Permit {
     if (this.isSettled && this.#settled?.lease.token.generation === token.generation) return this.permit(events)
     return new Permit(this.server, key, awaitedLease(key, token), this.#options, events)
   }
@@ -167,7 +167,7 @@ export class Placement {
       }
       const key = destinations.routedKey(this.#key)
       const fence = destinations.watch(destination.clientAddress, this.#options.login)
-      if (destinations.openLease(destination, key) === undefined) fence.look(key, destination.shardId)
+      if (destinations.openLease(destination, key) === undefined) fence.look(key)
       if (destination.clientAddress !== this.server.address) {
         const opening = this.#take(destination.clientAddress, step)
         // Only waited for if the state can move.
@@ -183,8 +183,12 @@ export class Placement {
         onMove()
         if (mayReturn && !signal.aborted) this.#keep(left)
         else left.server.close()
-        if (!mayReturn && !this.isSettled && fence.failure === undefined && (await ahead?.(destination, key, step)))
-          return this.server
+        if (ahead !== undefined && !mayReturn && !this.isSettled && fence.failure === undefined) {
+          // The answer needs a read lease, so that must not come a round trip later.
+          using _ = setInterval(() => fence.look(key), FENCE_EVERY_MS)
+          const wait = fenceWait(destinations.keyspace.keyType, key, destination.token, this.#options.holdMs)
+          if (await ahead(wait, (events) => this.#permitAhead(key, destination.token, events))) return this.server
+        }
       }
       if (this.server.peer.isClosed)
         throw new SqlError(
@@ -195,7 +199,7 @@ export class Placement {
       if (fence.failure instanceof SqlError) throw fence.failure
       if (fence.leaseOf(key)?.state === 'expired')
         return { why: 'the database of its owner has no lease (see meridian status)', pauseMs: EXPIRED_EVERY_MS }
-      failure = fence.failure ?? (fence.leases.size > 0 ? undefined : failure)
+      failure = fence.failure ?? (fence.leaseOf(key) ? undefined : failure)
       return { why: failure?.message ?? 'its owner has not opened the fence', pauseMs: FENCE_EVERY_MS }
     })
   }

@@ -11,7 +11,9 @@ import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 /** Statements that may wait in databases at once. Each looks at the fence there; the others wait in the proxy. */
 export const AHEAD_MAX = 32
 const LOOK_EVERY_MS = 5
-const WAIT_MS = 500
+const WAIT_MS_MAX = 1500
+/** Of the time for which a session is held. */
+const WAIT_SHARE = 0.1
 const MESSAGE_BYTES_MAX = 64 * 1024
 
 /** Ends a session whose batch waits in a database. */
@@ -23,9 +25,9 @@ export const lostAhead = (): SqlError =>
   )
 
 /** A transaction that waits until the fence admits the tenant in this generation, or fails. */
-export function fenceWait(type: KeyType, key: Key, { generation }: Token): Buffer {
+export function fenceWait(type: KeyType, key: Key, { generation }: Token, holdMs: number): Buffer {
   const hex = Buffer.from(tenantsIn(type, { start: key, end: EMPTY_KEY })?.low ?? '').toString('hex')
-  const wait = `do $$ declare end_ms bigint := meridian.now_ms() + ${WAIT_MS}; begin
+  const wait = `do $$ declare end_ms bigint := meridian.now_ms() + ${Math.min(WAIT_MS_MAX, holdMs * WAIT_SHARE)}; begin
     while pg_catalog.starts_with(
       meridian.open_token(pg_catalog.convert_from(pg_catalog.decode('${hex}', 'hex'), 'UTF8')), 'g${generation}.') is not true
     loop

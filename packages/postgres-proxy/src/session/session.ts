@@ -14,7 +14,7 @@ import { detailOf, Exchange } from './exchange.ts'
 import { isFenceRefusal } from './lone-statement.ts'
 import type { Permit, PermitEvents } from './permit.ts'
 import type { Ahead, Placement } from './placement.ts'
-import { AHEAD_MAX, fenceWait, lostAhead, sendAhead } from './send-ahead.ts'
+import { AHEAD_MAX, lostAhead, sendAhead } from './send-ahead.ts'
 import { readTenant } from './session-state.ts'
 import { KEY_HINT, StatementWatch } from './statement-watch.ts'
 
@@ -357,19 +357,18 @@ export class Session {
     return this.#placement.settle(this.#watch, () => this.#moved(), this.#ended.signal, ahead)
   }
 
-  readonly #sendAhead: Ahead = async ({ token }, key, step) => {
+  readonly #sendAhead: Ahead = async (wait, permit) => {
     const [{ reader }, destinations] = [this.#client, this.#destinations]
     const batch = this.#watch.lone.waiting(reader)
     if (batch === undefined || this.#hasEnded || destinations.ahead >= AHEAD_MAX) return false
     const onPassed = (): void => {
       this.#ended.signal.throwIfAborted()
-      this.#permit = this.#placement.permitAhead(key, token, this.#permitEvents)
+      this.#permit = permit(this.#permitEvents)
       this.#watch.lone.begin()
       for (let left = batch.length; left > 0 && reader.advance(); left -= reader.size) this.#pass(undefined)
     }
-    const wait = fenceWait(destinations.keyspace.keyType, key, token)
     destinations.ahead++
-    this.#ahead = step((signal) => sendAhead(this.#server, wait, batch, onPassed, signal))
+    this.#ahead = this.#step((signal) => sendAhead(this.#server, wait, batch, onPassed, signal))
     try {
       return await this.#ahead
     } catch (error) {
