@@ -2,7 +2,7 @@ import { LagMeter, Membership, RegionApi } from '@meridian/agent'
 import type { Assignments, NodeIdentity } from '@meridian/agent'
 import { LeaseClock, RegionLeases } from '@meridian/agent/fence'
 import { silentLogger as log } from '@meridian/loop'
-import { ShardPosition, ShardServiceDefinition } from '@meridian/protocol'
+import { ShardPosition, ShardServiceDefinition, TenantRowsServiceDefinition } from '@meridian/protocol'
 import type { ShardRecord } from '@meridian/protocol'
 import { ChannelPool, implement } from '@meridian/rpc'
 import { generation, nodeEpoch, nodeId, poolName, rangeId, RELEASE, zoneId } from '@meridian/topology'
@@ -14,6 +14,10 @@ import { transportOf } from '../net/transport.ts'
 
 export const POOL = poolName('shop')
 const BLANK = ShardPosition.decode(Buffer.of())
+const NO_ROWS = implement(TenantRowsServiceDefinition, {
+  measureTenants: () => Promise.resolve({ tenants: [] }),
+  expediteDeletion: () => Promise.resolve({}),
+})
 
 const pairOf = (shard: ShardRecord) => ({
   rangeId: rangeId(shard.rangeId),
@@ -82,7 +86,7 @@ export class KeyedNode {
       },
     })
     transport
-      .serve({ listen: address, log, services: [this.#service()] })
+      .serve({ listen: address, log, services: [this.#service(), NO_ROWS] })
       .then(() => membership.run(new AbortController().signal))
       .catch((error: unknown) => this.#sim.fail(this.name, 'membership', error))
   }

@@ -68,7 +68,7 @@ test('a tenant keeps its number of standbys, and leaves no trace after a round t
 
 test('a job of many tenants outlasts the kill of each server', async () => {
   const { world, b, c, begin, end, job, regions } = await shop(2)
-  const orders = Array.from({ length: 60 }, (_, at) => ({ tenant: `t${at}`, owner: at % 2 === 0 ? b : c }))
+  const orders = Array.from({ length: 80 }, (_, at) => ({ tenant: `t${at}`, owner: at % 2 === 0 ? b : c }))
   const id = await begin(orders)
   await begin(orders, id)
   await expect(begin(orders.slice(1), id)).rejects.toMatchObject({ code: 'OPERATION_REUSED' })
@@ -77,7 +77,7 @@ test('a job of many tenants outlasts the kill of each server', async () => {
   const servers = world.sim.plans.flatMap((plan) => plan.servers)
   for (const name of servers) world.processes.kill(name)
   for (const name of servers) world.processes.start(name)
-  expect(await end(id)).toBe('done: 60 tenants placed')
+  expect(await end(id)).toBe('done: 80 tenants placed')
   expect(orders.filter(({ tenant, owner }) => regions(tenant)[0] !== owner || regions(tenant).length !== 2)).toEqual([])
 })
 
