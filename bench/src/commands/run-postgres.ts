@@ -1,6 +1,7 @@
 import { loadavg } from 'node:os'
 import { join } from 'node:path'
-import { HOME } from '@meridian/cli'
+import { isDeepStrictEqual } from 'node:util'
+import { HOME, wholeNumber } from '@meridian/cli'
 import type { CommandContext } from '@meridian/cli'
 import { openPostgresKeyspace } from '@meridian/lab'
 import { findPostgres } from '@meridian/postgres'
@@ -8,11 +9,14 @@ import { MeridianError } from '@meridian/topology'
 import { speedFigures, speedTable } from '../documents/speed-figures.ts'
 import { runFenceCost } from '../postgres/fence-cost.ts'
 import { runFirstCopy } from '../postgres/first-copy.ts'
+import { runManyMoves } from '../postgres/many-moves.ts'
 import { runManyTenants } from '../postgres/many-tenants.ts'
 import { findPgBouncer } from '../postgres/pgbouncer.ts'
 import { runProxyCost } from '../postgres/proxy-cost.ts'
 import { runSchemaChange } from '../postgres/schema-change.ts'
+import { Shop } from '../postgres/shop.ts'
 import type { ShopOptions } from '../postgres/shop.ts'
+import { BRANCHES, runStreamLag } from '../postgres/stream-lag.ts'
 import { runTransferPause } from '../postgres/transfer-pause.ts'
 import type { SpeedLine } from '../speed-line.ts'
 import { common } from './outage.ts'
@@ -23,6 +27,8 @@ import { RESULTS_DIR } from './world-options.ts'
 export interface PostgresBenchOptions extends OutageBenchOptions {
   readonly only?: string
   readonly quick?: boolean
+  readonly tenants?: string
+  readonly moves?: string
 }
 
 const FULL = {
@@ -35,7 +41,7 @@ const FULL = {
   perSecond: 200,
   megabytes: 1000,
   tenants: 10_000,
-  ranges: 32,
+  moves: 1000,
 }
 const QUICK: typeof FULL = {
   seconds: 2,
@@ -46,17 +52,25 @@ const QUICK: typeof FULL = {
   transfers: 2,
   perSecond: 50,
   megabytes: 10,
-  tenants: 2000,
-  ranges: 8,
+  tenants: 40,
+  moves: 10,
 }
 
-const PARTS = new Map<string, (options: ShopOptions & typeof FULL) => Promise<SpeedLine[]>>([
-  ['proxy', runProxyCost],
-  ['fence', runFenceCost],
-  ['transfer', runTransferPause],
-  ['schema', runSchemaChange],
-  ['copy', runFirstCopy],
-  ['tenants', runManyTenants],
+type PartOptions = ShopOptions & typeof FULL
+type Part =
+  | { readonly alone: (options: PartOptions) => Promise<SpeedLine[]> }
+  | { readonly shared: (options: PartOptions, shop: Shop) => Promise<SpeedLine[]> }
+
+/** Those that share a cluster come last, in an order in which none disturbs the next. */
+const PARTS = new Map<string, Part>([
+  ['proxy', { alone: runProxyCost }],
+  ['schema', { alone: runSchemaChange }],
+  ['copy', { alone: runFirstCopy }],
+  ['tenants', { alone: runManyTenants }],
+  ['lag', { shared: runStreamLag }],
+  ['fence', { shared: runFenceCost }],
+  ['transfer', { shared: runTransferPause }],
+  ['moves', { shared: runManyMoves }],
 ])
 
 /** `meridian bench postgres`. @returns the exit code */
@@ -70,20 +84,27 @@ export async function benchPostgres(options: PostgresBenchOptions, context: Comm
     )
   if (names.includes('proxy')) findPgBouncer()
   const run = { commit: await checkout(), load: loadavg()[0], postgres: findPostgres()[0].major }
-  const sizes = options.quick === true ? QUICK : FULL
-  const out = options.out ?? (options.quick === true ? join(HOME, '.meridian/bench/results') : RESULTS_DIR)
+  const usual = options.quick === true ? QUICK : FULL
+  const tenants = wholeNumber('--tenants', options.tenants ?? String(usual.tenants), 20, 20_000)
+  const sizes = { ...usual, tenants, moves: wholeNumber('--moves', options.moves ?? String(usual.moves), 2, 10_000) }
+  const out = options.out ?? (isDeepStrictEqual(sizes, FULL) ? RESULTS_DIR : join(HOME, '.meridian/bench/results'))
   const shared = await common({ ...options, out }, context.signal)
   const openKeyspace: ShopOptions['openKeyspace'] = (world, postgres) => openPostgresKeyspace(context, world, postgres)
   const chosen = [...PARTS].filter(([name]) => names.includes(name))
   const done = new Map<string, SpeedLine[]>()
   let text = ''
   try {
-    for (const [name, measure] of chosen) {
+    await using open = new AsyncDisposableStack()
+    let shop: Shop | undefined
+    for (const [name, part] of chosen) {
       const progress = (line: string): void => shared.progress(`${name}: ${line}`)
       progress(`part ${done.size + 1} of ${chosen.length}`)
-      const lines = await measure({ ...shared, ...sizes, openKeyspace, progress })
+      const given = { ...shared, ...sizes, openKeyspace, progress }
+      const lines = await ('alone' in part
+        ? part.alone(given)
+        : part.shared(given, (shop ??= open.use(await Shop.open({ ...given, progress: shared.progress }, BRANCHES)))))
       done.set(name, lines)
-      text = resultsText({ ...run, sizes }, [...done.values()].flat())
+      text = resultsText({ ...run, sizes: { ...sizes, ranges: tenants } }, [...done.values()].flat())
       if (done.size < chosen.length) shared.progress(speedTable(lines))
     }
   } finally {

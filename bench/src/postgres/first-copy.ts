@@ -35,15 +35,14 @@ export async function runFirstCopy(options: ShopOptions & { readonly megabytes: 
     return (clock.nowMs() - begunMs) / 1000
   }
   const admins = await Promise.all([owner, standby].map((region) => shop.connect(region, { user: 'postgres' })))
-  const link = await value<string>(
-    await shop.connect(standby, { user: 'postgres' }),
-    'select subconninfo from pg_subscription',
-  )
+  const link = await shop.link()
   progress('removing the standby')
   await setStandbys([])
-  await shop.copied(0)
   const atStandby = await shop.connect(standby)
-  await shop.until('an empty standby', async () => !(await value(atStandby, 'select true from meridian.copy')))
+  await shop.until(
+    'an empty standby',
+    async () => !(await value(atStandby, 'select true from meridian.copy where document is not null')),
+  )
 
   progress(`writing ${megabytes} MB, twice`)
   for (const admin of admins) await admin.query('create database plain owner meridian')
@@ -61,7 +60,7 @@ export async function runFirstCopy(options: ShopOptions & { readonly megabytes: 
   progress('copying with a plain subscription')
   const plain = await timed(async () => {
     await target.query(`create subscription plain connection ${quoteText(`${link} dbname=plain`)} publication plain`)
-    await shop.copied(1, 'plain')
+    await shop.subscribed(target)
   })
   await target.query('drop subscription plain')
 
@@ -71,7 +70,7 @@ export async function runFirstCopy(options: ShopOptions & { readonly megabytes: 
   let growth = 0
   const ours = await timed(async () => {
     await setStandbys([standby.id])
-    const copied = shop.copied(1).then(() => true)
+    const copied = shop.follows(standby).then(() => true)
     do
       for (const [at, pid] of agents.entries())
         growth = Math.max(growth, (await residentBytes(pid)) - (before[at] ?? 0))

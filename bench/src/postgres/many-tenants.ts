@@ -4,40 +4,70 @@ import { distributionOf } from '../distribution.ts'
 import { cpuMs, familyCpuMs, residentBytes } from '../process-use.ts'
 import { figure, speedLine } from '../speed-line.ts'
 import type { SpeedLine } from '../speed-line.ts'
+import { loseRegion } from './lose-region.ts'
 import { Payments, quickPayment } from './payments.ts'
 import { Shop, SHOP } from './shop.ts'
-import type { ShopOptions } from './shop.ts'
+import type { ShopOptions, ShopRegion } from './shop.ts'
 
-const FEW = { tenants: 1000, ranges: 4 }
+const FEW = 4
 const PERCENT = '% of a core'
 
-interface Size {
-  readonly tenants: number
-  readonly ranges: number
-}
+type TenantsOptions = ShopOptions & { readonly perSecond: number; readonly tenants: number }
+type Figure = readonly [what: string, unit: string, value: number, within?: number]
 
-type TenantsOptions = ShopOptions & { readonly perSecond: number }
-type Figure = readonly [what: string, unit: string, value: number]
-
-/** The same load on many tenants and ranges, and on few. It has no goal: it tells what grows. */
-export async function runManyTenants(options: TenantsOptions & Size): Promise<SpeedLine[]> {
-  const named = ({ tenants, ranges }: Size): string => `${figure(tenants)} tenants in ${ranges} ranges`
-  const [few, many] = [await measure(options, FEW), await measure(options, options)]
-  return many.map(([what, unit, ours], at) =>
-    speedLine(`${named(options)}: ${what}`, unit, ours, undefined, [named(FEW), few[at]?.[2] ?? 0]),
+/** The same load and the same loss of a region, with a range for each tenant and with few ranges. Their owners alternate. */
+export async function runManyTenants(options: TenantsOptions): Promise<SpeedLine[]> {
+  const [few, many] = [await measure(options, FEW), await measure(options, options.tenants)]
+  return many.map(([what, unit, ours, within], at) =>
+    speedLine(
+      `${figure(options.tenants)} tenants with alternating owners: ${what}`,
+      unit,
+      ours,
+      within === undefined ? undefined : { within },
+      [`${FEW} ranges`, few[at]?.[2] ?? 0],
+    ),
   )
 }
 
-async function measure(options: TenantsOptions, { tenants, ranges }: Size): Promise<Figure[]> {
-  const { perSecond, seconds, rounds, clock, random, signal, progress } = options
+async function measure(options: TenantsOptions, ranges: number): Promise<Figure[]> {
+  const { tenants, progress } = options
   await using shop = await Shop.open(options, tenants)
   const { owner, standby } = shop
-  progress(`splitting ${tenants} tenants into ${ranges} ranges`)
-  await shop.split(Array.from({ length: ranges - 1 }, (_, at) => Math.round(((at + 1) * tenants) / ranges)))
-  // One database owns all tenants, so a session without a tenant reaches each.
-  const sessions = await Promise.all(Array.from({ length: 8 }, () => shop.session(SHOP)))
-  const anyTenant = quickPayment(() => Math.floor(random() * tenants))
-  await using payments = new Payments(options, sessions, perSecond, anyTenant)
+  const { stay = [], leave = [] } = Object.groupBy(Array.from({ length: tenants }).keys(), (tenant) =>
+    Math.floor((tenant * ranges) / tenants) % 2 === 0 ? 'stay' : 'leave',
+  )
+  await shop.lead()
+  await shop.move(leave, standby, owner)
+  for (const region of [owner, standby]) await shop.follows(region)
+  const figures = await underLoad(options, shop, stay, leave)
+  for (const [what, unit, found] of figures) progress(`${ranges} ranges, ${what}: ${figure(found)} ${unit}`)
+  progress(`killing ${standby.id}`)
+  const [first, last] = await loseRegion(options, shop, leave, tenants)
+  return [
+    ...figures,
+    ['a region is lost, first tenant writable', 's', first, 1.2],
+    ['a region is lost, last tenant writable', 's', last, 2],
+  ]
+}
+
+async function underLoad(
+  options: TenantsOptions,
+  shop: Shop,
+  ofFirst: readonly number[],
+  ofSecond: readonly number[],
+): Promise<Figure[]> {
+  const { perSecond, seconds, rounds, clock, random, signal, progress } = options
+  const { owner, standby } = shop
+  const application = async ({ proxyPort }: ShopRegion, own: readonly number[]): Promise<Payments> => {
+    const sessions = await Promise.all(Array.from({ length: 8 }, () => shop.session(`${SHOP}/${own[0]}`, proxyPort)))
+    return new Payments(options, sessions, perSecond / 2, async (session, account) => {
+      const tenant = own[Math.floor(random() * own.length)] ?? 0
+      await session.query(`set meridian.key = ${tenant}`)
+      return quickPayment(() => tenant)(session, account)
+    })
+  }
+  await using first = await application(owner, ofFirst)
+  await using second = await application(standby, ofSecond)
   progress(`${perSecond} transactions/s for ${seconds * (rounds + 1)} s`)
   const used = (): Promise<number[]> =>
     Promise.all([
@@ -50,25 +80,25 @@ async function measure(options: TenantsOptions, { tenants, ranges }: Size): Prom
   const [before, begunMs] = [await used(), clock.nowMs()]
   await clock.sleep(1000 * seconds * rounds, signal)
   const [after, endMs] = [await used(), clock.nowMs()]
-  const paid = payments.between(begunMs, endMs)
-  if (paid.length === 0) throw new MeridianError('UNAVAILABLE', `no transaction worked: ${payments.failures.at(-1)}`)
-  const shares = ["the owner's database", "the standby's database", 'the agent', 'the proxy'].map(
+  const paid = [first, second].flatMap((payments) => payments.between(begunMs, endMs))
+  const failures = [...first.failures, ...second.failures]
+  if (paid.length === 0) throw new MeridianError('UNAVAILABLE', `no transaction worked: ${failures.at(-1)}`)
+  const shares = ["the first owner's database", "the second owner's database", 'the agent', 'the proxy'].map(
     (what, at): Figure => [
       `CPU of ${what}`,
       PERCENT,
       (100 * ((after[at] ?? 0) - (before[at] ?? 0))) / (endMs - begunMs),
+      ...(at < 2 ? ([1.2] as const) : ([] as const)),
     ],
   )
   const { p50, p99 } = distributionOf(paid.map(({ tookMs }) => tookMs))
   const slots = await value(await shop.connect(owner), 'select count(*) from pg_replication_slots where active')
-  const warnings = (await shop.agentNotes()).filter((note) => note.includes('streams each decode all WAL'))
   return [
     ['streams', 'slots', Number(slots)],
-    ['the agent warns of them', 'warnings', warnings.length],
     ...shares,
     ['memory of the agent', 'MB', (await residentBytes(shop.pid(owner, 'agent'))) / 1e6],
-    ['a transaction, median', 'ms', p50],
+    ['a transaction, median', 'ms', p50, 1.2],
     ['a transaction, p99', 'ms', p99],
-    ['failed', 'transactions', payments.failures.length],
+    ['failed', 'transactions', failures.length],
   ]
 }

@@ -35,14 +35,21 @@ export async function pgbench(
   return (await running).stdout
 }
 
-/** With prepared statements. Without a script, that is TPC-B. @param total transactions of all clients */
+/** With prepared statements. Without a script, that is TPC-B. @param total transactions of all clients @param rate in a second */
 export async function pgbenchLoad(
   target: PgbenchTarget,
   total: number,
   signal: AbortSignal,
   script?: string,
+  rate?: number,
 ): Promise<PgbenchRun> {
-  const args = ['--no-vacuum', '--protocol=prepared', `--client=${CLIENTS}`, `--transactions=${total / CLIENTS}`]
+  const args = [
+    '--no-vacuum',
+    '--protocol=prepared',
+    `--client=${CLIENTS}`,
+    `--transactions=${Math.ceil(total / CLIENTS)}`,
+  ]
+  if (rate !== undefined) args.push(`--rate=${rate}`)
   const output = await pgbench(target, script === undefined ? args : [...args, '--file=-'], signal, script)
   const [transactions, failed, perSecond] = [
     /actually processed: (\d+)/,

@@ -1,13 +1,17 @@
+import { execFile } from 'node:child_process'
 import { once } from 'node:events'
+import { writeFile } from 'node:fs/promises'
 import { get } from 'node:http'
 import { get as secureGet } from 'node:https'
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { promisify } from 'node:util'
 import { regionPorts } from '@meridian/deploy'
 import { waitUntil } from '@meridian/drill/wait-until'
 import type { World, WorldDatabase, WorldPostgres } from '@meridian/lab'
 import { connect, findPostgres, keyOfTenant, parseAddress, tablesFile, value } from '@meridian/postgres'
-import type { DatabaseAddress } from '@meridian/postgres'
-import { keyspaceName, messageOf, regionId } from '@meridian/topology'
+import type { Database, DatabaseAddress } from '@meridian/postgres'
+import { counted, keyspaceName, regionId } from '@meridian/topology'
 import type { Key, RegionId } from '@meridian/topology'
 import { OutageWorld } from '../outage/outage-world.ts'
 import type { OutageOptions } from '../outage/outage-world.ts'
@@ -15,8 +19,13 @@ import type { OutageOptions } from '../outage/outage-world.ts'
 export const SHOP = keyspaceName('shop')
 export const ACCOUNTS = 10
 export const DOCUMENTS = 'create table documents (tenant bigint, id bigint, body text, primary key (tenant, id))'
-/** Each stream takes a worker at the standby. */
-const SETTINGS = { shared_buffers: '256MB', max_logical_replication_workers: '64', max_worker_processes: '80' }
+export const TABLES = ['accounts', 'documents', 'tellers', 'branches', 'history']
+export const TABLES_SQL = `${DOCUMENTS};
+  create table accounts (tenant bigint, id integer, balance bigint, primary key (tenant, id));
+  create table tellers (like accounts including all);
+  create table branches (tenant bigint primary key, balance bigint);
+  create table history (tenant bigint, id uuid, account integer, delta integer, at timestamptz, primary key (tenant, id))`
+const SETTINGS = { shared_buffers: '256MB' }
 const WAIT_MS_MAX = 600_000
 
 export interface ShopOptions extends OutageOptions {
@@ -36,7 +45,7 @@ export class Shop implements AsyncDisposable {
   readonly cluster: OutageWorld
   readonly owner: ShopRegion
   readonly standby: ShopRegion
-  /** Its database has no range. */
+  /** At first its database has no range. */
   readonly third: ShopRegion
   readonly #options: ShopOptions
   readonly #open: AsyncDisposableStack
@@ -59,11 +68,10 @@ export class Shop implements AsyncDisposable {
     const postgres: WorldPostgres = {
       programs: findPostgres()[0],
       keyType: 'bigint',
-      tables: tablesFile.parse({ keyspace: SHOP, column: 'tenant', tables: ['accounts', 'documents'] }),
+      tables: tablesFile.parse({ keyspace: SHOP, column: 'tenant', tables: TABLES }),
       settings: { ...SETTINGS, max_connections: String(connections) },
       async create(db, position) {
-        await db.query(`create table accounts (tenant bigint, id integer, balance bigint, primary key (tenant, id));
-          ${DOCUMENTS}`)
+        await db.query(TABLES_SQL)
         if (position > 0) return
         await db.query(`insert into accounts
           select tenant, id, 0 from generate_series(0, ${tenants - 1}) tenant, generate_series(1, ${ACCOUNTS}) id`)
@@ -73,7 +81,7 @@ export class Shop implements AsyncDisposable {
     try {
       const shop = new Shop(options, open.use(await OutageWorld.open({ ...options, postgres }, timing)), open)
       await options.openKeyspace(shop.cluster.world, postgres)
-      await shop.copied(1)
+      await shop.follows(shop.standby)
       await shop.until('the proxy', () => shop.session(SHOP).then(Boolean, () => false))
       return shop
     } catch (error) {
@@ -100,48 +108,61 @@ export class Shop implements AsyncDisposable {
     return this.connect(this.owner, { hosts, user: 'app', database, sslmode: tls ? 'require' : 'disable' })
   }
 
-  /** The lines of `/readyz` of the owner's agent. */
-  async agentNotes(): Promise<string[]> {
+  /** A page of the standby's agent. */
+  async standbyAgent(path: '/readyz' | '/metrics'): Promise<string> {
     const { basePort, signal } = this.#options
-    const place = { host: '127.0.0.1', port: regionPorts(basePort, 0).agentMetrics(1), path: '/readyz', signal }
-    const pems = this.cluster.world.regions[0]?.tls?.pems
+    const place = { host: '127.0.0.1', port: regionPorts(basePort, 1).agentMetrics(1), path, signal }
+    const pems = this.cluster.world.regions[1]?.tls?.pems
     const [response] = await once(pems ? secureGet({ ...place, ...pems }) : get(place), 'response')
-    return (await text(response)).split('\n')
+    return text(response)
   }
 
-  /** Makes a range begin at each of these tenants, and waits until the standby has all. */
-  async split(tenants: readonly number[]): Promise<void> {
-    const { signal, progress } = this.#options
-    const { control } = this.cluster.client(this.owner.id)
-    for (const [at, tenant] of tenants.entries()) {
-      const operation = this.cluster.operation('split')
-      // It is refused until the parts of the last split serve.
-      await this.until(`the split at tenant ${tenant}`, () =>
-        control.splitShard(operation, SHOP, keyOf(tenant), false, { signal }).then(Boolean, (error: unknown) => {
-          progress(`the split waits: ${messageOf(error)}`)
-          return false
-        }),
-      )
-      await this.copied(at + 2)
-    }
+  /** Runs `meridian tenant move --from-file`. */
+  async move(tenants: readonly number[], to: ShopRegion, standby: ShopRegion): Promise<void> {
+    const { binaries, dataDir, signal, progress } = this.#options
+    progress(`moving ${counted(tenants.length, 'tenant')} to ${to.id}`)
+    const file = join(dataDir, 'moves.csv')
+    await writeFile(file, tenants.map((tenant) => `${tenant},${to.id}\n`).join(''))
+    const command = ['tenant', 'move', SHOP, '--from-file', file, '--standbys', standby.id]
+    await promisify(execFile)(process.execPath, [binaries.main, '--data', this.cluster.world.dataDir, ...command], {
+      signal,
+      maxBuffer: Infinity,
+    })
   }
 
-  /** Waits until the standby has exactly this many subscriptions, and none of them copies. */
-  async copied(count: number, database: string = SHOP): Promise<void> {
-    const db = await this.connect(this.standby, { database })
-    const sql = `select count(*) = $1 and count(*) filter (where not (
-        select coalesce(bool_and(srsubstate = 'r'), false) from pg_subscription_rel where srsubid = s.oid)) = 0
-      from pg_subscription s where subdbid = (select oid from pg_database where datname = current_database())`
-    await this.until(`${count} complete copies`, async () => (await value(db, sql, [count])) === true)
+  /** Makes the owner's region lead the global tier. */
+  async lead(): Promise<void> {
+    await this.cluster.client(this.owner.id).control.preferLeader(this.owner.id, { signal: this.#options.signal })
+    await this.cluster.ledFrom(this.owner.id)
+  }
+
+  /** How the standby's server connects to the owner's. Ask before any tenant has moved. */
+  async link(): Promise<string> {
+    const admin = await this.connect(this.standby, { user: 'postgres' })
+    return (await value<string>(admin, 'select subconninfo from pg_subscription')) ?? ''
+  }
+
+  /** Waits until the region is a standby, and all its copies are complete. */
+  async follows(region: ShopRegion): Promise<void> {
+    const db = await this.connect(region)
+    const sql = `select bool_or(state = 'following') and bool_and(state in ('following', 'leading'))
+      from (select document ->> 'state' as state from meridian.copy) copies`
+    await this.until(`complete copies in ${region.id}`, async () => (await value(db, sql)) === true)
     await db.end()
   }
 
-  /** It asks ten times a second, so that asking costs the databases little. */
-  until(what: string, condition: () => Promise<boolean>): Promise<void> {
+  /** The same for a database with a plain subscription. */
+  subscribed(db: Database): Promise<void> {
+    const sql = `select bool_and(srsubstate = 'r') from pg_subscription_rel`
+    return this.until('a complete copy', async () => (await value(db, sql)) === true)
+  }
+
+  /** By default it asks ten times a second, so that asking costs the databases little. */
+  until(what: string, condition: () => Promise<boolean>, everyMs = 100): Promise<void> {
     const { clock, signal } = this.#options
     return waitUntil({ clock, signal, limitMs: WAIT_MS_MAX }, what, async () => {
       if (await condition()) return true
-      await clock.sleep(100, signal)
+      await clock.sleep(everyMs, signal)
       return false
     })
   }

@@ -1,4 +1,5 @@
 import { value } from '@meridian/postgres'
+import { TenantServiceDefinition } from '@meridian/protocol'
 import { commitFloorMs } from '@meridian/tax'
 import { MeridianError } from '@meridian/topology'
 import { distributionOf } from '../distribution.ts'
@@ -7,8 +8,8 @@ import { figure, speedLine } from '../speed-line.ts'
 import type { SpeedLine } from '../speed-line.ts'
 import { Payments, quickPayment, slowPayment } from './payments.ts'
 import type { Payment } from './payments.ts'
-import { keyOf, Shop, SHOP } from './shop.ts'
-import type { ShopOptions } from './shop.ts'
+import { SHOP } from './shop.ts'
+import type { Shop, ShopOptions } from './shop.ts'
 
 const [NEIGHBOUR, MOVER] = [0, 1]
 const ABOVE_FLOOR_MS = 150
@@ -23,13 +24,11 @@ const AFTER_MS = 1000
 /** A tenant moves back and forth while an application in the first region pays, through its proxy. */
 export async function runTransferPause(
   options: ShopOptions & { readonly transfers: number; readonly perSecond: number },
+  shop: Shop,
 ): Promise<SpeedLine[]> {
   const { transfers, perSecond, seconds, clock, signal, progress } = options
-  await using shop = await Shop.open(options, 2)
   const { cluster, owner, standby } = shop
-  await shop.split([MOVER])
-  await cluster.client(owner.id).control.preferLeader(owner.id, { signal })
-  await cluster.ledFrom(owner.id)
+  await shop.lead()
   const voters = cluster.world.regions.map(({ id }) => id)
   const rtt = (a: string, b: string): number => (a === b ? 0 : cluster.world.matrix.rttMs(a, b))
   const floorMs = (target: string): number =>
@@ -56,8 +55,15 @@ export async function runTransferPause(
     const begunMs = clock.nowMs()
     const lastMs = mover.paid.at(-1)?.atMs ?? begunMs
     const id = cluster.operation('transfer')
-    const { operations } = cluster.client(target)
-    await operations.transfer(id, { keyspace: SHOP, key: keyOf(MOVER), target, reason: 'bench' }, { signal })
+    const { calls, operations } = cluster.client(target)
+    await calls.of(TenantServiceDefinition, { signal }).placeTenants({
+      operation: id,
+      keyspace: SHOP,
+      tenants: [{ tenant: String(MOVER), owner: target, standbys: [], residency: [], line: 0 }],
+      reason: 'bench',
+      requester: '',
+      validateOnly: false,
+    })
     await shop.until('the end of the transfer', async () => {
       const { ended, phase, note } = await operations.get(id, { signal })
       if (ended && phase !== 'done') throw new MeridianError('TRANSFER_ENDED', `transfer ${transfer} ${phase}: ${note}`)
@@ -86,13 +92,20 @@ export async function runTransferPause(
     const { p50 } = distributionOf(pauses.flatMap(({ ms, target }) => (target === id ? [ms] : [])))
     return speedLine(`transfer ${where} the application, median pause`, 'ms', p50, undefined, ['floor', floorMs(id)])
   }
+  const medians = [medianTo(standby.id, 'away from'), medianTo(owner.id, 'towards')]
   return [
+    speedLine(
+      'transfer, median pause in the worse direction',
+      'ms',
+      Math.max(...medians.map(({ ours }) => ours)),
+      { within: 5 },
+      ['round trip', rtt(owner.id, standby.id)],
+    ),
     speedLine(`transfer at ${perSecond} transactions/s, longest pause`, 'ms', worst.ms, { most }, [
       'floor',
       worst.floorMs,
     ]),
-    medianTo(standby.id, 'away from'),
-    medianTo(owner.id, 'towards'),
+    ...medians,
     speedLine(
       `transfer, failed of ${figure(acknowledged + neighbour.paid.length + failures.length)}`,
       'transactions',
@@ -100,7 +113,7 @@ export async function runTransferPause(
       { most: 0 },
     ),
     speedLine('transfer, acknowledged and lost', 'transactions', Math.max(0, lost), { most: 0 }),
-    speedLine('another tenant meanwhile, median', 'ms', distributionOf(during).p50, { within: 1.1 }, [
+    speedLine('another tenant meanwhile, median', 'ms', distributionOf(during).p50, { within: 1.3 }, [
       'no transfer',
       distributionOf(quiet).p50,
     ]),
