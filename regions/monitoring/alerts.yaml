@@ -143,6 +143,13 @@ groups:
         annotations:
           summary: The database of {{ $labels.region }} is {{ $value | humanizeDuration }} behind an owner. A takeover would lose that much.
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianpostgresbehind'
+      - alert: MeridianPostgresApplyBusy
+        expr: avg_over_time(meridian_postgres_apply_busy_ratio[2m]) > 0.7
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The apply worker at {{ $labels.id }} for {{ $labels.source }} is busy {{ $value | humanizePercentage }} of the time.
+          runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianpostgresapplybusy'
       - alert: MeridianPostgresBlocked
         expr: meridian_postgres_blocked_shards > 0
         for: 5m

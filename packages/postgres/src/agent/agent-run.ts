@@ -11,6 +11,7 @@ import { renewLeases } from '../fence/fence.ts'
 import { overlapping } from '../key-sets.ts'
 import { ParameterHandler } from '../parameters/parameter-handler.ts'
 import type { PostgresAgentConfig } from './agent-config.ts'
+import { ApplyLoad } from './apply-load.ts'
 import { shared } from './connections.ts'
 import { Duties, ledPairs, pairOf } from './duties.ts'
 import { gateDuties } from './gate-duties.ts'
@@ -59,6 +60,7 @@ export class AgentRun {
   /** The region has seen a later state of this database. */
   isRefused = false
   readonly nodeLease = new LeaseClock()
+  readonly applyLoad = new ApplyLoad()
   /** Emits `state` when the plan has read the database. Each change of a copy or a duty makes it do so. */
   readonly readings: EventEmitter = new EventEmitter().setMaxListeners(0)
   readonly #parts: RunParts
@@ -162,6 +164,7 @@ export class AgentRun {
         }
       },
       marks: (signal) => writeMarks(this.session, synchronousStandby, clock, signal),
+      load: (signal) => this.applyLoad.run(this.session, clock, signal),
       partitions: (signal) => watchPartitions(this.session, clock, log, signal),
       upgrade: (signal) =>
         finishUpgrade({ connections: this.session.connections, facts: () => this.reported(), clock, log }, signal),

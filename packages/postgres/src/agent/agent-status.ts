@@ -20,6 +20,8 @@ export interface AgentStatus {
   readonly slotBytesMax: number
   /** Shards that are led here and whose commits do not wait for the synchronous standby, though there is one. */
   readonly asynchronousShards: number
+  /** By the agent of the source: the share of the recent time in which the apply worker was busy, if that is known. */
+  readonly applyBusy?: ReadonlyMap<string, number>
 }
 
 export function disconnectedStatus(why: string, slotBytesMax: number): AgentStatus {
@@ -52,6 +54,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
       (name) => `the keyspace ${name} is not served: this database has the tables of ${local.keyspace}`,
     ),
     ...obstacleNotes(reported, positions),
+    ...run.applyLoad.notes,
     run.schema.note !== undefined && `the schema changes: it ${run.schema.note}`,
     slotBytes > limits.slotBytesMax / 2 &&
       `a replication slot holds ${slotBytes} bytes of WAL back. The agent drops its own at ${limits.slotBytesMax}`,
@@ -74,6 +77,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     slotBytes,
     slotBytesMax: limits.slotBytesMax,
     asynchronousShards: asynchronous.length,
+    applyBusy: run.applyLoad.shares,
   }
 }
 

@@ -28,6 +28,12 @@ export const AGENT_GAUGES: readonly GaugeRow<AgentStatus>[] = [
     read: ({ positions }) => Math.max(0, ...positions.map(({ behindMs = 0 }) => behindMs / 1000)),
   },
   {
+    name: 'meridian_postgres_apply_busy_ratio',
+    help: 'Share of the last 20 s in which the apply worker for another database was busy. At 1 it falls behind.',
+    labels: ['source'],
+    read: ({ applyBusy = [] }) => [...applyBusy].map(([source, share]) => [{ source }, share]),
+  },
+  {
     name: 'meridian_postgres_copying_shards',
     help: 'Shards of which this database has no complete copy. It cannot take them over.',
     read: ({ positions }) => positions.filter(({ installing }) => installing).length,
