@@ -1,11 +1,11 @@
-import { compareEnds, EMPTY_KEY, lastAtOrBelow, rangesOverlap } from '@meridian/topology'
-import type { KeyRange } from '@meridian/topology'
+import { compareEnds, EMPTY_KEY, getOrInsert, lastAtOrBelow, rangesOverlap } from '@meridian/topology'
+import type { Key, KeyRange } from '@meridian/topology'
 
 // Lists of ranges. Each list is sorted by key and has no overlaps, unless its function says otherwise.
 
 export const keysOf = ({ start, end }: KeyRange): KeyRange => ({ start, end })
 
-export const byStart = (a: KeyRange, b: KeyRange): number => Number(a.start > b.start) - Number(a.start < b.start)
+export const byStart = (a: KeyRange, b: KeyRange): number => (a.start > b.start ? 1 : a.start === b.start ? 0 : -1)
 
 export const covers = (outer: KeyRange, inner: KeyRange): boolean =>
   outer.start <= inner.start && compareEnds(outer.end, inner.end) >= 0
@@ -17,9 +17,21 @@ export function clip<T extends KeyRange>(whole: T, keys: KeyRange): T {
   return { ...whole, start, end: compareEnds(whole.end, keys.end) < 0 ? whole.end : keys.end }
 }
 
+/** Where each long list was searched last. Most callers walk along it, so the next place is close. */
+const cursors = new WeakMap<readonly KeyRange[], { at: number }>()
+const SHORT_MAX = 16
+
+/** Index of the last range that starts at or below `key`, or else 0. */
+function placeOf(all: readonly KeyRange[], key: Key): number {
+  if (all.length <= SHORT_MAX) return Math.max(0, lastAtOrBelow(all, key))
+  const cursor = getOrInsert(cursors, all, () => ({ at: 0 }))
+  for (let at = cursor.at; at <= cursor.at + 2; at++) if (all[at]?.start === key) return (cursor.at = at)
+  return (cursor.at = Math.max(0, lastAtOrBelow(all, key)))
+}
+
 export function overlapping<T extends KeyRange>(all: readonly T[], keys: KeyRange): T[] {
   const found: T[] = []
-  for (let at = Math.max(0, lastAtOrBelow(all, keys.start)); ; at++) {
+  for (let at = placeOf(all, keys.start); ; at++) {
     const each = all[at]
     if (each === undefined || (keys.end !== EMPTY_KEY && each.start >= keys.end)) return found
     if (rangesOverlap(each, keys)) found.push(each)
@@ -37,12 +49,12 @@ export const common = <T extends KeyRange>(all: readonly T[], keys: readonly Key
 export function minus<T extends KeyRange>(all: readonly T[], cuts: readonly KeyRange[]): T[] {
   const left: T[] = []
   for (const whole of all) {
-    let rest: T | undefined = whole
+    let start: Key | undefined = whole.start
     for (const cut of overlapping(cuts, whole)) {
-      if (rest !== undefined && rest.start < cut.start) left.push({ ...rest, end: cut.start })
-      rest = compareEnds(cut.end, whole.end) < 0 ? { ...whole, start: cut.end } : undefined
+      if (start !== undefined && start < cut.start) left.push({ ...whole, start, end: cut.start })
+      start = compareEnds(cut.end, whole.end) < 0 ? cut.end : undefined
     }
-    if (rest !== undefined) left.push(rest)
+    if (start !== undefined) left.push(start === whole.start ? whole : { ...whole, start })
   }
   return left
 }

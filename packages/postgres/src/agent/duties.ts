@@ -2,20 +2,32 @@ import type { Assignments } from '@meridian/agent'
 import type { RangeGeneration } from '@meridian/agent/fence'
 import { fromWireToken } from '@meridian/protocol'
 import type { ShardRecord } from '@meridian/protocol'
-import { generation, keyOfBytes, nodeId, operationId, parseShardId, rangeId, rangesOverlap } from '@meridian/topology'
+import {
+  generation,
+  getOrInsert,
+  keyOfBytes,
+  nodeId,
+  operationId,
+  parseShardId,
+  rangeId,
+  rangesOverlap,
+} from '@meridian/topology'
 import type { NodeEpoch, NodeId, ShardId } from '@meridian/topology'
 import { byStart } from '../key-sets.ts'
 import { memo } from './memo.ts'
 import type { Duty } from './plan/step.ts'
 
-export const pairOf = (of: Pick<Duty, 'rangeId' | 'generation'>): RangeGeneration => ({
-  rangeId: of.rangeId,
-  generation: generation(of.generation),
-})
+const pairs = new WeakMap<Duty, RangeGeneration>()
+
+export const pairOf = (duty: Duty): RangeGeneration =>
+  getOrInsert(pairs, duty, () => ({ rangeId: duty.rangeId, generation: generation(duty.generation) }))
 
 export const ledPairs = memo((duties: readonly Duty[]): RangeGeneration[] => {
   const led = duties.filter(({ role }) => role === 'leader')
-  return [...new Map(led.map((duty) => [`${duty.rangeId}/${duty.generation}`, pairOf(duty)])).values()]
+  // The shards of a range are neighbours.
+  return led
+    .filter((duty, at) => duty.rangeId !== led[at - 1]?.rangeId || duty.generation !== led[at - 1]?.generation)
+    .map(pairOf)
 })
 
 export const dutiesByShard = memo(
@@ -31,6 +43,14 @@ function withoutOverlaps(sorted: readonly Duty[]): Duty[] {
     else if (last.generation < duty.generation) kept[kept.length - 1] = duty
   }
   return kept
+}
+
+/** One getter for all duties. With one of its own, V8 keeps each duty as a dictionary, which slows every walk over them. */
+const LEASED = {
+  enumerable: true,
+  get(this: Duty & Pick<DutiesOptions, 'isLeased'>): boolean {
+    return this.isLeased(pairOf(this))
+  },
 }
 
 interface DutiesOptions {
@@ -65,9 +85,8 @@ export class Duties {
       keyspace === this.#options.keyspace ? 'own' : 'foreign',
     )
     for (const { shardId, keyspace } of foreign) this.#foreign.set(shardId, keyspace)
-    const { ended = [], kept = [] } = Object.groupBy(this.#sorted, ({ shard }) =>
-      complete || named.has(shard) ? 'ended' : 'kept',
-    )
+    const [ended, kept]: [Duty[], Duty[]] = [[], []]
+    for (const duty of this.#sorted) (complete || named.has(duty.shard) ? ended : kept).push(duty)
     const given = own.map((record) => this.#dutyOf(record))
     this.#sorted = [...kept, ...given].toSorted(byStart)
     this.all = withoutOverlaps(this.#sorted)
@@ -83,10 +102,9 @@ export class Duties {
     const { self, life, isLeased } = this.#options
     const token = fromWireToken(record.token)
     const leads = record.leader === self && record.leaderNodeEpoch === life
-    const pair = { rangeId: rangeId(record.rangeId), generation: token.generation }
-    return {
+    const duty: Omit<Duty, 'leased'> & Pick<DutiesOptions, 'isLeased'> = {
       shard: parseShardId(record.shardId),
-      rangeId: pair.rangeId,
+      rangeId: rangeId(record.rangeId),
       start: keyOfBytes(record.start),
       end: keyOfBytes(record.end),
       generation: Number(token.generation),
@@ -94,9 +112,8 @@ export class Duties {
       role: record.role === 'standby' ? 'standby' : leads ? 'leader' : 'none',
       freeze: record.freezeOperation === '' ? undefined : operationId(record.freezeOperation),
       learners: record.learners.map((learner) => nodeId(learner.nodeId)),
-      get leased() {
-        return isLeased(pair)
-      },
+      isLeased,
     }
+    return Object.defineProperty(duty, 'leased', LEASED) as typeof duty & Duty
   }
 }

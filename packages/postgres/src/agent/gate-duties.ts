@@ -1,7 +1,6 @@
 import type { ShardId } from '@meridian/topology'
 import type { Gate } from '../fence/fence.ts'
 import { covers, overlapping } from '../key-sets.ts'
-import { dutiesByShard } from './duties.ts'
 import type { Duty } from './plan/step.ts'
 
 const fits = (duty: Duty | undefined, gate: Gate): duty is Duty =>
@@ -17,9 +16,11 @@ export function gateDuties(
   before: ReadonlyMap<ShardId, Duty | null>,
 ): Map<ShardId, Duty | null> {
   const dutyOf = (gate: Gate): Duty | null => {
-    const [present, last] = [duties && dutiesByShard(duties).get(gate.shard), before.get(gate.shard) ?? undefined]
+    const over = duties && overlapping(duties, gate)
+    const present = over?.find(({ shard }) => shard === gate.shard)
     if (fits(present, gate)) return present
-    const isLed = duties === undefined || overlapping(duties, gate).some(({ role }) => role === 'leader')
+    const last = before.get(gate.shard) ?? undefined
+    const isLed = over === undefined || over.some(({ role }) => role === 'leader')
     return isLed && fits(last, gate) ? last : null
   }
   return new Map(gates.map((gate) => [gate.shard, dutyOf(gate)]))

@@ -1,6 +1,6 @@
 import { formatKeyRange } from '@meridian/topology'
 import type { KeyRange, NodeId } from '@meridian/topology'
-import { common, holds, minus, union, within } from '../../key-sets.ts'
+import { common, holds, minus, overlapping, union } from '../../key-sets.ts'
 import { memo } from '../memo.ts'
 import { ALL_ROWS, steadyPublication, temporaryPublication } from '../names.ts'
 import { filterFor, isPublished, isTerm } from '../state-queries.ts'
@@ -102,8 +102,11 @@ function differenceFor(facts: Facts, reader: NodeId): Difference {
 }
 
 /** Whether all that are to get the changes of these keys would get them from now on. */
-export const isSent = (facts: Facts, keys: KeyRange): boolean =>
-  [...facts.peers.keys()].every((reader) => within(differenceFor(facts, reader).unready, keys).length === 0)
+export const isSent = (facts: Facts, keys: KeyRange): boolean => overlapping(unsent(facts), keys).length === 0
+
+const unsent = memo((facts: Facts): KeyRange[] =>
+  union([...facts.peers.keys()].flatMap((reader) => differenceFor(facts, reader).unready)),
+)
 
 export function planFilters(facts: Facts): Step[] {
   const { local, limits } = facts
