@@ -22,6 +22,8 @@ const AT_REST_MS = 500
 /** For so long after a change, the databases are read more often, ms. */
 const HURRY_MS = 3_000
 const HURRIED_MS = 50
+/** A plan with more steps is followed by a rest. Otherwise planning would leave no time for them, or for the leases. */
+const LARGE_PLAN = 512
 /** For so long after the server has refused the synchronous mode, the agent does without, ms. */
 const REFUSAL_KEPT_MS = 60_000
 /** A job says again and again which keys are forbidden. Its word counts for so long, ms. */
@@ -114,6 +116,7 @@ export class Reconciler {
       this.#options.onState?.(local)
       const duties = dutiesNow()
       if (duties !== undefined) {
+        const begunMs = clock.nowMs()
         const planned = plan(this.factsOf(local, duties))
         const steps = planned.filter((each) => each.kind !== 'wait')
         this.#waits = planned.filter((each) => each.kind === 'wait')
@@ -123,6 +126,7 @@ export class Reconciler {
             each.kind === 'wait' || ((each.kind === 'begin' || each.kind === 'seal') && each.afterMs !== undefined),
         )
         for (const batch of this.#schedule.take(steps, busy, clock.nowMs())) void this.#carryOut(batch, local, signal)
+        if (planned.length > LARGE_PLAN) await clock.sleep(2 * (clock.nowMs() - begunMs), signal)
       }
       await this.#sleep.wait(this.#isHurried ? HURRIED_MS : AT_REST_MS, signal)
     }
