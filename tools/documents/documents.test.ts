@@ -23,9 +23,7 @@ function testsNamedIn(document: string): Named[] {
 }
 
 it.each([
-  ['concepts/guarantees.md', 20],
-  ['internals/invariants.md', 6],
-  ['concepts/not-survived.md', 15],
+  ['internals/invariants.md', 41],
   ['reference/ports.md', 4],
 ])('the tests that docs/%s names exist, with these titles', (document, atLeast) => {
   const named = testsNamedIn(document)
@@ -53,8 +51,8 @@ it('every invariant that the code or a document names is defined in docs/interna
   expect(unknown).toEqual([])
 })
 
-it('every key that the code stores in etcd is listed in docs/concepts/architecture.md', () => {
-  const page = readFileSync(join(ROOT, 'docs/concepts/architecture.md'), 'utf8')
+it('every key that the code stores in etcd is listed in docs/internals/records.md', () => {
+  const page = readFileSync(join(ROOT, 'docs/internals/records.md'), 'utf8')
   const files = globSync('packages/{topology,global,region}/src/**/*.ts', { cwd: ROOT, exclude: ['**/*.test.ts'] })
   const keys = files.flatMap((file) => {
     const constants = readFileSync(join(ROOT, file), 'utf8').matchAll(/=>? ['`](\/[a-z][a-z/-]*)(?:'|\$\{)/g)

@@ -61,7 +61,7 @@ it('every link in a page leads to an existing file and heading', () => {
 
 it('the index lists every page of the manual', () => {
   const listed = ['README.md', ...(proseOf('docs/README.md').match(/(?<=^\|.*\]\()[^()#]+/gm) ?? [])]
-  const manual = pages.filter((page) => page.startsWith('docs/') && !/\/decisions\/\d/.test(page))
+  const manual = pages.filter((page) => page.startsWith('docs/'))
   expect(listed.map((page) => `docs/${page}`)).toEqual(expect.arrayContaining(manual))
 })
 

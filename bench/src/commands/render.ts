@@ -15,8 +15,8 @@ import { renderSpeedPage } from '../report/speed-page.ts'
 import { writeResults } from './results.ts'
 import { RESULTS_DIR } from './world-options.ts'
 
-/** The page with the figures of the latest runs. */
-const PAGE = join(HOME, 'docs/reference/benchmarks.md')
+/** The pages with the figures of the latest runs: for users, and for developers. */
+const PAGES = [join(HOME, 'docs/reference/benchmarks.md'), join(RESULTS_DIR, 'README.md')]
 /** Exit code of `--check` when a file differs from the results. */
 const STALE = 1
 
@@ -32,20 +32,18 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
     rendered.set(join(RESULTS_DIR, `${name}.html`), renderReport(run, lines))
     rendered.set(join(RESULTS_DIR, `${name}.svg`), renderMatrixSvg(run, lines))
   }
-  rendered.set(
-    PAGE,
-    withBlocks(await readFile(PAGE, 'utf8'), (name) => {
-      if (name === 'repair' || name === 'split') return upkeepFigures(name, texts)
-      if (name === 'scale') return scaleFigures(texts.get(name))
-      if (name === 'operations') return operationFigures(texts.get(name))
-      if (name === 'outages') return outageFigures(texts)
-      if (name === 'start' || name === 'router') return speedFigures(name, texts.get(name))
-      if (['api', 'contention', 'definitions', 'map', 'region', 'idle', 'console', 'postgres'].includes(name))
-        return speedFigures(name, texts.get(name))
-      if (name === 'postgres-schema') return speedFigures('postgres --only schema', texts.get(name))
-      return resultsBlock(name, texts.get(name))
-    }),
-  )
+  const blockOf = (name: string): string | undefined => {
+    if (name === 'repair' || name === 'split') return upkeepFigures(name, texts)
+    if (name === 'scale') return scaleFigures(texts.get(name))
+    if (name === 'operations') return operationFigures(texts.get(name))
+    if (name === 'outages') return outageFigures(texts)
+    if (name === 'start' || name === 'router') return speedFigures(name, texts.get(name))
+    if (['api', 'contention', 'definitions', 'map', 'region', 'idle', 'console', 'postgres'].includes(name))
+      return speedFigures(name, texts.get(name))
+    if (name === 'postgres-schema') return speedFigures('postgres --only schema', texts.get(name))
+    return resultsBlock(name, texts.get(name))
+  }
+  for (const page of PAGES) rendered.set(page, withBlocks(await readFile(page, 'utf8'), blockOf))
   return rendered
 }
 

@@ -13,7 +13,7 @@ export const isExpected = (route: object): boolean => 'isExpected' in route
 
 /**
  * The routes of the map, and one more kind. When a range has a new owner, its page needs a trip across the WAN to get here. Meanwhile
- * requests go to the designated leaders, which hold them until they lead (decision 0048).
+ * requests go to the designated leaders, which hold them until they lead.
  */
 export class ExpectedRoutes implements Pick<Router, 'route' | 'replicas' | 'subscribe'> {
   readonly #router: Router

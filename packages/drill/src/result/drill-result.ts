@@ -118,7 +118,7 @@ export interface ClientLoad {
   readonly prompt: readonly number[]
 }
 
-/** The file report.json. docs/reference/drill-reports.md describes it. */
+/** The file report.json. docs/reference/drill-reports.md links here for its fields. */
 export interface DrillResult {
   readonly format: typeof RESULT_FORMAT
   readonly version: typeof RESULT_VERSION

@@ -20,7 +20,7 @@ const DESCRIPTORS = new URL('../../../../proto/api.binpb', import.meta.url)
 const DOCUMENT = new URL('../../../../proto/openapi.json', import.meta.url)
 const DOCUMENT_PATH = '/v1/openapi.json'
 
-/** The routes of all annotated methods. Conventions: `docs/internals/decisions/0054-rest-from-the-descriptors.md`. */
+/** The routes of all annotated methods. Conventions: `docs/internals/decisions/code.md`. */
 export async function apiApp(options: ApiServing): Promise<Hono<NodeEnv>> {
   const { host } = options
   const methods = apiMethods(registryOf(await readFile(DESCRIPTORS)))

@@ -24,7 +24,7 @@ export interface ConfinementOptions {
   readonly log: Logger
 }
 
-/** Keeps the servers of some regions from the records of all others, with users and roles of etcd (decision 0038). */
+/** Keeps the servers of some regions from the records of all others, with users and roles of etcd. */
 export class Confinement {
   readonly #options: ConfinementOptions
 

@@ -34,7 +34,7 @@ export class TransferDriver {
 
   /**
    * Commits the frozen transfers out of `region` and into it, until `signal` aborts. It is for one server of that region. The elected
-   * server may be far away, and writes wait for each of its questions (decision 0048). It asks the nodes from `follow` on, so its
+   * server may be far away, and writes wait for each of its questions. It asks the nodes from `follow` on, so its
    * connections are open when writes begin to wait.
    */
   async commitFrom(region: RegionId, signal: AbortSignal): Promise<void> {

@@ -24,7 +24,7 @@ export const IMPAIRMENTS = {
   'no-nodes': ['warning', runbook('processdown')],
   'nodes-down': ['warning', runbook('nodedown')],
   'nodes-silent-together': ['warning', runbook('nodessilenttogether')],
-  'node-slow': ['warning', 'operating/shards-and-replicas.md#replication-lag'],
+  'node-slow': ['warning', 'building/reference-node.md#load'],
   'node-indispensable': ['warning', runbook('replicasmissing')],
   'replicas-missing': ['warning', runbook('replicasmissing')],
   'ranges-waiting': ['warning', runbook('shardsleaderless')],
@@ -42,7 +42,7 @@ export const IMPAIRMENTS = {
   'versions-differ': ['notice', runbook('versionsdiffer')],
   'ranges-frozen': ['notice', 'operating/failover.md#planned-switchover'],
   drained: ['notice', 'operating/failover.md#failback'],
-  'balancing-paused': ['notice', 'operating/shards-and-replicas.md#added-nodes'],
+  'balancing-paused': ['notice', 'building/reference-node.md#added-nodes'],
 } as const satisfies Record<string, readonly [Severity, string]>
 
 export type ImpairmentKind = keyof typeof IMPAIRMENTS

@@ -53,7 +53,7 @@ export interface MergeOutcome {
   readonly shardId: ShardId
 }
 
-/** Merges neighbouring shards of this region (decision 0035). All its state is in the record of the range. */
+/** Merges neighbouring shards of this region. All its state is in the record of the range. */
 export class ShardMerger {
   readonly #options: ShardMergerOptions
 

@@ -583,7 +583,7 @@ export const ApplyFaultResponse: MessageFns<ApplyFaultResponse> = {
 
 /**
  * The faults of a drill that the processes of a region make themselves. A server of that region answers, also while it is
- * cut off. A region has one fault at a time. See docs/internals/decisions/0053-a-silence-loses-nothing.md.
+ * cut off. A region has one fault at a time. See docs/internals/decisions/drills.md.
  */
 export type FaultServiceDefinition = typeof FaultServiceDefinition;
 export const FaultServiceDefinition = {
