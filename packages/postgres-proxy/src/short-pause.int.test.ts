@@ -1,5 +1,6 @@
-import { value } from '@meridian/postgres'
+import { keyOfTenant, openShards, value } from '@meridian/postgres'
 import { startTcpCutter, waitFor } from '@meridian/testkit'
+import { EMPTY_KEY, parseShardId, token } from '@meridian/topology'
 import type { Client } from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { Routes } from './routes.ts'
@@ -40,6 +41,29 @@ it('holds nothing when the map shows a cut before the fence does', async () => {
   await client.query('select')
   regions.announceOwner('east')
   expect(await one(client, 'insert into notes (tenant) values (1) returning here()')).toBe('east')
+})
+
+it('keeps a transaction while the fence is cut into many shards, and merged again', async () => {
+  await using proxy = await regions.startProxy()
+  const client = await proxy.connect({ database: 'shop/500' })
+  const keyAt = (at: number) => keyOfTenant('bigint', String(100 + at))
+  await client.query('begin')
+  for (const [round, count] of [1000, 1].entries()) {
+    await client.query('insert into notes (tenant) values (500)')
+    const shards = Array.from({ length: count }, (_, at) => ({
+      id: parseShardId(`${2 + at}.0`),
+      range: { start: keyAt(at), end: at + 1 < count ? keyAt(at + 1) : EMPTY_KEY },
+      token: token(2 + round, 1),
+    }))
+    await openShards(regions.west.agent, shards, () => 3_600_000)
+    await regions.activity(
+      'west',
+      'meridian proxy',
+      `query ~ 'renewal' and query_start > '${new Date().toISOString()}'`,
+    )
+  }
+  await client.query('commit')
+  expect(await one(client, 'select count(*)::integer from notes where tenant = 500')).toBe(2)
 })
 
 describe('a held statement', () => {

@@ -6,6 +6,7 @@ import type { DatabaseAddress } from '../address.ts'
 import { connectUntil } from './connections.ts'
 import type { Connections } from './connections.ts'
 import { union } from './../key-sets.ts'
+import { dutiesByShard } from './duties.ts'
 import type { Obstacle } from './obstacles.ts'
 import { Peer } from './peers.ts'
 import { plan } from './plan/plan.ts'
@@ -53,6 +54,7 @@ export class Reconciler {
   readonly #schedule: Schedule
   readonly #sleep: InterruptibleSleep
   readonly #upkeep: StreamUpkeep
+  readonly #freezes = new Map<Batch, AbortController>()
   #refusedMs = -Infinity
   #waits: readonly Wait[] = []
   #forbidden: readonly { readonly keys: readonly KeyRange[]; readonly untilMs: number }[] = []
@@ -117,6 +119,7 @@ export class Reconciler {
       const duties = dutiesNow()
       if (duties !== undefined) {
         const begunMs = clock.nowMs()
+        this.#callOffFreezes(duties)
         const planned = plan(this.factsOf(local, duties))
         const steps = planned.filter((each) => each.kind !== 'wait')
         this.#waits = planned.filter((each) => each.kind === 'wait')
@@ -130,6 +133,13 @@ export class Reconciler {
       }
       await this.#sleep.wait(this.#isHurried ? HURRIED_MS : AT_REST_MS, signal)
     }
+  }
+
+  /** Writes must not wait for a long transaction when the transfer has stopped waiting for it. */
+  #callOffFreezes(duties: readonly Duty[]): void {
+    const isThawed = (step: Step): boolean =>
+      step.kind === 'freeze' && dutiesByShard(duties).get(step.duty.shard)?.freeze === undefined
+    for (const [batch, thawed] of this.#freezes) if (batch.some(isThawed)) thawed.abort(new Error('it has thawed'))
   }
 
   #peer(node: NodeId): Peer {
@@ -158,11 +168,13 @@ export class Reconciler {
     const hasTwin = [...this.peers.values()].some(({ system = local.system }) => system === local.system)
     const twin = hasTwin ? { place: nodes.indexOf(self), count: nodes.length } : undefined
     const begunMs = clock.nowMs()
+    if (step.kind === 'freeze') this.#freezes.set(batch, new AbortController())
+    const thawed = this.#freezes.get(batch)?.signal
     let failure: string | undefined
     try {
       log.debug(fields, 'step begun')
       const context = { self, local, clock, log, signal, connectTo, addressOf, twin, leaseLeft, isReleased }
-      await connections.use((db) => runSteps({ ...context, db }, batch), signal)
+      await connections.use((db) => runSteps({ ...context, db, ...(thawed && { thawed }) }, batch), signal)
       if (step.afterMs === undefined) this.#changedMs = clock.nowMs()
       const isWarning =
         (step.kind === 'drop-slot' && step.overLimit) || (step.kind === 'synchronize' && step.names === '')
@@ -173,12 +185,13 @@ export class Reconciler {
           : 'info'
       log[level]({ ...fields, tookMs: Math.round(clock.nowMs() - begunMs) }, 'step done')
     } catch (error) {
-      failure = isOutdatedPlan(error) ? undefined : messageOf(error)
+      failure = isOutdatedPlan(error) || thawed?.aborted ? undefined : messageOf(error)
       if (step.kind === 'synchronize' && isMeridianError(error, 'FORBIDDEN')) this.#refusedMs = clock.nowMs()
       // Only the message: the details of a database's error may hold the application's rows.
       if (!ended.aborted && failure !== undefined) log.warn({ ...fields, reason: failure }, 'step failed')
     }
     done.abort(new Error('the step has ended'))
+    this.#freezes.delete(batch)
     peer?.wake()
     this.#schedule.ended(batch, clock.nowMs(), failure)
     this.wake()

@@ -6,14 +6,19 @@ import type { Barrier, ShardPosition } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
 import { compareTokens, isMeridianError, MeridianError, messageOf, operationId, parseShardId } from '@meridian/topology'
-import type { ShardId } from '@meridian/topology'
+import type { KeyRange, ShardId } from '@meridian/topology'
+import { writingMs } from '../fence/fence.ts'
+import { overlapping } from '../key-sets.ts'
 import type { AgentRun } from './agent-run.ts'
 import { dutiesByShard } from './duties.ts'
 import { holdingsOf } from './holdings.ts'
 import { dropQuarantine, listQuarantine } from './lost/quarantine.ts'
 import { isReadyToLead } from './plan/readiness.ts'
+import { peerState } from './plan/step.ts'
 import { barriersOf, positionsOf } from './positions.ts'
 import type { Reported } from './positions.ts'
+import { SILENT } from './stall/stalls.ts'
+import { hasAgent, hasStream } from './state-queries.ts'
 
 const SHARDS_PER_QUESTION_MAX = 4_096
 const HELD_MS_MAX = 1_000
@@ -62,10 +67,15 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
           awaited?.waitMs ?? 0,
           signal,
         )
+        const leads = compareFor && told.some(({ role }) => role === 'serving')
+        const writing = leads ? await run.session.connections.use(writingMs) : undefined
         const forTransfer = (position: ShardPosition, operation: string): ShardPosition => {
           const duty = dutiesByShard(state.duties).get(parseShardId(position.shardId))
-          if (duty?.role !== 'standby') return position
-          return run.comparer.forTransfer(position, duty, operation, () => isReadyToLead(state, duty))
+          if (duty?.role !== 'standby') return { ...position, writingMs: duty && writing?.get(duty.shard) }
+          // Without an obstacle, the transfer waits for a large transaction.
+          const isLarge = position.obstacle === SILENT && hasOwner(state, duty)
+          const patient = isLarge ? { ...position, obstacle: undefined } : position
+          return run.comparer.forTransfer(patient, duty, operation, () => isReadyToLead(state, duty))
         }
         const positions = compareFor ? told.map((each) => forTransfer(each, compareFor)) : told
         return {
@@ -91,6 +101,13 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
     getLoad: () =>
       Promise.reject(new MeridianError('INVALID_ARGUMENT', 'an agent of PostgreSQL does not tell its load')),
   })
+}
+
+/** Whether the database that feeds these keys answers, and its agent writes marks. */
+function hasOwner(facts: Reported, keys: KeyRange): boolean {
+  const copy = overlapping(facts.local.copies, keys).find(hasStream)
+  const owner = copy && peerState(facts, copy.source)
+  return owner !== undefined && hasAgent(owner)
 }
 
 function hasReached(positions: readonly ShardPosition[], ends: readonly Barrier[]): boolean {

@@ -7,6 +7,7 @@ import type { FenceMirror, ShardRow } from './mirror.ts'
 import { READ_LEASE } from './read-lease.ts'
 import { heldLocks, writersOf } from './writers.ts'
 import type { HeldLock } from './writers.ts'
+import { overdue } from './writing-ms.ts'
 
 export interface DrainOptions {
   /** How long running transactions may go on before their sessions are ended. Default 2 s. */
@@ -45,7 +46,10 @@ export async function drain(
   options: DrainOptions,
 ): Promise<number> {
   if (shards.length === 0) return 0
-  const ended = await endWriters(db, [...(await writersOf(db, fence, shards)).keys()], options)
+  const writers = [...(await writersOf(db, fence, shards)).keys()]
+  // A freeze that can be called off would be, before the grace is over. These have had theirs.
+  let ended = options.signal ? await endWriters(db, await overdue(db, writers), { graceMs: 0 }) : 0
+  ended += await endWriters(db, writers, options)
   if (options.keepsReaders !== true) await recall(db, fence, shards, options)
   return ended
 }

@@ -163,6 +163,23 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     await other.query(`rollback prepared 'p'`)
   })
 
+  it('resumes beside a long transaction after a freeze was called off, and the next freeze waits for it', async () => {
+    const { database, agent, app } = await fenced()
+    await openShard(agent, LOW, HOUR)
+    await app.query('begin; insert into notes values (1)')
+    const thawed = new AbortController()
+    const calledOff = freezeShards(agent, [LOW.id], { graceMs: 60_000, signal: thawed.signal })
+    await waits(database, calledOff)
+    thawed.abort(new Error('thawed'))
+    await expect(calledOff).rejects.toThrow('thawed')
+    await openShards(agent, [{ ...LOW, token: token(1, 3) }], HOUR, { resumes: true })
+    expect([await write(await database.session(), 2), await write(app, 1)]).toEqual(['ok', 'ok'])
+    const frozen = freezeShard(agent, LOW.id, { graceMs: 60_000 })
+    await waits(database, frozen)
+    await app.query('commit')
+    expect(await frozen).toBe(0)
+  })
+
   it('waits at the end of the leases for a transaction that has passed its last check', async () => {
     const { database, agent, app } = await fenced()
     await openShard(agent, LOW, HOUR)

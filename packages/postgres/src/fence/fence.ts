@@ -83,13 +83,14 @@ export async function readGates(db: Database): Promise<readonly Gate[]> {
  * replaced while their transactions go on. Other shards in the way are frozen and removed first. In an adopted database no
  * write fails meanwhile.
  *
+ * @param options.resumes transactions also go on if only the epoch rises, as after a freeze that was called off
  * @throws MeridianError TOKEN_STALE if a shard was opened with a higher token; INVALID_ARGUMENT if two overlap.
  */
 export async function openShards(
   db: Database,
   shards: readonly Pick<FencedShard, 'id' | 'range' | 'token'>[],
   leaseLeft: (id: ShardId) => number,
-  options: DrainOptions = {},
+  options: DrainOptions & { readonly resumes?: boolean } = {},
 ): Promise<void> {
   const sorted = byKey(shards.map(({ id, range: { start, end }, token }) => ({ id, start, end, token })))
   const twice = sorted.find((shard, at) => at > 0 && rangesOverlap(sorted[at - 1] ?? shard, shard))
@@ -97,7 +98,9 @@ export async function openShards(
     throw new MeridianError('INVALID_ARGUMENT', `shard ${twice.id} overlaps another that is to open`)
   const drained = new Map<number, number>()
   for (;;) {
-    const busy = (await changing(db, (fence) => tryToOpen(db, fence, sorted, leaseLeft, drained))).map(({ id }) => id)
+    const busy = (
+      await changing(db, (fence) => tryToOpen(db, fence, sorted, leaseLeft, drained, options.resumes === true))
+    ).map(({ id }) => id)
     if (busy.length === 0) return
     const fence = await shut(db, busy, 'frozen')
     await drain(db, fence, named(fence, busy), options)

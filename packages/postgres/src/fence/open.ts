@@ -50,6 +50,7 @@ const hasSameKeys = (a: KeyRange, b: KeyRange): boolean => a.start === b.start &
  *
  * @param shards by key
  * @param drained versions by opening: the row was drained when the fence had that one
+ * @param resumes see `openShards`
  * @returns the rows that must be frozen and drained first
  */
 export async function tryToOpen(
@@ -58,14 +59,23 @@ export async function tryToOpen(
   shards: readonly NewShard[],
   leaseLeft: (id: ShardId) => number,
   drained: ReadonlyMap<number, number>,
+  resumes: boolean,
 ): Promise<ShardRow[]> {
   const { same, replaced } = rowsInTheWay(fence, shards)
+  const isLeased = (row: ShardRow): boolean => (fence.leases[row.lease] ?? 0) > fence.nowMs
+  const isResumed = (row: ShardRow): boolean =>
+    resumes &&
+    row.state !== 'closed' &&
+    isLeased(row) &&
+    overlapping(shards, row).some((heir) => hasSameKeys(heir, row) && heir.token.generation === row.token.generation)
   const mayGo = (row: ShardRow): boolean => {
+    if (isResumed(row)) return true
     if (row.state !== 'open') return (row.shut ?? 0) <= (drained.get(row.opening) ?? -1)
     // A cut or a merge: its keys have never left, and all stay open.
-    const isLeased = (fence.leases[row.lease] ?? 0) > fence.nowMs
     return (
-      isLeased && without(row, shards).length === 0 && !overlapping(shards, row).some((heir) => hasSameKeys(heir, row))
+      isLeased(row) &&
+      without(row, shards).length === 0 &&
+      !overlapping(shards, row).some((heir) => hasSameKeys(heir, row))
     )
   }
   const busy = [...replaced].filter((row) => !mayGo(row))
@@ -73,7 +83,7 @@ export async function tryToOpen(
 
   const opened = shards.map((shard) => {
     const from = overlapping(fence.shards, shard).filter((row) =>
-      replaced.has(row) ? row.state === 'open' : row.state !== 'closed',
+      replaced.has(row) ? row.state === 'open' || isResumed(row) : row.state !== 'closed',
     )
     return { shard, row: same.get(shard.id), ...wantedFor(fence, from, leaseLeft(shard.id)) }
   })

@@ -21,7 +21,7 @@ const FAILURES_MIN = 2
 
 /** A stream that runs brings several marks a second, ms. */
 const SILENT_MS = 10_000
-const SILENT = `its stream has applied nothing for more than ${SILENT_MS / 1000} s: the owner is away, the link drops packets, or a transaction is large`
+export const SILENT = `its stream has applied nothing for more than ${SILENT_MS / 1000} s: the owner is away, the link drops packets, or a transaction is large`
 
 interface StallsOptions {
   readonly connections: Connections

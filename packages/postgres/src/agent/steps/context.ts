@@ -16,6 +16,8 @@ export interface StepContext {
   readonly clock: Clock
   readonly log: Logger
   readonly signal: AbortSignal
+  /** For a freeze: aborts when one of its shards is to take writes again. */
+  readonly thawed?: AbortSignal
   /** A new connection, which ends with the step. */
   readonly connectTo: (peer: NodeId) => Promise<Database>
   readonly addressOf: (peer: NodeId) => DatabaseAddress

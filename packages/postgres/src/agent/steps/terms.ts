@@ -58,18 +58,23 @@ export async function lead(context: StepContext, steps: readonly ActionOf<'begin
     range: keysOf(duty),
     token: token(duty.generation, duty.epoch),
   }))
-  await openShards(db, shards, (id) => {
+  const leaseOf = (id: ShardId): number => {
     const duty = opening.get(id)
     return duty === undefined ? 0 : leaseLeft(duty)
-  })
+  }
+  await openShards(db, shards, leaseOf, { resumes: true })
 }
 
 const gatesOver = ({ local }: StepContext, ranges: readonly KeyRange[]): ShardId[] => [
   ...new Set(ranges.flatMap((keys) => overlapping(local.gates, keys).map(({ shard }) => shard))),
 ]
 
-async function drain({ db, log }: StepContext, shards: readonly ShardId[], keepsReaders = false): Promise<void> {
-  const sessions = await freezeShards(db, shards, { keepsReaders })
+async function drain(
+  { db, log, thawed }: StepContext,
+  shards: readonly ShardId[],
+  keepsReaders = false,
+): Promise<void> {
+  const sessions = await freezeShards(db, shards, { keepsReaders, ...(thawed && { signal: thawed }) })
   if (sessions > 0) log.warn({ shard: shards[0], sessions }, 'sessions ended: their transactions held up a freeze')
 }
 
