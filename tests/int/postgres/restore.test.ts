@@ -15,7 +15,7 @@ describe('a restored database', () => {
     await regions.confirmed(us)
     await restore()
     await regions.has(eu, [1, 2])
-    expect(regions.log.join()).toContain('its stream has a hole')
+    expect(regions.log.join()).toContain('it has a hole')
     expect(await regions.lost()).toEqual([])
   })
 

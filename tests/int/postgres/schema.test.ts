@@ -43,7 +43,8 @@ describe('a schema in three regions', () => {
   it('halts at a held lock while all streams run, and goes on with retry', async () => {
     const { us, eu } = shop.regions
     const holder = await eu.database.session()
-    await eu.sql(`alter database ${eu.database.name} set meridian.lock_wait_ms = 1000`)
+    const admin = await eu.database.connect('postgres')
+    await admin.query(`alter database ${eu.database.name} set meridian.lock_wait_ms = 1000`)
     await holder.query('begin; lock accounts in access share mode')
     await shop.migrate('alter table accounts add rank int default 7')
     expect((await shop.comesTo('halted')).note).toMatch(/process \d+ holds a lock on accounts/)
@@ -58,7 +59,7 @@ describe('a schema in three regions', () => {
       async () => (await eu.sql(`select from ledger where id = 'canary'`)).length > 0,
     )
     await holder.query('rollback')
-    await eu.sql(`alter database ${eu.database.name} reset meridian.lock_wait_ms`)
+    await admin.query(`alter database ${eu.database.name} reset meridian.lock_wait_ms`)
     await shop.steer('retryRollout')
     await shop.comesTo('done')
     await shop.sound()

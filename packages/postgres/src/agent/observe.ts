@@ -8,6 +8,7 @@ import { byStart, minus } from '../key-sets.ts'
 import { memo } from './memo.ts'
 import { SPARE_SQL } from './names.ts'
 import { BOOT_ID_SQL } from './proof/proof-sql.ts'
+import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
 import { UNFENCED } from './state.ts'
 import type { Copy, DatabaseState, Filter, Overview } from './state.ts'
 import { OLD_PUBLICATIONS } from './upgrade/old-sql.ts'
@@ -43,6 +44,7 @@ select json_build_object(
   'tables', (select left(encode(sha256(convert_to(string_agg(name || ' ' || tenant_column, ',' order by name), 'UTF8')), 'hex'), 16) from listed),
   'columns', case when exists (select from meridian.listed_table where tenant_column is not null and relation not in (select oid from listed))
                 or exists (select from parts where not exists (select from pg_trigger where tgrelid = parts.oid and tgname = '${TRUNCATE_TRIGGER}'))
+                or exists (select from parts join pg_trigger on tgrelid = parts.oid where tgname = any('{${GUARD_TRIGGERS.join()}}') and tgenabled <> 'R')
               then '${UNFENCED}' else (select left(encode(sha256(convert_to(string_agg(format('%s %I %s', name, attname, format_type(atttypid, atttypmod)), ',' order by name, attname), 'UTF8')), 'hex'), 16)
               from listed join pg_attribute on attrelid = listed.oid and attnum > 0 and not attisdropped
               where (attrelid, attnum) not in (select relation::oid, number from meridian.hidden)) end,

@@ -170,7 +170,7 @@ function following(reported: Reported, copy: FilledCopy, position: ShardPosition
   const isUnfenced = mark.columns === UNFENCED || local.columns === UNFENCED
   if (isUnfenced || mark.columns !== local.columns) {
     const obstacle = isUnfenced
-      ? 'a table was dropped or has a new partition, here or at the owner. Run `meridian postgres install` in every region'
+      ? 'a table was dropped or has a new partition or a changed trigger, here or at the owner. Run `meridian postgres install` in every region'
       : 'the tables have other columns than at the owner. Make the same change in every region'
     // So a transfer that is frozen already does not commit.
     const lastIndex = position.lastIndex - (at.barrier === undefined ? 0n : 1n)

@@ -220,7 +220,7 @@ export interface Filter {
   readonly settled: readonly KeyRange[]
 }
 
-/** In place of the digest of the columns: a table was dropped, or has a partition that `install` has not seen. Streams may lack rows. */
+/** In place of the digest of the columns: a table was dropped, its guard is off, or it has a partition that `install` has not seen. */
 export const UNFENCED = 'unfenced'
 
 export interface SchemaState {

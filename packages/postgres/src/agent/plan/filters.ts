@@ -6,7 +6,7 @@ import { ALL_ROWS, steadyPublication, temporaryPublication } from '../names.ts'
 import { filterFor, isPublished, isTerm } from '../state-queries.ts'
 import type { Copy, DatabaseState, FilledCopy, Filter } from '../state.ts'
 import { liveKeys } from './copy-index.ts'
-import { peerState } from './step.ts'
+import { MAKING_MS, peerState } from './step.ts'
 import type { Duty, Facts, Step } from './step.ts'
 
 // A filter has the keys that its reader may hold, whoever owns them. So a move changes none. The owner takes that from its
@@ -109,7 +109,7 @@ const unsent = memo((facts: Facts): KeyRange[] =>
 )
 
 export function planFilters(facts: Facts): Step[] {
-  const { local, limits } = facts
+  const { local } = facts
   const readers = [...facts.peers.keys()]
   const steady = new Set(readers.map(steadyPublication))
   const read = new Set(local.slots.map(({ name }) => temporaryPublication(name)))
@@ -122,7 +122,7 @@ export function planFilters(facts: Facts): Step[] {
     ...readers.flatMap((reader) => planFilter(facts, reader)),
     ...[...names]
       .filter((name) => name !== ALL_ROWS && !steady.has(name) && !read.has(name))
-      .map((name): Step => ({ kind: 'unpublish', on: name, name, afterMs: limits.idleMs })),
+      .map((name): Step => ({ kind: 'unpublish', on: name, name, afterMs: MAKING_MS })),
   ]
 }
 

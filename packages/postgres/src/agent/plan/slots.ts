@@ -6,7 +6,7 @@ import { filterFor, hasAgent, markOf, steadyFrom, streamOf } from '../state-quer
 import type { Copy, Slot, Term } from '../state.ts'
 import { isDismissed, isKeptForList } from '../upgrade/old-streams.ts'
 import { copiesOn, liveKeys, ownTerms } from './copy-index.ts'
-import { peerState, reachable } from './step.ts'
+import { MAKING_MS, peerState, reachable } from './step.ts'
 import type { Facts, Step } from './step.ts'
 
 const SPARE = 'spare slot'
@@ -48,7 +48,7 @@ function planSlot(facts: Facts, slot: Slot): Step[] {
   if (isKeptForList(facts, slot)) return []
   // A slot is made before its stream. But one that was handed over has had its stream.
   const isDone = theirs.marks.some(({ handover }) => handover?.stream === slot.name)
-  return [{ ...drop(slot, 'nobody will read it'), ...(!isDone && { afterMs: idleMs }) }]
+  return [{ ...drop(slot, 'nobody will read it'), ...(!isDone && { afterMs: MAKING_MS }) }]
 }
 
 /** Its reader ends such a stream by itself, but only while its agent runs. */

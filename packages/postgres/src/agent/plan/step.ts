@@ -54,6 +54,9 @@ export const AGENT_LIMITS: AgentLimits = {
   pauseMs: 10_000,
 }
 
+/** A reader makes a publication and a slot before it records their stream. The source leaves them alone for so long, ms. */
+export const MAKING_MS = 30_000
+
 /** All that the plan depends on. */
 export interface Facts {
   readonly self: NodeId

@@ -82,7 +82,7 @@ export async function subscribe(
   const drawOid = 'select oid, lo_unlink(oid) from lo_create(0) oid'
   const options = [
     `create_slot = false, enabled = false, streaming = off, copy_data = ${copies}`,
-    ...(source.major >= 16 ? ['run_as_owner = true, origin = none'] : []),
+    ...(source.major >= 16 ? ['run_as_owner = true'] : []),
   ]
   const create = (conninfo: string): string =>
     `create subscription ${quoteName(name)} connection ${conninfo} publication ${quoteName(publication)}, ${MARKS} with (${options.join(', ')})`
@@ -91,7 +91,11 @@ export async function subscribe(
     if (twin !== undefined && !isOwn(((await value<number>(db, drawOid)) ?? 0) + 1)) continue
     await withConninfo(db, source, create)
     // Another session may have drawn an oid in between.
-    if (isOwn(await value<number>(db, `select oid ${OWN}`, [name]))) return
+    if (isOwn(await value<number>(db, `select oid ${OWN}`, [name]))) {
+      // In the statement above, this option would cause a warning, which the server logs with the password.
+      if (source.major >= 16) await db.query(`alter subscription ${quoteName(name)} set (origin = none)`)
+      return
+    }
     await db.query('rollback to subscribe')
   }
   throw new MeridianError('UNAVAILABLE', 'other sessions took the oids that were meant for the subscription')
