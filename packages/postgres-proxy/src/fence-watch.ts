@@ -275,10 +275,6 @@ export class FenceWatch {
     const lease = shard && this.leaseOf(shard.start)
     if (lease === undefined) this.#isBehind = true
     else end(lease, 'recalled')
-    if (this.#fence?.isOld !== true) return
-    this.#ask(READ_LEASE.releaseSql(opening))
-    this.#releasedAtMs.set(opening, Math.max(systemClock.nowMs(), this.#releasedAtMs.get(opening) ?? 0))
-    this.#events.onChange()
   }
 
   #confirm(recall: number): void {

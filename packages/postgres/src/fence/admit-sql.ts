@@ -3,6 +3,8 @@ import { FENCE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.t
 
 /** A transaction locks this many tenants, then as many shards, and then the whole fence. */
 const LOCKS_MAX = 20
+/** Less in `meridian.gates` stands for about as many at most, without counting. */
+export const HELD_CHARACTERS_MAX = 200
 
 /**
  * The sequence `calm` holds the earliest end of a lease, less this for each version of the fence. So one comparison tells
@@ -58,7 +60,7 @@ begin
       exit;
     elsif s.opening is null then
       perform pg_advisory_xact_lock_shared(${LAYOUT_LOCKS}, s.layout);
-    elsif held = '' or regexp_count(held, ';') < ${LOCKS_MAX} then
+    elsif octet_length(held) < ${HELD_CHARACTERS_MAX} or regexp_count(held, ';') < ${LOCKS_MAX} then
       entry := concat(' ', s.opening, '/', s.lease, '/', s.seen, tag);
       if not pg_try_advisory_xact_lock_shared(${tenantLockSql(type)}, s.opening::integer) then refusal := 'RANGE_FROZEN'; end if;
     elsif strpos(held, ' 0/') > 0 then

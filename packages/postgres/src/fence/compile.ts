@@ -2,14 +2,12 @@ import { rows, transaction, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import type { KeyType } from '../keys.ts'
 import { quoteText } from '../quoting.ts'
-import { CALM, CALM_STEP_MS, exactly, NOW_MS, tagSql } from './admit-sql.ts'
+import { CALM, CALM_STEP_MS, exactly, HELD_CHARACTERS_MAX, NOW_MS, tagSql } from './admit-sql.ts'
 import { tenantLockSql } from './locks.ts'
 import type { FenceMirror } from './mirror.ts'
 
 /** Bounds in one array. PostgreSQL walks through an array of texts, and parses only the arrays that a session reaches. */
 const BOUNDS_MAX = { bigint: 2048, uuid: 1024, text: 64 }
-/** With more in `meridian.gates`, `look_up` counts the locks. */
-const HELD_CHARACTERS_MAX = 200
 
 /** The tenants from `low` up to the next span. Null where no shard is open. */
 interface Span {

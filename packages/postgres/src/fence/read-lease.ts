@@ -1,10 +1,7 @@
-import { DRAINED_LOCKS, PROXY_LOCKS, READ_LOCKS, SHARED_LOCKS } from './locks.ts'
+import { DRAINED_LOCKS, PROXY_LOCKS } from './locks.ts'
 import { ROW_FIELDS } from './mirror.ts'
 
-const OLD_LOCKS = `(select objid::integer as held from pg_locks where ${SHARED_LOCKS} and classid = ${READ_LOCKS} and pid = pg_backend_pid())`
-const UNLOCK_OLD = `pg_advisory_unlock_shared(${READ_LOCKS}, held) from ${OLD_LOCKS} own`
-
-/** What has changed since this session asked last. An agent of 0.4.0 looks for a lock on each opening, so it gets them. */
+/** What has changed since this session asked last. Of a fence that an agent of 0.4.0 keeps, all shards. */
 export const WATCH_SQL = `
 create or replace function meridian.watch_fence() returns jsonb language plpgsql as $$
 declare
@@ -12,15 +9,12 @@ declare
   changes jsonb := meridian.fence_changes(seen);
 begin
   if not (changes->'isOld')::boolean then
-    if seen = 0 then perform ${UNLOCK_OLD}; end if;
     perform set_config('meridian.seen', changes->>'version', false);
     return changes;
   end if;
-  perform pg_try_advisory_lock_shared(${READ_LOCKS}, opening::integer) from meridian.shard where opening not in ${OLD_LOCKS}
-    and meridian.gauge('meridian.open_', gate) = opening and meridian.gauge('meridian.until_', gate) > meridian.now_ms();
   return changes || (select jsonb_build_object(
       'rows', coalesce(jsonb_agg(jsonb_build_array(${ROW_FIELDS},
-        case when abs(gauge) <> opening then 'closed' when gauge > 0 and opening in ${OLD_LOCKS} then 'open' else 'frozen' end, gate, null)), '[]'),
+        case gauge when opening then 'open' when -opening then 'frozen' else 'closed' end, gate, null)), '[]'),
       'leases', coalesce(jsonb_object_agg(gate, meridian.gauge('meridian.until_', gate)), '{}'))
     from meridian.shard, meridian.gauge('meridian.open_', gate) where gate is not null);
 end $$;`
@@ -48,6 +42,4 @@ export const READ_LEASE = {
   drainedSql: (opening: number): string => `select pg_advisory_lock_shared(${DRAINED_LOCKS}, ${opening})`,
   /** Only a later look gives a lease again. */
   resumeSql: (opening: number): string => `select pg_advisory_unlock_shared(${DRAINED_LOCKS}, ${opening})`,
-  /** The answer to `release` for an agent of 0.4.0. */
-  releaseSql: (opening: number): string => `select ${UNLOCK_OLD} where held = ${opening}`,
 } as const
