@@ -8,13 +8,16 @@ import { PATIENCE_MS, untilDone } from '@meridian/drill/wait-until'
 
 type Context = Pick<DemoContext, 'world' | 'printer' | 'clock' | 'signal'>
 
+/** Double quotes keep a path with spaces together. */
+const wordsOf = (line: string): string[] => [...line.matchAll(/"([^"]*)"|\S+/g)].map(([word, quoted]) => quoted ?? word)
+
 /** Commands run in this process, so that a busy machine need not start one for each. @returns the exit code */
 async function run({ world, signal }: Context, line: string, write: Sinks): Promise<number> {
   signal.throwIfAborted()
   const program = meridianProgram({ env: {}, signals: new EventEmitter(), write })
   const interrupt = (): void => program.interrupts.stop('the demo was interrupted')
   signal.addEventListener('abort', interrupt)
-  const exit = await runProgram(program, ['--data', world.dataDir, '--timeout', `${PATIENCE_MS}ms`, ...line.split(' ')])
+  const exit = await runProgram(program, ['--data', world.dataDir, '--timeout', `${PATIENCE_MS}ms`, ...wordsOf(line)])
   signal.removeEventListener('abort', interrupt)
   signal.throwIfAborted()
   return exit
@@ -28,12 +31,14 @@ function runForPeople(context: Context, line: string, onLine: (text: string) => 
   return run(context, `--no-color ${line}`, { stdout: { write, isTTY: true }, stderr: { write } })
 }
 
-/** Runs a command, and prints what a user would see while it runs. @returns its exit code */
-export async function showCommand(context: Context, line: string): Promise<number> {
+/** Runs a command, and prints what a user would see while it runs. @param dull such lines are only counted @returns its exit code */
+export async function showCommand(context: Context, line: string, dull?: RegExp): Promise<number> {
   const { printer } = context
   printer.gap()
   printer.quote(`$ meridian ${line}`)
-  const exit = await runForPeople(context, line, (text) => printer.quote(text))
+  let hidden = 0
+  const exit = await runForPeople(context, line, (text) => (dull?.test(text) === true ? hidden++ : printer.quote(text)))
+  if (hidden > 0) printer.quote(`... and ${hidden} more lines`)
   printer.gap()
   return exit
 }

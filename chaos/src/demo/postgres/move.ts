@@ -1,3 +1,5 @@
+import { writeFile } from 'node:fs/promises'
+import { join, relative } from 'node:path'
 import { distributionOf } from '@meridian/bench'
 import type { EventOf } from '@meridian/history'
 import { NS_PER_MS } from '@meridian/history/checkers'
@@ -6,10 +8,11 @@ import type { Relocator } from '../../postgres/relocator.ts'
 import { formatCount, formatMs } from '../../report/figures.ts'
 import { formatTable } from '../../report/table.ts'
 import type { Act, DemoContext } from '../demo-context.ts'
-import { showCommand } from '../user-commands.ts'
+import { showAnswer, showCommand } from '../user-commands.ts'
 import { waitUntil } from '@meridian/drill/wait-until'
 import {
   application,
+  CUSTOMERS,
   INDONESIA,
   IRELAND,
   moreWrites,
@@ -17,7 +20,6 @@ import {
   PER_SECOND,
   rangeOf,
   readCustomers,
-  tenantOf,
   transactionsOf,
   tryFormerOwner,
   USA,
@@ -36,7 +38,7 @@ interface Span {
 
 export const moveAct: Act = {
   name: NAME,
-  shows: `Three applications use node-postgres, each through the proxy of its region. Each sends ${PER_SECOND} transactions/s: a resident moves to another place. Meanwhile Ireland and Indonesia move to the regions of their users.`,
+  shows: `Three applications use node-postgres, each through the proxy of its region. Each sends ${PER_SECOND} transactions/s: a resident moves to another place. Meanwhile one command moves every country to the region nearest to its people.`,
   play: async (context) => {
     const { printer, recorder } = context
     await using usa = application(context, NAME, USA)
@@ -46,13 +48,15 @@ export const moveAct: Act = {
     const { owner } = rangeOf(context, INDONESIA.country)
     await moreWrites(context, 'transactions before the moves', all)
     const from = recorder.now()
-    const first = await move(context, IRELAND, ireland)
-    const second = await move(context, INDONESIA, indonesia)
+    const moved = await moveCountries(context)
+    await moreWrites(context, 'transactions after the moves', all)
+    const span = { from, to: recorder.now() }
     await Promise.all(all.map((each) => each.stop()))
+    await showAnswer(context, `tenant list ${context.keyspace} --sort size --limit 8 --quiet`)
     const tenants = [
-      figuresOf(context, USA, usa, { from, to: second.to }),
-      figuresOf(context, IRELAND, ireland, first),
-      figuresOf(context, INDONESIA, indonesia, second),
+      figuresOf(context, USA, usa, span),
+      figuresOf(context, IRELAND, ireland, span),
+      figuresOf(context, INDONESIA, indonesia, span),
     ]
     printer.gap()
     printer.lines([
@@ -76,25 +80,28 @@ export const moveAct: Act = {
     ])
     await tryFormerOwner(context, INDONESIA, owner)
     await readCustomers(context, owner)
-    return { tenants }
+    return { moved, tenants }
   },
 }
 
-/** @returns the time from the command until the application has written to the new owner for a while */
-async function move(context: DemoContext, customer: Customer, writer: Relocator): Promise<Span> {
-  const { keyspace, recorder } = context
-  const { country, region } = tenantOf(context, customer)
-  const { owner } = rangeOf(context, country)
-  const from = recorder.now()
-  for (let attempt = 1; ; attempt++) {
-    if ((await showCommand(context, `range transfer ${keyspace}/${country} --to ${region}`)) === 0) break
+/** @returns how many have moved */
+async function moveCountries(context: DemoContext): Promise<number> {
+  const { world, keyspace, plan, recorder } = context
+  const moves = plan
+    .map(({ country, region }) => ({ tenant: country, from: rangeOf(context, country).owner, to: region }))
+    .filter(({ from, to }) => from !== to)
+  const file = relative('.', join(world.dataDir, 'countries.csv'))
+  await writeFile(file, ['tenant,region', ...moves.map(({ tenant, to }) => `${tenant},${to}`), ''].join('\n'))
+  const t0 = recorder.now()
+  for (let attempt = 1; (await showCommand(context, `tenant move ${keyspace} --from-file "${file}"`)) !== 0; attempt++)
     if (attempt === ATTEMPTS_MAX)
-      throw new MeridianError('TRANSFER_ENDED', `${customer.name} has not moved in ${ATTEMPTS_MAX} attempts`)
-  }
-  await waitUntil(context, 'the new owner in the map', () => rangeOf(context, country).owner === region)
-  recorder.record({ kind: 'txn.owner', t0: from, tenant: country, how: 'transfer', from: owner, to: region })
-  await moreWrites(context, 'transactions after the move', [writer])
-  return { from, to: recorder.now() }
+      throw new MeridianError('TRANSFER_ENDED', `not all countries have moved in ${ATTEMPTS_MAX} attempts`)
+  await waitUntil(context, 'the new owners in the map', () =>
+    moves.every(({ tenant, to }) => rangeOf(context, tenant).owner === to),
+  )
+  for (const move of moves.filter(({ tenant }) => CUSTOMERS.some(({ country }) => country === tenant)))
+    recorder.record({ kind: 'txn.owner', t0, how: 'transfer', ...move })
+  return moves.length
 }
 
 function figuresOf(context: DemoContext, { country }: Customer, writer: Relocator, { from, to }: Span) {

@@ -74,7 +74,7 @@ export const outageAct: Act = {
     await moreWrites(context, 'transactions after the takeover', [far])
     const othersPauseMs = Math.max(...[usa, ireland].map((each) => pauseMs(context, each, cut, recorder.now())))
     await Promise.all([usa, ireland, far].map((each) => each.stop()))
-    await showAnswer(context, `range list ${keyspace}`)
+    await showAnswer(context, `tenant show ${keyspace}/${country}`)
     const firstServedMs = (served - killed) / NS_PER_MS
     printer.text(
       `${INDONESIA.name} took no writes for ${formatMs(firstServedMs)}. The longest pause of the other tenants was ${formatMs(othersPauseMs)}.`,

@@ -52,7 +52,7 @@ async function readOwners(context: DemoContext): Promise<void> {
   const { world, plan, recorder } = context
   const region = world.regions[0]?.id ?? ''
   await readCustomers(context, region)
-  for (const tenants of Map.groupBy(plan, ({ country }) => rangeOf(context, country).rangeId).values()) {
+  for (const tenants of Map.groupBy(plan, ({ country }) => rangeOf(context, country).owner).values()) {
     await untilDone(context, 'the number of places', () =>
       withDatabase(proxyIn(context, region, tenants[0]?.country ?? ''), (db) => recordCounts(db, recorder, tenants)),
     )

@@ -24,8 +24,6 @@ export const IRELAND: Customer = { country: 'IE', name: 'Ireland' }
 export const INDONESIA: Customer = { country: 'ID', name: 'Indonesia' }
 export const CUSTOMERS = [USA, IRELAND, INDONESIA] as const
 
-/** Indonesia and Ireland are neighbours in the order of keys, so four ranges give each its own. */
-export const RANGE_STARTS = ['ID', 'IE', 'IF'] as const
 export const PER_SECOND = 25
 /** Transactions to wait for before and after each event. */
 const ACKNOWLEDGED_MIN = 50
@@ -119,7 +117,7 @@ export function standbysCopied(context: DemoContext): Promise<void> {
   const { world, signal } = context
   return untilDone(context, 'the standbys to copy the rows', async () => {
     const ranges = rangesOf(context)
-    if (ranges.length <= RANGE_STARTS.length) throw new Error('the map lacks ranges')
+    if (ranges.length === 0) throw new Error('the map lacks ranges')
     for (const [owner, owned] of Map.groupBy(ranges, (range) => range.owner)) {
       const agent = regionIn(world, owner).nodes[0]?.address ?? ''
       const positions = await clientIn(context, owner).client.nodes.positions(agent, { signal })

@@ -22,7 +22,7 @@ export const verifyAct: Act = {
     printer.text(
       `A superuser in ${standby} switches the triggers off, and renames ${place.name} (${place.id}) to Atlantis.`,
     )
-    await showCommand(context, `postgres verify ${keyspace}`)
+    await showCommand(context, `postgres verify ${keyspace}`, /: equal,/)
 
     // The verdict needs the JSON. With their URLs, the command reaches the databases without the delays of the links.
     const urls = world.regions.flatMap(({ database }) => database?.url ?? [])
