@@ -12,7 +12,7 @@ import type { TransferProgress } from './transfer-progress.ts'
 /** Pause between two checks of an operation, ms. Short enough to tell its phases apart. */
 export const LOOK_EVERY_MS = 100
 /** A long copy leaves a line so often, ms: a log or a pipe gets no progress line. */
-const NOTE_EVERY_MS = 15_000
+export const NOTE_EVERY_MS = 15_000
 
 /**
  * Repeats a call that is safe to repeat until it gets an answer or the command times out. The operation itself goes

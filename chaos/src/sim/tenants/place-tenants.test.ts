@@ -119,6 +119,18 @@ test('a rule gives up no standby before the new one has its copy, and is not cal
   await world.until('the merge', () => world.ranges.length === 1)
 })
 
+test('a move leaves a rule alone that is set while it runs', async () => {
+  const { world, a, b, c, begin, end, regions, stall } = await shop(6)
+  stall('FR')
+  const id = await begin([{ tenant: 'FR', owner: c }])
+  await world.until('the transfer', () => regions('FR').includes(c))
+  const rule = [a, b, c].toSorted()
+  await world.finish(world.mutate({ kind: 'set-residency', keyspace, key: keyOfText('FR'), regions: rule }))
+  stall('nobody')
+  expect(await end(id)).toContain('its rule was changed meanwhile')
+  expect(world.ranges[1]?.residency).toEqual(rule)
+})
+
 test('wrong orders are refused by line, and nothing moves', async () => {
   const { world, b, begin } = await shop(5)
   const orders = [

@@ -5,7 +5,7 @@ import { MeridianError, operationId } from '@meridian/topology'
 import type { OperationId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
-import { persistently } from '../following.ts'
+import { NOTE_EVERY_MS, persistently } from '../following.ts'
 import { operationJson, operationPage, phaseText } from '../print/operations.ts'
 import { printable } from '../printable.ts'
 import { contextOf } from '../program.ts'
@@ -35,7 +35,7 @@ export function addOpsWait(group: Command): void {
   withExamples(command, 'meridian ops wait cli-0d1f')
 }
 
-/** Follows an operation, and prints a line for each phase. @throws MeridianError TRANSFER_ENDED if it ends without being done */
+/** Follows an operation, and prints a line for each phase, and now and then in a long one. @throws MeridianError TRANSFER_ENDED if it ends without being done */
 export async function untilDone(
   context: CommandContext,
   operations: Pick<Operations, 'get'>,
@@ -43,15 +43,15 @@ export async function untilDone(
 ): Promise<Operation> {
   const { terminal, clock, signal } = context
   try {
-    for (let phase = ''; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
+    for (let noted = { phase: '', line: '', atMs: 0 }; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
       const seen = await persistently(context, () => operations.get(operation, callOptions(context)))
       const line = phaseText(seen.phase) + (seen.note === '' ? '' : `: ${printable(seen.note)}`)
       if (seen.ended && seen.phase === 'done') return seen
       if (seen.ended)
         throw new MeridianError('TRANSFER_ENDED', `${operation} ended as ${line}`, { details: { operation } })
-      if (seen.phase === phase) terminal.progress(line)
-      else terminal.note(line)
-      phase = seen.phase
+      const isNews = seen.phase !== noted.phase || (line !== noted.line && clock.nowMs() - noted.atMs >= NOTE_EVERY_MS)
+      terminal[isNews ? 'note' : 'progress'](line)
+      if (isNews) noted = { phase: seen.phase, line, atMs: clock.nowMs() }
     }
   } catch (error) {
     if (signal.aborted) terminal.note(`it goes on; wait for it: meridian ops wait ${operation}`)

@@ -14,7 +14,7 @@ import type { KeyspaceName, OperationId, OwnershipCommand, RangeDescriptor, Regi
 import { REASON_CHARS_MAX } from '@meridian/protocol'
 import type { ServerParts } from '../server-parts.ts'
 import type { Goal } from './goals.ts'
-import { nextStep, withRuns } from './next-step.ts'
+import { hasForeignRule, nextStep, withRuns } from './next-step.ts'
 import type { GoalInRun, Step } from './next-step.ts'
 import { Waves } from './waves.ts'
 
@@ -92,6 +92,10 @@ export class Mover {
       const range = ranges.find(this.#keyspace, goal.key)
       if (range === undefined || range.status === 'vacant') {
         this.#giveUp([goal], 'its range was deleted or marked as lost')
+        continue
+      }
+      if (hasForeignRule(range, goal)) {
+        this.#giveUp([goal], 'its rule was changed meanwhile')
         continue
       }
       const step = this.#stepOf(range, goal)

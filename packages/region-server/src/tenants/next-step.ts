@@ -23,6 +23,16 @@ export function withRuns(goals: readonly Goal[]): GoalInRun[] {
 export const isWithin = (inner: KeyRange, outer: KeyRange): boolean =>
   inner.start >= outer.start && compareEnds(inner.end, outer.end) <= 0
 
+/** The rule during a move into regions that it forbids. */
+const widened = (rule: readonly RegionId[], to: Goal['to']): RegionId[] =>
+  [...new Set([...rule, ...regionsOf(to)])].toSorted()
+
+/** Somebody else has changed the rule. A job must not undo that: its caller may not even have the permission. */
+export const hasForeignRule = ({ residency }: RangeDescriptor, { from, to }: Goal): boolean =>
+  ![from.residency, to.residency, from.residency && widened(from.residency, to)].some((rule) =>
+    sameList(rule, residency),
+  )
+
 export type Step =
   | { readonly kind: 'done' | 'busy' | 'cut' | 'transfer' }
   | { readonly kind: 'copy'; readonly region: RegionId }
@@ -45,7 +55,7 @@ export function nextStep(
   if (!isWithin(range, run)) return { kind: 'cut' }
   const { residency } = range
   if (residency !== undefined && regionsOf(to).some((each) => !residency.includes(each)))
-    return { kind: 'rule', regions: [...new Set([...residency, ...regionsOf(to)])].toSorted() }
+    return { kind: 'rule', regions: widened(residency, to) }
   if (range.owner !== to.owner) return { kind: 'transfer' }
   if (to.standbys.some((each) => !range.standbys.includes(each)))
     return { kind: 'standbys', standbys: [...new Set([...to.standbys, ...range.standbys])].slice(0, STANDBYS_MAX) }

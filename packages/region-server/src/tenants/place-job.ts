@@ -9,6 +9,7 @@ import { readGoals } from './goals.ts'
 import type { Goal } from './goals.ts'
 import { findLeftover } from './leftovers.ts'
 import { Mover } from './mover.ts'
+import { hasForeignRule } from './next-step.ts'
 import { placementOf, samePlacement } from './placement.ts'
 
 export const PLACE_TENANTS = 'place-tenants'
@@ -92,7 +93,8 @@ async function abortTransfers({ server, job: { record, signal } }: Placing, move
 function settling({ server, keyspace, isAborting }: Placing, goals: readonly Goal[]): Goal[] {
   return goals.flatMap((goal) => {
     const range = server.globalView.ranges.find(keyspace, goal.key)
-    if (range === undefined || samePlacement(range, goal.to) || samePlacement(range, goal.from)) return []
+    if (range === undefined || hasForeignRule(range, goal)) return []
+    if (samePlacement(range, goal.to) || samePlacement(range, goal.from)) return []
     if (range.owner === goal.from.owner) return { ...goal, from: placementOf(range), to: goal.from }
     return range.owner === goal.to.owner && isAborting() ? goal : []
   })
