@@ -17,7 +17,7 @@ export class TenantWorld {
   readonly sim: SimCluster
   readonly processes: Processes
   readonly nodes: readonly KeyedNode[]
-  readonly signal = new AbortController().signal
+  readonly signal: AbortSignal = new AbortController().signal
   readonly #servers = new Map<RegionId, Server>()
   #operations = 0
 
