@@ -201,8 +201,7 @@ export class FenceWatch {
     const renewals = setInterval(() => this.#renew(), RENEW_EVERY_MS).unref()
     try {
       this.#ask(
-        `listen ${PAUSE_CHANNEL}; listen ${READ_LEASE.channel}; listen ${READ_LEASE.mirrorChannel};
-         select keyspace, key_type from meridian.installation`,
+        `listen ${PAUSE_CHANNEL}; listen ${READ_LEASE.channel}; select keyspace, key_type from meridian.installation`,
         (row) => this.#check(row),
       )
       this.#ask(READ_LEASE.joinSql)

@@ -39,7 +39,7 @@ export const END_CALM = `select setval('meridian.calm', 0, false);`
 export const versionSql = (version: number, losses: readonly Loss[]): string => `${END_CALM}
   ${losses.map((loss) => `select setval('meridian.${loss}', ${version});`).join('')}
   update meridian.fence set version = ${version}, changed_ms = meridian.now_ms(), is_compiled = false;
-  notify ${READ_LEASE.mirrorChannel}, 'changed';`
+  notify ${READ_LEASE.channel}, 'changed';`
 
 export const openingsSql = (shards: readonly Pick<ShardRow, 'opening'>[]): string =>
   `'{${shards.map(({ opening }) => opening).join(',')}}'::bigint[]`

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { MeridianError, waitMsOf } from '@meridian/topology'
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
-import { DRAINED_LOCKS, PROXY_LOCKS, READ_LOCKS } from './locks.ts'
+import { DRAINED_LOCKS, PROXY_LOCKS } from './locks.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 import { READ_LEASE } from './read-lease.ts'
 import { heldLocks, writersOf } from './writers.ts'
@@ -29,13 +29,8 @@ const ENDINGS_MAX = 20
 const LOOK_EVERY_MS_MAX = 25
 
 /** Waits until the proxies have drained the shards, but not for long. */
-export async function giveNotice(
-  db: Database,
-  fence: FenceMirror,
-  shards: readonly ShardRow[],
-  { signal }: DrainOptions,
-): Promise<void> {
-  if (shards.length > 0) await outwait(db, readersOf(fence, shards), NOTICE_MS, signal)
+export async function giveNotice(db: Database, shards: readonly ShardRow[], { signal }: DrainOptions): Promise<void> {
+  if (shards.length > 0) await outwait(db, readersOf(shards), NOTICE_MS, signal)
 }
 
 /** Waits for the writers of shards that admit no new ones, and ends the read leases. @returns how many sessions it had to end */
@@ -50,7 +45,7 @@ export async function drain(
   // A freeze that can be called off would be, before the grace is over. These have had theirs.
   let ended = options.signal ? await endWriters(db, await overdue(db, writers), { graceMs: 0 }) : 0
   ended += await endWriters(db, writers, options)
-  if (options.keepsReaders !== true) await recall(db, fence, shards, options)
+  if (options.keepsReaders !== true) await recall(db, shards, options)
   return ended
 }
 
@@ -81,7 +76,7 @@ async function endWriters(
     return [...new Set(held.map(({ pid }) => pid))]
   }
   let pids = await after(graceMs)
-  if (pids.length > 0 && (await heldLocks(db)).some(({ kind }) => kind === PROXY_LOCKS || kind === READ_LOCKS)) {
+  if (pids.length > 0 && (await heldLocks(db)).some(({ kind }) => kind === PROXY_LOCKS)) {
     // Their clients then get 40001.
     await notify(
       db,
@@ -113,41 +108,35 @@ async function endWriters(
   return ended.size
 }
 
-/** The locks of proxies that may have a read lease on one of the shards. One of 0.4.0 may have it under a replaced opening. */
-function readersOf(fence: FenceMirror, shards: readonly ShardRow[]): Choice {
+/** The locks of proxies that may have a read lease on one of the shards. */
+function readersOf(shards: readonly ShardRow[]): Choice {
   const openings = new Set(shards.map(({ opening }) => opening))
   return (locks) => {
     const reports = locks.filter(({ kind, key }) => kind === DRAINED_LOCKS && openings.has(key))
-    return locks.filter(({ kind, key, pid }) =>
-      kind === PROXY_LOCKS
-        ? reports.filter((report) => report.pid === pid).length < openings.size
-        : kind === READ_LOCKS && (openings.has(key) || !fence.shards.some(({ opening }) => opening === key)),
+    return locks.filter(
+      ({ kind, pid }) => kind === PROXY_LOCKS && reports.filter((report) => report.pid === pid).length < openings.size,
     )
   }
 }
 
 /** See {@link READ_LEASE}. */
-async function recall(
-  db: Database,
-  fence: FenceMirror,
-  shards: readonly ShardRow[],
-  { signal }: DrainOptions,
-): Promise<void> {
-  const choose = readersOf(fence, shards)
+async function recall(db: Database, shards: readonly ShardRow[], { signal }: DrainOptions): Promise<void> {
+  const choose = readersOf(shards)
   const readers = choose(await heldLocks(db))
   if (readers.length === 0) return
-  const openings = new Set(shards.map(({ opening }) => opening))
-  for (const { kind, key } of readers) if (kind === READ_LOCKS) openings.add(key)
-  await notify(db, 'release', [...openings])
+  await notify(
+    db,
+    'release',
+    shards.map(({ opening }) => opening),
+  )
   // Whoever confirms this number or a higher one has heard the above.
   const number = await value<number>(
     db,
     `select n::integer, pg_notify($1, 'confirm ' || n) from nextval('meridian.recalls') n`,
-    [READ_LEASE.mirrorChannel],
+    [READ_LEASE.channel],
   )
-  const isAwaited = ({ kind, key, pid }: HeldLock): boolean =>
-    readers.some((reader) => reader.pid === pid) &&
-    (kind === READ_LOCKS ? openings.has(key) : key < (number ?? Infinity))
+  const isAwaited = ({ key, pid }: HeldLock): boolean =>
+    readers.some((reader) => reader.pid === pid) && key < (number ?? Infinity)
   await outwait(db, (locks) => choose(locks).filter(isAwaited), waitMsOf(READ_LEASE.ms), signal)
 }
 

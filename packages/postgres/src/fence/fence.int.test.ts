@@ -255,7 +255,9 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
           .map((each) => each.opening)
       }
       const [opening] = await leased()
-      const recalled = new Promise((resolve) => proxy.once('notification', resolve))
+      const recalled = new Promise((resolve) =>
+        proxy.on('notification', (each) => each.payload !== 'changed' && resolve(each)),
+      )
       const startMs = performance.now()
       await (what === 'a freeze' ? freezeShard(agent, LOW.id) : endLeases(agent))
       expect(performance.now() - startMs).toBeGreaterThan(READ_LEASE.ms)

@@ -191,7 +191,6 @@ export async function freezeShards(db: Database, ids: readonly ShardId[], option
   const before = await readConverted(db)
   await giveNotice(
     db,
-    before,
     named(before, ids).filter(({ state }) => state === 'open'),
     options,
   )

@@ -4,8 +4,6 @@ import type { KeyType } from '../keys.ts'
 export const GATE_LOCKS = 1_296_388_676
 /** A writer of unclaimed keys. The second key is their layout. */
 export const LAYOUT_LOCKS = GATE_LOCKS + 1
-/** A read lease as 0.4.0 takes and recalls it. The second key is the opening. */
-export const READ_LOCKS = GATE_LOCKS - 1
 /** A proxy. The second key is the last recall that it has confirmed. */
 export const PROXY_LOCKS = GATE_LOCKS - 2
 /** A proxy that has drained a shard. The second key is the opening. */

@@ -26,14 +26,12 @@ end $$;`
  *
  * A freeze notifies `release OPENING` and then `confirm N`. It waits until each proxy has confirmed, or until the read
  * leases have run out. A look that is sent after the notification is answered after it, so it extends nothing. A proxy that
- * has reported the shard as drained is not waited for. `abort PID` asks a proxy to roll back the transaction of that process.
+ * has reported the shard as drained is not waited for. `abort PID` asks a proxy to roll back the transaction of that process,
+ * and `changed` to look.
  */
 export const READ_LEASE = {
   ms: 2000,
-  /** For `release` and `abort`. */
   channel: 'meridian_read_lease',
-  /** For `confirm` and `changed`, which a proxy of 0.4.0 would misread. */
-  mirrorChannel: 'meridian_fence',
   /** `listen` must have committed. */
   joinSql: `select pg_advisory_lock_shared(${PROXY_LOCKS}, 0)`,
   lookSql: 'select meridian.watch_fence()',
