@@ -12,11 +12,11 @@ const spare = (more: Partial<Step> = {}): Step => ({ ...more, kind: 'create-spar
 it('starts no step on keys that another has changed since the state was read', () => {
   const schedule = new Schedule(() => 0)
   const [low, all, high] = [claim(LOW), claim(EVERY_KEY), claim(HIGH)]
-  expect(schedule.take([low, all, high], [], 0)).toEqual([low, high])
+  expect(schedule.take([low, all, high], [], 0)).toEqual([[low, high]])
   const busy = schedule.running
   for (const step of busy) schedule.ended(step, 1)
   expect(schedule.take([all], busy, 2)).toEqual([])
-  expect(schedule.take([all], schedule.running, 3)).toEqual([all])
+  expect(schedule.take([all], schedule.running, 3)).toEqual([[all]])
 })
 
 it('counts a delay anew after a break or progress', () => {
@@ -38,7 +38,26 @@ it('tells a failure for as long as its step is planned, and pauses before the ne
 })
 
 it('lets no long step hold a short one up', () => {
-  const long = ['a', 'b', 'c', 'd', 'e'].map((start) => claim({ start: keyOfText(start), end: keyOfText(`${start}z`) }))
+  const long = Array.from({ length: 7 }, (_, at): Step => ({ kind: 'create-spare', on: `spare ${at}` }))
   const short: Step = { kind: 'synchronize', on: 'names', names: '' }
-  expect(new Schedule(() => 0).take([...long, short], [], 0)).toEqual([...long.slice(0, 4), short])
+  expect(new Schedule(() => 0).take([...long, short], [], 0).flat()).toEqual([...long.slice(0, 6), short])
+})
+
+it('gathers long steps while a batch of their kind runs', () => {
+  const schedule = new Schedule(() => 0)
+  expect(schedule.take([claim(LOW)], [], 0)).toHaveLength(1)
+  expect(schedule.take([claim(LOW), claim(HIGH)], schedule.running, 1)).toEqual([])
+})
+
+it('does not let one range fail the others for ever', () => {
+  const schedule = new Schedule(() => 0.5)
+  let left = Array.from({ length: 300 }, (_, at) => claim({ start: keyOfText(`${at}a`), end: keyOfText(`${at}b`) }))
+  const bad = left[0] ?? expect.unreachable()
+  for (let nowMs = 0; nowMs < 20_000; nowMs += 50) {
+    for (const batch of schedule.take(left, [], nowMs)) {
+      if (!batch.includes(bad)) left = left.filter((step) => !batch.includes(step))
+      schedule.ended(batch, nowMs, batch.includes(bad) ? 'it has stray rows' : undefined)
+    }
+  }
+  expect(left).toEqual([bad])
 })

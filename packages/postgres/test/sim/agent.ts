@@ -1,104 +1,142 @@
 import type { ShardPosition } from '@meridian/protocol'
-import type { SeededRandom } from '@meridian/testkit'
-import type { NodeId } from '@meridian/topology'
+import type { NodeId, ShardId } from '@meridian/topology'
+import { gateDuties } from '../../src/agent/gate-duties.ts'
+import { needsPeers } from '../../src/agent/plan/owner.ts'
+import { plan } from '../../src/agent/plan/plan.ts'
 import { AGENT_LIMITS } from '../../src/agent/plan/step.ts'
 import type { Duty, Facts, Planned, Step } from '../../src/agent/plan/step.ts'
 import { positionsOf } from '../../src/agent/positions.ts'
 import { Schedule } from '../../src/agent/schedule.ts'
+import type { Batch } from '../../src/agent/schedule.ts'
 import type { DatabaseState } from '../../src/agent/state.ts'
+import { overlapping } from '../../src/key-sets.ts'
 import type { Database } from './database.ts'
-import { carryOut, StepFailure } from './steps.ts'
-import type { Context, Work } from './steps.ts'
+import { OUTDATED, StepFailure } from './steps/context.ts'
+import type { Work } from './steps/context.ts'
+import { carryOut } from './steps/run-step.ts'
+import type { World } from './world.ts'
 
-export type Planner = (facts: Facts) => Planned[]
+/** A step takes a whole tick here, so a new term waits longer for its filters. */
+const LIMITS = { ...AGENT_LIMITS, idleMs: 5_000, deleteAfterMs: 8_000, synchronousWaitMs: 6_000, settleMs: 6_000 }
 
-const LIMITS = { ...AGENT_LIMITS, idleMs: 5_000, deleteAfterMs: 8_000 }
+const pairOf = ({ shard, generation }: Duty): string => `${shard} ${generation}`
 
-interface AgentParts extends Pick<Context, 'db' | 'isReleased' | 'onDeleted'> {
-  readonly others: readonly Database[]
-  readonly planner: Planner
-  readonly random: SeededRandom
-  readonly onEnded: (step: Step, failure: string | undefined) => void
-}
+/** The spare slot moves on as often as under a heavy load. */
+const hurried = (step: Step): Step => (step.kind === 'advance-spare' ? { ...step, afterMs: 2_000 } : step)
 
-/** One life of an agent: what `Reconciler` and `Peer` do around the real plan and the real schedule. */
+/** One life of an agent: what `AgentRun`, `Reconciler` and `Peer` do around the real plan and the real schedule. */
 export class Agent {
   duties: readonly Duty[] | undefined
   planned: readonly Planned[] = []
-  readonly #parts: AgentParts
+  /** Some of its steps hang for seconds. */
+  isSlow = false
+  /** It gets no assignment until then. */
+  deafUntilMs = 0
+  readonly #world: World
+  readonly #db: Database
   readonly #schedule: Schedule
-  readonly #peers: Map<NodeId, DatabaseState | string | undefined>
-  readonly #running = new Map<Step, Work<unknown>>()
+  readonly #peers = new Map<NodeId, DatabaseState | string | undefined>()
+  readonly #running = new Map<Batch, Work>()
+  readonly #leases = new Map<string, number>()
+  #gateDuties = new Map<ShardId, Duty | null>()
+  #told = ''
+  readonly #stuckUntilMs = new WeakMap<Batch, number>()
 
-  constructor(parts: AgentParts) {
-    this.#parts = parts
-    this.#schedule = new Schedule(() => parts.random.next())
-    this.#peers = new Map(parts.others.map(({ node }) => [node, undefined]))
-    parts.db.recordBoot()
+  constructor(world: World, db: Database) {
+    this.#world = world
+    this.#db = db
+    this.#schedule = new Schedule(() => world.random.next())
+    for (const other of world.databases) if (other !== db) this.#peers.set(other.node, undefined)
+    db.recordBoot()
   }
 
   facts(): Facts {
-    const { db } = this.#parts
-    const [duties, peers] = [this.duties ?? [], this.#peers]
-    return { self: db.node, duties, local: db.observe(), peers, synchronousStandby: undefined, limits: LIMITS }
+    const [self, duties, local] = [this.#db.node, this.duties ?? [], this.#db.observe()]
+    const synchronousStandby = this.#world.synchronousStandbyOf(self)
+    return { self, duties, local, peers: this.#peers, synchronousStandby, limits: LIMITS }
   }
 
-  positions(): ShardPosition[] {
+  position(shard: ShardId): ShardPosition | undefined {
     const waits = this.planned.flatMap((it) =>
       it.kind === 'wait' && it.obstacle ? { on: it.on, obstacle: it.obstacle } : [],
     )
     const obstacles = [...this.#schedule.failures, ...waits]
-    return positionsOf({ ...this.facts(), obstacles, lost: new Map(), copiedBytes: new Map() })
+    return positionsOf({ ...this.facts(), obstacles, lost: new Map(), copiedBytes: new Map() }, new Set([shard]))[0]
   }
 
   assign(duties: readonly Duty[]): void {
-    const isKnown = ({ shard, generation, role }: Duty) =>
-      this.duties?.some((each) => each.shard === shard && each.generation === generation && each.role === role)
-    if (!duties.every(isKnown)) for (const node of this.#peers.keys()) this.#forget(node)
-    this.duties = duties
+    const told = JSON.stringify(duties)
+    if (told === this.#told || this.#db.clock.nowMs < this.deafUntilMs) return
+    this.#told = told
+    const added = duties.filter(
+      (duty) => !this.duties?.some((it) => pairOf(it) === pairOf(duty) && it.role === duty.role),
+    )
+    if (added.some((duty) => needsPeers(this.#db.observe(), duty)))
+      for (const [node, state] of this.#peers) if (typeof state === 'object') this.#peers.set(node, undefined)
+    const isLeased = (duty: Duty) => (this.#leases.get(pairOf(duty)) ?? 0) > this.#db.clock.nowMs
+    this.duties = duties.map((duty) => Object.defineProperty({ ...duty }, 'leased', { get: () => isLeased(duty) }))
+    this.renewLeases([], 0)
+  }
+
+  renewLeases(granted: readonly Duty[], untilMs: number): void {
+    for (const duty of granted) this.#leases.set(pairOf(duty), untilMs)
+    this.#gateDuties = gateDuties(this.#db.disk.gates, this.duties, this.#gateDuties)
+    for (const [shard, duty] of this.#gateDuties) this.#db.leases.set(shard, duty ? this.#leaseEnd(duty) : 0)
   }
 
   read(peer: Database): void {
-    if (this.#parts.db.reaches(peer)) return void this.#peers.set(peer.node, peer.observe())
+    if (this.#db.reaches(peer)) return void this.#peers.set(peer.node, { ...peer.observe(), gates: [], open: {} })
     this.#peers.set(peer.node, 'no answer')
-    for (const step of this.#running.keys()) if ('peer' in step && step.peer === peer.node) this.#end(step, 'no answer')
+    for (const batch of this.#running.keys())
+      if ('peer' in batch[0] && batch[0].peer === peer.node) this.#end(batch, 'no answer')
   }
 
   reconcile(): void {
-    const { db, others, planner } = this.#parts
     if (this.duties === undefined) return
-    const facts = this.facts()
-    this.planned = planner(facts)
-    const connectTo = (node: NodeId): Database => {
-      const peer = others.find((each) => each.node === node && db.reaches(each))
-      if (peer === undefined) throw new StepFailure('no answer')
-      return peer
-    }
-    const steps = this.planned.filter((each) => each.kind !== 'wait')
-    for (const step of this.#schedule.take(steps, this.#schedule.running, db.clock.nowMs))
-      this.#running.set(step, carryOut({ ...this.#parts, local: facts.local, connectTo }, step))
+    const [world, db, facts] = [this.#world, this.#db, this.facts()]
+    this.planned = (world.mutant.plan ?? plan)(facts)
+    const steps = this.planned.filter((each) => each.kind !== 'wait').map(hurried)
+    world.ledger.checkPlan(db, facts, steps)
+    const context = { world, db, local: facts.local, leaseEnd: (duty: Duty) => this.#leaseEnd(duty) }
+    for (const batch of this.#schedule.take(steps, this.#schedule.running, db.clock.nowMs))
+      this.#running.set(batch, carryOut(context, batch))
   }
 
-  /** Each running step does at least one transaction. */
+  /** Each running step does up to two transactions. */
   work(): void {
-    for (const [step, work] of this.#running) {
+    const { random, clock } = this.#world
+    for (const [batch, work] of this.#running) {
+      if ((this.#stuckUntilMs.get(batch) ?? 0) > clock.nowMs) continue
+      if (this.isSlow && random.int(5) === 0) {
+        this.#stuckUntilMs.set(batch, clock.nowMs + random.int(8_000))
+        continue
+      }
+      const count = random.pick([0, 1, 1, 2, 2, 2, 2, 2])
       try {
-        if (work.next().done || (this.#parts.random.int(2) === 0 && work.next().done)) this.#end(step)
+        if ((count > 0 && work.next().done) || (count > 1 && work.next().done)) this.#end(batch)
       } catch (error) {
         if (!(error instanceof StepFailure)) throw error
-        this.#end(step, error.message)
+        this.#end(batch, error.message)
       }
     }
   }
 
-  #end(step: Step, failure?: string): void {
-    this.#running.delete(step)
-    if ('peer' in step) this.#forget(step.peer)
-    this.#schedule.ended(step, this.#parts.db.clock.nowMs, failure)
-    this.#parts.onEnded(step, failure)
+  #leaseEnd(duty: Duty): number {
+    if (this.#world.mutant.flaw === 'endless leases') return Infinity
+    const leads = overlapping(this.duties ?? [], duty).some(({ role }) => role === 'leader')
+    return leads && this.#db.disk.boot.standing === 'resumed' ? (this.#leases.get(pairOf(duty)) ?? 0) : 0
   }
 
-  #forget(node: NodeId): void {
-    if (typeof this.#peers.get(node) === 'object') this.#peers.set(node, undefined)
+  #end(batch: Batch, failure?: string): void {
+    this.#running.delete(batch)
+    this.#schedule.ended(batch, this.#db.clock.nowMs, failure === OUTDATED ? undefined : failure)
+    for (const step of batch) {
+      const on = typeof step.on === 'string' ? step.on : `[${step.on.start},${step.on.end})`
+      const told = Object.entries(step).filter(([field]) =>
+        ['why', 'standing', 'gap', 'lsn', 'names', 'peer'].includes(field),
+      )
+      const how = failure === undefined ? told.map(([, value]) => value as unknown).join(' ') : `FAILED: ${failure}`
+      this.#world.say(`  ${this.#db.node} ${step.kind} ${on} ${how}`)
+    }
   }
 }

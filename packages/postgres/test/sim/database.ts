@@ -1,30 +1,50 @@
 import { keyOfText, rangeContains } from '@meridian/topology'
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
-import { isKept, keysOf, overlapping, without } from '../../src/agent/state.ts'
-import type { Boot, Copy, DatabaseState, Mark, Slot, Standing, Term } from '../../src/agent/state.ts'
+import { memo } from '../../src/agent/memo.ts'
+import type { News } from '../../src/agent/news.ts'
+import { isKept } from '../../src/agent/state-queries.ts'
+import type { Boot, Copy, DatabaseState, Filter, Mark, Slot, Standing, Stream } from '../../src/agent/state.ts'
+import { voided } from '../../src/agent/steps/copies.ts'
+import type { Gate } from '../../src/fence/fence.ts'
+import { copiesOf, withCopy } from './copies.ts'
+import type { CopyRow } from './copies.ts'
 
 /** The letter of its tenant, and a number. Applications only insert. */
 export type Row = string
 export const isIn = (keys: KeyRange, row: Row): boolean => rangeContains(keys, keyOfText(row.charAt(0)))
 
-export type MarkRow = Mark & { readonly shard: ShardId; readonly priorBoot: string }
+export type MarkRow = Mark & { readonly priorBoot: string }
+
+/** The row filters. Each change makes a new object. */
+type Publications = Readonly<Partial<Record<string, readonly KeyRange[]>>>
 
 /** Its LSN is its index in the WAL. */
 export interface Commit {
   readonly inserted?: readonly Row[]
   readonly deleted?: readonly Row[]
+  /** A stream has brought it. */
+  readonly isEcho?: boolean
   readonly mark?: MarkRow
-  readonly isNew?: boolean
+  readonly news?: News | undefined
+  /** When its transaction began. It is decoded with these. */
+  readonly publications: Publications
 }
 
-export interface Stream {
-  readonly source: NodeId
-  readonly publication: string
-  readonly keys: KeyRange & { readonly shard: ShardId }
+/** Of an application. One with an LSN has committed, and waits for the synchronous standby. */
+export interface Transaction extends Pick<Commit, 'publications'> {
+  readonly inserted: Row[]
+  lsn?: number
+}
+
+export interface Subscription {
+  readonly stream: Stream
   enabled: boolean
+  flushes: boolean
   isCopied: boolean
+  errors: number
   /** The end of the last commit that it has applied, or of its first copy. */
   origin?: number
+  mark?: MarkRow
 }
 
 /** A row of `meridian.lost`. */
@@ -37,19 +57,27 @@ export interface Entry {
   savedAt?: string | undefined
 }
 
+export const SPARE = 'spare'
+const FORM = { tables: 't', columns: 'c' }
+const SCHEMA = { version: 0, digest: '', level: 0, freezes: 0, isPaused: false }
+const UNSET = { barrier: null, synchronous: null, level: 0, freezes: 0, frozenAt: null, handover: null }
+
 const emptyDisk = () => ({
   wal: [] as Commit[],
   rows: new Set<Row>(),
-  copies: [] as Copy[],
-  terms: new Map<string, Term>(),
-  marks: new Map<string, MarkRow>(),
-  proofs: new Map<string, Pick<Mark, 'hasHole' | 'compared' | 'difference'>>(),
+  copies: [] as CopyRow[],
+  version: 0,
+  /** The version of the last change that took keys from a filter. */
+  narrowed: 0,
+  filters: [] as Filter[],
+  publications: {} as Publications,
+  mark: { id: '', n: 0, wallMs: 0, boot: '', priorBoot: '', lsn: 0, ...FORM, ...UNSET } as MarkRow,
   lost: [] as Entry[],
   /** With their confirmed LSN. */
   slots: new Map<string, number>(),
-  streams: new Map<string, Stream>(),
-  publications: new Set<string>(),
-  fences: new Map<ShardId, KeyRange & { token: string; untilMs: number }>(),
+  subscriptions: new Map<string, Subscription>(),
+  gates: [] as Gate[],
+  synchronousNames: '',
   boot: { id: '', standing: 'resumed' as Standing },
   ended: [] as Boot[],
   timeline: 1,
@@ -57,30 +85,46 @@ const emptyDisk = () => ({
 })
 export type Disk = ReturnType<typeof emptyDisk>
 
-export const SPARE = 'spare'
-export const FORM = { tables: 't', columns: 'c' }
-const SCHEMA = { version: 0, digest: '', level: 0, freezes: 0, isPaused: false }
+const copiesIn = memo(copiesOf)
+const openOf = memo((gates: readonly Gate[]) =>
+  Object.fromEntries(gates.filter(({ isOpen }) => isOpen).map(({ shard, token }) => [shard, token])),
+)
 
 /** A PostgreSQL server with the schema `meridian`, in memory. Every commit is durable. */
 export class Database {
   readonly node: NodeId
+  readonly major: number
   readonly clock: { nowMs: number }
   disk = emptyDisk()
   isUp = true
-  /** From the other regions and the global tier. */
+  /** From the global tier. */
   isCut = false
-  /** Of the running subscriptions: when each has connected. */
-  readonly workers = new Map<string, number>()
+  /** The databases to which it has no link. */
+  readonly severed = new Set<Database>()
+  /** Of the running subscriptions. `pid` is the time at which it has connected. */
+  readonly workers = new Map<string, { readonly pid: number; waitsSinceMs?: number | undefined }>()
   readonly activeSlots = new Set<string>()
+  readonly transactions = new Set<Transaction>()
+  /** Their ends, by gate. */
+  readonly leases = new Map<ShardId, number>()
   #start = { id: 'first', replayed: 0, isPromoted: false }
 
-  constructor(node: NodeId, clock: { nowMs: number }) {
+  constructor(node: NodeId, major: number, clock: { nowMs: number }) {
     this.node = node
+    this.major = major
     this.clock = clock
   }
 
+  get copies(): readonly Copy[] {
+    return copiesIn(this.disk.copies)
+  }
+
+  copyOf(row: Row): Copy | undefined {
+    return this.copies.find((copy) => isIn(copy, row))
+  }
+
   reaches(other: Database): boolean {
-    return this.isUp && other.isUp && !this.isCut && !other.isCut
+    return this.isUp && other.isUp && !this.severed.has(other) && !other.severed.has(this)
   }
 
   rowsOf(keys: KeyRange): Row[] {
@@ -88,62 +132,82 @@ export class Database {
   }
 
   admits(row: Row): boolean {
-    return this.isUp && this.disk.fences.values().some((fence) => fence.untilMs > this.clock.nowMs && isIn(fence, row))
+    return this.disk.gates.some(
+      (gate) => gate.isOpen && (this.leases.get(gate.shard) ?? 0) > this.clock.nowMs && isIn(gate, row),
+    )
   }
 
-  commit(commit: Commit): void {
-    const { wal, rows, marks } = this.disk
-    wal.push(commit)
+  commit(commit: Partial<Commit>): void {
+    const { wal, rows, publications } = this.disk
+    wal.push({ publications, ...commit })
     for (const row of commit.inserted ?? []) rows.add(row)
     for (const row of commit.deleted ?? []) rows.delete(row)
-    if (commit.mark) marks.set(commit.mark.term, commit.mark)
   }
 
-  /** With the trigger `stamp_mark`. */
-  raiseMark(term: string, change: Partial<Mark>): MarkRow {
-    const old = this.disk.marks.get(term)
-    if (old === undefined) throw new Error(`${this.node} has no mark of ${term}`)
-    const mark = { ...old, n: old.n + 1, ...change, priorBoot: old.boot ?? '', boot: this.disk.boot.id }
-    this.commit({ mark })
-    return mark
+  /** As `meridian.next_mark`. It counts only when it is sent. */
+  nextMark(): MarkRow {
+    const { mark, boot, wal } = this.disk
+    const wallMs = boot.standing === 'resumed' ? this.clock.nowMs : mark.wallMs
+    return { ...mark, n: mark.n + 1, priorBoot: mark.boot, boot: boot.id, lsn: wal.length, wallMs }
   }
 
-  storeCopy(keys: KeyRange, copy: Copy | undefined): void {
-    const { copies } = this.disk
-    const old = overlapping(copies, keys)
-    const rest = copies.flatMap((each) => (old.includes(each) ? without(each, keys) : [each]))
-    this.disk.copies = [...rest, ...(copy ? [copy] : [])].toSorted((a, b) => (a.start < b.start ? -1 : 1))
-    this.commit({})
+  sendMark(mark: MarkRow, news?: News): void {
+    this.disk.mark = mark
+    this.commit(this.disk.boot.standing === 'behind' ? {} : { mark, news })
+  }
+
+  /** A bare range gets no copy. */
+  put(copies: readonly (Copy | KeyRange)[]): void {
+    const { disk } = this
+    disk.version += 1
+    for (const copy of copies) disk.copies = withCopy(disk.copies, copy, disk.version)
   }
 
   releaseKept(shard: ShardId): void {
-    for (const copy of this.disk.copies)
-      if (isKept(copy) && copy.shard === shard) this.storeCopy(copy, { ...keysOf(copy), state: 'void', shard })
+    this.put(this.copies.filter((copy) => isKept(copy) && copy.shard === shard).map((copy) => voided(copy)))
+  }
+
+  close(gates: readonly Pick<Gate, 'shard'>[]): void {
+    const isAmong = (gate: Gate) => gates.some(({ shard }) => shard === gate.shard)
+    this.disk.gates = this.disk.gates.map((gate) => (isAmong(gate) ? { ...gate, isOpen: false } : gate))
+  }
+
+  enable(stream: string, enabled: boolean): void {
+    const subscription = this.disk.subscriptions.get(stream)
+    if (subscription) subscription.enabled = enabled
+    if (!enabled) this.workers.delete(stream)
   }
 
   snapshot(): Disk {
     return { ...structuredClone({ ...this.disk, wal: [] }), wal: [...this.disk.wal] }
   }
 
+  stop(): void {
+    this.isUp = false
+    for (const lost of [this.workers, this.transactions, this.leases]) lost.clear()
+  }
+
   start(isPromoted: boolean): void {
     this.isUp = true
+    this.close(this.disk.gates)
     this.#start = { id: `boot-${this.clock.nowMs}`, replayed: this.disk.wal.length, isPromoted }
   }
 
   /** As in `proof/boots.ts`. */
   recordBoot(): void {
-    const { boot, copies, slots, marks, terms, probedMs, ended } = this.disk
+    const { boot, slots, mark, probedMs, ended } = this.disk
     const { id, replayed, isPromoted } = this.#start
     if (boot.id === id) return
-    const lostSlots = copies.length > 0 && !slots.has(SPARE)
-    const endedMs = Math.max(probedMs, ...terms.keys().map((term) => marks.get(term)?.wallMs ?? 0))
-    ended.push({ id: boot.id, endedMs, endedLsn: lostSlots ? replayed : null })
+    const lostSlots = this.copies.length > 0 && !slots.has(SPARE)
+    const endedMs = Math.max(probedMs, mark.wallMs)
+    ended.push({ id: boot.id, system: null, endedMs, endedLsn: lostSlots ? replayed : null })
     const stays = boot.standing === 'behind' || boot.standing === 'restored' || isPromoted
     this.disk.boot = { id, standing: stays ? boot.standing : lostSlots ? 'restored' : 'started' }
   }
 
   observe(): DatabaseState {
     const { disk } = this
+    const subscriptions = [...disk.subscriptions.values()]
     const slots = [...disk.slots].map(([name, confirmed]): Slot => ({
       name,
       confirmed,
@@ -156,7 +220,7 @@ export class Database {
       keyspace: 'shop',
       keyType: 'text',
       installed: true,
-      major: 15,
+      major: this.major,
       system: this.node,
       timeline: String(disk.timeline),
       nowMs: this.clock.nowMs,
@@ -165,31 +229,32 @@ export class Database {
       columns: FORM.columns,
       schema: SCHEMA,
       failoverSlots: false,
-      synchronousNames: '',
-      maySynchronize: false,
+      synchronousNames: disk.synchronousNames,
+      maySynchronize: true,
       standing: disk.boot.id === this.#start.id ? disk.boot.standing : 'unrecorded',
-      boots: [...disk.ended, { id: disk.boot.id, endedMs: null, endedLsn: null }],
+      boots: [...disk.ended, { id: disk.boot.id, system: null, endedMs: null, endedLsn: null }],
       saved: disk.lost.flatMap(({ shard, savedAt }) => (savedAt === undefined ? [] : [{ shard, at: savedAt }])),
-      copies: disk.copies,
-      terms: [...disk.terms.values()],
-      marks: [...disk.marks.values()].map((mark) =>
-        disk.proofs.has(mark.term) ? Object.assign({}, mark, disk.proofs.get(mark.term)) : mark,
-      ),
+      version: disk.version,
+      copies: this.copies,
+      filters: disk.filters,
+      streams: subscriptions.map(({ stream }) => stream),
+      marks: [disk.mark, ...subscriptions.map(({ mark }) => mark).filter((mark) => mark !== undefined)],
       slots: slots.filter(({ name }) => name !== SPARE),
       spare: slots.find(({ name }) => name === SPARE) ?? null,
-      subscriptions: [...disk.streams].map(([name, { enabled, isCopied }]) => ({
+      subscriptions: subscriptions.map(({ stream: { name }, enabled, flushes, isCopied, errors }) => ({
         name,
         oid: 0,
         enabled,
         running: this.workers.has(name),
-        flushes: false,
+        flushes,
         missing: 0,
         unready: isCopied ? 0 : 1,
-        errors: 0,
+        errors,
         copying: null,
       })),
-      publications: [...disk.publications].map((name) => ({ name, current: true, settled: true })),
-      open: Object.fromEntries([...disk.fences].map(([shard, { token }]) => [shard, token])),
+      publications: Object.keys(disk.publications).map((name) => ({ name, current: true, version: '' })),
+      gates: disk.gates,
+      open: openOf(disk.gates),
       unclaimed: [],
     }
   }

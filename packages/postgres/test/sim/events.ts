@@ -1,18 +1,38 @@
 import { parseShardId } from '@meridian/topology'
-import { hasStream, positionOf } from '../../src/agent/state.ts'
+import { hasStream, positionOf } from '../../src/agent/state-queries.ts'
+import { detached } from '../../src/agent/steps/detach.ts'
 import type { Copy, Position } from '../../src/agent/state.ts'
 import { isIn } from './database.ts'
+import { replicate } from './replication.ts'
+import { reached } from './steps/streams.ts'
+import { abort } from './transfer.ts'
 import type { Database, Disk, Row } from './database.ts'
 import { STALE_TICKS } from './world.ts'
 import type { World } from './world.ts'
+
+const LAG_MS = 10_000
 
 type Happening = (world: World, db: Database, what: string) => void
 
 function stop(world: World, db: Database): void {
   world.agents.delete(db.node)
-  db.isUp = false
-  db.workers.clear()
-  db.disk.fences.clear()
+  db.stop()
+}
+
+function cut(world: World, db: Database): void {
+  db.isCut = true
+  for (const other of world.databases) db.severed.add(other)
+}
+
+/** As a forced takeover, it does not ask whether the copy is complete. */
+function takeOver(world: World, db: Database, tenant: string, keepsLinks: boolean): void {
+  const range = world.ranges.of(tenant)
+  const owner = world.database(range.owner)
+  if (!range.standbys.includes(db.node) || db.isCut) return
+  if (keepsLinks) owner.isCut = true
+  else cut(world, owner)
+  while (world.hasLease(owner.node)) world.run(1)
+  if (range.owner === owner.node) world.move(range, db.node)
 }
 
 /** It takes long enough for the other agents to notice. The agent is not started. */
@@ -23,27 +43,26 @@ function putBack(world: World, db: Database, disk: Disk | undefined, how: 'backu
   const before = db.disk
   db.disk = disk
   db.disk = db.snapshot()
-  if (how !== 'disk') for (const lost of [db.disk.slots, db.disk.fences]) lost.clear()
+  if (how !== 'disk') db.disk.slots.clear()
   if (how === 'promotion') db.disk.timeline = world.clock.nowMs
   db.start(how === 'promotion')
   world.ledger.afterRestore(db, before)
-  excuseUnmarked(world, db, how === 'disk')
+  if (how === 'disk') excuseUnmarked(world, db)
   excuseShortHoles(world, db)
 }
 
 /** A limit in restore.md: only a comparison finds a hole that lies between two marks. */
 function excuseShortHoles(world: World, db: Database): void {
-  for (const [name, { source, keys, origin }] of db.disk.streams) {
-    const { wal, slots } = world.database(source).disk
+  for (const [name, { stream, origin, mark }] of db.disk.subscriptions) {
+    const { wal, slots } = world.database(stream.source).disk
     const hole = wal.slice(origin, slots.get(name) ?? 0)
-    if (hole.some(({ mark }) => mark?.shard === keys.shard)) continue
-    for (const row of hole.flatMap(({ inserted = [] }) => inserted))
-      if (isIn(keys, row)) world.ledger.unnoticed.get(db)?.add(row)
+    if (mark && hole.some((commit) => commit.mark)) continue
+    for (const row of hole.flatMap(({ inserted = [] }) => inserted)) world.ledger.unnoticed.get(db)?.add(row)
   }
 }
 
-/** A limit in restore.md: lost writes after a standby's last mark, on a copied disk or beyond the end of a term. */
-function excuseUnmarked({ databases, ledger }: World, db: Database, isDisk: boolean): void {
+/** A limit in restore.md: lost writes after a standby's last mark, on a copied disk. */
+function excuseUnmarked({ databases, ledger }: World, db: Database): void {
   for (const standby of databases) {
     const state = standby.observe()
     const positionsOf = (copy: Copy) =>
@@ -55,9 +74,9 @@ function excuseUnmarked({ databases, ledger }: World, db: Database, isDisk: bool
       ),
     ]
     for (const { at, rows } of held) {
-      const mark = at?.node === db.node ? db.disk.marks.get(at.term) : undefined
-      if (!at || !mark || at.n > mark.n || !(mark.ended || (isDisk && at.boot === db.disk.boot.id))) continue
-      const isLater = (row: Row) => (ledger.owed.get(row) ?? 0) > mark.wallMs && ledger.writers.get(row) === db
+      const { mark, boot } = db.disk
+      if (at?.node !== db.node || at.n > mark.n || at.boot !== boot.id) continue
+      const isLater = (row: Row) => (ledger.owed.get(row) ?? 0) > mark.wallMs && ledger.commits.get(row)?.db === db
       for (const row of rows) if (isLater(row) && !db.disk.rows.has(row)) ledger.unnoticed.get(standby)?.add(row)
     }
   }
@@ -66,19 +85,34 @@ function excuseUnmarked({ databases, ledger }: World, db: Database, isDisk: bool
 /** Each happens to one region. The last word is a tenant, which stands for its range, or as the name says. */
 const EVENTS = {
   wait: (world, _, ticks) => world.run(Number(ticks)),
-  write: (world, _, tenant) => world.write(tenant),
+  write: (world, _, tenant) => world.applications.write(tenant),
+  calm: ({ ledger }) => void (ledger.isCalm = true),
+  /** Its streams from the owner stand still for a while. */
+  lag: ({ lagsUntilMs, ranges, clock }, { node }, tenant) =>
+    void lagsUntilMs.set(`${node} ${ranges.of(tenant).owner}`, clock.nowMs + LAG_MS),
   kill: (world, db) => void world.agents.delete(db.node),
   stop,
-  cut: (_, db) => void (db.isCut = true),
+  cut,
+  /** Only its link to the owner fails. */
+  sever: (world, db, tenant) => void db.severed.add(world.database(world.ranges.of(tenant).owner)),
+  slow: ({ agents }, { node }) => void Object.assign(agents.get(node) ?? {}, { isSlow: true }),
+  deaf: ({ agents, clock }, { node }) =>
+    void Object.assign(agents.get(node) ?? {}, { deafUntilMs: clock.nowMs + LAG_MS }),
+  /** For a moment, the range is missing from its assignments. */
+  gap({ agents }, { node }, tenant) {
+    const agent = agents.get(node)
+    if (agent?.duties) agent.assign(agent.duties.filter((duty) => !isIn(duty, tenant)))
+  },
   start(world, db) {
     db.isCut = false
+    db.severed.clear()
     if (!db.isUp) db.start(false)
     if (!world.agents.has(db.node)) world.startAgent(db)
   },
   'lose-slots': (_, db) => db.disk.slots.clear(),
   /** A clone of this standby reads its slots to their end. */
   clone(world, db) {
-    for (const [name, { source }] of db.disk.streams) {
+    for (const { name, source } of db.observe().streams) {
       const { wal, slots } = world.database(source).disk
       if (!slots.has(name) || !world.database(source).isUp) continue
       slots.set(name, wal.length)
@@ -98,6 +132,29 @@ const EVENTS = {
   split({ ranges, transfers }, _, tenant) {
     if (!transfers.has(ranges.of(tenant))) ranges.split(tenant)
   },
+  merge: ({ ranges, transfers }, _, tenant) => ranges.merge(tenant, (range) => transfers.has(range)),
+  /** A transfer that gets as far as its commit, and stays there. */
+  freeze(world, { node }, tenant) {
+    const range = world.ranges.of(tenant)
+    play(world, `transfer ${node} ${tenant}`)
+    Object.assign(world.transfers.get(range) ?? {}, { isHeld: true })
+    while (world.transfers.has(range) && !world.transfers.get(range)?.isReached) world.run(1)
+  },
+  abort: (world, _, tenant) => abort(world, world.ranges.of(tenant)),
+  /** A transfer in which the third database hears the new owner before the old one. */
+  outrun(world, db, tenant) {
+    const range = world.ranges.of(tenant)
+    const third = world.databases.find(({ node }) => node !== db.node && node !== range.owner) ?? db
+    play(world, `transfer ${db.node} ${tenant}`)
+    while (world.transfers.has(range) && !range.isFrozen) world.run(1)
+    const { owner } = range
+    play(world, `lag ${third.node} ${tenant}`)
+    while (world.lags(third, owner) && db.copyOf(tenant)?.state !== 'leading') world.run(1)
+    world.lagsUntilMs.clear()
+    for (const source of [db.node, owner])
+      for (const each of third.disk.subscriptions.values())
+        if (each.stream.source === source) replicate(world, third, each, Infinity)
+  },
   /** Makes it a standby, or removes it. */
   standby({ ranges, transfers }, { node }, tenant) {
     const range = ranges.of(tenant)
@@ -109,15 +166,9 @@ const EVENTS = {
     range.standbys = [...new Set([...range.standbys, node])]
     transfers.set(range, { to: node, sinceMs: clock.nowMs })
   },
-  /** It cuts the owner off. As a forced takeover, it does not ask whether the copy is complete. */
-  takeover(world, db, tenant) {
-    const range = world.ranges.of(tenant)
-    const { owner } = range
-    if (!range.standbys.includes(db.node) || db.isCut) return
-    world.database(owner).isCut = true
-    while (world.hasLease(owner)) world.run(1)
-    if (range.owner === owner) world.move(range, db.node)
-  },
+  takeover: (world, db, tenant) => takeOver(world, db, tenant, false),
+  /** A takeover from an owner that has lost only the global tier. Its streams go on. */
+  seize: (world, db, tenant) => takeOver(world, db, tenant, true),
   'accept-loss'(_, db) {
     if (!db.isUp) return
     db.recordBoot()
@@ -129,9 +180,9 @@ const EVENTS = {
     db.releaseKept(parseShardId(shard))
   },
   recopy({ ledger }, db, shard) {
-    for (const copy of db.disk.copies.filter(hasStream).filter((each) => each.shard === shard)) {
+    for (const copy of db.copies.filter(hasStream).filter((each) => each.shard === shard)) {
       ledger.giveUp(db.rowsOf(copy))
-      db.disk.proofs.set(copy.position.term, { hasHole: true })
+      db.put([detached({ ...copy, unproven: undefined }, { ...reached(db, copy), doubted: true, differs: undefined })])
     }
   },
   /** The operator does what the obstacles of this agent say. Of two ways, he takes the one without loss. */
@@ -154,9 +205,12 @@ export type Kind = keyof typeof EVENTS
 /** Such as `takeover eu a`. */
 export type Event = `${Kind} ${string}`
 
+export const DAMAGES: readonly Kind[] = ['restore', 'restore-disk', 'promote', 'lose-slots', 'clone']
+
 export function play(world: World, event: Event): void {
   const [kind, node = '', what = 'a'] = event.split(' ')
   if (kind !== 'wait' && kind !== 'advice') world.say(event)
+  if ([...DAMAGES, 'drop'].includes(kind ?? '')) world.ledger.isIntact = false
   const happen: Happening = EVENTS[kind as Kind]
   happen(world, world.database(node), what)
 }

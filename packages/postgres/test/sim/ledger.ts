@@ -1,9 +1,20 @@
-import type { KeyRange, ShardId } from '@meridian/topology'
-import { isKept } from '../../src/agent/state.ts'
+import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
+import type { ActionOf, Duty, Facts, Step } from '../../src/agent/plan/step.ts'
+import { hasStream, isKept } from '../../src/agent/state-queries.ts'
+import { within } from '../../src/key-sets.ts'
 import { isIn } from './database.ts'
 import type { Database, Disk, Entry, Row } from './database.ts'
 
-export type Rule = 'one fence' | 'complete copy' | 'accounted for' | 'last copy' | 'planning ends'
+export type Rule =
+  | 'one fence'
+  | 'complete copy'
+  | 'accounted for'
+  | 'last copy'
+  | 'planning ends'
+  | 'exact list'
+  | 'residency'
+  | 'no needless stream'
+  | 'synchronous'
 
 export class Violation extends Error {
   readonly rule: Rule
@@ -18,17 +29,95 @@ export class Violation extends Error {
 export class Ledger {
   /** With the time of the commit. A row leaves when a person gives it up, or a restore destroys its last copy. */
   readonly owed = new Map<Row, number>()
-  readonly writers = new Map<Row, Database>()
+  readonly commits = new Map<Row, { readonly db: Database; readonly generation: number; readonly atMs: number }>()
+  /** No database was restored, no slot lost or read by another, and no quarantine dropped. */
+  isIntact = true
+  /** All copies and streams are there, and no fault is to come. */
+  isCalm = false
   /** By standby: rows in which it differs from its owner, while no mark can show that. See "Limits" in restore.md. */
   readonly unnoticed = new Map<Database, Set<Row>>()
   /** The rows that each database had before its last restore. */
   readonly takenBack = new Map<Database, ReadonlySet<Row>>()
   readonly #databases: readonly Database[]
   readonly #dropped: Entry[] = []
+  /** The rows with which each owner has begun a generation. */
+  readonly #beginnings: { readonly node: NodeId; readonly duty: Duty; readonly rows: ReadonlySet<Row> }[] = []
 
   constructor(databases: readonly Database[]) {
     this.#databases = databases
     for (const db of databases) this.unnoticed.set(db, new Set())
+  }
+
+  committed(db: Database, rows: readonly Row[]): void {
+    for (const row of rows) {
+      const copy = db.copyOf(row)
+      if (copy?.state !== 'leading' || copy.position.barrier !== undefined)
+        throw new Violation('one fence', `${db.node} commits ${row} outside a running term`)
+      this.commits.set(row, { db, generation: copy.position.generation, atMs: db.clock.nowMs })
+    }
+  }
+
+  acknowledged(rows: readonly Row[], standby: NodeId | undefined): void {
+    for (const row of rows) {
+      const { generation = 0, atMs = 0 } = this.commits.get(row) ?? {}
+      const next = this.#beginnings.find(
+        ({ node, duty }) => node === standby && duty.generation > generation && isIn(duty, row),
+      )
+      if (this.isIntact && next?.rows.has(row) === false)
+        throw new Violation('synchronous', `${row} is acknowledged after ${standby} has taken over without it`)
+      this.owed.set(row, atMs)
+    }
+  }
+
+  begun(db: Database, duty: Duty): void {
+    this.#beginnings.push({ node: db.node, duty, rows: new Set(db.rowsOf(duty)) })
+  }
+
+  /** @returns whether the rows are equal. Only damage from outside may make them differ. */
+  compared(db: Database, owner: Database, keys: KeyRange): boolean {
+    const differing = [...new Set(db.rowsOf(keys)).symmetricDifference(new Set(owner.rowsOf(keys)))]
+    if (this.isIntact && differing.length > 0)
+      throw new Violation('complete copy', `${db.node} follows ${owner.node}, and differs in ${differing.join()}`)
+    for (const row of owner.rowsOf(keys)) this.unnoticed.get(db)?.delete(row)
+    return differing.length === 0
+  }
+
+  checkNeeded(db: Database, what: string): void {
+    if (this.isCalm) throw new Violation('no needless stream', `${db.node} makes ${what}`)
+  }
+
+  /** A list has the rows that the successor began without. Only those of an earlier term may be left to a gap. */
+  checkList(db: Database, { copy, successor, gap }: ActionOf<'list'>, listed: readonly Row[]): void {
+    if (!this.isIntact) return
+    const { generation, node } = successor.position
+    const begun = this.#beginnings.find(({ duty }) => duty.shard === successor.shard && duty.generation === generation)
+    const lacked = db.rowsOf(copy).filter((row) => !begun?.rows.has(row))
+    const isDue = (row: Row) => gap === undefined || (this.commits.get(row)?.atMs ?? 0) >= copy.since.wallMs
+    const wrong = [
+      ...listed.filter((row) => !lacked.includes(row)),
+      ...lacked.filter((row) => isDue(row) && !listed.includes(row)),
+    ]
+    if (wrong.length > 0)
+      throw new Violation(
+        'exact list',
+        `${db.node} lists [${listed.join()}], and ${node} lacks [${lacked.join()}]. ${gap ?? ''}`,
+      )
+  }
+
+  /** No term begins with a first copy, and no database resumes by itself while it sees a standby with rows that it lost. */
+  checkPlan(db: Database, { peers, duties }: Facts, steps: readonly Step[]): void {
+    if (steps.some((step) => step.kind === 'seal' && db.disk.subscriptions.get(step.copy.stream)?.isCopied === false))
+      throw new Violation('complete copy', `${db.node} seals a first copy that has not ended`)
+    if (!steps.some((step) => step.kind === 'stand' && step.standing === 'resumed')) return
+    for (const other of this.#databases.filter(({ node }) => typeof peers.get(node) === 'object'))
+      for (const duty of duties.filter(({ role }) => role === 'leader'))
+        for (const copy of within(other.copies, duty).filter(hasStream)) {
+          if (copy.position.generation !== duty.generation) continue
+          // Writes after the standby's last mark are a limit in restore.md.
+          const markedMs = other.disk.subscriptions.get(copy.stream)?.mark?.wallMs ?? 0
+          const isLost = (row: Row) => this.takenBack.get(db)?.has(row) && (this.owed.get(row) ?? 0) < markedMs
+          this.checkHas(db, other.rowsOf(copy).filter(isLost), 'when it resumes')
+        }
   }
 
   /** A restore also takes entries of the quarantine back, as restore.md says. */
@@ -41,7 +130,7 @@ export class Ledger {
   /** The operator has read the entries and the kept rows, and gives up those that no open owner has. */
   beforeDrop(db: Database, shard: ShardId): void {
     const entries = db.disk.lost.filter((entry) => entry.shard === shard)
-    const kept = db.disk.copies.flatMap((copy) => (isKept(copy) && copy.shard === shard ? db.rowsOf(copy) : []))
+    const kept = db.copies.flatMap((copy) => (isKept(copy) && copy.shard === shard ? db.rowsOf(copy) : []))
     this.#dropped.push(...entries)
     // A limit in restore.md: this database had no rows left to keep, and only its entry protects those of others.
     this.giveUp(kept.length === 0 ? this.#toldBy(entries) : [...kept, ...entries.flatMap(({ rows }) => rows)])

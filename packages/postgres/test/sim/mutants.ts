@@ -1,30 +1,55 @@
+import { EVERY_KEY } from '@meridian/topology'
 import { plan } from '../../src/agent/plan/plan.ts'
-import type { Planned } from '../../src/agent/plan/step.ts'
+import type { Facts, Planned } from '../../src/agent/plan/step.ts'
 import type { DatabaseState } from '../../src/agent/state.ts'
-import type { Planner } from './agent.ts'
 import type { Rule } from './ledger.ts'
 
-const seeing =
-  (change: (local: DatabaseState) => Partial<DatabaseState>): Planner =>
-  (facts) =>
-    plan({ ...facts, local: { ...facts.local, ...change(facts.local) } })
+/** A safeguard that the model leaves out. */
+export type Flaw = 'no guard' | 'no outwait' | 'no patience' | 'no stop' | 'no versions' | 'endless leases'
 
-const doing =
-  (change: (step: Planned) => Planned | Planned[]): Planner =>
-  (facts) =>
-    plan(facts).flatMap(change)
+export interface Mutant {
+  readonly plan?: (facts: Facts) => Planned[]
+  readonly flaw?: Flaw
+}
 
-/** Planners with one fault each, and the rule that must catch it. */
-export const MUTANTS: readonly (readonly [name: string, rule: Rule, planner: Planner])[] = [
+const seeing = (change: (local: DatabaseState) => Partial<DatabaseState>): Mutant => ({
+  plan: (facts) => plan({ ...facts, local: { ...facts.local, ...change(facts.local) } }),
+})
+
+const doing = (change: (step: Planned, facts: Facts) => Planned | Planned[]): Mutant => ({
+  plan: (facts) => plan(facts).flatMap((step) => change(step, facts)),
+})
+
+/** Agents with one fault each, and the rule that must catch it. */
+export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Mutant])[] = [
+  ['lets no lease end', 'one fence', { flaw: 'endless leases' }],
+  ['admits the rows of every stream', 'last copy', { flaw: 'no guard' }],
+  ['lets a new filter tear a transaction', 'complete copy', { flaw: 'no outwait' }],
+  ['does not wait for the stream of the old owner', 'no needless stream', { flaw: 'no patience' }],
+  ['overwrites what a worker has stored', 'no needless stream', { flaw: 'no versions' }],
+  ['reads on after a thaw of keys that it has taken over', 'synchronous', { flaw: 'no stop' }],
   [
-    'leads what it should follow',
-    'one fence',
-    (facts) =>
-      plan({
-        ...facts,
-        duties: facts.duties.map((duty) => (duty.generation > 1 ? { ...duty, role: 'leader' } : duty)),
-      }),
+    'resumes a stream right after a takeover',
+    'synchronous',
+    doing((step, { local }) => {
+      const stream = local.streams.find(({ name, kind }) => name === step.on && kind === 'steady')
+      return stream && step.kind === 'wait' ? { kind: 'start', on: step.on, stream } : step
+    }),
   ],
+  [
+    'confirms lost transactions away',
+    'exact list',
+    doing((step, { local }) => (step.kind === 'advance-spare' ? { ...step, lsn: local.lsn } : step)),
+  ],
+  [
+    'lists all that its slot has',
+    'exact list',
+    doing((step, { local: { spare } }) =>
+      step.kind === 'list' && spare ? { ...step, from: { slot: spare.name, lsn: spare.confirmed ?? 0 } } : step,
+    ),
+  ],
+  ['sends all keys', 'residency', doing((step) => (step.kind === 'publish' ? { ...step, added: [EVERY_KEY] } : step))],
+  ['drops no slot', 'planning ends', doing((step) => (step.kind === 'drop-slot' ? [] : step))],
   [
     'opens after a restore',
     'complete copy',
@@ -44,7 +69,7 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, planner: Pla
   ],
   [
     'lists nothing',
-    'last copy',
+    'exact list',
     doing((step) => (step.kind === 'list' ? { ...step, from: undefined, unchanged: undefined } : step)),
   ],
   [
@@ -53,16 +78,9 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, planner: Pla
     doing((step) => (step.kind === 'list' ? { ...step, gap: undefined } : step)),
   ],
   [
-    'does not count the marks of a slot',
-    'last copy',
-    doing((step) =>
-      step.kind === 'list' && step.from ? { ...step, from: { slot: step.from.slot, lsn: step.from.lsn } } : step,
-    ),
-  ],
-  [
     'holds on to lost rows without a word',
     'accounted for',
-    (facts) => plan(facts).filter((step) => step.kind !== 'list' || facts.duties.length > 0),
+    doing((step, { duties }) => (step.kind === 'list' && duties.length === 0 ? [] : step)),
   ],
   [
     'overlooks a hole',

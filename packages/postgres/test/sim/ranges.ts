@@ -2,6 +2,8 @@ import { EVERY_KEY, keyOfText, operationId, parseShardId, rangeId } from '@merid
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import type { Duty } from '../../src/agent/plan/step.ts'
 import { isIn } from './database.ts'
+import type { Row } from './database.ts'
+import { Violation } from './ledger.ts'
 
 export const TENANTS = ['a', 'b', 'c']
 export const TRANSFER = operationId('transfer')
@@ -20,6 +22,8 @@ export interface Range extends KeyRange {
 export class Ranges {
   all: Range[]
   #shards = 1
+  /** Standbys that were removed. */
+  readonly #former: (KeyRange & { readonly node: NodeId })[] = []
 
   constructor(owner: NodeId, standbys: readonly NodeId[]) {
     this.all = [{ ...EVERY_KEY, shard: parseShardId('1.0'), generation: 1, epoch: 1, owner, standbys, isFrozen: false }]
@@ -50,12 +54,29 @@ export class Ranges {
   }
 
   toggleStandby(range: Range, node: NodeId): void {
+    if (range.standbys.includes(node)) this.#former.push({ ...range, node })
     range.standbys = [...new Set(range.standbys).symmetricDifference(new Set([node]))]
   }
 
   move(range: Range, owner: NodeId): void {
     const standbys = [range.owner, ...range.standbys].filter((node) => node !== owner)
     Object.assign(range, { owner, standbys, generation: range.generation + 1, epoch: 1, isFrozen: false })
+  }
+
+  checkGiven(node: NodeId, row: Row): void {
+    const { owner, standbys } = this.of(row)
+    if (owner !== node && !standbys.includes(node) && !this.#former.some((it) => it.node === node && isIn(it, row)))
+      throw new Violation('residency', `${node} receives ${row}`)
+  }
+
+  /** With the range before it, if both have the same owner and standbys. */
+  merge(tenant: string, isBusy: (range: Range) => boolean = () => false): void {
+    const at = this.all.indexOf(this.of(tenant))
+    const [low, high] = [this.all[at - 1], this.of(tenant)]
+    const placeOf = ({ owner, standbys }: Range) => [owner, ...standbys.toSorted()].join()
+    if (low === undefined || placeOf(low) !== placeOf(high) || [low, high].some(isBusy)) return
+    const [shard, generation] = [parseShardId(`${++this.#shards}.0`), Math.max(low.generation, high.generation) + 1]
+    this.all = this.all.toSpliced(at - 1, 2, { ...low, end: high.end, shard, generation, epoch: 1 })
   }
 
   split(tenant: string): void {

@@ -9,9 +9,12 @@ import { tagOf } from '../../src/agent/names.ts'
 import { AGENT_LIMITS } from '../../src/agent/plan/step.ts'
 import { barriersOf } from '../../src/agent/positions.ts'
 import { rejoin } from '../../src/agent/proof/boots.ts'
+import { Comparer } from '../../src/agent/proof/comparer.ts'
+import { dropSubscription, stopSubscription } from '../../src/agent/steps/subscriptions.ts'
 import { Reconciler } from '../../src/agent/reconciler.ts'
 import { Session } from '../../src/agent/session.ts'
-import { hasStream, ledTerms, markOf, positionOf } from '../../src/agent/state.ts'
+import { hasStream, markOf, ownMark, steadyFrom } from '../../src/agent/state-queries.ts'
+import { isReadyToLead } from '../../src/agent/plan/readiness.ts'
 import { dropSlot } from '../../src/agent/steps/slots.ts'
 import { rows, value } from '../../src/connection.ts'
 import type { Database } from '../../src/connection.ts'
@@ -42,7 +45,8 @@ export class RealWorld implements Disposable {
     this.#server = server
   }
 
-  async begin(): Promise<void> {
+  /** @returns the major version of the server */
+  async begin(): Promise<number> {
     const tables = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['notes'] })
     for (const node of [US, EU]) {
       const made = await this.#server.createDatabase(
@@ -52,6 +56,7 @@ export class RealWorld implements Disposable {
       await install(await made.connect(), tables, { keyType: 'text' })
     }
     for (const node of [US, EU]) await this.#start(node)
+    return this.#agent(US).session.state.major
   }
 
   async outcome(node: NodeId): Promise<ReturnType<typeof outcomeOf>> {
@@ -77,6 +82,12 @@ export class RealWorld implements Disposable {
         return this.#stop(node)
       case 'split':
         return this.#reassign(() => this.#ranges.split(what))
+      case 'merge':
+        return this.#reassign(() => this.#ranges.merge(what))
+      case 'freeze':
+        return this.#freeze(what, node)
+      case 'abort':
+        return this.#ranges.freeze(this.#ranges.of(what), false)
       case 'standby':
         return this.#reassign(() => this.#ranges.toggleStandby(this.#ranges.of(what), node))
       case 'transfer':
@@ -106,6 +117,14 @@ export class RealWorld implements Disposable {
         await this.#sql(`create database backup template ${node} owner meridian`)
         return this.#start(node)
       case 'restore':
+        this.#agent(node).life.abort()
+        // They would keep the database from being dropped.
+        await this.#in(node, async (db) => {
+          for (const stream of this.#agent(node).session.state.streams) {
+            await stopSubscription(db, stream.name)
+            await dropSubscription(db, stream.name)
+          }
+        })
         for (const each of [US, EU]) await this.#stop(each)
         await this.#sql(`drop database ${node}`, `alter database backup rename to ${node}`)
         // As after a base backup, the recovery closes the fence.
@@ -146,24 +165,31 @@ export class RealWorld implements Disposable {
     for (const { reconciler } of this.#agents.values()) reconciler.reassigned()
   }
 
-  /** Until each running database has a later mark of each term of this owner. */
+  /** Until each running database has a later mark of this owner. */
   async #awaitMark(owner: NodeId): Promise<void> {
     const before = await this.#agent(owner).session.observe()
-    const hasLater = ({ session }: { session: Session }) =>
-      ledTerms(before).every(({ id }) => (markOf(session.state, id)?.wallMs ?? 0) > before.nowMs)
-    const isReached = ([node, agent]: [NodeId, { session: Session }]) =>
-      hasLater(agent) || (node !== owner && !agent.session.state.copies.some(hasStream))
+    const isReached = ([
+      node,
+      {
+        session: { state },
+      },
+    ]: [NodeId, { session: Session }]) => {
+      const mark = node === owner ? ownMark(state) : markOf(state, steadyFrom(state, owner)?.name)
+      return (mark?.wallMs ?? 0) > before.nowMs || (node !== owner && !state.copies.some(hasStream))
+    }
     await waitFor('a later mark', () => [...this.#agents].every(isReached), PATIENCE)
   }
 
   async #freeze(tenant: string, to: NodeId): Promise<void> {
     const range = this.#ranges.of(tenant)
-    const [{ reconciler, session }, target] = [this.#agent(range.owner), this.#agent(to).session]
+    const factsOf = (node: NodeId) =>
+      this.#agent(node).reconciler.factsOf(this.#agent(node).session.state, this.#ranges.dutiesOf(node))
+    const isReady = () => this.#ranges.dutiesOf(to).every((duty) => isReadyToLead(factsOf(to), duty))
+    await waitFor('the target is ready', isReady, PATIENCE)
     this.#ranges.freeze(range, true)
     const holdsBarrier = () => {
-      const [barrier] = barriersOf(reconciler.factsOf(session.state, this.#ranges.dutiesOf(range.owner)), TRANSFER)
-      const copy = target.state.copies.filter(hasStream).find(({ shard }) => shard === range.shard)
-      return barrier && copy && positionOf(target.state, copy).n >= barrier.index
+      const [[barrier], { local }] = [barriersOf(factsOf(range.owner), TRANSFER), factsOf(to)]
+      return barrier && (markOf(local, steadyFrom(local, range.owner)?.name)?.n ?? 0) >= barrier.index
     }
     await waitFor('the target holds the barrier', holdsBarrier, PATIENCE)
   }
@@ -190,7 +216,7 @@ export class RealWorld implements Disposable {
       duties: () => this.#ranges.dutiesOf(self),
       peers: new Map([[peer, this.#server.database(peer).address()]]),
       synchronousStandby: undefined,
-      limits: AGENT_LIMITS,
+      limits: { ...AGENT_LIMITS, idleMs: 5_000, deleteAfterMs: 8_000 },
       leaseLeft: () => 600_000,
       isReleased: () => Promise.resolve(true),
       clock,
@@ -198,7 +224,8 @@ export class RealWorld implements Disposable {
       random: Math.random,
     })
     this.#agents.set(self, { session, reconciler, life })
-    const loops = [reconciler, ...reconciler.peers.values()].map((each) => each.run(signal))
+    const comparer = new Comparer({ session, peers: reconciler.peers, idleMs: 1_000, clock, log })
+    const loops = [reconciler, comparer, ...reconciler.peers.values()].map((each) => each.run(signal))
     for (const loop of [...loops, session.watch(clock, signal), writeMarks(session, undefined, clock, signal)])
       void loop.catch((error: unknown) => signal.aborted || Promise.reject(error))
   }

@@ -1,54 +1,59 @@
+import { publicationOf } from '../../src/agent/names.ts'
+import { hasStream } from '../../src/agent/state-queries.ts'
 import { isIn } from './database.ts'
-import type { Commit, Database, Stream } from './database.ts'
+import type { Commit, Database, Row, Subscription } from './database.ts'
+import { atSignal } from './receiver.ts'
+import type { World } from './world.ts'
 
 /** Lets the worker of a subscription read so many commits. It begins at its origin or at the slot, whichever is later. */
-export function replicate(db: Database, source: Database, name: string, stream: Stream, commits: number): void {
-  const { wal, slots, publications } = source.disk
+export function replicate(world: World, db: Database, subscription: Subscription, commits: number): void {
+  const { name } = subscription.stream
+  const source = world.database(subscription.stream.source)
+  const { wal, slots, publications, rows } = source.disk
   const confirmed = slots.get(name)
-  const connects = stream.enabled && db.reaches(source) && publications.has(stream.publication)
-  if (!connects || confirmed === undefined) return void db.workers.delete(name)
-  if (!db.workers.has(name)) db.workers.set(name, db.clock.nowMs)
+  if (!subscription.enabled || !db.reaches(source) || confirmed === undefined) return void db.workers.delete(name)
+  if (!db.workers.has(name)) db.workers.set(name, { pid: db.clock.nowMs })
   source.activeSlots.add(name)
-  if (!stream.isCopied) return commits > 0 ? copyTables(db, source, name, stream) : undefined
-  let lsn = Math.max(confirmed, stream.origin ?? 0)
-  for (const whole of wal.slice(lsn, lsn + commits)) {
-    const commit = published(whole, stream)
-    if (commit && !apply(db, name, stream, commit)) return void db.workers.delete(name)
-    slots.set(name, ++lsn)
-    if (commit) stream.origin = lsn
-    if (!stream.enabled) return
+  if (!subscription.isCopied) {
+    if (commits === 0 || !apply(world, db, subscription, { inserted: [...rows], publications }, wal.length)) return
+    Object.assign(subscription, { isCopied: true, origin: wal.length })
+    return void slots.set(name, wal.length)
+  }
+  const hasEchoes = Math.min(db.major, source.major) < 16
+  let lsn = Math.max(confirmed, subscription.origin ?? 0)
+  for (const commit of wal.slice(lsn, lsn + commits)) {
+    lsn += 1
+    if ((hasEchoes || !commit.isEcho) && !apply(world, db, subscription, commit, lsn)) return
+    slots.set(name, lsn)
+    if (!subscription.enabled) return
   }
 }
 
-function copyTables(db: Database, source: Database, name: string, stream: Stream): void {
-  if (!apply(db, name, stream, { inserted: source.rowsOf(stream.keys) })) return
-  for (const mark of source.disk.marks.values())
-    if (mark.shard === stream.keys.shard) apply(db, name, stream, { mark, isNew: true })
-  stream.isCopied = true
-  stream.origin = source.disk.wal.length
-  source.disk.slots.set(name, stream.origin)
-}
-
-function published(commit: Commit, { keys }: Stream): Commit | undefined {
-  if (commit.mark) return commit.mark.shard === keys.shard ? commit : undefined
-  const inserted = commit.inserted?.filter((row) => isIn(keys, row)) ?? []
-  const deleted = commit.deleted?.filter((row) => isIn(keys, row)) ?? []
-  return inserted.length + deleted.length > 0 ? { inserted, deleted } : undefined
-}
-
-/** With the triggers `after_hole` and `at_barrier`. @returns false for a duplicate key */
-function apply(db: Database, name: string, stream: Stream, commit: Commit): boolean {
-  const { rows, marks, proofs, timeline } = db.disk
-  const { mark, isNew, inserted } = commit
-  const old = mark && marks.get(mark.term)
-  if ((old && isNew) || inserted?.some((row) => rows.has(row))) return false
-  if (mark === undefined) db.commit(commit)
-  else if (old && (mark.n !== old.n + 1 || mark.priorBoot !== old.boot)) {
-    proofs.set(mark.term, { ...proofs.get(mark.term), hasHole: true })
-    if (name.includes(mark.term)) stream.enabled = false
-  } else if (old || isNew) {
-    db.commit(mark.barrier === null ? commit : { ...commit, mark: { ...mark, timeline: String(timeline) } })
-    if (mark.ended && name.includes(mark.term)) stream.enabled = false
+/** The filter, and then the guard. @returns false if the worker waits or fails */
+function apply(world: World, db: Database, subscription: Subscription, commit: Commit, end: number): boolean {
+  const { stream } = subscription
+  const fail = (): false => {
+    subscription.errors += 1
+    db.workers.delete(stream.name)
+    return false
   }
+  const filter = commit.publications[publicationOf(stream, db.node)]
+  if (filter === undefined) return fail()
+  if (commit.mark) {
+    if (!atSignal({ db, subscription, flaw: world.mutant.flaw }, commit.mark, commit.news)) return false
+  } else {
+    const isAdmitted = (row: Row): boolean => {
+      if (!filter.some((keys) => isIn(keys, row))) return false
+      world.ranges.checkGiven(db.node, row)
+      const copy = db.copyOf(row)
+      return world.mutant.flaw === 'no guard' || (copy !== undefined && hasStream(copy) && copy.stream === stream.name)
+    }
+    const [inserted = [], deleted = []] = [commit.inserted?.filter(isAdmitted), commit.deleted?.filter(isAdmitted)]
+    if (inserted.length + deleted.length === 0) return true
+    if (inserted.some((row) => db.disk.rows.has(row))) return fail()
+    db.commit({ inserted, deleted, isEcho: true })
+    world.ledger.checkDeleted(db, deleted)
+  }
+  subscription.origin = end
   return true
 }

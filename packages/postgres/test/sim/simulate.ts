@@ -1,46 +1,34 @@
-import { seededRandom } from '@meridian/testkit'
-import { overlapping } from '../../src/agent/state.ts'
-import type { Planner } from './agent.ts'
+import { isTerm } from '../../src/agent/state-queries.ts'
+import { overlapping } from '../../src/key-sets.ts'
 import { play } from './events.ts'
-import type { Event, Kind } from './events.ts'
 import { Violation } from './ledger.ts'
-import { TENANTS } from './ranges.ts'
+import type { Mutant } from './mutants.ts'
 import type { Range } from './ranges.ts'
-import { NODES, World } from './world.ts'
+import type { Trace } from './traces.ts'
+import { World } from './world.ts'
 
-const USUAL: Kind[] = ['transfer', 'takeover', 'takeover', 'start', 'advice', 'back-up']
-const RARE: Kind[] = ['kill', 'stop', 'cut', 'lose-slots', 'clone', 'split', 'standby', 'accept-loss']
-const RESTORES: Kind[] = ['restore', 'restore-disk', 'promote']
 const ROUNDS_MAX = 40
-
-const regionsOf = (seed: number): number => (seed % 4 === 0 ? 2 : 3)
-
-/** Each seed leaves some kinds out, so that the others meet more often. */
-export function traceOf(seed: number): Event[] {
-  const random = seededRandom(~seed)
-  const nodes = NODES.slice(0, regionsOf(seed))
-  const all = (kind: Kind) => nodes.map((node): Event => `${kind} ${node}`)
-  const pace = random.pick([6, 12, 30])
-  const wait = (): Event => `wait us ${random.pick([0, 1, 2, 3, 5, 8, pace])}`
-  const kinds = [...USUAL, ...[...RARE, ...RESTORES, ...RESTORES].filter(() => random.int(2) === 0)]
-  const next = (): Event[] => {
-    const kind = random.pick(kinds)
-    const isForAll = kind === 'back-up' || kind === 'advice' || (kind.startsWith('restore') && random.int(6) === 0)
-    const events: Event[] = isForAll ? all(kind) : [`${kind} ${random.pick(nodes)} ${random.pick(TENANTS)}`]
-    return [...events, wait(), ...(random.int(2) === 0 ? [...all('start'), wait()] : [])]
-  }
-  return ['wait us 20', ...all('back-up'), wait(), ...Array.from({ length: 16 }, next).flat()]
-}
 
 /** Why the world is not at rest. */
 function unrestOf(world: World): string | undefined {
   for (const [node, { planned }] of world.agents) {
-    const step = planned.find(({ kind }) => kind !== 'advance-spare')
+    // These two are always planned, and wait for a delay.
+    const step = planned.find((it) => it.kind !== 'advance-spare' && !(it.kind === 'synchronize' && it.afterMs))
     if (step) return `${node} plans ${step.kind} ${'obstacle' in step ? step.obstacle : ''}`
+    const { disk, transactions } = world.database(node)
+    if (transactions.size > 0) return `a commit of ${node} waits`
+    if (disk.slots.size > world.databases.length)
+      return `${node} has more slots than one for each reader, and the spare`
   }
   for (const range of world.ranges.all) {
     if (world.transfers.has(range) || world.position(range.owner, range)?.role !== 'serving')
       return `${range.shard} is closed`
+    for (const db of world.databases.filter(({ node }) => ![range.owner, ...range.standbys].includes(node))) {
+      const filters = world.databases.flatMap(({ disk }) => disk.filters).filter(({ reader }) => reader === db.node)
+      if (overlapping(db.copies, range).some(isTerm)) continue
+      if (db.rowsOf(range).length > 0) return `${db.node} still has rows of ${range.shard}`
+      if (filters.some(({ keys }) => overlapping(keys, range).length > 0)) return `${db.node} still gets ${range.shard}`
+    }
     for (const node of [range.owner, ...range.standbys]) {
       const { installing, losses, behindMs = 0 } = world.position(node, range) ?? {}
       if (installing !== false || losses?.debt || behindMs > 3_000) return `${node} is not in sync`
@@ -54,11 +42,12 @@ function unrestOf(world: World): string | undefined {
 /** Ends all faults, and lets the operator act until nothing is left to do. */
 function finish(world: World): void {
   for (const { node } of world.databases) play(world, `start ${node}`)
+  for (const agent of world.agents.values()) agent.isSlow = false
   world.run(10)
-  world.isBusy = false
+  world.applications.isBusy = false
   const isNowhere = (range: Range) =>
-    world.databases.every(({ disk }) =>
-      overlapping(disk.copies, range).every(({ state }) => state === 'void' || state === 'copying'),
+    world.databases.every(({ copies }) =>
+      overlapping(copies, range).every(({ state }) => state === 'void' || state === 'copying'),
     )
   for (let round = 0; unrestOf(world) !== undefined; round++) {
     // A limit in restore.md: a restore has taken the last complete copy.
@@ -70,16 +59,11 @@ function finish(world: World): void {
   for (const range of world.ranges.all) world.ledger.checkAccounted(world.database(range.owner), range)
 }
 
-/** The seed decides the order in which agents, streams and applications act. */
-export function simulate(
-  seed: number,
-  planner: Planner,
-  trace = traceOf(seed),
-): { world: World; violation?: Violation } {
-  const world = new World(seed, regionsOf(seed), planner)
-  world.isBusy = true
+export function simulate(trace: Trace, mutant?: Mutant): { world: World; violation?: Violation } {
+  const world = new World(trace, mutant)
+  world.applications.isBusy = true
   try {
-    for (const event of trace) play(world, event)
+    for (const event of trace.events) play(world, event)
     finish(world)
     return { world }
   } catch (error) {
@@ -88,13 +72,13 @@ export function simulate(
   }
 }
 
-/** The trace of a failing seed, without the events that the failure does not need. */
-export function shrink(seed: number, planner: Planner): Event[] {
-  let trace = traceOf(seed)
-  const rule = simulate(seed, planner).violation?.rule
-  for (let at = trace.length - 1; at > 0; at--) {
-    const shorter = trace.toSpliced(at, 1)
-    if (simulate(seed, planner, shorter).violation?.rule === rule) trace = shorter
+/** A failing trace without the events that the failure does not need. */
+export function shrink(whole: Trace, mutant?: Mutant): Trace {
+  let trace = whole
+  const rule = simulate(trace, mutant).violation?.rule
+  for (let at = trace.events.length - 1; at > 0; at--) {
+    const shorter = { ...trace, events: trace.events.toSpliced(at, 1) }
+    if (simulate(shorter, mutant).violation?.rule === rule) trace = shorter
   }
   return trace
 }

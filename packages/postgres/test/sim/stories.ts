@@ -1,11 +1,43 @@
-import { isKept } from '../../src/agent/state.ts'
+import { isKept } from '../../src/agent/state-queries.ts'
 import type { DatabaseState } from '../../src/agent/state.ts'
 import type { Entry, Row } from './database.ts'
 import type { Event } from './events.ts'
+import type { Trace } from './traces.ts'
 
 /** Short traces for `us`, which owns everything at first, and its standby `eu`. They also run on real PostgreSQL. */
 export const STORIES: Readonly<Record<string, readonly Event[]>> = {
   'a transfer and a split': ['write us a', 'transfer eu', 'write eu c', 'split eu b', 'transfer us c', 'write us c'],
+  'a move there and back, and a merge': [
+    'split us b',
+    'freeze eu c',
+    'abort eu c',
+    'write us c',
+    'transfer eu c',
+    'write eu c',
+    'transfer us c',
+    'merge us c',
+    'write us a',
+  ],
+  'a standby that leaves a part and comes back': [
+    'split us b',
+    'write us c',
+    'standby eu c',
+    'write us c',
+    'write us a',
+    'standby eu c',
+    'write us c',
+  ],
+  'a takeover of a part': [
+    'split us b',
+    'stop eu',
+    'write us a',
+    'write us c',
+    'stop us',
+    'start eu',
+    'takeover eu c',
+    'start us',
+    'write us a',
+  ],
   'a takeover': ['write us a', 'stop eu', 'write us b', 'stop us', 'start eu', 'takeover eu', 'write eu c', 'start us'],
   'a takeover without slots': [
     'stop eu',
@@ -57,7 +89,23 @@ export const STORIES: Readonly<Record<string, readonly Event[]>> = {
 }
 
 /** The agents come to rest after each event. */
-export const REST: Event = 'wait us 40'
+export const REST: Event = 'wait us 60'
+
+/** With those whose timing only the model can play. */
+export const STORY_TRACES: readonly Trace[] = [
+  ...Object.values(STORIES).map((events) => ({
+    seed: 0,
+    majors: [17, 17],
+    events: events.flatMap((event) => [REST, event]),
+  })),
+  { seed: 0, majors: [17, 17, 17], events: [REST, REST, 'calm us', 'outrun eu'] },
+  ...[0, 1, 2].map((seed): Trace => ({
+    seed,
+    majors: [17, 17],
+    isSynchronous: true,
+    events: [REST, 'freeze eu', 'lag eu', 'abort eu', 'wait us 6', 'kill us', 'seize eu', REST],
+  })),
+]
 
 /** What the model and PostgreSQL must agree on for a database. */
 export const outcomeOf = (
@@ -66,7 +114,7 @@ export const outcomeOf = (
   lost: readonly Pick<Entry, 'kind' | 'rows'>[],
 ) => ({
   standing: state.standing,
-  open: Object.keys(state.open ?? {}).toSorted(),
+  open: Object.keys(state.open).toSorted(),
   copies: state.copies.map((copy) => `${copy.shard} ${isKept(copy) ? 'kept' : copy.state}`),
   rows: [...rows].toSorted(),
   quarantine: lost.flatMap(({ kind, rows: own }) => (kind === 'unlisted' ? kind : own.map((row) => `${kind} ${row}`))),

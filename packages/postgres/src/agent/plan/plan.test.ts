@@ -1,639 +1,204 @@
-import { EMPTY_KEY, EVERY_KEY, keyOfText, nodeId, operationId, parseShardId, rangeId } from '@meridian/topology'
+import { EVERY_KEY, parseShardId } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
-import { ALL_ROWS } from '../agent-sql.ts'
-import { publicationName, streamName, tagOf } from '../names.ts'
-import type { Copy, DatabaseState, Mark, Position, Slot, StillCopy, StreamCopy, Subscription, Term } from '../state.ts'
+import { NODES, World } from '../../../test/sim/world.ts'
+import type { Copy, DatabaseState, Mark, Position, SchemaState, Slot, Subscription, Term } from '../state.ts'
 import { plan } from './plan.ts'
 import { AGENT_LIMITS } from './step.ts'
 import type { Duty, Facts, Planned } from './step.ts'
 
-// `us` owned the shard in the term OLD, and `eu` followed it.
-const [US, EU] = [nodeId('us'), nodeId('eu')]
-const [OLD, NEW, NEWER] = ['a'.repeat(12), 'b'.repeat(12), 'c'.repeat(12)] as const
-const SHARD = { ...EVERY_KEY, shard: parseShardId('1.0') }
-const LEFT = { start: EMPTY_KEY, end: keyOfText('m'), shard: parseShardId('2.1') }
-const STREAM = streamName(OLD, tagOf(EU))
-const AT_MARK: Position = { node: US, term: OLD, generation: 1, epoch: 1, n: 9, wallMs: 0, slot: STREAM, lsn: 500 }
-const AT_BARRIER: Position = { ...AT_MARK, barrier: 'x' }
+// What the simulation has no event for, or meets seldom. Each case changes a pool at rest, in which `eu` follows `us`.
 
-const duty = (role: Duty['role'], generation: number, more: Partial<Duty> = {}): Duty => ({
-  ...SHARD,
-  rangeId: rangeId(1),
-  role,
-  generation,
-  epoch: 1,
-  freeze: undefined,
-  learners: [],
-  leased: true,
-  ...more,
-})
-const term = (more: Partial<Term> = {}): Term => ({
-  ...SHARD,
-  id: OLD,
-  node: US,
-  rangeId: rangeId(1),
-  generation: 1,
-  history: {},
-  lsn: 100,
-  beganMs: 0,
-  continuable: true,
-  tables: 't',
-  openedEpoch: 1,
-  synchronous: false,
-  ...more,
-})
-const after = (base: Position, more: Partial<Term> = {}): Term =>
-  term({ id: NEW, generation: 2, lsn: 700, base, history: { [base.node]: base }, ...more })
-const still = (state: StillCopy['state'], position = AT_MARK, more: Partial<StillCopy> = {}): StillCopy => ({
-  ...SHARD,
-  state,
-  position,
-  history: {},
-  tables: 't',
-  timeline: '1',
-  ...more,
-})
-const streamed = (state: StreamCopy['state']): StreamCopy => ({
-  ...still('sealed'),
-  state,
-  stream: STREAM,
-  source: US,
-  failover: false,
-})
-const VOID: Copy = { ...SHARD, state: 'void' }
-const mark = (more: Partial<Mark> = {}): Mark => ({
-  term: OLD,
-  epoch: 1,
-  n: 9,
-  wallMs: 0,
-  barrier: null,
-  ended: false,
-  tables: 't',
-  columns: 'c',
-  synchronous: null,
-  timeline: null,
-  level: 0,
-  freezes: 0,
-  frozenAt: null,
-  ...more,
-})
-const slot = (name: string, more: Partial<Slot> = {}): Slot => ({
-  name,
-  active: false,
-  lost: false,
-  confirmed: 500,
-  retainedBytes: 0,
-  ...more,
-})
-const subscription = (more: Partial<Subscription> = {}): Subscription => ({
-  name: STREAM,
-  oid: 7,
-  enabled: true,
-  running: true,
-  flushes: false,
-  missing: 0,
-  unready: 0,
-  errors: 0,
-  copying: null,
-  ...more,
-})
-const database = (more: Partial<DatabaseState> = {}): DatabaseState => ({
-  node: US,
-  keyspace: 'shop',
-  keyType: 'text',
-  installed: true,
-  major: 18,
-  system: '1',
-  timeline: '1',
-  nowMs: 1e6,
-  lsn: 1_000,
-  tables: 't',
-  columns: 'c',
-  schema: { version: 0, digest: '', level: 0, freezes: 0, isPaused: false },
-  failoverSlots: false,
-  synchronousNames: '',
-  maySynchronize: true,
-  standing: 'resumed',
-  boots: [],
-  saved: [],
-  copies: [],
-  terms: [],
-  marks: [],
-  slots: [],
-  spare: slot('spare', { confirmed: 100 }),
-  subscriptions: [],
-  open: null,
-  unclaimed: [],
-  publications: [ALL_ROWS, publicationName(SHARD), publicationName(LEFT)].map((name) => ({
-    name,
-    current: true,
-    settled: true,
-  })),
-  ...more,
-})
-const schema = (more: Partial<DatabaseState['schema']>) => ({ schema: { ...database().schema, ...more } })
-/** A database that leads the last of these terms. */
-function leading(terms: readonly Term[], more: Partial<DatabaseState> = {}): DatabaseState {
-  const { id, node, generation, shard, start, end } = terms.at(-1) ?? term()
-  const copy = still('leading', { ...AT_MARK, node, term: id, generation }, { shard, start, end })
-  return database({ node, terms, copies: [copy], marks: [mark({ term: id })], slots: [slot(STREAM)], ...more })
-}
-const following = (state: StreamCopy['state'], more: Partial<DatabaseState> = {}): DatabaseState =>
-  database({ copies: [streamed(state)], marks: [mark()], subscriptions: [subscription()], ...more })
+const [US, EU, AP] = NODES
+const world = new World({ seed: 0, majors: [17, 17] })
+world.run(60)
+const [owner, standby] = [world.database(US).observe(), world.database(EU).observe()]
+const term = owner.copies[0] as Term
+const STREAM = standby.streams[0]?.name ?? ''
+const VOID = { ...EVERY_KEY, shard: parseShardId('1.0'), state: 'void' } as const
+const EMPTY = { copies: [], gates: [], open: {} }
+const WRITTEN: Position = { ...term.position, n: 9, lsn: 500, wallMs: 2_000 }
 
-type Peer = DatabaseState | string | undefined
-function planned(
-  self: typeof US,
-  duties: Duty[],
-  local: DatabaseState,
-  peer: Peer,
-  more: Partial<Facts> = {},
-): Planned[] {
-  const peers = new Map([[self === US ? EU : US, peer]])
-  return plan({ self, duties, local, peers, synchronousStandby: undefined, limits: AGENT_LIMITS, ...more })
+type Change = Partial<DatabaseState>
+/** A text: the database does not answer. */
+type Peer = Change | string | undefined
+
+const changed = (state: DatabaseState, peer: Peer) => (typeof peer === 'object' ? { ...state, ...peer } : peer)
+
+function factsOf(self: typeof US, local: Change, peer: Peer, duty: Partial<Duty> = {}): Facts {
+  const [own, other] = self === US ? [owner, standby] : [standby, owner]
+  return {
+    self,
+    duties: world.ranges.dutiesOf(self).map((each) => ({ ...each, ...duty })),
+    local: { ...own, ...local },
+    peers: new Map([[self === US ? EU : US, changed(other, peer)]]),
+    synchronousStandby: undefined,
+    limits: AGENT_LIMITS,
+  }
 }
-/** The steps on keys, such as `seal`, `seal later` or `obstacle`. */
-const onKeys = (steps: readonly Planned[]): string =>
-  steps
-    .filter(({ on }) => typeof on !== 'string')
-    .map((step) =>
-      step.kind === 'wait'
-        ? step.obstacle
-          ? 'obstacle'
-          : 'wait'
-        : step.kind + (step.afterMs === undefined ? '' : ' later'),
-    )
+
+function nameOf(step: Planned): string {
+  if (step.kind === 'wait') return step.obstacle === undefined ? 'wait' : 'obstacle'
+  return step.afterMs === undefined ? step.kind : `${step.kind} later`
+}
+
+/** The steps on a thing, or else on keys. */
+const stepsOn = (facts: Facts, thing?: string): string =>
+  plan(facts)
+    .filter(({ on }) => (thing === undefined ? typeof on !== 'string' : on === thing))
+    .map(nameOf)
     .join(', ')
 
+const schema = (more: Partial<SchemaState>) => ({ schema: { ...owner.schema, ...more } })
+const marks = (of: DatabaseState, more: Partial<Mark>) => ({ marks: of.marks.map((each) => ({ ...each, ...more })) })
+const subscription = (more: Partial<Subscription>) => ({
+  subscriptions: standby.subscriptions.map((each) => ({ ...each, ...more })),
+})
+const endedAt = (endedMs: number, endedLsn: number | null = null) => ({
+  boots: [{ id: 'first', system: null, endedMs, endedLsn }],
+})
+const givenUp = (was: Position = WRITTEN) => ({ copies: [{ ...VOID, was }] })
+const sealed: Copy = { ...term, state: 'sealed', position: WRITTEN }
+
 describe('a leader', () => {
-  const OPEN = { open: { [SHARD.shard]: 'g1.e1' } }
-  const frozen = duty('leader', 1, { epoch: 2, freeze: operationId('move') })
-  const left = duty('leader', 2, LEFT)
-  const paused = (epoch: number) => ({ marks: [mark({ barrier: 'pause-x', epoch })] })
-  const unsettled = { publications: [{ name: publicationName(LEFT), current: true, settled: false }] }
-  it.each<[string, Duty, DatabaseState, Peer, string]>([
-    ['begins a range that no database knows', duty('leader', 3), database(), database(), 'begin'],
-    ['begins the first generation without the others', duty('leader', 1), database(), 'down', 'begin'],
-    ['takes no rows for a beginning while another may have them', duty('leader', 2), database(), 'down', 'obstacle'],
-    [
-      'leaves adopted keys to their database',
-      duty('leader', 1),
-      database(),
-      database({ unclaimed: [EVERY_KEY] }),
-      'obstacle',
-    ],
-    ['does not begin keys that another has', duty('leader', 2), database(), leading([term()]), 'claim'],
-    ['seals a complete copy', duty('leader', 2), following('following'), 'down', 'seal'],
-    ['continues a sealed copy', duty('leader', 2), database({ copies: [still('sealed')] }), 'down', 'begin'],
-    ['never opens a first copy', duty('leader', 2), following('copying'), 'down', 'abandon'],
-    ['stays closed without rows', duty('leader', 2), database({ copies: [VOID] }), 'down', 'obstacle'],
-    [
-      'does not fetch rows that still change',
-      duty('leader', 2),
-      database({ copies: [VOID] }),
-      leading([term()]),
-      'obstacle',
-    ],
-    [
-      'fetches rows that stand still',
-      duty('leader', 2),
-      database({ copies: [VOID] }),
-      database({ copies: [still('retired')] }),
-      'fetch',
-    ],
-    ['opens its term', duty('leader', 1), leading([term()]), 'down', 'open'],
-    ['does not open without the lease', duty('leader', 1, { leased: false }), leading([term()]), 'down', 'wait'],
-    ['rests when it is open', duty('leader', 1), leading([term()], OPEN), 'down', ''],
-    ['opens again under a new epoch', duty('leader', 1, { epoch: 2 }), leading([term()], OPEN), 'down', 'open'],
-    ['closes when it does not lead', duty('none', 1), leading([term()], OPEN), 'down', 'close'],
-    ['freezes', frozen, leading([term()], OPEN), 'down', 'freeze'],
-    [
-      'repeats a barrier of an earlier epoch',
-      frozen,
-      leading([term()], { marks: [mark({ barrier: 'x' })] }),
-      'down',
-      'freeze',
-    ],
-    ['rests at its barrier', frozen, leading([term()], { marks: [mark({ barrier: 'x', epoch: 2 })] }), 'down', ''],
-    [
-      'freezes for its schema',
-      duty('leader', 1),
-      leading([term()], { ...OPEN, ...schema({ isPaused: true }) }),
-      'down',
-      'freeze',
-    ],
-    ['opens when that pause is over', duty('leader', 1), leading([term()], paused(1)), 'down', 'open'],
-    ['takes no barrier of a pause for a transfer', frozen, leading([term()], paused(2)), 'down', 'freeze'],
-    ['ends the term at a split', left, leading([term()], OPEN), 'down', 'retire'],
-    ['first waits for older transactions', left, leading([term()], unsettled), 'down', 'retire later'],
-  ])('%s', (_, wanted, local, peer, expected) => {
-    expect(onKeys(planned(US, [wanted], local, peer))).toBe(expected)
+  const paused = schema({ isPaused: true })
+  it.each<[string, Partial<Duty>, Change, Peer, string]>([
+    ['rests when it is open', {}, {}, 'down', ''],
+    ['begins a range that no database knows', { generation: 3 }, EMPTY, EMPTY, 'begin'],
+    ['begins the first generation without the others', {}, EMPTY, 'down', 'begin'],
+    ['begins no later one while another may have its rows', { generation: 2 }, EMPTY, 'down', 'obstacle'],
+    ['leaves adopted keys to their database', {}, EMPTY, { ...EMPTY, unclaimed: [EVERY_KEY] }, 'obstacle'],
+    ['fetches no rows that still change', { generation: 2 }, { ...EMPTY, copies: [VOID] }, {}, 'obstacle'],
+    ['fetches rows that stand still', { generation: 2 }, { ...EMPTY, copies: [VOID] }, { copies: [sealed] }, 'fetch'],
+    ['first waits for its filters', { generation: 2 }, { ...EMPTY, copies: [sealed], filters: [] }, {}, 'begin later'],
+    ['does not open without the lease', { leased: false }, { open: {} }, 'down', 'wait'],
+    ['nor in a pause', {}, { open: {}, ...paused }, 'down', 'wait'],
+    ['opens again under a new epoch', { epoch: 9 }, {}, 'down', 'open'],
+    ['closes when it does not lead', { role: 'none' }, {}, 'down', 'close'],
+  ])('%s', (_, duty, local, peer, expected) => {
+    expect(stepsOn(factsOf(US, local, peer, duty))).toBe(expected)
+  })
+
+  it('pauses all writes for a change of the schema', () => {
+    const barred = marks(owner, { barrier: 'pause-x' })
+    const steps = [paused, { ...paused, ...barred }, barred].map((it) => stepsOn(factsOf(US, it, {}), 'all writes'))
+    expect(steps).toEqual(['pause', '', 'resume'])
+  })
+
+  it.each<[string, Change, Peer, string, string | undefined]>([
+    ['goes on if no standby has more', { standing: 'restored' }, {}, '', 'resumed'],
+    ['finds that one has', { standing: 'started', ...endedAt(1) }, {}, '', 'behind'],
+    ['also of a boot that it never saw', { standing: 'started', boots: [] }, {}, '', 'behind'],
+    ['asks the others first', { standing: 'started' }, undefined, 'wait', undefined],
+    ['needs no answer after a restart', { standing: 'started' }, 'down', '', 'resumed'],
+    ['needs it after a restore', { standing: 'restored' }, 'down', 'obstacle', undefined],
+    ['stays behind when the standby falls silent', { standing: 'behind' }, 'down', 'obstacle', undefined],
+  ])('whose server has started %s', (_, local, peer, expected, standing) => {
+    const facts = factsOf(US, local, peer)
+    expect([stepsOn(facts), plan(facts).find((step) => step.kind === 'stand')?.standing]).toEqual([expected, standing])
+  })
+
+  it('that is behind offers a transfer only if one can use the rows', () => {
+    const offers = (peer: Change) =>
+      JSON.stringify(plan(factsOf(US, { standing: 'behind', ...endedAt(1) }, peer))).includes('range transfer')
+    expect([{}, { copies: [sealed] }].map(offers)).toEqual([true, false])
   })
 })
 
 describe('a standby', () => {
-  const sealedAt = (position: Position): DatabaseState => database({ copies: [still('sealed', position)] })
-  const owner = leading([term()])
-  const next = (base: Position, more: Partial<Term> = {}): DatabaseState => leading([after(base, more)])
-  it.each<[string, number, DatabaseState, Peer, string]>([
-    ['claims keys first', 1, database(), owner, 'claim'],
-    ['never claims adopted rows', 1, database({ unclaimed: [EVERY_KEY] }), owner, 'obstacle'],
-    [
-      'copies nothing that takes writes without a lease',
-      1,
-      database({ copies: [VOID] }),
-      { ...owner, unclaimed: [EVERY_KEY] },
-      'wait',
-    ],
-    ['copies', 1, database({ copies: [VOID] }), owner, 'copy'],
-    ['copies no other tables', 1, database({ copies: [VOID], tables: 'u' }), owner, 'obstacle'],
-    [
-      'starts its subscription',
-      1,
-      following('copying', { subscriptions: [subscription({ enabled: false })] }),
-      owner,
-      'start',
-    ],
-    [
-      'waits for the last table',
-      1,
-      following('copying', { subscriptions: [subscription({ unready: 1 })] }),
-      owner,
-      'wait',
-    ],
-    ['is complete then', 1, following('copying'), owner, 'complete'],
-    [
-      'is not complete after the end of the term',
-      1,
-      following('copying', { marks: [mark({ ended: true })] }),
-      owner,
-      'abandon',
-    ],
-    ['rests', 1, following('following'), owner, ''],
-    ['keeps its copy while the owner is gone', 1, following('following', { timeline: '2' }), 'down', ''],
-    ['copies again after its promotion', 1, following('following', { timeline: '2' }), owner, 'abandon'],
-    ['copies again without its slot', 1, following('following'), { ...owner, slots: [] }, 'abandon'],
-    ['copies a new table', 1, following('following', { tables: 'u' }), { ...owner, tables: 'u' }, 'refresh'],
-    ['reads on to the barrier', 2, following('following'), next(AT_BARRIER), 'seal later'],
-    ['seals at the barrier', 2, following('following', { marks: [mark({ barrier: 'x' })] }), next(AT_BARRIER), 'seal'],
-    ['seals after a takeover', 2, following('following'), next(AT_MARK), 'seal'],
-    ['continues from the barrier', 2, sealedAt({ ...AT_BARRIER, lsn: 501 }), next(AT_BARRIER), 'continue'],
-    ['continues from the same LSN', 2, sealedAt(AT_MARK), next(AT_MARK), 'continue'],
-    ['does not continue from the same mark alone', 2, sealedAt({ ...AT_MARK, lsn: 501 }), next(AT_MARK), 'abandon'],
-    ['does not continue in doubt', 2, sealedAt({ ...AT_MARK, doubted: true }), next(AT_MARK), 'abandon'],
-    [
-      'does not continue past an older transaction',
-      2,
-      sealedAt(AT_MARK),
-      next(AT_MARK, { continuable: false }),
-      'abandon',
-    ],
-    ['does not continue without the WAL', 2, sealedAt(AT_MARK), next(AT_MARK, { lsn: 99 }), 'abandon'],
-    ['deletes nothing before the new owner has begun', 2, sealedAt(AT_MARK), database({ copies: [VOID] }), 'wait'],
-  ])('%s', (_, generation, local, peer, expected) => {
-    expect(onKeys(planned(EU, [duty('standby', generation)], local, peer))).toBe(expected)
-  })
-
-  const changed = schema({ freezes: 1 })
-  const changedAt = (frozenAt: string) => ({ ...owner, ...changed, marks: [mark({ freezes: 1, frozenAt })] })
-  const atPause = following('following', { ...changed, marks: [mark({ barrier: 'pause-x', wallMs: 1e6 })] })
-  const failing = { subscriptions: [subscription({ errors: 3, running: false })], ...schema({ level: 4 }) }
-  it.each<[string, DatabaseState, Peer, string]>([
-    ['goes on if both changed their tables at one barrier', atPause, changedAt('pause-x'), 'wait'],
-    ['copies again if the owner did at another', atPause, changedAt('pause-y'), 'abandon'],
-    ['copies again if it did at none', following('following', changed), changedAt('pause-x'), 'abandon'],
-    ['keeps its rows until the owner has changed', following('following', changed), owner, 'obstacle'],
-    [
-      'gives up a first copy that a change has crossed',
-      following('copying', { ...changed, marks: [] }),
-      changedAt('x'),
-      'abandon',
-    ],
-    ['copies no rows of another form', database({ copies: [VOID] }), changedAt('pause-x'), 'obstacle'],
-    [
-      'copies again if an old row breaks a new constraint',
-      following('following', failing),
-      { ...owner, ...schema({ level: 4 }) },
-      'abandon later, start later',
-    ],
-    ['but not before the owner has that version', following('following', failing), owner, 'start later'],
+  it.each<[string, Change, Peer, string]>([
+    ['never claims adopted rows', { ...EMPTY, unclaimed: [EVERY_KEY] }, {}, 'obstacle'],
+    ['copies nothing that takes writes without a lease', { copies: [VOID] }, { unclaimed: [EVERY_KEY] }, 'wait'],
+    ['copies nothing that the owner does not send it', { copies: [VOID] }, { filters: [] }, 'wait'],
+    ['copies no other tables', { copies: [VOID] }, { tables: 'u' }, 'obstacle'],
+    ['copies no rows of another form', { copies: [VOID] }, schema({ freezes: 1 }), 'obstacle'],
+    ['deletes rows that the owner has', givenUp(), endedAt(2_000, 500), 'copy'],
+    ['keeps those of a later mark', givenUp(), endedAt(1_999), 'unlisted'],
+    ['and those of a later commit', givenUp(), endedAt(2_000, 499), 'unlisted'],
+    ['saves rows that differed', givenUp({ ...WRITTEN, differs: true }), {}, 'save'],
+    ['copies nothing over kept rows', { copies: [{ ...VOID, isKept: true }] }, {}, 'obstacle'],
   ])('%s', (_, local, peer, expected) => {
-    expect(onKeys(planned(EU, [duty('standby', 1)], local, peer))).toBe(expected)
+    expect(stepsOn(factsOf(EU, local, peer))).toBe(expected)
   })
 
-  it('continues a term from before a change only with rows from before it', () => {
-    const ahead = { ...next(AT_BARRIER), ...changed }
-    const steps = (local: DatabaseState) => onKeys(planned(EU, [duty('standby', 2)], local, ahead))
-    expect([steps(sealedAt(AT_BARRIER)), steps({ ...sealedAt(AT_BARRIER), ...changed })]).toEqual([
-      'continue',
-      'abandon',
-    ])
-  })
-
-  it('goes through the terms of two splits one by one', () => {
-    const terms = [after(AT_BARRIER), after({ ...AT_BARRIER, term: NEW }, { ...LEFT, id: NEWER, generation: 3 })]
-    const [step] = planned(EU, [duty('standby', 3, LEFT)], sealedAt(AT_BARRIER), leading(terms)).filter(
-      ({ on }) => typeof on !== 'string',
-    )
-    expect(step).toMatchObject({ kind: 'continue', term: { id: NEW } })
-  })
-
-  it('asks its region before it deletes a range that it does not follow', () => {
-    expect(onKeys(planned(EU, [], following('following'), owner))).toBe('unfollow later, release later')
-    expect(onKeys(planned(EU, [], sealedAt(AT_MARK), owner))).toBe('release later')
-    expect(onKeys(planned(EU, [], database({ copies: [VOID] }), owner))).toBe('forget')
+  it.each<[string, Change, Peer, string]>([
+    ['asks its region first', {}, {}, 'unfollow later, release later'],
+    ['deletes rows that the owner has', givenUp(), {}, 'forget'],
+    ['keeps those that it has lost', givenUp(), endedAt(1_999), 'unlisted'],
+    ['keeps them until it has read the others', givenUp(), undefined, 'wait'],
+  ])('that was removed %s', (_, local, peer, expected) => {
+    expect(stepsOn({ ...factsOf(EU, local, peer), duties: [] })).toBe(expected)
   })
 })
 
-describe('a former owner', () => {
-  const split = [term(), after(AT_BARRIER)]
-  const fromEu = { ...AT_MARK, node: EU, term: 'other', generation: 0 }
-  const gap = expect.any(String) as string
-  it.each<[string, Term[], Position, Partial<DatabaseState>, object]>([
-    ['has lost nothing after a barrier', [term()], AT_BARRIER, { slots: [] }, { from: undefined, gap: undefined }],
+describe('rows of a third database after a takeover', () => {
+  const EARLY = { n: 1, lsn: 400 }
+  it.each<[string, Partial<Position>, Peer, Partial<Position>, string]>([
+    ['go if their writer has listed them', {}, EMPTY, EARLY, 'copy'],
     [
-      'lists from the LSN of the new owner',
-      [term()],
-      AT_MARK,
+      'stay if it relied on a restored database',
       {},
-      { from: { slot: STREAM, lsn: 500 }, gap: undefined },
+      givenUp({ ...WRITTEN, node: AP, boot: 'lost' }),
+      EARLY,
+      'unlisted',
     ],
-    [
-      'lists after a barrier that was taken back',
-      [term({ openedEpoch: 3 })],
-      AT_BARRIER,
-      {},
-      { from: { slot: STREAM } },
-    ],
-    [
-      'lists after the barrier of a pause',
-      [term()],
-      { ...AT_MARK, barrier: 'pause-x' },
-      {},
-      { from: { slot: STREAM } },
-    ],
-    ["lists from the parent's slot after a missed split", split, AT_MARK, {}, { from: { slot: STREAM, lsn: 500 } }],
-    [
-      'lists a term that was never followed from its start',
-      split,
-      AT_BARRIER,
-      {},
-      { from: { slot: undefined, lsn: 700 }, gap: undefined },
-    ],
-    ['tells that its slot is gone', [term()], AT_MARK, { slots: [] }, { from: undefined, gap }],
-    ['tells that the spare slot has passed', split, AT_BARRIER, { spare: slot('spare', { confirmed: 701 }) }, { gap }],
-    ['tells that the new owner is in doubt', [term()], { ...AT_MARK, doubted: true }, {}, { from: { lsn: 500 }, gap }],
-    [
-      'tells that the new owner lacks what came from a third',
-      [term({ history: { [EU]: fromEu } })],
-      { ...fromEu, lsn: 499 },
-      {},
-      { gap },
-    ],
-  ])('%s', (_, terms, taken, more, expected) => {
-    const { id, generation } = terms.at(-1) ?? term()
-    const local = leading(terms, { copies: [still('retired', { ...AT_BARRIER, term: id, generation })], ...more })
-    const successor = leading([after(taken, { id: NEWER, node: EU, generation: 5 })])
-    // Also if it is no standby of the range.
-    for (const duties of [[duty('standby', 5)], []])
-      expect(planned(US, duties, local, successor).filter(({ on }) => typeof on !== 'string')).toMatchObject([
-        { kind: 'list', ...expected },
-      ])
+    ['are saved if they are its own', { node: EU }, EMPTY, EARLY, 'save'],
+    ['are saved if the owner has only a mark of another boot', {}, 'down', { n: 99, boot: 'second' }, 'save'],
+    ['stay if they go beyond a hole', { lsn: 501, doubted: true }, { ...EMPTY, ...endedAt(1) }, { n: 99 }, 'unlisted'],
+  ])('%s', (_, was, us, taken, expected) => {
+    const position = { ...term.position, node: AP, term: 'next', generation: 2 }
+    const next = { ...term, position, since: position, history: { [US]: { ...WRITTEN, ...taken } } }
+    const facts = factsOf(EU, givenUp({ ...WRITTEN, ...was }), us, { generation: 2 })
+    const peers = new Map(facts.peers).set(AP, { ...owner, node: AP, copies: [next] })
+    expect(stepsOn({ ...facts, peers })).toBe(expected)
   })
 })
 
-describe('slots', () => {
-  const led = [duty('leader', 2, { learners: [EU] })]
-  const split = [term(), after(AT_BARRIER)]
-  const part = (confirmed: number): Slot => slot(streamName(NEW, tagOf(EU)), { confirmed })
-  const huge = { retainedBytes: AGENT_LIMITS.slotBytesMax + 1 }
-  it.each<[string, Slot[], string[], number | undefined]>([
-    ["a parent's stays until its standby reads the part", [slot(STREAM), part(700)], [], 700],
-    ['then it is dropped, and the spare one moves on', [slot(STREAM), part(701)], [STREAM], 1_000],
-    ['but not while it is read', [slot(STREAM, { active: true }), part(701)], [], 1_000],
-    ['one with too much WAL is dropped at once', [slot(STREAM, { ...huge, active: true })], [STREAM], 700],
-    [
-      'those of others are never dropped',
-      [slot('debezium', huge), slot('pg_7_sync_8_9', { ...huge, active: true })],
-      [],
-      undefined,
-    ],
-    [
-      'that of an abandoned first copy is dropped',
-      [slot('pg_7_sync_8_1'), slot('pg_6_sync_8_1')],
-      ['pg_6_sync_8_1'],
-      undefined,
-    ],
-  ])('%s', (_, slots, dropped, lsn) => {
-    const steps = planned(US, led, leading(split, { slots }), following('following'))
-    expect(steps.flatMap((step) => (step.kind === 'drop-slot' ? [step.name] : []))).toEqual(dropped)
-    expect(steps.find((step) => step.kind === 'advance-spare')?.lsn).toBe(lsn)
+describe('a stream', () => {
+  const frozen = schema({ freezes: 1 })
+  const frozenAt = (barrier: string) => ({ ...frozen, ...marks(owner, { freezes: 1, frozenAt: barrier }) })
+  const atPause = { ...frozen, ...marks(standby, { barrier: 'pause-x' }) }
+  const failing = { ...subscription({ errors: 3 }), ...schema({ level: 4 }), ...marks(standby, { n: 1 }) }
+  it.each<[string, Change, Peer, string]>([
+    ['ends after a promotion', { timeline: '2' }, {}, 'unsubscribe'],
+    ['but not while the owner is gone', { timeline: '2' }, 'down', ''],
+    ['nor while that is behind', {}, { standing: 'behind', slots: [] }, ''],
+    ['copies a new table', { tables: 'u' }, { tables: 'u' }, 'refresh'],
+    ['goes on if both changed their tables at one barrier', atPause, frozenAt('pause-x'), 'wait'],
+    ['ends if the owner did at another', atPause, frozenAt('pause-y'), 'unsubscribe'],
+    ['ends if the standby did at none', frozen, frozenAt('pause-x'), 'unsubscribe'],
+    ['stays until the owner has changed', frozen, {}, 'wait'],
+    ['ends if a change has crossed its first copy', { ...frozen, ...subscription({ unready: 1 }) }, {}, 'unsubscribe'],
+    ['ends if an old row breaks a new constraint', failing, schema({ level: 4 }), 'unsubscribe later'],
+    ['but not before the owner has that version', failing, {}, ''],
+  ])('%s', (_, local, peer, expected) => {
+    expect(stepsOn(factsOf(EU, local, peer), STREAM)).toBe(expected)
   })
+})
 
-  it('ends a stream that still carries keys to a database that follows only a part of them', () => {
-    const duties = [duty('leader', 2, LEFT), duty('leader', 2, { start: LEFT.end, learners: [EU] })]
-    const steps = planned(
-      US,
-      duties,
-      leading(split, { slots: [slot(STREAM, { active: true })] }),
-      following('following'),
-    )
-    expect(steps.filter(({ kind }) => kind === 'drop-slot')).toMatchObject([
-      { name: STREAM, afterMs: AGENT_LIMITS.deleteAfterMs },
-    ])
+describe('a slot', () => {
+  const huge = { retainedBytes: AGENT_LIMITS.slotBytesMax + 1, active: true }
+  it.each<[string, string, Partial<Slot>, string]>([
+    ['with too much WAL is dropped at once', STREAM, huge, 'drop-slot'],
+    ['of somebody else is never dropped', 'debezium', huge, ''],
+    ['nor that of their first copy', 'pg_7_sync_8_9', huge, ''],
+    ['of a first copy stays', 'pg_0_sync_8_1', {}, ''],
+    ['unless that was abandoned', 'pg_6_sync_8_1', {}, 'drop-slot later'],
+  ])('%s', (_, name, more, expected) => {
+    const slots = [{ name, active: false, lost: false, confirmed: 0, retainedBytes: 0, ...more }]
+    expect(stepsOn(factsOf(US, { slots }, { system: '1' }), name)).toBe(expected)
   })
 })
 
 describe('the synchronous mode', () => {
-  const NAMES = `ANY 1 (${STREAM})`
-  const awaited = (more: Partial<DatabaseState> = {}): DatabaseState =>
-    leading([term({ synchronous: true })], { synchronousNames: NAMES, open: { [SHARD.shard]: 'g1.e1' }, ...more })
-  const idle = (more: Partial<DatabaseState>): DatabaseState =>
-    awaited({ terms: [term()], synchronousNames: '', slots: [slot(STREAM, { active: true })], ...more })
-  const frozen = { epoch: 2, freeze: operationId('move') }
-  const later = { kind: 'set-synchronous', synchronous: false, afterMs: AGENT_LIMITS.synchronousWaitMs, progress: 500 }
-  it.each<[string, Partial<Duty>, DatabaseState, object[]]>([
-    ['begins when the standby is close', {}, idle({}), [{ kind: 'set-synchronous', synchronous: true }]],
-    ['not while it catches up', {}, idle({ marks: [mark({ n: 99 })] }), []],
-    ['leaves the setting of Patroni alone', {}, idle({ synchronousNames: 'second' }), []],
-    ['and that of another database', {}, idle({ synchronousNames: `ANY 1 (${streamName(NEW, tagOf(EU))})` }), []],
-    [
-      'opens only when commits wait',
-      {},
-      awaited({ synchronousNames: '', open: null }),
-      [{ kind: 'wait' }, { ...later, progress: 0 }, { names: NAMES }],
-    ],
-    ['gives a standby up that confirms nothing', {}, awaited(), [later]],
-    ['never without the lease', { leased: false }, awaited({ slots: [] }), []],
-    ['waits for the stream during a freeze', frozen, awaited(), [{ kind: 'freeze' }]],
-    ['but not after the barrier', frozen, awaited({ marks: [mark({ barrier: 'x', epoch: 2 })] }), [{ names: '' }]],
-  ])('%s', (_, more, local, expected) => {
-    const steps = planned(US, [duty('leader', 1, { learners: [EU], ...more })], local, following('following'), {
-      synchronousStandby: EU,
-    })
-    expect(steps.filter(({ kind }) => kind !== 'advance-spare' && kind !== 'unpublish')).toMatchObject(expected)
-  })
-})
-
-describe('after a start of the server', () => {
-  const LATE = { ...AT_MARK, boot: 'first', wallMs: 2_000 }
-  const booted = (endedMs: number, standing: DatabaseState['standing'] = 'resumed', endedLsn: number | null = null) =>
-    leading([term()], { standing, boots: [{ id: 'first', endedMs, endedLsn }], slots: [] })
-  const standby = following('following', { marks: [mark({ boot: 'first', wallMs: 2_000 })] })
-
-  it.each<[string, DatabaseState, Peer, string, string | undefined]>([
-    ['goes on if no standby has more', booted(2_000, 'restored'), standby, '', 'resumed'],
-    ['finds that one has', booted(1_999, 'started'), standby, '', 'behind'],
-    ['also of a boot that it never saw', { ...booted(9_000, 'started'), boots: [] }, standby, '', 'behind'],
-    ['asks the others first', booted(2_000, 'started'), undefined, 'wait', undefined],
-    ['needs no answer after a restart', booted(2_000, 'started'), 'down', '', 'resumed'],
-    ['needs it after a restore', booted(2_000, 'restored'), 'down', 'obstacle', undefined],
-    ['stays behind when the standby falls silent', booted(1_999, 'behind'), 'down', 'obstacle', undefined],
-  ])('an owner %s', (_, local, peer, expected, standing) => {
-    const steps = planned(US, [duty('leader', 1)], local, peer)
-    expect([onKeys(steps), steps.find((step) => step.kind === 'stand')?.standing]).toEqual([expected, standing])
-  })
-
-  const givenUp = (more: object = {}) => database({ copies: [{ ...VOID, was: LATE, ...more }] })
-  it.each<[string, DatabaseState, Peer, string]>([
-    ['keeps its copy while the owner is behind', standby, booted(1_999, 'behind'), ''],
-    ['and while no agent has looked at it', standby, booted(1_999, 'unrecorded'), ''],
-    [
-      'keeps a copy with a hole while the owner is away',
-      { ...standby, marks: [mark({ hasHole: true })] },
-      'down',
-      'obstacle',
-    ],
-    ['deletes rows that the owner has', givenUp(), booted(2_000, 'resumed', 500), 'copy'],
-    ['keeps those of a later mark', givenUp(), booted(1_999), 'unlisted'],
-    ['and those of a later commit', givenUp(), booted(2_000, 'resumed', 499), 'unlisted'],
-    ['saves rows that differed', givenUp({ was: { ...LATE, differs: true } }), booted(2_000), 'save'],
-    ['copies nothing over kept rows', givenUp({ was: undefined, isKept: true }), booted(1_999), 'obstacle'],
-  ])('a standby %s', (_, local, peer, expected) => {
-    expect(onKeys(planned(EU, [duty('standby', 1)], local, peer))).toBe(expected)
-  })
-
-  it('a removed standby keeps rows that the owner has lost', () => {
-    expect([1_999, 2_000].map((ms) => onKeys(planned(EU, [], givenUp(), booted(ms))))).toEqual(['unlisted', 'forget'])
-  })
-})
-
-describe('rows that may be the last copy', () => {
-  const AP = nodeId('ap')
-  const WRITTEN = { ...AT_MARK, boot: 'first', wallMs: 2_000 }
-  const endedAt = (endedMs: number) => ({ boots: [{ id: 'first', endedMs, endedLsn: null }] })
-  const givenUp = (was: Position) => database({ copies: [{ ...VOID, was }], ...endedAt(2_000) })
-  const apFrom = (base: Position) => leading([after(base, { node: AP })])
-  const early = apFrom({ ...WRITTEN, n: 1, lsn: 400 })
-  const standby = [duty('standby', 2)]
-  const ahead = database({ copies: [still('sealed', AT_BARRIER)], marks: [mark({ term: NEW })] })
-
-  it.each<[string, Duty[], DatabaseState, Peer, Peer, string]>([
-    ['go if their writer has listed them', standby, givenUp(WRITTEN), database(endedAt(2_000)), early, 'copy'],
-    [
-      'stay if it relied on a database that was restored',
-      standby,
-      givenUp(WRITTEN),
-      givenUp({ ...WRITTEN, node: AP }),
-      early,
-      'unlisted',
-    ],
-    [
-      'are saved if they are its own, and the owner lacks them',
-      standby,
-      givenUp({ ...WRITTEN, node: EU }),
-      database(),
-      early,
-      'save',
-    ],
-    [
-      'are saved if the owner has only a mark of another boot',
-      standby,
-      givenUp(WRITTEN),
-      'down',
-      apFrom({ ...WRITTEN, n: 99, boot: 'second' }),
-      'save',
-    ],
-    [
-      'stay if they go beyond a hole and the new owner',
-      standby,
-      givenUp({ ...WRITTEN, lsn: 501, doubted: true }),
-      database(endedAt(1_999)),
-      apFrom({ ...WRITTEN, n: 99 }),
-      'unlisted',
-    ],
-    [
-      'are saved before a fetch while their writer is away',
-      [duty('leader', 2)],
-      givenUp(WRITTEN),
-      'down',
-      database({ copies: [still('sealed')] }),
-      'save',
-    ],
-    [
-      'are fetched although an older stream has not ended',
-      [duty('leader', 3)],
-      database({ copies: [VOID] }),
-      database({ copies: [still('retired', { ...AT_BARRIER, generation: 2 })] }),
-      following('following'),
-      'fetch',
-    ],
-    [
-      'are saved if their writer leads again without their term',
-      standby,
-      givenUp(WRITTEN),
-      leading([term({ id: NEW, generation: 2 })], endedAt(2_000)),
-      database(),
-      'save',
-    ],
-    ['stay at a removed standby until it has read the others', [], givenUp(WRITTEN), undefined, undefined, 'wait'],
-    [
-      'are sealed there when nobody leads, so that they can be fetched',
-      [],
-      following('following'),
-      database(),
-      database(),
-      'seal later',
-    ],
-    [
-      'do not continue a term that their stream has run into',
-      standby,
-      ahead,
-      database(),
-      apFrom(AT_BARRIER),
-      'abandon',
-    ],
-  ])('%s', (_, duties, local, us, ap, expected) => {
-    const peers = new Map([
-      [US, us],
-      [AP, ap],
-    ])
-    expect(onKeys(planned(EU, duties, local, us, { peers }))).toBe(expected)
-  })
-
-  it('stay at a former owner if a restored one has counted their marks again', () => {
-    const retired = still('retired', { ...AT_BARRIER, node: EU, term: NEW, generation: 2 })
-    const local = leading([after(WRITTEN, { node: EU })], { copies: [retired] })
-    const successor = after({ ...WRITTEN, n: 10, boot: 'second' }, { id: NEWER, generation: 3 })
-    const listOf = (ms: number) => planned(EU, [], local, leading([successor], endedAt(ms)))[0]
-    expect([2_000, 1_999].map(listOf)).toMatchObject([
-      { kind: 'list', gap: undefined },
-      { kind: 'list', gap: expect.stringContaining('also lacks') as string },
-    ])
-  })
-
-  it('are offered for a transfer only if one can use them', () => {
-    const local = leading([term()], { standing: 'behind', ...endedAt(1_999) })
-    const offers = (peer: DatabaseState) =>
-      planned(US, [duty('leader', 1)], local, peer).some(
-        (it) => it.kind === 'wait' && it.obstacle?.includes('range transfer'),
-      )
-    const marks = [mark({ boot: 'first', wallMs: 2_000 })]
-    const peers = [
-      following('following', { marks }),
-      following('copying', { marks }),
-      database({ copies: [still('sealed', WRITTEN)] }),
-    ]
-    expect(peers.map(offers)).toEqual([true, false, false])
+  const awaiting = (facts: Facts): Facts => ({ ...facts, synchronousStandby: EU })
+  const synchronousNames = plan(awaiting(factsOf(US, {}, {}))).find((it) => it.kind === 'synchronize')?.names ?? ''
+  it.each<[string, Partial<Duty>, Change, Peer, string]>([
+    ['begins when the standby is close', {}, {}, {}, 'synchronize'],
+    ['not while it catches up', {}, {}, marks(standby, { wallMs: 0 }), ''],
+    ['leaves the setting of Patroni alone', {}, { synchronousNames: 'second' }, {}, ''],
+    ['gives a standby up that confirms nothing', {}, { synchronousNames }, 'down', 'synchronize later'],
+    ['never without the lease', { leased: false }, { synchronousNames, slots: [] }, 'down', ''],
+  ])('%s', (_, duty, local, peer, expected) => {
+    expect(stepsOn(awaiting(factsOf(US, local, peer, duty)), 'synchronous_standby_names')).toBe(expected)
   })
 })

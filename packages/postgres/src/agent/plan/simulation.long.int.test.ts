@@ -4,12 +4,12 @@ import { RealWorld } from '../../../test/sim/real-world.ts'
 import { outcomeOf, REST, STORIES } from '../../../test/sim/stories.ts'
 import { World } from '../../../test/sim/world.ts'
 import { startPostgres } from '../../testing/index.ts'
-import { plan } from './plan.ts'
 
 it.each(Object.entries(STORIES))('PostgreSQL does what the model does in %s', async (_, events) => {
   await using server = await startPostgres({ settings: { wal_retrieve_retry_interval: '500ms' } })
   using real = new RealWorld(server)
-  const model = new World(0, 2, plan)
+  const major = await real.begin()
+  const model = new World({ seed: 0, majors: [major, major] })
   const agree = async (after: string): Promise<void> => {
     play(model, REST)
     for (const db of model.databases.filter(({ node }) => model.agents.has(node))) {
@@ -18,7 +18,6 @@ it.each(Object.entries(STORIES))('PostgreSQL does what the model does in %s', as
         .toEqual(outcomeOf(db.observe(), db.disk.rows, db.disk.lost))
     }
   }
-  await real.begin()
   await agree('the start')
   for (const event of events) {
     play(model, event)

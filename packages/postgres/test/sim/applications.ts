@@ -1,0 +1,62 @@
+import type { Database, Row, Transaction } from './database.ts'
+import { TENANTS } from './ranges.ts'
+import type { World } from './world.ts'
+
+/** Writes wherever a fence admits it. */
+export class Applications {
+  isBusy = false
+  readonly #world: World
+  #rows = 0
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  /** A long transaction stays open for some ticks. */
+  write(tenant: string, isLong = false): void {
+    const db = this.#world.databases.find((each) => each.admits(tenant))
+    if (db === undefined) return
+    const transaction = { inserted: [this.#rowOf(tenant)], publications: db.disk.publications }
+    db.transactions.add(transaction)
+    if (!isLong) this.#commit(db, transaction)
+  }
+
+  act(): void {
+    const { random, databases, clock } = this.#world
+    if (this.isBusy) this.write(random.pick(TENANTS), random.int(4) === 0)
+    // All end in one second of four.
+    const isDue = clock.nowMs % 4_000 < 1_000
+    for (const db of databases) {
+      for (const transaction of db.transactions) {
+        if (transaction.lsn !== undefined || !isDue) continue
+        transaction.inserted.push(...TENANTS.filter((it) => db.admits(it)).map((it) => this.#rowOf(it)))
+        this.#commit(db, transaction)
+      }
+    }
+  }
+
+  /** Ends the commits that need not wait for a standby any more. */
+  acknowledge(db: Database): void {
+    const { synchronousNames, slots } = db.disk
+    for (const transaction of db.transactions) {
+      const { lsn, inserted } = transaction
+      if (lsn === undefined) continue
+      const isConfirmed = [...slots].some(([name, at]) => at > lsn && synchronousNames.includes(name))
+      if (synchronousNames !== '' && !isConfirmed) continue
+      db.transactions.delete(transaction)
+      this.#world.ledger.acknowledged(inserted, this.#world.synchronousStandbyOf(db.node))
+    }
+  }
+
+  #rowOf(tenant: string): Row {
+    return `${tenant}${++this.#rows}`
+  }
+
+  #commit(db: Database, transaction: Transaction): void {
+    if (!transaction.inserted.every((row) => db.admits(row))) return void db.transactions.delete(transaction)
+    transaction.lsn = db.disk.wal.length
+    db.commit(transaction)
+    this.#world.ledger.committed(db, transaction.inserted)
+    this.acknowledge(db)
+  }
+}

@@ -1,0 +1,34 @@
+import { copiesOn } from '../../src/agent/plan/copy-index.ts'
+import { isSound } from '../../src/agent/state-queries.ts'
+import type { StreamCopy } from '../../src/agent/state.ts'
+import type { Database } from './database.ts'
+import { replicate } from './replication.ts'
+import type { World } from './world.ts'
+
+/** As `Comparer` does. @returns whether the rows were compared */
+export function compare(world: World, db: Database, stream: string, copies: readonly StreamCopy[]): boolean {
+  const [subscription, before] = [db.disk.subscriptions.get(stream), db.copies]
+  if (subscription === undefined || world.lags(db, subscription.stream.source)) return false
+  replicate(world, db, subscription, Infinity)
+  const owner = world.database(subscription.stream.source)
+  if (!db.workers.has(stream) || subscription.mark?.n !== owner.disk.mark.n) return false
+  if (db.copies !== before || !isSound(db.observe(), stream)) return false
+  for (const copy of copies) {
+    const isEqual = world.ledger.compared(db, owner, copy)
+    const unproven = isEqual ? undefined : { difference: 'run `meridian postgres recopy`' }
+    if (JSON.stringify(unproven) !== JSON.stringify(copy.unproven)) db.put([{ ...copy, unproven }])
+  }
+  return true
+}
+
+/** After a first copy, and when a stream has begun anew. */
+export function compareUnasked(world: World, db: Database): void {
+  for (const [name, { pid }] of db.workers) {
+    const subscription = db.disk.subscriptions.get(name)
+    if (subscription?.stream.kind !== 'steady' || subscription.mark === undefined) continue
+    const isAnew = subscription.mark.compared !== String(pid)
+    const due = copiesOn(db.observe(), name).filter(({ unproven }) => isAnew || unproven)
+    if ((isAnew || due.length > 0) && compare(world, db, name, due))
+      subscription.mark = { ...subscription.mark, compared: String(pid) }
+  }
+}

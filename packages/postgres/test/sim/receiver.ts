@@ -1,0 +1,106 @@
+import { idOfStream } from '../../src/agent/names.ts'
+import type { News, NewsItem } from '../../src/agent/news.ts'
+import { hasStream, isSamePosition, isSound, isTerm, markOf, steadyFrom } from '../../src/agent/state-queries.ts'
+import type { FilledCopy, Mark } from '../../src/agent/state.ts'
+import { keysOf, within } from '../../src/key-sets.ts'
+import type { Database, MarkRow, Subscription } from './database.ts'
+import type { Flaw } from './mutants.ts'
+
+// The counterpart of `sql/receiver-sql.ts`, function by function.
+
+const PATIENCE_MS = 2_000
+/** Longer than the real one, as a move is here. */
+const FRESH_MS = 15_000
+
+interface Receiver {
+  readonly db: Database
+  readonly subscription: Subscription
+  readonly flaw: Flaw | undefined
+}
+
+const partsOf = (db: Database, item: NewsItem): FilledCopy[] =>
+  within(db.copies, item).filter((copy) => copy.state !== 'void')
+
+const laterBy = (item: NewsItem, copy: FilledCopy): number =>
+  (item.copy?.position.generation ?? NaN) - copy.position.generation
+
+function continues(copy: FilledCopy, item: NewsItem): boolean {
+  if (copy.state === 'sealed') return laterBy(item, copy) >= 0 && isSamePosition(copy.position, item.from)
+  return isTerm(copy) && laterBy(item, copy) > 0 && isSamePosition({ ...copy.position, lsn: undefined }, item.from)
+}
+
+function awaited({ db, subscription }: Receiver, item: NewsItem): ('list' | 'stream')[] {
+  const { from, to } = item
+  if (from === undefined || !to.includes(db.node)) return []
+  const state = db.observe()
+  const other = steadyFrom(state, from.node)?.name
+  const mark = other === subscription.stream.name ? undefined : markOf(state, other)
+  const isComing = mark !== undefined && mark.n < from.n && mark.wallMs > state.nowMs - FRESH_MS
+  return partsOf(db, item).flatMap((copy) => {
+    if (laterBy(item, copy) <= 0 || continues(copy, item)) return []
+    if (isTerm(copy)) return 'list'
+    if (from.barrier === undefined) return copy.state === 'following' && copy.source === from.node ? 'stream' : []
+    return isComing && (copy.state === 'following' || copy.state === 'sealed') ? 'stream' : []
+  })
+}
+
+function awaitsNews(receiver: Receiver, { handover }: Mark, { kind, items }: News): boolean {
+  const { db, subscription, flaw } = receiver
+  const worker = db.workers.get(subscription.stream.name)
+  if (worker === undefined || flaw === 'no patience') return false
+  worker.waitsSinceMs ??= db.clock.nowMs
+  const whats = items.flatMap((item) => awaited(receiver, item))
+  if (kind === 'handover' && db.disk.subscriptions.get(handover?.stream ?? '')?.enabled) whats.push('stream')
+  if (whats.includes('list') || (whats.length > 0 && db.clock.nowMs < worker.waitsSinceMs + PATIENCE_MS)) return true
+  worker.waitsSinceMs = undefined
+  return false
+}
+
+function applyNews({ db, subscription, flaw }: Receiver, mark: Mark, { kind, items }: News): void {
+  const { name: own, source, tables } = subscription.stream
+  const [state, temporary] = [db.observe(), mark.handover?.stream ?? '']
+  const isWhole = isSound(state, own)
+  const isHanded = isWhole && isSound(state, temporary) && markOf(state, temporary)?.handover?.n === mark.handover?.n
+  const isCompared = mark.compared === String(db.workers.get(own)?.pid)
+  for (const item of items) {
+    for (const had of partsOf(db, item)) {
+      const stream = hasStream(had) ? had.stream : undefined
+      const { shard, history } = item.copy ?? had
+      let [{ position }, { unproven }] = [item.copy ?? had, had]
+      if (kind === 'leave') {
+        if (!item.to.includes(db.node) || stream !== own) continue
+        position = { ...position, n: mark.n, wallMs: mark.wallMs, boot: mark.boot, lsn: mark.lsn, doubted: true }
+      } else if (kind === 'handover') {
+        if (!isHanded || stream !== temporary || had.position.term !== position.term) continue
+        unproven ??= {}
+      } else if (stream !== own) {
+        if (had.state === 'leading' && laterBy(item, had) < 0 && flaw !== 'no stop') db.enable(own, false)
+        if (!isWhole || !item.to.includes(db.node) || !continues(had, item)) continue
+      } else if (position.barrier !== undefined && !isCompared) unproven ??= {}
+      const copy = { ...keysOf(had), shard, history, tables, unproven, position }
+      const doubt = unproven?.difference ? { doubted: true, differs: true } : !isWhole && { doubted: true }
+      db.put([
+        kind === 'leave' || position.barrier !== undefined
+          ? { ...copy, state: 'sealed', position: { ...position, ...doubt } }
+          : { ...copy, state: 'following', stream: own, source },
+      ])
+    }
+  }
+}
+
+/** With the triggers `after_hole` and `at_handover`. @returns false while the worker waits */
+export function atSignal(receiver: Receiver, mark: MarkRow, sent: News | undefined): boolean {
+  const { db, subscription } = receiver
+  const { stream, mark: old } = subscription
+  const news = stream.kind === 'steady' ? sent : undefined
+  if (news && awaitsNews(receiver, mark, news)) return false
+  if (old && (mark.n !== old.n + 1 || mark.priorBoot !== old.boot)) {
+    subscription.mark = { ...old, hasHole: true }
+    db.enable(stream.name, false)
+    return true
+  }
+  subscription.mark = { ...old, ...mark, id: idOfStream(stream.name) }
+  if (old && mark.handover?.stream === stream.name && mark.handover.n !== old.handover?.n) db.enable(stream.name, false)
+  if (news) applyNews(receiver, subscription.mark, news)
+  return true
+}

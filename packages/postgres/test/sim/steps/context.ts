@@ -1,0 +1,44 @@
+import type { KeyRange, NodeId } from '@meridian/topology'
+import type { Duty } from '../../../src/agent/plan/step.ts'
+import type { Copy, DatabaseState } from '../../../src/agent/state.ts'
+import { common } from '../../../src/key-sets.ts'
+import type { Database } from '../database.ts'
+import type { World } from '../world.ts'
+
+/** What the real step would throw. */
+export class StepFailure extends Error {}
+
+export const OUTDATED = 'its plan is out of date'
+
+export interface Context {
+  readonly world: World
+  readonly db: Database
+  readonly local: DatabaseState
+  readonly leaseEnd: (duty: Duty) => number
+}
+
+/** It yields between its transactions. There, others act, and its agent may die. */
+export type Work = Generator<undefined, void>
+
+export const newId = ({ clock }: Database): string => String(++clock.nowMs).padStart(12, '0')
+
+export function connectTo({ world, db }: Context, node: NodeId): Database {
+  if (!db.reaches(world.database(node))) throw new StepFailure('no answer')
+  return world.database(node)
+}
+
+export function storeCopies({ world, db, local }: Context, copies: readonly (Copy | KeyRange)[]): void {
+  const hasChanged = common(db.disk.copies, copies).some(({ version }) => version > local.version)
+  if (hasChanged && world.mutant.flaw !== 'no versions') throw new StepFailure(OUTDATED)
+  db.put(copies)
+}
+
+export function assertFilters({ db, local }: Context): void {
+  if (db.disk.narrowed > local.version) throw new StepFailure(OUTDATED)
+}
+
+/** Until the transactions that run now have ended. */
+export function* outlast({ transactions }: Database): Work {
+  const older = [...transactions]
+  while (older.some((each) => transactions.has(each))) yield
+}

@@ -1,0 +1,52 @@
+import { listed } from '../../../src/agent/lost/list-lost.ts'
+import type { ActionOf } from '../../../src/agent/plan/step.ts'
+import type { Copy } from '../../../src/agent/state.ts'
+import { voided } from '../../../src/agent/steps/copies.ts'
+import { keysOf } from '../../../src/key-sets.ts'
+import { isIn } from '../database.ts'
+import type { Database, Entry, Row } from '../database.ts'
+import { connectTo, StepFailure, storeCopies } from './context.ts'
+import type { Context } from './context.ts'
+
+function note(db: Database, copy: Copy, kind: Entry['kind'], rows: readonly Row[], savedAt?: string): void {
+  db.disk.lost.push({ shard: copy.shard, keys: keysOf(copy), kind, rows, savedAt, atMs: db.clock.nowMs })
+}
+
+export function list(context: Context, step: ActionOf<'list'>): void {
+  const [{ world, db }, { copy, successor, from, gap }] = [context, step]
+  const { wal, slots } = db.disk
+  if (from && (slots.get(from.slot) ?? Infinity) > from.lsn) throw new StepFailure('the slot has passed')
+  const rows = wal
+    .slice(from?.lsn ?? Infinity)
+    .flatMap(({ inserted = [], deleted = [] }) => [...inserted, ...deleted])
+    .filter((row) => isIn(copy, row))
+  storeCopies(context, [listed(step, rows.length > 0)])
+  world.ledger.checkList(db, step, rows)
+  const named = { ...copy, shard: successor.shard }
+  if (rows.length > 0) note(db, named, 'listed', rows)
+  if (gap !== undefined) note(db, named, 'unlisted', [])
+}
+
+export function unlisted(context: Context, { copy, keeps, successor }: ActionOf<'unlisted'>): void {
+  storeCopies(context, [keeps ? { ...voided(copy), isKept: true } : voided(copy, successor?.since)])
+  note(context.db, copy, 'unlisted', [])
+}
+
+export function save(context: Context, { copy, term, peer, at }: ActionOf<'save'>): void {
+  const owner = connectTo(context, peer)
+  const own = context.db.rowsOf(copy).filter((row) => !owner.disk.rows.has(row))
+  storeCopies(context, [voided(copy, term?.since)])
+  if (own.length > 0) note(context.db, copy, 'saved', own, JSON.stringify(at))
+}
+
+export function settle({ world, db }: Context, { shard, at, isKnown }: ActionOf<'settle'>): void {
+  const { disk } = db
+  const settled = disk.lost.filter((entry) => entry.shard === shard && entry.savedAt === at)
+  for (const entry of settled) entry.savedAt = undefined
+  if (isKnown) disk.lost = disk.lost.filter((entry) => !settled.includes(entry))
+  world.ledger.checkDeleted(
+    db,
+    settled.flatMap(({ rows }) => rows),
+  )
+  if (!disk.lost.some((entry) => entry.shard === shard && entry.kind !== 'listed')) db.releaseKept(shard)
+}

@@ -1,0 +1,59 @@
+import type { KeyRange, NodeId } from '@meridian/topology'
+import { ALL_ROWS } from '../../../src/agent/names.ts'
+import type { ActionOf } from '../../../src/agent/plan/step.ts'
+import { filterOf } from '../../../src/agent/state-queries.ts'
+import type { Filter } from '../../../src/agent/state.ts'
+import { common, minus, union } from '../../../src/key-sets.ts'
+import type { Database } from '../database.ts'
+import { assertFilters, outlast } from './context.ts'
+import type { Context, Work } from './context.ts'
+
+export function publish({ disk }: Database, name: string, keys: readonly KeyRange[]): void {
+  disk.publications = { ...disk.publications, [name]: keys }
+}
+
+export function unpublish({ disk }: Database, name: string): void {
+  const { [name]: _dropped, ...others } = disk.publications
+  disk.publications = others
+  disk.filters = disk.filters.filter((each) => each.name !== name)
+}
+
+export function storeFilter(db: Database, filter: Filter): void {
+  publish(db, filter.name, filter.keys)
+  db.disk.filters = [...db.disk.filters.filter(({ name }) => name !== filter.name), filter]
+  db.disk.version += 1
+}
+
+export function widen(db: Database, { name, reader, added }: ActionOf<'publish'>): void {
+  if (name === ALL_ROWS) return publish(db, name, [])
+  const before = filterOf(db.observe(), name) ?? (reader && { name, reader, keys: [], settled: [] })
+  if (before) storeFilter(db, { ...before, keys: union([...before.keys, ...added]) })
+}
+
+export function* outwait(context: Context, name: string): Work {
+  const { world, db, local } = context
+  if (world.mutant.flaw !== 'no outwait') yield* outlast(db)
+  const [filter, planned] = [filterOf(db.observe(), name), filterOf(local, name)]
+  assertFilters(context)
+  if (filter && planned) storeFilter(db, { ...filter, settled: planned.keys })
+}
+
+export function narrow(db: Database, ranges: readonly KeyRange[], reader?: NodeId): void {
+  const cuts = union(ranges)
+  const filters = db.disk.filters.filter(
+    (it) => it.reader === (reader ?? it.reader) && common(it.keys, cuts).length > 0,
+  )
+  if (filters.length === 0) return
+  for (const it of filters) storeFilter(db, { ...it, keys: minus(it.keys, cuts), settled: minus(it.settled, cuts) })
+  db.disk.narrowed = db.disk.version
+  const to = filters.map((it) => it.reader)
+  db.sendMark(db.nextMark(), { kind: 'leave', items: cuts.map((keys) => ({ ...keys, to })) })
+}
+
+export function* purge({ world, db }: Context, ranges: readonly KeyRange[]): Work {
+  narrow(db, ranges)
+  const deleted = ranges.flatMap((keys) => db.rowsOf(keys))
+  db.commit({ deleted })
+  world.ledger.checkDeleted(db, deleted)
+  yield
+}

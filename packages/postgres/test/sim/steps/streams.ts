@@ -1,0 +1,81 @@
+import type { NodeId } from '@meridian/topology'
+import { streamName, temporaryPublication } from '../../../src/agent/names.ts'
+import { copiesOn } from '../../../src/agent/plan/copy-index.ts'
+import { stillHas } from '../../../src/agent/plan/fetch.ts'
+import { hasStream } from '../../../src/agent/state-queries.ts'
+import type { Copy, FilledCopy, Position, Stream, StreamCopy } from '../../../src/agent/state.ts'
+import { voided } from '../../../src/agent/steps/copies.ts'
+import { detached, reachedBy, sealed } from '../../../src/agent/steps/detach.ts'
+import { union } from '../../../src/key-sets.ts'
+import type { Database } from '../database.ts'
+import { connectTo, newId, outlast, storeCopies } from './context.ts'
+import type { Context, Work } from './context.ts'
+import { publish, purge, storeFilter } from './publications.ts'
+
+export function* makeStream(context: Context, kind: Stream['kind'], source: NodeId, originals: FilledCopy[]): Work {
+  const { world, db, local } = context
+  const [name, keys] = [streamName(newId(db), db.node), union(originals)]
+  world.ledger.checkNeeded(db, `a ${kind} stream from ${source}`)
+  if (kind !== 'steady') yield* purge(context, keys)
+  const [other, publication] = [connectTo(context, source), temporaryPublication(name)]
+  if (kind === 'fetch') publish(other, publication, keys)
+  if (kind === 'temporary') storeFilter(other, { name: publication, reader: db.node, keys, settled: [] })
+  // PostgreSQL shows the slot while it waits.
+  other.disk.slots.set(name, other.disk.wal.length)
+  yield* outlast(other)
+  connectTo(context, source).disk.slots.set(name, other.disk.wal.length)
+  const { tables, timeline } = local
+  const stream = { name, source, kind, tables, timeline, freezes: 0, madeMs: db.clock.nowMs, failover: false }
+  yield
+  connectTo(context, source)
+  const copyOf = ({ start, end, shard, history, position }: FilledCopy): StreamCopy => {
+    const copy = { start, end, shard, history, tables, stream: name, source }
+    if (kind === 'fetch') return { ...copy, state: 'fetching', position }
+    return { ...copy, state: 'copying', position: { ...position, barrier: undefined } }
+  }
+  storeCopies(context, originals.map(copyOf))
+  db.disk.subscriptions.set(name, { stream, enabled: false, flushes: false, isCopied: kind === 'steady', errors: 0 })
+}
+
+export const reached = (db: Database, copy: StreamCopy): Position =>
+  reachedBy(db.observe(), copy, db.disk.subscriptions.get(copy.stream)?.origin)
+
+export function* detach(context: Context, copies: readonly StreamCopy[], next = detached): Work {
+  for (const some of Map.groupBy(copies, ({ stream }) => stream).values()) {
+    storeCopies(
+      context,
+      some.map((copy) => next(copy, reached(context.db, copy))),
+    )
+    yield
+  }
+}
+
+export function* seal(context: Context, copies: readonly StreamCopy[]): Work {
+  for (const { stream } of copies) context.db.enable(stream, false)
+  yield
+  yield* detach(context, copies)
+}
+
+export function* abandon(context: Context, copies: readonly Copy[]): Work {
+  yield* detach(context, copies.filter(hasStream), (copy, at) =>
+    voided(copy, copy.state === 'fetching' ? undefined : at),
+  )
+  storeCopies(
+    context,
+    copies.flatMap((it) => (it.state === 'void' || hasStream(it) ? [] : voided(it, it.position))),
+  )
+}
+
+export function* unsubscribe(db: Database, { name }: Stream, next = detached): Work {
+  db.enable(name, false)
+  yield
+  db.put(copiesOn(db.observe(), name).map((copy) => next(copy, reached(db, copy))))
+  db.disk.subscriptions.delete(name)
+}
+
+export function fetched(context: Context, stream: Stream): Work {
+  const source = connectTo(context, stream.source).observe()
+  return unsubscribe(context.db, stream, (copy) =>
+    stillHas(source, copy) ? sealed(copy, copy.position) : voided(copy),
+  )
+}

@@ -1,0 +1,82 @@
+import type { KeyRange } from '@meridian/topology'
+import { barred, itemOf, led } from '../../../src/agent/news.ts'
+import type { Moment, TermChange } from '../../../src/agent/news.ts'
+import { isRunningFor } from '../../../src/agent/plan/owner.ts'
+import type { ActionOf } from '../../../src/agent/plan/step.ts'
+import type { Gate } from '../../../src/fence/fence.ts'
+import { byStart, holds, keysOf, overlapping } from '../../../src/key-sets.ts'
+import { isIn } from '../database.ts'
+import type { Database } from '../database.ts'
+import { assertFilters, newId, storeCopies } from './context.ts'
+import type { Context, Work } from './context.ts'
+
+/** @param stream that is handed over */
+export function announce(context: Context, change: (at: Moment) => TermChange[], stream?: string): void {
+  const { db, local } = context
+  const mark = db.nextMark()
+  const changes = change({ ...mark, node: db.node, id: newId(db) })
+  assertFilters(context)
+  storeCopies(
+    context,
+    changes.map(({ term }) => term),
+  )
+  const items = changes.map((each) => itemOf(local, each))
+  if (stream === undefined) db.sendMark(mark, { kind: 'terms', items })
+  else db.sendMark({ ...mark, handover: { stream, n: mark.n } }, { kind: 'handover', items })
+}
+
+const over = (gates: readonly Gate[], ranges: readonly KeyRange[]): Gate[] =>
+  ranges.flatMap((keys) => overlapping(gates, keys))
+
+/** It ends their transactions, also those that wait for a standby. @returns the present gates of these shards */
+function drain(db: Database, shards: readonly Pick<Gate, 'shard'>[]): Gate[] {
+  db.close(shards)
+  const gates = db.disk.gates.filter((gate) => shards.some(({ shard }) => shard === gate.shard))
+  for (const each of db.transactions)
+    if (each.inserted.some((row) => gates.some((gate) => isIn(gate, row)))) db.transactions.delete(each)
+  return gates
+}
+
+export function removeGates(db: Database, shards: readonly Pick<Gate, 'shard'>[]): void {
+  const drained = drain(db, shards)
+  db.disk.gates = db.disk.gates.filter((gate) => !drained.includes(gate))
+}
+
+export function* lead(context: Context, steps: readonly ActionOf<'begin' | 'open'>[]): Work {
+  const { world, db, leaseEnd } = context
+  const changing = steps.filter(
+    ({ duty, parts }) =>
+      !holds(
+        parts.filter((part) => isRunningFor(part, duty)),
+        duty,
+      ),
+  )
+  if (changing.length > 0) announce(context, (at) => changing.flatMap(({ duty, parts }) => led(at, duty, parts)))
+  for (const { duty } of changing) world.ledger.begun(db, duty)
+  yield
+  for (const { duty } of steps.filter(({ opens }) => opens)) {
+    removeGates(db, over(db.disk.gates, [duty]))
+    const gate = { ...keysOf(duty), shard: duty.shard, token: `g${duty.generation}.e${duty.epoch}`, isOpen: true }
+    db.disk.gates = [...db.disk.gates, gate].toSorted(byStart)
+    db.leases.set(duty.shard, leaseEnd(duty))
+  }
+}
+
+export function* freeze(context: Context, steps: readonly ActionOf<'freeze'>[]): Work {
+  drain(
+    context.db,
+    over(
+      context.local.gates,
+      steps.map(({ duty }) => duty),
+    ),
+  )
+  yield
+  announce(context, (at) => steps.flatMap(({ duty, parts }) => parts.map((part) => barred(at, part, 'leading', duty))))
+}
+
+export function* retire(context: Context, steps: readonly ActionOf<'retire'>[]): Work {
+  const terms = steps.map(({ copy }) => copy)
+  removeGates(context.db, over(context.local.gates, terms))
+  yield
+  announce(context, (at) => terms.map((term) => barred(at, term, 'retired')))
+}

@@ -1,0 +1,47 @@
+import { seededRandom } from '@meridian/testkit'
+import { DAMAGES } from './events.ts'
+import type { Event, Kind } from './events.ts'
+import { TENANTS } from './ranges.ts'
+import { NODES } from './world.ts'
+import type { Setup } from './world.ts'
+
+export interface Trace extends Setup {
+  readonly events: readonly Event[]
+}
+
+const CALM: Kind[] = ['transfer', 'transfer', 'split', 'merge', 'freeze', 'abort']
+const USUAL: Kind[] = ['transfer', 'takeover', 'takeover', 'seize', 'lag']
+const RARE: Kind[] = [...CALM, 'merge', 'kill', 'stop', 'cut', 'sever', 'slow', 'deaf', 'gap', 'standby', 'standby']
+
+/** Of five seeds, one has no faults, and two also damage databases and slots. Each leaves some kinds out, so that the others meet more often. */
+export function traceOf(seed: number): Trace {
+  const random = seededRandom(~seed)
+  const [isCalm, isDamaging] = [seed % 5 === 0, seed % 5 > 2]
+  const nodes = NODES.slice(0, random.pick([2, 3, 3, 3]))
+  const some = <T>(all: readonly T[]) => all.filter(() => random.int(2) === 0)
+  const all = (kind: Kind) => nodes.map((node): Event => `${kind} ${node}`)
+  const pace = random.pick([2, 6, 12, 24])
+  const wait = (): Event => `wait us ${random.pick([0, 1, 2, 3, 5, 8, pace, pace])}`
+  const damages: Kind[] = isDamaging
+    ? ['advice', 'back-up', ...some([...DAMAGES, ...DAMAGES, 'accept-loss' as const])]
+    : []
+  const kinds = isCalm ? CALM : [...USUAL, ...some(RARE), ...damages]
+  const tenants = [...TENANTS, ...some(['b', 'b', 'b', 'b'])]
+  const next = (): Event[] => {
+    const kind = random.pick(kinds)
+    const isForAll = kind === 'back-up' || kind === 'advice' || (kind.startsWith('restore') && random.int(6) === 0)
+    const events: Event[] = isForAll ? all(kind) : [`${kind} ${random.pick(nodes)} ${random.pick(tenants)}`]
+    return [...events, wait(), ...(!isCalm && random.int(3) > 0 ? [...all('start'), wait()] : [])]
+  }
+  const first: Event[] = isCalm
+    ? ['wait us 90', 'calm us']
+    : ['wait us 40', ...some<Event>(['split us b', 'split us c'])]
+  const majors = random.pick([[17], [17], [15], [15, 17]])
+  return {
+    seed,
+    majors: nodes.map(() => random.pick(majors)),
+    isSynchronous: random.int(3) === 0,
+    standbys: nodes.slice(1, isCalm ? 3 : random.pick([2, 3, 3])),
+    events: [...first, ...(isDamaging ? all('back-up') : []), wait(), ...Array.from({ length: 24 }, next).flat()],
+  }
+}

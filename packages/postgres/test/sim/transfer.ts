@@ -1,0 +1,68 @@
+import { fromWireToken } from '@meridian/protocol'
+import type { Barrier } from '@meridian/protocol'
+import { compareTokens } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
+import { isReadyToLead } from '../../src/agent/plan/readiness.ts'
+import { barriersOf } from '../../src/agent/positions.ts'
+import { hasStream, isAheadOf } from '../../src/agent/state-queries.ts'
+import { holds, within } from '../../src/key-sets.ts'
+import { compare } from './comparer.ts'
+import type { Database } from './database.ts'
+import { TRANSFER } from './ranges.ts'
+import type { Range } from './ranges.ts'
+import type { World } from './world.ts'
+
+const TRANSFER_MS_MAX = 35_000
+
+export interface Transfer {
+  readonly to: NodeId
+  readonly sinceMs: number
+  /** It does not commit. */
+  isHeld?: boolean
+  isReached?: boolean
+  barrier?: Barrier | undefined
+}
+
+export function abort({ transfers, ranges }: World, range: Range): void {
+  transfers.delete(range)
+  ranges.freeze(range, false)
+}
+
+/** As `Comparer.forTransfer`. */
+function hasPassed(world: World, target: Database, range: Range): boolean {
+  const facts = world.agents.get(target.node)?.facts()
+  const duty = facts?.duties.find(({ shard }) => shard === range.shard)
+  const copies = within(target.copies, range).filter(hasStream)
+  const [first] = copies
+  if (
+    !facts ||
+    !duty ||
+    !first ||
+    !holds(
+      copies.filter(({ stream }) => stream === first.stream),
+      range,
+    )
+  )
+    return false
+  if (isAheadOf(facts.local, first, facts.peers.get(first.source))) return true
+  if (!isReadyToLead(facts, duty) || !compare(world, target, first.stream, copies)) return false
+  return world.position(target.node, range)?.installing === false
+}
+
+/** As the driver of transfers does: compare, freeze, wait for the barrier, commit. */
+export function drive(world: World, range: Range, transfer: Transfer): void {
+  if (world.clock.nowMs - transfer.sinceMs > TRANSFER_MS_MAX) return abort(world, range)
+  const [source, target] = [world.database(range.owner), world.database(transfer.to)]
+  const [position, leader] = [world.position(target.node, range), world.agents.get(source.node)]
+  if (position === undefined || position.installing || position.obstacle !== undefined) return
+  if (!range.isFrozen)
+    return world.ranges.freeze(range, !!world.position(source.node, range) && hasPassed(world, target, range))
+  if (leader && !source.isCut && leader.duties?.some((it) => it.shard === range.shard && it.epoch === range.epoch))
+    transfer.barrier ??= barriersOf(leader.facts(), TRANSFER, new Set([range.shard]))[0]
+  const { barrier } = transfer
+  if (barrier === undefined || position.lastIndex < barrier.index) return
+  if (compareTokens(fromWireToken(position.lastToken), fromWireToken(barrier.token)) < 0) return
+  if (source.observe().standing === 'resumed') world.ledger.checkHas(target, source.rowsOf(range), 'after a transfer')
+  transfer.isReached = true
+  if (!transfer.isHeld) world.move(range, target.node)
+}
