@@ -162,6 +162,12 @@ describe('a stream', () => {
     ['ends after a promotion', { timeline: '2' }, {}, 'unsubscribe'],
     ['but not while the owner is gone', { timeline: '2' }, 'down', ''],
     ['nor while that is behind', {}, { standing: 'behind', slots: [] }, ''],
+    [
+      'of a first copy ends without its publication',
+      { streams: standby.streams.map((it) => ({ ...it, kind: 'temporary' })) },
+      {},
+      'unsubscribe later',
+    ],
     ['copies a new table', { tables: 'u' }, { tables: 'u' }, 'refresh'],
     ['goes on if both changed their tables at one barrier', atPause, frozenAt('pause-x'), 'wait'],
     ['ends if the owner did at another', atPause, frozenAt('pause-y'), 'unsubscribe'],

@@ -1,7 +1,7 @@
 import type { NodeId } from '@meridian/topology'
 import { overlapping, union } from '../../key-sets.ts'
 import { memo } from '../memo.ts'
-import { publicationOf, steadyPublication } from '../names.ts'
+import { publicationOf, steadyPublication, temporaryPublication } from '../names.ts'
 import {
   freezesOf,
   isPublished,
@@ -13,7 +13,7 @@ import {
   usableSlot,
 } from '../state-queries.ts'
 import type { DatabaseState, Mark, Stream, Subscription } from '../state.ts'
-import { whyOldStreamEnds } from '../upgrade/old-streams.ts'
+import { isOldStream, whyOldStreamEnds } from '../upgrade/old-streams.ts'
 import { copiesOn, liveKeys, ownTerms } from './copy-index.ts'
 import { stillHas } from './fetch.ts'
 import { peerState, waitForPeers } from './step.ts'
@@ -65,6 +65,8 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
   const isEmpty = copiesOn(local, on).length === 0
   if (subscription === undefined) return [end(stream, 'its subscription is gone')]
   if (isEmpty && (kind !== 'steady' || !facts.peers.has(stream.source))) return [end(stream, 'it has done its work')]
+  if (source !== undefined && hasLostPublication(stream, source))
+    return [{ ...end(stream, 'its publication at the source is gone'), afterMs: limits.idleMs }]
   if (kind === 'fetch') return planFetching(facts, stream, subscription)
   const damage = whyOldStreamEnds(local, stream, source) ?? (source && damageOf(local, stream, source))
   if (damage !== undefined) return [end(stream, damage)]
@@ -93,6 +95,12 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
 
 const hasLostSlot = ({ name, madeMs }: Stream, source: DatabaseState): boolean =>
   source.nowMs > madeMs && usableSlot(source, name) === undefined
+
+/** The source drops the publication of a first copy whose slot comes late. */
+function hasLostPublication(stream: Stream, { nowMs, publications }: DatabaseState): boolean {
+  if (stream.kind === 'steady' || isOldStream(stream) || nowMs <= stream.madeMs) return false
+  return !publications.some(({ name }) => name === temporaryPublication(stream.name))
+}
 
 /** Why the stream can never be trusted again. */
 function damageOf(local: DatabaseState, stream: Stream, source: DatabaseState): string | undefined {
