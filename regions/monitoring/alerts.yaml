@@ -150,6 +150,13 @@ groups:
         annotations:
           summary: The apply worker at {{ $labels.id }} for {{ $labels.source }} is busy {{ $value | humanizePercentage }} of the time.
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianpostgresapplybusy'
+      - alert: MeridianPostgresBadRow
+        expr: meridian_postgres_bad_row > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'At {{ $labels.id }}, {{ $labels.reason }}.'
+          runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianpostgresbadrow'
       - alert: MeridianPostgresBlocked
         expr: meridian_postgres_blocked_shards > 0
         for: 5m

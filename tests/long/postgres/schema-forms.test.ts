@@ -132,7 +132,7 @@ describe.each([
   })
 
   if (forms !== OBJECTS) return
-  it('halts over a stream that the version has stopped', async () => {
+  it('halts over a tenant that the version has stopped', async () => {
     const { us, sites } = shop.regions
     // The worker of a stream has no search path, so it does not find the table.
     const valid = (
@@ -144,7 +144,7 @@ describe.each([
     await shop.migrateLate(`${valid('kinds')}; drop index concurrently spare`, late, async () => {
       await us.sql(row('kind', '1'), [1])
     })
-    expect((await shop.comesTo('halted')).note).toContain('the stream from us-pg to eu-pg has stood still')
+    expect((await shop.comesTo('halted')).note).toMatch(/tenant 1 is set aside.* of t: a trigger or function/)
     for (const site of sites) await site.sql(valid('public.kinds'))
     await shop.steer('retryRollout')
     await shop.comesTo('done')

@@ -57,6 +57,7 @@ export class AgentRun {
   readonly reconciler: Reconciler
   readonly schema: SchemaTarget
   readonly comparer: Comparer
+  readonly stalls: Stalls
   /** The region has seen a later state of this database. */
   isRefused = false
   readonly nodeLease = new LeaseClock()
@@ -66,7 +67,6 @@ export class AgentRun {
   readonly #parts: RunParts
   readonly #membership: Membership
   readonly #parameters: ParameterHandler
-  readonly #stalls: Stalls
   readonly #target: RolloutTarget
   readonly #leases: WatchedLeases
   readonly #leaseSleep: InterruptibleSleep
@@ -112,14 +112,22 @@ export class AgentRun {
       random: Math.random,
       onState: () => this.readings.emit('state'),
     })
-    this.#stalls = new Stalls({ connections: session.forSteps, peers: this.reconciler.peers, clock, log, signal })
+    this.stalls = new Stalls({
+      self: config.nodeId,
+      duties: () => this.duties,
+      connections: session.forSteps,
+      peers: this.reconciler.peers,
+      clock,
+      log,
+      signal,
+    })
     this.#membership = this.#join()
     this.schema = new SchemaTarget({
       config,
       limits,
       session,
       changed: () => this.#schemaChanged(),
-      badRow: () => this.#stalls.badRow,
+      stalls: this.stalls,
     })
     this.comparer = new Comparer({ session, peers: this.reconciler.peers, idleMs: limits.idleMs, clock, log })
     const { pool, database } = config
@@ -196,7 +204,7 @@ export class AgentRun {
     const sum = (bytes: Map<string, number>): number => bytes.values().reduce((a, b) => a + b, 0)
     return {
       ...this.reconciler.factsOf(local, this.duties ?? []),
-      obstacles: [...this.reconciler.obstacles, ...this.#stalls.obstacles],
+      obstacles: this.stalls.among(this.reconciler.obstacles),
       lost: this.#lost,
       copiedBytes: new Map([...this.#copied].map(([stream, bytes]) => [stream, sum(bytes)])),
     }
@@ -211,7 +219,7 @@ export class AgentRun {
 
   async #observe(): Promise<DatabaseState> {
     const state = await this.session.observe()
-    this.#stalls.look(state)
+    this.stalls.look(state)
     const before = new Map(this.#copied)
     this.#copied.clear()
     for (const { name, copying, unready } of state.subscriptions) {

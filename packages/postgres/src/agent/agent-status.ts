@@ -11,6 +11,8 @@ export interface AgentStatus {
   readonly isReady: boolean
   /** Why it is not ready, and what needs a person's attention. */
   readonly notes: readonly string[]
+  /** Table, key and remedy of each row that this database refuses as a standby. */
+  readonly badRows: readonly string[]
   readonly nodeLeaseMs: number
   readonly positions: readonly ShardPosition[]
   /** Slots that standbys read. */
@@ -26,7 +28,7 @@ export interface AgentStatus {
 
 export function disconnectedStatus(why: string, slotBytesMax: number): AgentStatus {
   const counts = { nodeLeaseMs: 0, streams: 0, slotBytes: 0, asynchronousShards: 0 }
-  return { ...counts, slotBytesMax, isReady: false, positions: [], notes: [why] }
+  return { ...counts, slotBytesMax, isReady: false, positions: [], badRows: [], notes: [why] }
 }
 
 export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
@@ -71,6 +73,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
       heldDuties(reported).length === 0 &&
       (lacking === 0 || lacking < led.length),
     notes,
+    badRows: run.stalls.badRows,
     nodeLeaseMs,
     positions,
     streams,

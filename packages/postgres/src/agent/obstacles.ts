@@ -33,7 +33,7 @@ export function troubleOf(local: DatabaseState, stream: string): string | undefi
   // The count of errors never falls.
   const works = running && (unready === 0 || copying !== null)
   if (errors > 0 && !works)
-    return `the subscription ${stream} has failed ${errors} times. The log of PostgreSQL says why`
+    return `the subscription ${stream} has failed ${errors} times, and all its tenants wait. The log of PostgreSQL says why`
   if (running || !isStalled) return undefined
   return `the subscription ${stream} has no worker: it cannot reach the owner, or no logical replication worker is free`
 }

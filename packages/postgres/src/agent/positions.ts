@@ -177,7 +177,10 @@ function following(reported: Reported, copy: FilledCopy, position: ShardPosition
     return {
       ...position,
       behindMs,
-      obstacle: (isUnfenced && position.obstacle) || obstacle,
+      obstacle:
+        position.obstacle === undefined || isUnfenced
+          ? (position.obstacle ?? obstacle)
+          : `${obstacle}. Also, ${position.obstacle}`,
       lastIndex,
       commitIndex: lastIndex,
     }
@@ -195,7 +198,9 @@ function syncOf(facts: Facts, nodeId: NodeId, duty: Duty, own: Position): Replic
   const state = peerState(facts, nodeId)
   const copy = state && leastOf(state, duty)
   const theirs =
-    state && copy?.position.node === facts.self && !isDoubted(state, copy) ? positionOf(state, copy) : undefined
+    state && copy?.position.node === facts.self && !isDoubted(state, copy) && !copy.refusal
+      ? positionOf(state, copy)
+      : undefined
   // Its state is a moment old, so it is judged by its own time.
   const isClose = state && theirs && (theirs.n === own.n || state.nowMs - theirs.wallMs <= IN_SYNC_MS)
   return {

@@ -38,9 +38,21 @@ export type FilledCopy = StreamCopy | StillCopy | Term
 
 interface Held extends KeyRange {
   readonly shard: ShardId
-  /** This database has refused one of its rows. It is not copied again while this says why. */
-  readonly refusal?: string | undefined
+  /** Set if these are the keys of a tenant that is set aside. The plan does not copy them again. */
+  readonly refusal?: Refusal | undefined
 }
+
+/** This database has refused a row. */
+export interface Refusal {
+  readonly tenant: string
+  readonly table: string
+  /** Key, cause and remedy, for people. */
+  readonly text: string
+  /** The row in the way exists only here. A new copy would delete it, so a person must ask for that. */
+  readonly differs?: true
+}
+
+export type RefusedCopy = Copy & { readonly refusal: Refusal }
 
 /** Rows that count for nothing, and are deleted before anything is copied there. */
 export interface VoidCopy extends Held {

@@ -44,6 +44,12 @@ export const AGENT_GAUGES: readonly GaugeRow<AgentStatus>[] = [
     read: ({ positions }) => positions.filter(({ obstacle }) => obstacle !== undefined).length,
   },
   {
+    name: 'meridian_postgres_bad_row',
+    help: 'One series for each row that this database refuses as a standby. Its label names table, key and remedy.',
+    labels: ['reason'],
+    read: ({ badRows }) => badRows.map((reason) => [{ reason }, 1]),
+  },
+  {
     name: 'meridian_postgres_streams',
     help: 'Replication slots of standbys in this database. Each decodes all its WAL.',
     read: ({ streams }) => streams,

@@ -127,6 +127,7 @@ const ILL: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   MeridianQuarantine: { 'meridian_node_quarantined_entries{region="eu",id="n1"}': '1x1600' },
   MeridianPostgresBehind: { 'meridian_postgres_behind_seconds{region="eu",id="a"}': '0+60x1600' },
   MeridianPostgresApplyBusy: { 'meridian_postgres_apply_busy_ratio{region="eu",id="a",source="b"}': '0.8x1600' },
+  MeridianPostgresBadRow: { 'meridian_postgres_bad_row{region="eu",id="a",reason="why"}': '1x1600' },
   MeridianPostgresBlocked: { 'meridian_postgres_blocked_shards{region="eu",id="a"}': '1x1600' },
   MeridianPostgresSlotFilling: { 'meridian_postgres_slot_bytes{region="eu",id="a",part="held"}': '60x1600' },
   MeridianPostgresManyStreams: { 'meridian_postgres_streams{region="eu",id="a"}': '17x1600' },

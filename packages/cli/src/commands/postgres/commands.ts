@@ -135,7 +135,8 @@ function addRepairCommands(postgres: Command): void {
     postgres,
     'recopy',
     "Replace a standby's rows by those of the owner.",
-    'Each standby copy that its agent has found to differ is deleted and copied again. It cannot take over meanwhile.',
+    'Each standby copy that its agent has found to differ is deleted and copied again. If none differs, the tenants that are ' +
+      'set aside are. A copy cannot take over meanwhile.',
   )
   recopy
     .option('--shard <id>', 'the standby copies of this shard instead, whether they differ or not', parseShardId)

@@ -68,13 +68,17 @@ export function runRecopy(context: CommandContext, named: readonly string[], opt
     }
     if (!dryRun) {
       await confirm(context, yes, 'Rows that only these copies have are deleted.', 'recopy')
-      for (const { db, copy } of chosen) await recopy(db, copy)
+      for (const { db, copy } of chosen) await recopy(db, copy, shard !== undefined)
     }
     const copies = chosen.map(({ database, copy }) => ({ database, shard: copy.shard }))
     context.terminal.show(
       () => ({ dryRun, copies }),
       () => [
-        ...copies.map((each) => printable(`${each.database} is to copy shard ${each.shard} again.`)),
+        ...copies.map((each) =>
+          printable(
+            `${each.database} is to copy ${shard === undefined ? 'the faulty parts of ' : ''}shard ${each.shard} again.`,
+          ),
+        ),
         dryRun ? DRY_RUN : 'A copy cannot take over until `meridian replication list` shows it in sync.',
       ],
     )

@@ -2,7 +2,7 @@ import type { KeyRange } from '@meridian/topology'
 import { union } from '../../key-sets.ts'
 import { memo } from '../memo.ts'
 import { hasStream, isLive, isTerm } from '../state-queries.ts'
-import type { Copy, DatabaseState, StreamCopy, Term } from '../state.ts'
+import type { Copy, DatabaseState, RefusedCopy, StreamCopy, Term } from '../state.ts'
 
 // Views of thousands of copies. Each is computed once for a state, and not for each plan.
 
@@ -11,5 +11,9 @@ const byStream = memo((copies: readonly Copy[]) => Map.groupBy(copies.filter(has
 export const copiesOn = ({ copies }: DatabaseState, stream: string): StreamCopy[] => byStream(copies).get(stream) ?? []
 
 export const liveKeys = memo((copies: readonly Copy[]): KeyRange[] => union(copies.filter(isLive)))
+
+export const refusedCopies = memo((copies: readonly Copy[]) =>
+  copies.filter((copy): copy is RefusedCopy => copy.refusal !== undefined),
+)
 
 export const ownTerms = memo((copies: readonly Copy[]): Term[] => copies.filter(isTerm))

@@ -76,7 +76,7 @@ const sealWhenIdle = ({ local, limits }: Facts, copy: StreamCopy): Planned => ({
 
 function planPart(facts: Facts, duty: Duty, copy: Copy, owner: Owner): Planned[] {
   if (isTerm(copy) || isKept(copy)) return []
-  if (copy.refusal !== undefined) return [{ kind: 'wait', on: copy, obstacle: copy.refusal }]
+  if (copy.refusal !== undefined) return [{ kind: 'wait', on: copy, obstacle: copy.refusal.text }]
   if (copy.state === 'void') return planCopy(facts, copy, owner)
   if (copy.state === 'fetching') return abandon(copy, 'this node does not lead it any more')
   if (copy.position.generation > duty.generation) return []

@@ -3,29 +3,47 @@ import type { Database } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
 import { observe } from '../observe.ts'
 import { hasStream } from '../state-queries.ts'
+import type { Copy } from '../state.ts'
+import { durably } from '../steps/context.ts'
+import { storeCopies } from '../steps/copies.ts'
 import { detach, detached } from '../steps/detach.ts'
 
 /** A standby's copy of a shard. */
 export interface StandbyCopy {
   readonly shard: ShardId
-  /** Its agent has found that it differs from the owner's. */
+  /** Its agent has found that it differs from the owner's. If no copy does: it has a tenant that is set aside. */
   readonly differs: boolean
 }
 
+const isRefused = ({ refusal }: Copy): boolean => refusal !== undefined
+const isStandby = (copy: Copy): boolean => hasStream(copy) || isRefused(copy)
+const differs = (copy: Copy): boolean =>
+  copy.refusal?.differs ?? (hasStream(copy) && copy.unproven?.difference !== undefined)
+
+/** A new copy of a tenant that is set aside may fail, and then it has none. So it is not replaced along with those that differ. */
+const faultyOf = (copies: readonly Copy[]): Copy[] => copies.filter(copies.some(differs) ? differs : isRefused)
+
 export async function standbyCopies(db: Database): Promise<StandbyCopy[]> {
   await readInstallation(db)
-  const byShard = Map.groupBy((await observe(db)).copies.filter(hasStream), ({ shard }) => shard)
-  return [...byShard].map(([shard, parts]) => ({
+  const { copies } = await observe(db)
+  const faulty = new Set(faultyOf(copies).map(({ shard }) => shard))
+  return [...new Set(copies.filter(isStandby).map(({ shard }) => shard))].map((shard) => ({
     shard,
-    differs: parts.some(({ unproven }) => unproven?.difference !== undefined),
+    differs: faulty.has(shard),
   }))
 }
 
-/** Makes the agent replace the copy, as after a hole in its stream. It deletes nothing while the owner is away. */
-export async function recopy(db: Database, { shard }: StandbyCopy): Promise<void> {
+/**
+ * Makes the agent replace the copy, as after a hole in its stream. It deletes nothing while the owner is away.
+ *
+ * @param isWhole false keeps the parts that are not known to differ
+ */
+export async function recopy(db: Database, { shard }: StandbyCopy, isWhole = true): Promise<void> {
   const state = await observe(db)
-  const parts = state.copies.filter(hasStream).filter((copy) => copy.shard === shard)
-  await detach(db, state, parts, (copy, at) =>
+  const parts = (isWhole ? state.copies : faultyOf(state.copies)).filter((copy) => copy.shard === shard)
+  const cleared = parts.filter(isRefused).map((copy) => ({ ...copy, refusal: undefined }))
+  if (cleared.length > 0) await durably(db, () => storeCopies(db, state, cleared))
+  await detach(db, state, parts.filter(hasStream), (copy, at) =>
     detached({ ...copy, unproven: undefined }, { ...at, doubted: true, differs: undefined }),
   )
 }

@@ -9,9 +9,9 @@ import type { PostgresAgentConfig } from '../agent-config.ts'
 import { connectUntil } from '../connections.ts'
 import type { AgentLimits } from '../plan/step.ts'
 import type { Session } from '../session.ts'
+import type { Stalls } from '../stall/stalls.ts'
 import { revertVersion } from './apply.ts'
 import { awaitRows } from './await-rows.ts'
-import { BrokenStreams } from './broken-streams.ts'
 import type { SchemaContext, Version } from './context.ts'
 import { digestOfTables, driftOf, tableDigests } from './drift.ts'
 import { readJournal } from './journal.ts'
@@ -23,6 +23,7 @@ import { activate, adopt, assertSound, awaitStreams, contract, expand, forgetVer
 /** The advisory lock of the one connection that changes the schema. */
 const WORK_LOCK = GATE_LOCKS + 5
 const PEER_ANSWER_MS_MAX = 3_000
+const LOOK_EVERY_MS = 200
 const LOOPBACK = /^(\/|127\.|::1$|localhost$)/
 
 export interface SchemaTargetOptions {
@@ -31,8 +32,7 @@ export interface SchemaTargetOptions {
   readonly session: Session
   /** The database has changed. */
   readonly changed: () => Promise<void>
-  /** Names a row that stops a stream to this database. A version would halt at that stream. */
-  readonly badRow?: () => string | undefined
+  readonly stalls?: Pick<Stalls, 'badRows' | 'failure'>
 }
 
 /** Carries out the orders of schema rollouts in one database. All that it must remember is in that database. */
@@ -41,8 +41,8 @@ export class SchemaTarget implements SubjectHandler {
   note: string | undefined
   readonly #options: SchemaTargetOptions
   #unchecked: readonly string[] = []
-  /** Watches from the steps before the gate until the gate. */
-  #streams: BrokenStreams | undefined
+  /** From the steps before the gate until the gate, a stream that fails takes the version back. */
+  #isOnTrial = false
   #takenBack: string | undefined
 
   constructor(options: SchemaTargetOptions) {
@@ -56,7 +56,7 @@ export class SchemaTarget implements SubjectHandler {
       await this.#reach(context, { ...order, stage: 'check' })
       const version = await planned(order, await order.versions.version(order.version.digest, signal), signal)
       if (version.number <= order.active.number) return
-      const badRow = version.plan.steps.length > 0 ? this.#options.badRow?.() : undefined
+      const badRow = version.plan.steps.length > 0 ? this.#options.stalls?.badRows[0] : undefined
       if (badRow !== undefined) throw new MeridianError('INVALID_ARGUMENT', badRow)
       this.#unchecked = await preflight(context, version)
     })
@@ -67,11 +67,11 @@ export class SchemaTarget implements SubjectHandler {
   }
 
   async observe(_subject: string, signal: AbortSignal): Promise<Observation> {
-    const { session, config } = this.#options
-    const broken = this.#streams?.look(await session.observe())
+    const { session, config, stalls } = this.#options
+    const broken = this.#isOnTrial ? stalls?.failure : undefined
     if (broken !== undefined) {
       await this.#work(undefined, signal, (context) => takeBack(context, () => true))
-      this.#takenBack = `${broken}, so it took the version back. Correct the rows that break a new constraint, and retry`
+      this.#takenBack = `${broken}. So this database took the version back. Correct the rows that break a new constraint, and retry`
     }
     return session.forSteps.use(async (db) => {
       const [has = NO_VERSION] = await rows<typeof NO_VERSION>(
@@ -111,7 +111,7 @@ export class SchemaTarget implements SubjectHandler {
       await expand(context, version)
       if (isPending) {
         if (version.plan.steps.length === 0) break
-        this.#streams = new BrokenStreams()
+        this.#isOnTrial = true
         return awaitRows(context)
       }
       await activate(context, version)
@@ -126,8 +126,21 @@ export class SchemaTarget implements SubjectHandler {
     await db.query(END_PAUSE)
     await context.changed()
     // The last order stands after its rollout. A stream that stops then is no failure of the version.
-    if (stage === 'contract' && order.running && active.number > 0)
-      await assertSound(context, await planned(order, await versions.version(active.digest, signal), signal))
+    if (stage !== 'contract' || !order.running || active.number === 0) return
+    const last = await planned(order, await versions.version(active.digest, signal), signal)
+    await assertSound(context, last)
+    if (last.plan.steps.length > 0) await this.#awaitTenants(context)
+  }
+
+  /** A stream goes on without a tenant whose row the version refuses. The rollout must not pass over that. */
+  async #awaitTenants({ clock, limits, signal, changed, note }: SchemaContext): Promise<void> {
+    await changed()
+    for (const endMs = clock.nowMs() + 3 * limits.idleMs; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
+      const badRow = this.#options.stalls?.badRows[0]
+      if (badRow === undefined) return
+      if (clock.nowMs() > endMs) throw new MeridianError('UNAVAILABLE', badRow)
+      note('waits for a tenant that is set aside')
+    }
   }
 
   /** Gives `work` a connection of its own. Statements of work that was stopped are ended first. */
@@ -141,7 +154,8 @@ export class SchemaTarget implements SubjectHandler {
     const { keyspace } = session.state
     if (order !== undefined && order.subject !== `schema/${keyspace}`)
       throw new MeridianError('CONFIG_INVALID', `this database has the tables of the keyspace ${keyspace}`)
-    this.#streams = this.#takenBack = undefined
+    this.#isOnTrial = false
+    this.#takenBack = undefined
     using over = new LinkedAbort(given)
     const { signal } = over
     try {

@@ -1,64 +1,121 @@
-import { rangeContains } from '@meridian/topology'
+import { isDeepStrictEqual } from 'node:util'
+import { formatTenant, spanOfTenant } from '@meridian/topology'
 import { formatRow, namingColumns, readUniqueRules, textsSql } from '../../check/unique-rules.ts'
+import type { UniqueRule } from '../../check/unique-rules.ts'
 import { value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
-import { keyOfTenant } from '../../keys.ts'
+import { overlapping } from '../../key-sets.ts'
 import { formatTable, quoteName, quoteTable } from '../../quoting.ts'
-import { copiesOn } from '../plan/copy-index.ts'
 import { hasStream } from '../state-queries.ts'
-import type { DatabaseState, Stream } from '../state.ts'
-import type { Refusal } from './trial.ts'
+import type { DatabaseState, Refusal } from '../state.ts'
+import { valueOf } from './trial.ts'
+import type { BadRow, Sides } from './trial.ts'
+
+// These texts leave the region. So of a row's values they show only the key.
 
 const CONFLICTS = new Set(['23505', '23P01'])
 const CHECK_VIOLATION = '23514'
 export const NO_RIGHT = '42501'
+const ALIGN = 'Make the table at the standby as it is at the owner'
 
-/** Names the row, the cause and what to do. Of the row's values it shows only the key: the text leaves the region. */
-export async function explain(db: Database, local: DatabaseState, stream: Stream, refusal: Refusal): Promise<string> {
-  const { change, table, error } = refusal
-  const columns = table.fencedBy === null ? [] : namingColumns(table, table.fencedBy)
-  const row = formatRow(
-    columns,
-    columns.map((name) => change.row.get(name) ?? change.key.get(name)),
-  )
-  const tenant = change.row.get(table.fencedBy ?? '') ?? change.key.get(table.fencedBy ?? '') ?? ''
-  const copy = copiesOn(local, stream.name).find((each) => rangeContains(each, keyOfTenant(local.keyType, tenant)))
-  const head = `the ${stream.kind === 'steady' ? 'stream' : 'first copy'} stands still at the row ${row} of ${formatTable(table)}`
-  const { code = '' } = error
-  const again = `run \`meridian postgres recopy URL --shard ${copy?.shard}\` for the standby's database`
-  // A first copy reads the present row at each attempt. A stream keeps the old one.
-  const otherwise = stream.kind === 'steady' ? again : 'correct the row at the owner'
-  const align = `Make the table at the standby as it is at the owner. If it is so already, ${otherwise}`
+interface Explanation {
+  readonly cause: string
+  readonly remedy: string
+  /** The tenant of the row that is in the way. */
+  readonly rival?: string
+  /** See {@link Refusal}. */
+  readonly differs?: true
+}
 
-  if (CONFLICTS.has(code)) {
-    const other = await conflictingRow(db, refusal, columns)
-    const cause = `${head}: it conflicts in ${error.constraint} with ${other ? `the row ${formatRow(columns, other)}` : 'another row'}`
-    if (other?.[0] === undefined) return `${cause}. ${align}`
-    const key = keyOfTenant(local.keyType, other[0])
-    if (copy !== undefined && rangeContains(copy, key)) return `${cause} that the standby has. ${align}`
-    const holder = local.copies.find((each) => rangeContains(each, key))
-    if (holder?.state === 'leading' || (holder !== undefined && hasStream(holder)))
-      return `${cause}. Give the latter another value, at its owner. You may undo that for one of the two when all streams have caught up`
-    return `${cause}, of a range that the standby does not follow. If that row is not needed, delete it there after \`set session_replication_role = replica\``
+const columnsOf = ({ change: { table } }: BadRow): string[] => namingColumns(table, table.fencedBy ?? '')
+
+export function placeOf(bad: BadRow): string {
+  const columns = columnsOf(bad)
+  const values = columns.map((name) => valueOf(bad.change, name))
+  return `the row ${formatRow(columns, values)} of ${formatTable(bad.change.table)}`
+}
+
+export function refusalOf(bad: BadRow, { cause, remedy, differs }: Explanation): Refusal {
+  const head = `tenant ${formatTenant(bad.tenant)} is set aside, and the others go on. Its copy stands still at ${placeOf(bad)}`
+  const end = differs
+    ? ''
+    : `${remedy === ALIGN ? ', or correct the row at the owner' : ''}. The tenant is then copied again`
+  return {
+    tenant: bad.tenant,
+    table: formatTable(bad.change.table),
+    text: `${head}: ${cause}. ${remedy}${end}`,
+    ...(differs && { differs }),
   }
-  if (code === CHECK_VIOLATION && error.constraint === undefined && table.kind === 'p')
-    return `${head}: the standby has no partition for it. Create that as at the owner, and run \`meridian postgres install\``
-  if (code === NO_RIGHT) return `${head}: ${error.message}. \`meridian postgres check\` prints the fix`
-  if (error.where?.includes('PL/pgSQL') === true)
-    return `${head}: a trigger or function at the standby fails with SQLSTATE ${code}. \`meridian postgres check\` names the triggers that run for copied rows`
+}
+
+export async function explain(sides: Sides, local: DatabaseState, bad: BadRow): Promise<Explanation> {
+  const { table, row } = bad.change
+  const { code = '', constraint, message, where } = bad.error
+  if (CONFLICTS.has(code)) return explainConflict(sides, local, bad)
+  if (code === CHECK_VIOLATION && constraint === undefined && table.kind === 'p')
+    return {
+      cause: 'the standby has no partition for it',
+      remedy: 'Create that as at the owner, and run `meridian postgres install`',
+    }
+  if (code === NO_RIGHT) return { cause: message, remedy: '`meridian postgres check` prints the fix' }
+  if (where?.includes('PL/pgSQL') === true)
+    return {
+      cause: `a trigger or function at the standby fails with SQLSTATE ${code}`,
+      remedy: 'Repair it: `meridian postgres check` names the triggers that run for copied rows',
+    }
+  const lacking = table.columns.find(
+    ({ name, labels }) => labels.length > 0 && row.get(name) && !labels.includes(row.get(name) ?? ''),
+  )
+  if (lacking !== undefined)
+    return {
+      cause: `the type ${lacking.type} at the standby lacks the value of ${lacking.name}`,
+      remedy: 'Add it there with `alter type`',
+    }
   // Messages of other classes may quote values.
-  const cause = /^(23|42|54)/.test(code) ? error.message : `the standby refuses one of its values with SQLSTATE ${code}`
-  return `${head}: ${cause}. ${align}`
+  return {
+    cause: /^(23|42|54)/.test(code) ? message : `the standby refuses one of its values with SQLSTATE ${code}`,
+    remedy: ALIGN,
+  }
+}
+
+async function explainConflict({ db, owner }: Sides, local: DatabaseState, bad: BadRow): Promise<Explanation> {
+  const columns = columnsOf(bad)
+  const other = await conflictingRow(db, bad, columns)
+  const cause = `it conflicts in ${bad.error.constraint} with ${other ? `the row ${formatRow(columns, other)}` : 'another row'}`
+  const rival = other?.[0]
+  if (rival === undefined) return { cause, remedy: ALIGN }
+  const [holder] = overlapping(local.copies, spanOfTenant(local.keyType, rival))
+  if (rival === bad.tenant) {
+    const [ours, theirs] = [await brokenRule(db, bad), await brokenRule(owner, bad)]
+    if (holder?.state !== 'following' || !isDeepStrictEqual(ours, theirs)) return { cause, remedy: ALIGN, rival }
+    // The owner made the same change under the same rule, so it had no such row.
+    const remedy = "If that row is not needed, run `meridian postgres recopy URL` for the standby's database"
+    return { cause: `${cause} that the standby has`, remedy, rival, differs: true }
+  }
+  if (holder?.refusal !== undefined)
+    return { cause: `${cause}, whose tenant is set aside`, remedy: 'Follow the remedy for that tenant', rival }
+  if (holder?.state === 'leading' || (holder !== undefined && hasStream(holder)))
+    return { cause, remedy: 'Give the latter another value, at its owner', rival }
+  const remedy = 'If that row is not needed, delete it there after `set session_replication_role = replica`'
+  return { cause: `${cause}, of a range that the standby does not follow`, remedy, rival }
+}
+
+async function brokenRule(
+  db: Database,
+  { change, error }: Pick<BadRow, 'change' | 'error'>,
+): Promise<UniqueRule | undefined> {
+  const rules = await readUniqueRules(db, change.table)
+  return rules.find((each) => each.name === error.constraint && each.table.schema === error.schema)
 }
 
 /** These columns of the row that is in the way. */
 async function conflictingRow(
   db: Database,
-  { change, table, error }: Refusal,
+  { change, error }: BadRow,
   columns: readonly string[],
 ): Promise<string[] | undefined> {
-  const rules = await readUniqueRules(db, table)
-  const rule = rules.find((each) => each.name === error.constraint && each.table.schema === error.schema)
+  const { table } = change
+  const rule = await brokenRule(db, { change, error })
   if (rule === undefined || columns.length === 0) return undefined
   const plain = table.columns.filter(({ generated }) => generated === null)
   const given = plain.map(({ name, type }, at) => `$${at + 2}::text::${type} as ${quoteName(name)}`)

@@ -1,99 +1,92 @@
 import pg from 'pg'
-import type { DatabaseError } from 'pg'
+import type { DatabaseError, QueryConfig } from 'pg'
 import { isSame } from '../../check/catalog.ts'
-import type { Column, Relation } from '../../check/catalog.ts'
+import type { Relation } from '../../check/catalog.ts'
 import type { Database } from '../../connection.ts'
-import { quoteName, quoteTable } from '../../quoting.ts'
+import { quoteText } from '../../quoting.ts'
 import type { Pending } from './pending.ts'
+import { statementsOf } from './statements.ts'
+import type { Change } from './statements.ts'
+
+// PostgreSQL says only in its log why a subscription fails. A trial repeats its work, and rolls that back.
+
+/** The standby's database, and the owner's. */
+export type Sides = Readonly<Record<'db' | 'owner', Database>>
 
 /** A change that this database does not take. */
-export interface Refusal {
-  readonly change: Pending
-  readonly table: Relation
+export interface BadRow {
+  readonly tenant: string
+  readonly change: Change
   readonly error: DatabaseError
+  /** False if it fails before the guard could skip it. */
+  readonly isSkippable: boolean
 }
 
-/** For the whole search, and so for each of its statements, ms. */
-export const TRIAL_MS_MAX = 30_000
-const PARAMETERS_MAX = 30_000
+/** So many tenants are set aside for the rows of one table. With more, the table is the likely cause. */
+export const ASIDE_MAX = 20
 /** Classes of SQLSTATE that say nothing about the row: connection, deadlock, resources, locks, cancellation. */
 const ACCIDENT = /^(08|25|40|53|55P03|57)/
+/** No copy has this stream, so the guard skips every row. */
+const SKIP_ALL = { text: `set local meridian.stream = 'none'; set local meridian.accepted = ''` }
 
-/** Makes the changes of these tables as a replica, up to the first that fails, and rolls all back. */
-export async function firstRefusal(
-  db: Database,
-  tables: readonly Relation[],
-  batches: AsyncIterable<Pending[]>,
-): Promise<Refusal | undefined> {
-  await db.query(`begin; set local session_replication_role = replica; set local statement_timeout = ${TRIAL_MS_MAX};
-    set local idle_in_transaction_session_timeout = ${TRIAL_MS_MAX}`)
+export const valueOf = ({ row, key }: Pending, column: string): string | null | undefined =>
+  row.get(column) ?? key.get(column)
+
+const tenantOf = (change: Change): string => valueOf(change, change.table.fencedBy ?? '') ?? ''
+
+/** Runs `work` as a replica, and rolls it back. @param stream the guard admits only its rows; without one, all */
+export async function inTrial<T>(db: Database, stream: string | undefined, work: () => Promise<T>): Promise<T> {
+  await db.query(`begin; set local session_replication_role = replica; set local meridian.stream = ${quoteText(stream ?? '-')};
+    set local idle_in_transaction_session_timeout = '5min'`)
   try {
-    for await (const batch of batches) {
-      if (await tookAtOnce(db, tables, batch)) continue
-      for (const change of batch) {
-        const table = tables.find((each) => isSame(each, change.table))
-        if (table === undefined) continue
-        const error = await errorOf(db, (bind) => statementOf(change, table, bind))
-        if (error !== undefined) return { change, table, error }
-      }
-    }
-    return undefined
+    return await work()
   } finally {
     await db.query('rollback')
   }
 }
 
-/** Inserts into one table are much faster together. If it returns false, nothing has changed. */
-async function tookAtOnce(db: Database, tables: readonly Relation[], batch: readonly Pending[]): Promise<boolean> {
-  const [first] = batch
-  if (first === undefined || !tables.some((each) => isSame(each, first.table))) return false
-  if (batch.some(({ kind, table }) => kind !== 'insert' || table !== first.table)) return false
-  const size = Math.floor(PARAMETERS_MAX / first.row.size)
-  let error: DatabaseError | undefined
-  await db.query('savepoint batch')
-  for (let at = 0; at < batch.length && error === undefined; at += size)
-    error = await errorOf(db, (bind) => insertOf(first, batch.slice(at, at + size), bind))
-  await db.query(error === undefined ? 'release batch' : 'rollback to batch')
-  return error === undefined
+/** In a trial, makes the changes of these tables. @returns the first bad row of each tenant, up to one more than {@link ASIDE_MAX} */
+export async function badRowsOf(
+  db: Database,
+  tables: readonly Relation[],
+  batches: AsyncIterable<Pending[]> | Iterable<Pending[]>,
+): Promise<BadRow[]> {
+  const found = new Map<string, BadRow>()
+  const search = async (all: readonly Change[]): Promise<void> => {
+    const changes = all.filter((each) => !found.has(tenantOf(each)))
+    const [change] = changes
+    if (change === undefined || found.size > ASIDE_MAX) return
+    const statements = statementsOf(changes)
+    const error = await errorOf(db, statements)
+    if (error === undefined) return
+    if (changes.length > 1) {
+      await search(changes.splice(0, changes.length / 2))
+      return search(changes)
+    }
+    const isSkippable = (await errorOf(db, [SKIP_ALL, ...statements, { text: 'rollback to attempt' }])) === undefined
+    found.set(tenantOf(change), { tenant: tenantOf(change), change, error, isSkippable })
+  }
+  for await (const batch of batches) {
+    await search(
+      batch.flatMap((change) =>
+        tables.filter((each) => isSame(each, change.table)).map((table) => ({ ...change, table })),
+      ),
+    )
+    if (found.size > ASIDE_MAX) break
+  }
+  return [...found.values()]
 }
 
-/** Makes a value a parameter. So it stays out of the log, where PostgreSQL writes each statement that fails. */
-type Bind = (text: string | null) => string
-
-async function errorOf(db: Database, statement: (bind: Bind) => string): Promise<DatabaseError | undefined> {
-  const values: (string | null)[] = []
-  const sql = statement((text) => `$${values.push(text)}`)
+/** In a trial, runs all statements or none. */
+export async function errorOf(db: Database, statements: readonly QueryConfig[]): Promise<DatabaseError | undefined> {
+  await db.query('savepoint attempt')
   try {
-    await db.query(sql, values)
+    for (const statement of statements) await db.query(statement)
+    await db.query('release attempt')
     return undefined
   } catch (error) {
-    if (error instanceof pg.DatabaseError && !ACCIDENT.test(error.code ?? '')) return error
-    throw error
+    if (!(error instanceof pg.DatabaseError) || ACCIDENT.test(error.code ?? '')) throw error
+    await db.query('rollback to attempt; release attempt')
+    return error
   }
-}
-
-function insertOf({ table, row }: Pending, all: readonly Pending[], bind: Bind): string {
-  const tuples = all.map((each) => `(${[...each.row.values()].map(bind).join()})`)
-  return `insert into ${quoteTable(table)} (${[...row.keys()].map(quoteName).join()}) overriding system value values ${tuples.join()}`
-}
-
-function statementOf(change: Pending, table: Relation, bind: Bind): string {
-  if (change.kind === 'insert') return insertOf(change, [change], bind)
-  const columnOf = (name: string): Column | undefined => table.columns.find((each) => each.name === name)
-  const settable = [...change.row].filter(([name]) => columnOf(name)?.isFixed !== true)
-  if (change.kind === 'update' && settable.length === 0) return 'select'
-  const index = table.indexes.find(({ identity }) => identity) ?? table.indexes.find(({ primary }) => primary)
-  const conditions = [...change.key]
-    .filter(([name]) => index?.columns.includes(name) ?? true)
-    .map(([name, text]) => {
-      const column = columnOf(name)
-      if (text === null) return `${quoteName(name)} is null`
-      // The operators of other types are not on the search path.
-      if (column?.base === null) return `${quoteName(name)}::text = ${bind(text)}::${column.type}::text`
-      return `${quoteName(name)} = ${bind(text)}`
-    })
-  const [name, found] = [quoteTable(table), conditions.join(' and ') || 'false']
-  const one = `${found} and (tableoid, ctid) = (select tableoid, ctid from ${name} where ${found} limit 1)`
-  if (change.kind === 'delete') return `delete from ${name} where ${one}`
-  return `update ${name} set ${settable.map(([column, text]) => `${quoteName(column)} = ${bind(text)}`).join()} where ${one}`
 }
