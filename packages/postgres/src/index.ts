@@ -44,5 +44,7 @@ export type { Finding } from './check/finding.ts'
 export { runSteps } from './install/steps.ts'
 export type { Step } from './install/steps.ts'
 export { uninstall, uninstallObjections, uninstallSteps } from './install/uninstall.ts'
+/** @internal */
+export { shardsText } from './verify/coverage.ts'
 export { verify } from './verify/verify.ts'
 export type { Verified } from './verify/verify.ts'

@@ -39,21 +39,32 @@ export function rangesCondition(type: KeyType, column: string, ranges: readonly 
   const [first, last] = [joined[0], joined.at(-1)]
   if (first === undefined || last === undefined) return '(false)'
   if (joined.length <= LISTED_MAX) return `(${joined.map((range) => rangeCondition(type, column, range)).join(' or ')})`
-  const tenant = `${quoteName(column)}::${type}${type === 'text' ? ' collate "C"' : ''}`
   // Bounds begin and end ranges in turn.
-  const search = (bounds: readonly string[]): string => {
-    if (type !== 'text' || bounds.length <= TEXT_BOUNDS_MAX) {
-      const array = `{${bounds.map((bound) => `"${bound.replaceAll(/["\\]/g, '\\$&')}"`).join(',')}}`
-      return `width_bucket(${tenant}, ${quoteText(array)}::${type}[]) % 2 = 1`
-    }
-    const half = 2 * Math.floor(bounds.length / 4)
-    const [below, above] = [search(bounds.slice(0, half)), search(bounds.slice(half))]
-    return `case when ${tenant} < ${quoteText(bounds[half] ?? '')}::text then ${below} else ${above} end`
-  }
   const bounds = joined
     .flatMap((range) => tenantsIn(type, range) ?? [])
     .flatMap(({ low, high }) => (high === undefined ? [low] : [low, high]))
-  return `(${rangeCondition(type, column, { start: first.start, end: last.end })} and ${search(bounds)})`
+  return `(${rangeCondition(type, column, { start: first.start, end: last.end })} and ${boundsReachedSql(type, column, bounds)} % 2 = 1)`
+}
+
+/** SQL for the index of the last of these sorted ranges that begins at or below a row's tenant. */
+export function rangeIndexSql(type: KeyType, column: string, ranges: readonly KeyRange[]): string {
+  return boundsReachedSql(
+    type,
+    column,
+    ranges.slice(1).flatMap(({ start }) => tenantAtOrAbove(type, start) ?? []),
+  )
+}
+
+/** SQL that counts the sorted values that are not above a row's tenant. */
+function boundsReachedSql(type: KeyType, column: string, bounds: readonly string[]): string {
+  const tenant = `${quoteName(column)}::${type}${type === 'text' ? ' collate "C"' : ''}`
+  if (type !== 'text' || bounds.length <= TEXT_BOUNDS_MAX) {
+    const array = `{${bounds.map((bound) => `"${bound.replaceAll(/["\\]/g, '\\$&')}"`).join(',')}}`
+    return `width_bucket(${tenant}, ${quoteText(array)}::${type}[])`
+  }
+  const half = Math.floor(bounds.length / 2)
+  const [below, above] = [bounds.slice(0, half), bounds.slice(half)].map((some) => boundsReachedSql(type, column, some))
+  return `case when ${tenant} < ${quoteText(bounds[half] ?? '')}::text then ${below} else ${half} + ${above} end`
 }
 
 /** SQL for {@link keyOfTenant}, as `bytea`. @param tenant an expression that gives the value as PostgreSQL prints it */

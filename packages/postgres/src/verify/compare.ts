@@ -1,7 +1,7 @@
 import { isLockTimeout } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { BUCKETS } from './table-rows.ts'
-import type { Digest, RowValues, TableRows } from './table-rows.ts'
+import type { Checksums, Digest, RowValues, TableRows } from './table-rows.ts'
 
 export interface DifferentRow {
   /** `missing` and `extra` are said of the standby. `unsettled`: a transaction kept the row locked, so it is not known. */
@@ -16,7 +16,7 @@ export interface Compared {
   /** At the owner. */
   readonly rows: number
   readonly different: readonly DifferentRow[]
-  /** It stopped at the limit. */
+  /** It stopped at the limit of the table, and more rows look different. */
   readonly hasMore: boolean
 }
 
@@ -30,68 +30,117 @@ export interface Pair {
 }
 
 const BATCH_KEYS = 1_000
+/** So many rows that look different are gathered, to take those of many parts together. */
+const GATHERED_KEYS = 100_000
 const ROUNDS = 3
 
 /**
  * Compares a table while the owner takes writes. A row is equal if the standby has a state that the owner had. A row that
  * looks different is read again; at last it is locked at the owner until the standby has caught up, which decides it.
+ *
+ * @returns what it has found in a part of the table
  */
-export async function compare(table: TableRows, pair: Pair, differentMax: number): Promise<Compared> {
-  const { count, buckets } = await unequalBuckets(table, pair)
-  const different: DifferentRow[] = []
-  for await (const row of differences(table, pair, buckets)) {
-    if (different.length === differentMax) return { rows: count, different, hasMore: true }
-    different.push(row)
+export async function compare(table: TableRows, pair: Pair, differentMax: number): Promise<(part: number) => Compared> {
+  const { ours, theirs, buckets } = await unequalBuckets(table, pair)
+  const found: [number, DifferentRow][] = []
+  /** The part of the first row beyond the limit. */
+  let beyond: number | undefined
+  for await (const each of differences(table, pair, buckets)) {
+    if (found.length === differentMax) {
+      beyond = each[0]
+      break
+    }
+    found.push(each)
   }
-  return { rows: count, different, hasMore: false }
+  const byPart = Map.groupBy(found, ([part]) => part)
+  return (part) => ({
+    rows: ours.parts.get(part)?.count ?? 0,
+    different: byPart.get(part)?.map(([, row]) => row) ?? [],
+    hasMore:
+      beyond !== undefined && (part === beyond || ours.parts.get(part)?.digest !== theirs.parts.get(part)?.digest),
+  })
 }
 
-/** As {@link compare}, but it stops at the first row. */
-export async function firstDifference(table: TableRows, pair: Pair): Promise<DifferentRow | undefined> {
-  for await (const row of differences(table, pair, (await unequalBuckets(table, pair)).buckets)) return row
-  return undefined
+/** As {@link compare}, but it finds one row of each part that differs. The parts share their waits for the standby. */
+export async function differingParts(
+  table: TableRows,
+  pair: Pair,
+  partsMax: number,
+): Promise<Map<number, DifferentRow['kind']>> {
+  const found = new Map<number, DifferentRow['kind']>()
+  const isOpen = ({ part }: Digest): boolean => !found.has(part)
+  const { buckets } = await unequalBuckets(table, pair)
+  for await (const gathered of suspects(table, pair, buckets, partsMax > 1 ? GATHERED_KEYS : BATCH_KEYS)) {
+    for (let waiting = inTurns(gathered).filter(isOpen); waiting.length > 0; waiting = waiting.filter(isOpen)) {
+      let left = await lasting(table, pair, waiting.splice(0, BATCH_KEYS))
+      while (left.length > 0) {
+        const oneEach = new Set(new Map(left.map((row) => [row.part, row])).values())
+        for (const [{ part }, kind] of await decideAll(table, pair, [...oneEach])) found.set(part, kind)
+        left = left.filter((row) => isOpen(row) && !oneEach.has(row))
+      }
+    }
+    if (found.size >= partsMax) break
+  }
+  return found
 }
+
+/** The first of each part, then the second of each, and so on. */
+const inTurns = (all: readonly Digest[]): Digest[] =>
+  [...Map.groupBy(all, ({ part }) => part).values()]
+    .flatMap((some) => [...some.entries()])
+    .toSorted(([a], [b]) => a - b)
+    .map(([, row]) => row)
+
+const keysOf = (all: readonly Digest[]): string[] => all.map(({ key }) => key)
 
 /** The rows of a database that stands still which the owner lacks, or has with other values. In batches. */
 export async function* ownRows(table: TableRows, standby: Database, owner: Database): AsyncGenerator<RowValues[]> {
-  const { buckets } = await unequalBuckets(table, { owner, standby, caughtUp: () => Promise.resolve() })
-  if (buckets.length === 0) return
-  for await (const keys of suspects(table.digests(owner, buckets), table.digests(standby, buckets))) {
-    const found = await table.valuesOf(standby, keys)
+  const pair = { owner, standby, caughtUp: () => Promise.resolve() }
+  for await (const batch of suspects(table, pair, (await unequalBuckets(table, pair)).buckets)) {
+    const found = await table.valuesOf(standby, keysOf(batch))
     if (found.length > 0) yield found
   }
 }
 
-/** `count` is that of the owner's rows. */
-async function unequalBuckets(table: TableRows, pair: Pair): Promise<{ count: number; buckets: number[] }> {
+async function unequalBuckets(
+  table: TableRows,
+  pair: Pair,
+): Promise<{ ours: Checksums; theirs: Checksums; buckets: number[] }> {
   const ours = await table.checksums(pair.owner)
   await pair.caughtUp()
   const theirs = await table.checksums(pair.standby)
   const buckets = Array.from({ length: BUCKETS }, (_, bucket) => bucket).filter(
-    (bucket) => ours.buckets.get(bucket) !== theirs.buckets.get(bucket),
+    (bucket) => ours.buckets.get(bucket)?.digest !== theirs.buckets.get(bucket)?.digest,
   )
-  return { count: ours.count, buckets }
+  return { ours, theirs, buckets }
 }
 
-async function* differences(table: TableRows, pair: Pair, buckets: readonly number[]): AsyncGenerator<DifferentRow> {
-  if (buckets.length === 0) return
-  for await (let keys of suspects(table.digests(pair.owner, buckets), table.digests(pair.standby, buckets))) {
-    for (let round = 0; round < ROUNDS && keys.length > 0; round++) keys = await stillDifferent(table, pair, keys)
-    for (const key of keys) {
-      const row = await decide(table, pair, key)
-      if (row !== undefined) yield row
+/** Each with its part. */
+async function* differences(
+  table: TableRows,
+  pair: Pair,
+  buckets: readonly number[],
+): AsyncGenerator<[number, DifferentRow]> {
+  for await (const batch of suspects(table, pair, buckets)) {
+    for (const suspect of await lasting(table, pair, batch)) {
+      const row = await decide(table, pair, suspect)
+      if (row !== undefined) yield [suspect.part, row]
     }
   }
 }
 
-/** The keys whose digests differ in two sorted lists, in batches. */
+/** The rows of these buckets whose digests differ, in batches. */
 async function* suspects(
-  ours: AsyncGenerator<Digest, undefined>,
-  theirs: AsyncGenerator<Digest, undefined>,
-): AsyncGenerator<string[]> {
+  table: TableRows,
+  { owner, standby }: Pair,
+  buckets: readonly number[],
+  size = BATCH_KEYS,
+): AsyncGenerator<Digest[]> {
+  if (buckets.length === 0) return
+  const [ours, theirs] = [table.digests(owner, buckets), table.digests(standby, buckets)]
   try {
     let [a, b] = [(await ours.next()).value, (await theirs.next()).value]
-    let batch: string[] = []
+    let batch: Digest[] = []
     while (a !== undefined || b !== undefined) {
       const order =
         a === undefined
@@ -99,12 +148,13 @@ async function* suspects(
           : b === undefined
             ? -1
             : a.key === b.key
-              ? 0
+              ? a.part - b.part
               : Buffer.from(a.key).compare(Buffer.from(b.key))
-      if (order !== 0 || a?.digest !== b?.digest) batch.push((order <= 0 ? a : b)?.key ?? '')
+      const first = order <= 0 ? a : b
+      if (first !== undefined && (order !== 0 || a?.digest !== b?.digest)) batch.push(first)
       if (order <= 0) a = (await ours.next()).value
       if (order >= 0) b = (await theirs.next()).value
-      if (batch.length < BATCH_KEYS) continue
+      if (batch.length < size) continue
       yield batch
       batch = []
     }
@@ -115,23 +165,48 @@ async function* suspects(
   }
 }
 
-async function stillDifferent(table: TableRows, pair: Pair, keys: string[]): Promise<string[]> {
+/** Those that look different in each of some more readings. */
+async function lasting(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<readonly Digest[]> {
+  let left = all
+  for (let round = 0; round < ROUNDS && left.length > 0; round++)
+    left = (await stillDifferent(table, pair, left)).map(([row]) => row)
+  return left
+}
+
+type Verdict = readonly [Digest, DifferentRow['kind']]
+
+async function stillDifferent(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<Verdict[]> {
   const { owner, standby, caughtUp, trustsUpdates = false } = pair
+  const keys = keysOf(all)
   const before = await table.digestsOf(owner, keys)
   await caughtUp()
   const theirs = await table.digestsOf(standby, keys)
   const after = await table.digestsOf(owner, keys)
-  return keys.filter((key) => {
-    const [first, held, last] = [before.get(key), theirs.get(key), after.get(key)]
-    if (String(held) === String(first) || String(held) === String(last)) return false
-    if (!trustsUpdates || !first || !held || !last) return true
-    return held.some((digest, at) => digest !== first[at] && first[at] === last[at])
+  return all.flatMap((row): Verdict[] => {
+    const [first, held, last] = [before, theirs, after].map((digests) => digests.get(row.key))
+    if (String(held) === String(first) || String(held) === String(last)) return []
+    if (!held || !last) return [[row, held ? 'extra' : 'missing']]
+    const isTrusted =
+      trustsUpdates && first && held.every((digest, at) => digest === first[at] || first[at] !== last[at])
+    return isTrusted ? [] : [[row, 'changed']]
   })
 }
 
-async function decide(table: TableRows, pair: Pair, key: string): Promise<DifferentRow | undefined> {
+async function decideAll(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<Verdict[]> {
+  try {
+    return await table.whileLocked(pair.owner, keysOf(all), () => stillDifferent(table, pair, all))
+  } catch (error) {
+    if (!isLockTimeout(error)) throw error
+    if (all.length === 1) return all.map((row) => [row, 'unsettled'])
+    const half = Math.ceil(all.length / 2)
+    return [...(await decideAll(table, pair, all.slice(0, half))), ...(await decideAll(table, pair, all.slice(half)))]
+  }
+}
+
+async function decide(table: TableRows, pair: Pair, suspect: Digest): Promise<DifferentRow | undefined> {
+  const { key } = suspect
   const described = async (): Promise<DifferentRow | undefined> => {
-    if ((await stillDifferent(table, pair, [key])).length === 0) return undefined
+    if ((await stillDifferent(table, pair, [suspect])).length === 0) return undefined
     const [ours, theirs] = [await table.rowOf(pair.owner, key), await table.rowOf(pair.standby, key)]
     const shown = table.hasKey ? key : ((ours ?? theirs)?.text ?? key)
     if (ours === undefined || theirs === undefined) return { kind: ours ? 'missing' : 'extra', key: shown, columns: [] }
@@ -139,7 +214,7 @@ async function decide(table: TableRows, pair: Pair, key: string): Promise<Differ
     return { kind: 'changed', key: shown, columns }
   }
   try {
-    return await table.whileLocked(pair.owner, key, described)
+    return await table.whileLocked(pair.owner, [key], described)
   } catch (error) {
     if (isLockTimeout(error)) return { kind: 'unsettled', key, columns: [] }
     throw error

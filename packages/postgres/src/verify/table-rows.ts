@@ -7,7 +7,13 @@ import { quoteName, quoteTable } from '../quoting.ts'
 export interface Digest {
   readonly key: string
   readonly digest: string
+  readonly part: number
 }
+
+/** Of each bucket of keys, and of each part, that has rows. */
+export type Checksums = Readonly<
+  Record<'buckets' | 'parts', ReadonlyMap<number, { readonly count: number; readonly digest: string }>>
+>
 
 /** Values as PostgreSQL prints them, by column. */
 export type RowValues = Readonly<Record<string, string | null>>
@@ -30,8 +36,11 @@ export class TableRows {
   readonly #key: readonly { readonly name: string; readonly type: string; readonly sql: string }[]
   readonly #keyText: string
   readonly #digest: string
+  readonly #part: string
 
-  constructor(table: Relation, condition: string) {
+  /** @param part SQL for a number by which results are told apart, such as that of a row's range */
+  constructor(table: Relation, condition: string, part = '0') {
+    this.#part = `(${part})::int`
     const notNull = (name: string): boolean => table.columns.some((column) => column.name === name && column.notNull)
     const keys = table.indexes.filter(({ usable, columns }) => usable && columns.every(notNull))
     const index = keys.find(({ identity }) => identity) ?? keys.find(({ primary }) => primary) ?? keys[0]
@@ -53,15 +62,15 @@ export class TableRows {
     return `select ${this.#digest} as total ${this.#from}`
   }
 
-  /** The number of rows, and a checksum for each bucket of keys that has any. */
-  async checksums(db: Database): Promise<{ count: number; buckets: Map<number, string> }> {
-    const found = await rows<{ bucket: number; count: string; digest: string }>(
+  async checksums(db: Database): Promise<Checksums> {
+    const found = await rows<{ bucket: number | null; part: number | null; count: number; digest: string }>(
       db,
-      `select ${this.#bucket()} as bucket, count(*) as count, ${this.#digest} as digest ${this.#from} group by 1`,
+      `select ${this.#bucket()} as bucket, ${this.#part} as part, count(*)::float8 as count, ${this.#digest} as digest
+       ${this.#from} group by grouping sets (1, 2)`,
     )
     return {
-      count: found.reduce((sum, { count }) => sum + Number(count), 0),
-      buckets: new Map(found.map(({ bucket, digest }) => [bucket, digest])),
+      buckets: new Map(found.flatMap((each) => (each.bucket === null ? [] : [[each.bucket, each]]))),
+      parts: new Map(found.flatMap((each) => (each.bucket === null ? [[each.part ?? 0, each]] : []))),
     }
   }
 
@@ -69,7 +78,8 @@ export class TableRows {
   async *digests(db: Database, buckets: readonly number[]): AsyncGenerator<Digest, undefined> {
     await db.query(
       `declare digests cursor with hold for select * from (
-         select ${this.#keyText} as key, ${this.#digest} as digest ${this.#from} and ${this.#bucket()} = any('{${buckets.join()}}') group by 1
+         select ${this.#keyText} as key, ${this.#digest} as digest, min(${this.#part}) as part
+         ${this.#from} and ${this.#bucket()} = any('{${buckets.join()}}') group by 1
        ) found order by convert_to(key, 'UTF8')`,
     )
     try {
@@ -93,13 +103,17 @@ export class TableRows {
     return rows(db, `select ${texts.join(', ')} ${this.#withKeys()}`, [`[${keys.join()}]`])
   }
 
-  /** Runs `work` while nobody can change the row. @throws an error of `isLockTimeout` if it stays locked. */
-  whileLocked<T>(db: Database, key: string, work: () => Promise<T>): Promise<T> {
+  /** Runs `work` while nobody can change these rows. @throws an error of `isLockTimeout` if one stays locked. */
+  whileLocked<T>(db: Database, keys: readonly string[], work: () => Promise<T>): Promise<T> {
     const locked = async (): Promise<T> => {
-      await db.query(`select ${this.#withKeys()} for share of t`, [`[${key}]`])
+      await db.query(`select ${this.#withKeys()} for share of t`, [`[${keys.join()}]`])
       return work()
     }
-    return transaction(db, locked, { lock_timeout: '5s', idle_in_transaction_session_timeout: '30s' })
+    // With several rows, it gives way before a deadlock could end a transaction of the application.
+    return transaction(db, locked, {
+      lock_timeout: keys.length > 1 ? '50ms' : '5s',
+      idle_in_transaction_session_timeout: '30s',
+    })
   }
 
   /** The row as the text of a JSON object, and its values by column, also as such text. */

@@ -1,10 +1,16 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { waitFor } from '@meridian/testkit'
-import { EMPTY_KEY, parseShardId, token } from '@meridian/topology'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { EMPTY_KEY, nodeId, parseShardId, spanOfTenant, token } from '@meridian/topology'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { streamName, steadyPublication } from '../agent/names.ts'
+import { compareCopies } from '../agent/proof/compare-copy.ts'
+import { OWN_MARK } from '../agent/sql/mark-sql.ts'
+import type { Copy } from '../agent/state.ts'
+import { storeCopies } from '../agent/steps/copies.ts'
+import { recordBoot } from '../agent/proof/boots.ts'
 import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
-import { openShard } from '../fence/fence.ts'
+import { openShard, openShards } from '../fence/fence.ts'
 import { install } from '../install/install.ts'
 import { keyOfTenant } from '../keys.ts'
 import { tablesFile } from '../tables-file.ts'
@@ -19,6 +25,13 @@ const SCHEMA = `create table accounts (t bigint, id bigint, balance int, at time
 const TABLES = tablesFile.parse({ keyspace: 'shop', column: 't', tables: ['accounts', 'log'], shared: ['countries'] })
 /** Above the integers of JavaScript. */
 const ID = '9007199254740993'
+const [OWNER, STANDBY] = [nodeId('owner'), nodeId('standby')]
+const STREAM = streamName('0123456789ab', STANDBY)
+const FIRST = { start: EMPTY_KEY, end: keyOfTenant('bigint', '10') }
+const position = { node: OWNER, term: 'a', generation: 1, epoch: 1, n: 0, wallMs: 0 }
+const SEALED = { ...FIRST, state: 'sealed', shard: parseShardId('1.0'), position, history: {}, tables: '' } as const
+const FOLLOWING = { ...SEALED, state: 'following', stream: STREAM, source: OWNER } as const
+const store = (...copies: Copy[]): Promise<void> => storeCopies(standby, { version: Number.MAX_SAFE_INTEGER }, copies)
 
 let server: PostgresServer
 let databases: Record<'owner' | 'standby', TestDatabase>
@@ -26,7 +39,7 @@ let standby: Database
 let running: Promise<unknown>
 const stop = new AbortController()
 
-// The test plays the agents: one stream for tenants below 10, and marks. One account changes all the time.
+// The test plays the agents: one stream for all tenants but 10, and marks. One account changes all the time.
 beforeAll(async () => {
   server = await startPostgres()
   databases = {
@@ -38,15 +51,18 @@ beforeAll(async () => {
   await owner.query(`insert into public.accounts select t, id, 0 from generate_series(1, 10) t, generate_series(1, 300) id;
     insert into public.accounts values (2, ${ID}, 0); insert into public.log values (1, 'twice'), (1, 'twice')`)
   for (const db of [owner, standby]) await install(db, TABLES, { keyType: 'bigint' })
-  const range = { start: EMPTY_KEY, end: keyOfTenant('bigint', '10') }
-  await openShard(owner, { id: parseShardId('1.0'), range, token: token(1, 1) }, () => 3_600_000)
-  await owner.query(`insert into meridian.mark (shard, term, generation, epoch, n, wall_ms, tables, columns) values ('1.0', 'a', 1, 1, 0, 0, '', '');
-    create publication p for table public.accounts where (t < 10), public.log where (t < 10), meridian.mark`)
-  await owner.query(`select pg_create_logical_replication_slot('s', 'pgoutput')`)
-  await standby.query(`create subscription s connection 'host=127.0.0.1 port=${server.port} dbname=owner user=meridian password=${TEST_PASSWORD}'
-    publication p with (create_slot = false)`)
-  await standby.query(`insert into meridian.copy values ('', '{"shard": "1.0", "state": "following"}');
+  await openShard(owner, { id: SEALED.shard, range: FIRST, token: token(1, 1) }, () => 3_600_000)
+  await recordBoot(owner)
+  await owner.query(`${OWN_MARK}; update meridian.agent set node = '${OWNER}';
+    insert into meridian.filter values ('${steadyPublication(STANDBY)}', '${STANDBY}', '${JSON.stringify([FIRST])}', '[]', 1);
+    create publication p for table public.accounts where (t <> 10), public.log where (t <> 10);
+    create publication marks for table meridian.signal with (publish = 'insert')`)
+  await owner.query(`select pg_create_logical_replication_slot('${STREAM}', 'pgoutput')`)
+  await store(FOLLOWING)
+  await standby.query(`update meridian.agent set node = '${STANDBY}'; insert into meridian.stream values ('${STREAM}', '{}');
     alter database standby set timezone = 'JST-9'; set session_replication_role = replica`)
+  await standby.query(`create subscription ${STREAM} connection 'host=127.0.0.1 port=${server.port} dbname=owner user=meridian password=${TEST_PASSWORD}'
+    publication p, marks with (create_slot = false${server.programs.major >= 16 ? ', run_as_owner = true' : ''})`)
   await waitFor(
     'the copy is complete',
     () => value(standby, `select bool_and(srsubstate = 'r') from pg_subscription_rel`),
@@ -56,7 +72,7 @@ beforeAll(async () => {
     for (; !stop.signal.aborted; await delay(pauseMs)) await db.query(sql)
   }
   running = Promise.all([
-    repeat(owner, 'update meridian.mark set n = n + 1', 20),
+    repeat(owner, `select meridian.send_mark(null) from meridian.next_mark('{}')`, 20),
     repeat(await databases.owner.session(), 'update accounts set balance = balance + 1 where t = 1 and id = 1', 1),
   ])
 })
@@ -84,6 +100,18 @@ it('finds equal rows equal while they change, whatever the time zone, and ignore
   expect(comparisons.map(({ table, rows }) => `${table} ${rows}`)).toEqual(['accounts 2701', 'log 2', 'countries 1'])
 })
 
+it('does not show a copy as fine that is sealed, or has a tenant that is set aside', async () => {
+  await store({ ...SEALED, ...spanOfTenant('bigint', '5'), refusal: { tenant: '5', table: 'log', text: 'set aside' } })
+  const { comparisons, unchecked } = await verified()
+  expect([comparisons[0], unchecked]).toMatchObject([
+    { rows: 2401, isPartial: true },
+    ['standby, shard 1.0: set aside'],
+  ])
+  await store(SEALED)
+  expect((await verified()).unchecked).toEqual([expect.stringContaining('shard 1.0: the copy does not follow')])
+  await store(FOLLOWING)
+})
+
 it('names the rows that were changed by hand, also one that the owner keeps changing', async () => {
   await standby.query(`update public.accounts set balance = 7 where id = ${ID}; delete from public.accounts where t = 1 and id = 1;
     insert into public.accounts values (3, 0, 0); delete from public.log where ctid = (select min(ctid) from public.log);
@@ -101,10 +129,48 @@ it('names the rows that were changed by hand, also one that the owner keeps chan
   })
 })
 
+it('needs few statements for 10,000 ranges, as does the agent when 2,000 of them differ', async () => {
+  const [owner, other] = [await databases.owner.connect(), await databases.standby.connect()]
+  const spans = Array.from({ length: 10_000 }, (_, at) => spanOfTenant('bigint', String(100 + at)))
+  await openShards(
+    owner,
+    spans.map((range, at) => ({ id: parseShardId(`${100 + at}.0`), range, token: token(1, 1) })),
+    () => 3_600_000,
+  )
+  const fill = `set session_replication_role = replica;
+    insert into public.accounts select t, id, 0, null from generate_series(100, 10099) t, generate_series(1, 1 + t % 2) id`
+  await store({ ...FOLLOWING, start: spans[0].start, end: spans[9_999].end })
+  await owner.query(fill)
+  await waitFor('the rows arrive', () => value(standby, 'select true from public.accounts where t = 10099'), {
+    timeoutMs: 90_000,
+  })
+  await standby.query('update public.accounts set balance = 1 where t >= 100 and t % 5 = 0')
+  const statements = vi.spyOn(owner, 'query')
+
+  const { comparisons, unchecked } = await verify(new Map(Object.entries({ owner, other })), { differentMax: 2 })
+  const accounts = comparisons.filter(({ table, shard }) => table === 'accounts' && shard !== '1.0')
+  expect([unchecked, accounts.map(({ rows }) => rows)]).toEqual([[], spans.map((_, at) => 1 + (at % 2))])
+  expect(accounts.map(({ hasMore }) => hasMore)).toEqual(spans.map((_, at) => at % 5 === 0))
+  expect(accounts[0]?.different).toMatchObject([{ key: '{"t": 100, "id": 1}' }])
+  expect(statements.mock.calls.length).toBeLessThan(150)
+
+  statements.mockClear()
+  const differing = await compareCopies(
+    { owner, standby: other, stream: STREAM },
+    spans.toReversed(),
+    false,
+    () => true,
+  )
+  expect(differing.map(([copy]) => copy).toReversed()).toEqual(spans.filter((_, at) => at % 5 === 0))
+  expect(statements.mock.calls.length).toBeLessThan(100)
+})
+
 it('says that it compared nothing if the standby does not follow', async () => {
-  await standby.query('alter subscription s disable')
+  await standby.query(`alter subscription ${STREAM} disable`)
   await waitFor('the stream has ended', () => value(standby, 'select count(pid) = 0 from pg_stat_subscription'))
   const { comparisons, unchecked } = await verified({ lagMsMax: 100 })
   expect(comparisons.map(({ table }) => table)).toEqual(['countries'])
-  expect(unchecked).toEqual([expect.stringContaining('standby did not reach the mark of shard 1.0')])
+  expect(unchecked).toEqual([
+    expect.stringContaining('standby did not reach the mark of shards 1.0, 100.0, 101.0 and 9998 more'),
+  ])
 })

@@ -1,40 +1,43 @@
 import { isMeridianError, MeridianError } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import { observe } from '../agent/observe.ts'
-import { hasStream } from '../agent/state-queries.ts'
-import type { Copy } from '../agent/state.ts'
 import { readOldState } from '../agent/upgrade/old-state.ts'
 import { isSame, readRelations } from '../check/catalog.ts'
 import type { Relation } from '../check/catalog.ts'
 import { findDuplicates } from '../check/duplicates.ts'
 import type { Duplicate } from '../check/duplicates.ts'
+import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fencedShards } from '../fence/fence.ts'
 import { readInstallation } from '../install/installation.ts'
-import { holds, overlapping } from '../key-sets.ts'
-import { rangeCondition } from '../keys.ts'
+import { holds, union } from '../key-sets.ts'
+import { rangeIndexSql, rangesCondition } from '../keys.ts'
 import { formatTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import { compare } from './compare.ts'
-import type { Compared, Pair } from './compare.ts'
+import type { Compared } from './compare.ts'
+import { coverageOf, shardsText } from './coverage.ts'
+import type { Followed, Holdings, OwnedShard } from './coverage.ts'
 import { reachMark } from './reach-mark.ts'
 import { SAME_TEXT, TableRows } from './table-rows.ts'
 
 export interface VerifyOptions {
   /** How long a standby may need to reach a mark. Default 30 s. */
   readonly lagMsMax?: number
-  /** Rows to name for each table and standby. Default 10. */
+  /** Rows to name for each table and pair of databases. Default 10. */
   readonly differentMax?: number
   readonly onProgress?: (text: string) => void
 }
 
-/** One table in two databases. */
+/** The rows of one shard and table in two databases. */
 export interface Comparison extends Compared {
   /** Undefined for a shared table: all its rows are compared with those of the first database. */
   readonly shard: ShardId | undefined
   readonly table: string
   readonly owner: string
   readonly standby: string
+  /** Some tenants of the shard were left out. `unchecked` says why. */
+  readonly isPartial?: true
 }
 
 export interface Verified {
@@ -53,88 +56,128 @@ interface Member {
   readonly relations: readonly Relation[]
 }
 
-const copiesOf = async (db: Database): Promise<readonly Copy[]> =>
-  ((await readOldState(db)) ?? (await observe(db))).copies
+/** Two databases, and where their results go. */
+interface Task extends Required<VerifyOptions> {
+  readonly owner: Member
+  readonly standby: Member
+  readonly comparisons: Comparison[]
+  readonly unchecked: string[]
+}
+
+async function holdingsOf({ db }: Member): Promise<Holdings> {
+  const old = await readOldState(db)
+  if (old === undefined) return observe(db)
+  return {
+    node: (await value<Holdings['node']>(db, 'select node from meridian.agent')) ?? null,
+    copies: old.copies,
+    filters: [],
+  }
+}
 
 /** Compares each shard's rows at its owner and its standbys, while they take writes. @param databases by a name for people */
 export async function verify(databases: ReadonlyMap<string, Database>, options: VerifyOptions = {}): Promise<Verified> {
-  const { lagMsMax = 30_000, differentMax = 10, onProgress } = options
+  const { lagMsMax = 30_000, differentMax = 10, onProgress = () => {} } = options
   const members: Member[] = []
   for (const [name, db] of databases) {
     await db.query(SAME_TEXT)
+    await readInstallation(db)
     members.push({ name, db, relations: await readRelations(db) })
   }
-  const [comparisons, withoutStandby, unchecked]: [Comparison[], ShardId[], string[]] = [[], [], []]
-  const compareTable = async (
-    [owner, standby]: readonly [Member, Member],
-    shard: ShardId | undefined,
-    table: QualifiedName,
-    condition: string,
-    caughtUp: Pair['caughtUp'],
-  ): Promise<void> => {
-    const [ours, theirs] = [owner, standby].map(({ relations }) => relations.find((each) => isSame(each, table)))
-    const place = { shard, table: formatTable(table), owner: owner.name, standby: standby.name }
-    const shape = (relation?: Relation): string =>
-      JSON.stringify(relation?.columns.map(({ name, type }) => [name, type]))
-    if (ours === undefined || shape(ours) !== shape(theirs)) {
-      unchecked.push(`${place.table} has other columns in ${standby.name} than in ${owner.name}`)
-      return
-    }
-    onProgress?.(`${place.table}${shard === undefined ? '' : ` of shard ${shard}`} in ${standby.name}`)
-    const pair = { owner: owner.db, standby: standby.db, caughtUp }
-    comparisons.push({ ...place, ...(await compare(new TableRows(ours, condition), pair, differentMax)) })
-  }
-
-  const owned = new Set<ShardId>()
+  const [comparisons, unchecked, owned]: [Comparison[], string[], OwnedShard[]] = [[], [], []]
+  const followed = new Set<ShardId>()
   for (const owner of members) {
-    const { tables, shared, keyType } = await readInstallation(owner.db)
-    const others = members.filter((each) => each !== owner)
-    for (const { id, range, state, leaseLeftMs } of await fencedShards(owner.db)) {
-      if (state === 'closed' || leaseLeftMs === 0) continue
-      owned.add(id)
-      let isFollowed = false
-      for (const standby of others) {
-        const copies = overlapping(await copiesOf(standby.db), range).filter(hasStream)
-        const [copy] = copies
-        if (copy === undefined) continue
-        isFollowed = true
-        if (
-          !holds(
-            copies.filter((each) => each.state === 'following'),
-            range,
-          )
-        ) {
-          unchecked.push(`${standby.name} still makes its first copy of shard ${id}`)
-          continue
-        }
-        const caughtUp = async (): Promise<void> => {
-          if (await reachMark(owner.db, standby.db, copy.stream, lagMsMax)) return
-          const what = `${standby.name} did not reach the mark of shard ${id} in ${lagMsMax} ms`
-          throw new MeridianError('TOO_STALE', `${what}. See: meridian replication show`)
-        }
-        try {
-          for (const table of tables)
-            await compareTable([owner, standby], id, table, rangeCondition(keyType, table.column, range), caughtUp)
-        } catch (error) {
-          if (!isMeridianError(error, 'TOO_STALE')) throw error
-          unchecked.push(error.message)
-        }
-      }
-      if (!isFollowed) withoutStandby.push(id)
-    }
-    for (const standby of owner === members[0] ? others : [])
-      for (const table of shared)
-        await compareTable([owner, standby], undefined, table, 'true', () => Promise.resolve())
-  }
-  for (const { name, db } of members) {
-    for (const { shard: id, state } of await copiesOf(db)) {
-      if (['following', 'leading'].includes(state) && !owned.has(id))
-        unchecked.push(`${name} has shard ${id}, and none of these databases takes its writes now`)
+    const shards = (await fencedShards(owner.db)).flatMap(({ id, range, state, leaseLeftMs }) =>
+      state === 'closed' || leaseLeftMs === 0 ? [] : [{ id, ...range }],
+    )
+    owned.push(...shards)
+    for (const standby of members.filter((each) => each !== owner)) {
+      const task = { owner, standby, comparisons, unchecked, lagMsMax, differentMax, onProgress }
+      const coverage = coverageOf(shards, await holdingsOf(owner), await holdingsOf(standby))
+      for (const id of coverage.streamed) followed.add(id)
+      for (const [reason, ids] of coverage.gaps) unchecked.push(`${standby.name}, ${shardsText(ids)}: ${reason}`)
+      for (const [stream, some] of coverage.followed) await compareShards(task, stream, some)
+      if (owner === members[0]) await compareShared(task)
     }
   }
+  const written = union(owned)
   const duplicates = []
-  for (const member of members) duplicates.push(...(await duplicatesIn(member, differentMax)))
+  for (const member of members) {
+    const idle = (await holdingsOf(member)).copies.filter(
+      (copy) => ['following', 'leading'].includes(copy.state) && !holds(written, copy),
+    )
+    const ids = [...new Set(idle.map(({ shard }) => shard))]
+    if (ids.length > 0)
+      unchecked.push(`${member.name} has ${shardsText(ids)}, whose writes none of these databases takes now`)
+    duplicates.push(...(await duplicatesIn(member, differentMax)))
+  }
+  const withoutStandby = owned.map(({ id }) => id).filter((id) => !followed.has(id))
   return { comparisons, withoutStandby, unchecked, duplicates }
+}
+
+/** All shards of a stream share one pass over each table. */
+async function compareShards(task: Task, stream: string, shards: readonly Followed[]): Promise<void> {
+  const { owner, standby, comparisons, unchecked, lagMsMax, differentMax } = task
+  const { tables, keyType } = await readInstallation(owner.db)
+  const caughtUp = async (): Promise<void> => {
+    if (await reachMark(owner.db, standby.db, stream, lagMsMax)) return
+    const what = `${standby.name} did not reach the mark of ${shardsText(shards.map(({ id }) => id))} in ${lagMsMax} ms`
+    throw new MeridianError('TOO_STALE', `${what}. See: meridian replication show`)
+  }
+  const keys = shards.flatMap(({ parts }) => parts)
+  const results: [QualifiedName, (part: number) => Compared][] = []
+  try {
+    for (const table of tables) {
+      const relation = begin(task, table)
+      if (relation === undefined) continue
+      const rows = new TableRows(
+        relation,
+        rangesCondition(keyType, table.column, keys),
+        rangeIndexSql(keyType, table.column, shards),
+      )
+      results.push([table, await compare(rows, { owner: owner.db, standby: standby.db, caughtUp }, differentMax)])
+    }
+  } catch (error) {
+    if (!isMeridianError(error, 'TOO_STALE')) throw error
+    unchecked.push(error.message)
+  }
+  // The stream goes on without a tenant that moves or is set aside. Its rows may then differ.
+  const still = (await holdingsOf(standby)).copies.filter(
+    (copy) => copy.state === 'following' && copy.stream === stream,
+  )
+  const gone: ShardId[] = []
+  for (const [at, { id, parts, isPartial }] of shards.entries()) {
+    if (!parts.every((part) => holds(still, part))) gone.push(id)
+    else
+      for (const [table, resultOf] of results)
+        comparisons.push({ shard: id, ...placeOf(task, table), ...resultOf(at), ...(isPartial && { isPartial }) })
+  }
+  if (gone.length > 0)
+    unchecked.push(`${standby.name}, ${shardsText(gone)}: the copy left its stream during the comparison. Try again`)
+}
+
+async function compareShared(task: Task): Promise<void> {
+  const pair = { owner: task.owner.db, standby: task.standby.db, caughtUp: () => Promise.resolve() }
+  for (const table of (await readInstallation(pair.owner)).shared) {
+    const relation = begin(task, table)
+    const resultOf = relation && (await compare(new TableRows(relation, 'true'), pair, task.differentMax))
+    if (resultOf) task.comparisons.push({ shard: undefined, ...placeOf(task, table), ...resultOf(0) })
+  }
+}
+
+const placeOf = ({ owner, standby }: Task, table: QualifiedName): Pick<Comparison, 'table' | 'owner' | 'standby'> => ({
+  table: formatTable(table),
+  owner: owner.name,
+  standby: standby.name,
+})
+
+/** Tells that a table is next. @returns undefined if it cannot be compared */
+function begin({ owner, standby, unchecked, onProgress }: Task, table: QualifiedName): Relation | undefined {
+  onProgress(`${formatTable(table)} of ${owner.name} in ${standby.name}`)
+  const [ours, theirs] = [owner, standby].map(({ relations }) => relations.find((each) => isSame(each, table)))
+  const shape = (relation?: Relation): string => JSON.stringify(relation?.columns.map(({ name, type }) => [name, type]))
+  if (ours !== undefined && shape(ours) === shape(theirs)) return ours
+  unchecked.push(`${formatTable(table)} has other columns in ${standby.name} than in ${owner.name}`)
+  return undefined
 }
 
 async function duplicatesIn({ name, db, relations }: Member, limit: number): Promise<Verified['duplicates']> {

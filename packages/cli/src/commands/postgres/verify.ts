@@ -1,4 +1,4 @@
-import { verify } from '@meridian/postgres'
+import { shardsText, verify } from '@meridian/postgres'
 import type { Verified } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
 import { counted } from '@meridian/topology'
@@ -36,7 +36,7 @@ export async function runVerify(
     comparisons.some(({ shard }) => shard !== undefined) &&
     unchecked.length === 0 &&
     duplicates.length === 0 &&
-    comparisons.every(({ different }) => different.length === 0)
+    comparisons.every(({ different, hasMore }) => different.length === 0 && !hasMore)
   terminal.show(
     () => ({ ok, ...verified }),
     () => verifiedLines(verified).map(printable),
@@ -44,32 +44,38 @@ export async function runVerify(
   if (!ok) context.exitWith(EXIT_CODES.findings)
 }
 
+/** For the sharded or the shared tables of two databases. */
+function pairLines(all: Verified['comparisons']): string[] {
+  const shards = [...new Set(all.flatMap(({ shard }) => shard ?? []))]
+  const tables = Map.groupBy(all, ({ table }) => table)
+  const rows = [...tables].flatMap(([table, parts]) => [
+    ...parts.flatMap(({ shard, different }) =>
+      different.map(({ kind, key, columns }) => {
+        const what = `${WORDS[kind]}${columns.length > 0 ? ` in ${columns.join(', ')}` : ''}`
+        return `  ${table} ${key} ${what}${shards.length > 1 ? ` (shard ${shard})` : ''}`
+      }),
+    ),
+    ...(parts.some(({ hasMore }) => hasMore) ? [`  ${table} has more such rows; see --limit`] : []),
+  ])
+  const pair = `${shards.length === 0 ? 'shared tables' : shardsText(shards)}, ${all[0]?.standby} against ${all[0]?.owner}`
+  const verdict = rows.length > 0 ? 'NOT equal' : all.some(({ isPartial }) => isPartial) ? 'NOT complete' : 'equal'
+  const count = all.reduce((sum, part) => sum + part.rows, 0)
+  return [`${pair}: ${verdict}, ${counted(count, 'row')} in ${counted(tables.size, 'table')}`, ...rows]
+}
+
 function verifiedLines({ comparisons, withoutStandby, unchecked, duplicates }: Verified): string[] {
-  const pairs = Map.groupBy(
-    comparisons,
-    ({ shard, owner, standby }) =>
-      `${shard === undefined ? 'shared tables' : `shard ${shard}`}, ${standby} against ${owner}`,
+  const pairs = Map.groupBy(comparisons, ({ shard, owner, standby }) =>
+    JSON.stringify([shard === undefined, owner, standby]),
   )
   return [
-    ...[...pairs].flatMap(([pair, tables]) => {
-      const rows = tables.flatMap(({ table, different, hasMore }) => [
-        ...different.map(
-          ({ kind, key, columns }) =>
-            `  ${table} ${key} ${WORDS[kind]}${columns.length > 0 ? ` in ${columns.join(', ')}` : ''}`,
-        ),
-        ...(hasMore ? [`  ${table} has more such rows; see --limit`] : []),
-      ])
-      const count = tables.reduce((sum, table) => sum + table.rows, 0)
-      return [
-        `${pair}: ${rows.length === 0 ? 'equal' : 'NOT equal'}, ${counted(count, 'row')} in ${counted(tables.length, 'table')}`,
-        ...rows,
-      ]
-    }),
+    ...[...pairs.values()].flatMap(pairLines),
     ...duplicates.map(
       ({ database, table, constraint, keys }) =>
         `${database}: the rows ${keys.join(' and ')} of ${table} break ${constraint}. Change or delete one, at its owner`,
     ),
-    ...withoutStandby.map((shard) => `shard ${shard} has no standby among these databases`),
+    ...(withoutStandby.length > 0
+      ? [`${shardsText(withoutStandby)} ${withoutStandby.length > 1 ? 'have' : 'has'} no standby among these databases`]
+      : []),
     ...unchecked.map((text) => `not checked: ${text}`),
     ...(comparisons.some(({ shard }) => shard !== undefined) ? [] : ['No shard was compared.']),
   ]

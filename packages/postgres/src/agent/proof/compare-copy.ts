@@ -1,13 +1,15 @@
-import { MeridianError } from '@meridian/topology'
+import { EMPTY_KEY, MeridianError } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
 import { isSame, readRelations } from '../../check/catalog.ts'
 import { rows } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
-import { rangesCondition } from '../../keys.ts'
+import { byStart, common, overlapping, union } from '../../key-sets.ts'
+import { rangeIndexSql, rangesCondition } from '../../keys.ts'
 import { formatTable } from '../../quoting.ts'
 import type { QualifiedName } from '../../quoting.ts'
-import { firstDifference } from '../../verify/compare.ts'
+import { differingParts } from '../../verify/compare.ts'
+import type { DifferentRow } from '../../verify/compare.ts'
 import { reachMark } from '../../verify/reach-mark.ts'
 import { TableRows } from '../../verify/table-rows.ts'
 
@@ -26,7 +28,7 @@ export interface Difference {
   readonly text: string
 }
 
-/** The rows of these keys in each sharded table, without the columns that no stream carries yet. */
+/** The rows of these keys in each sharded table, without the columns that no stream carries yet. Each range is a part. */
 export async function tablesOf(db: Database, keys: readonly KeyRange[], withShared: boolean): Promise<ComparedTable[]> {
   const { tables, shared, keyType } = await readInstallation(db)
   const listed: (QualifiedName & { readonly column?: string })[] = [...tables, ...(withShared ? shared : [])]
@@ -40,8 +42,12 @@ export async function tablesOf(db: Database, keys: readonly KeyRange[], withShar
     const relation = relations.find((each) => isSame(each, table))
     if (relation === undefined) throw new MeridianError('UNAVAILABLE', `the table ${formatTable(table)} is gone`)
     const columns = relation.columns.filter(({ name }) => !hidden.some((it) => isSame(it, table) && it.column === name))
-    const condition = column === undefined ? 'true' : rangesCondition(keyType, column, keys)
-    return { table, ...(column !== undefined && { column }), rows: new TableRows({ ...relation, columns }, condition) }
+    if (column === undefined) return { table, rows: new TableRows({ ...relation, columns }, 'true') }
+    const [condition, part] = [
+      rangesCondition(keyType, column, keys),
+      rangeIndexSql(keyType, column, keys.toSorted(byStart)),
+    ]
+    return { table, column, rows: new TableRows({ ...relation, columns }, condition, part) }
   })
 }
 
@@ -59,55 +65,62 @@ interface Sides {
 }
 
 /**
- * Those of a standby's copies that differ from the owner's rows. All are compared in one pass, and halved only if that
- * finds something.
+ * Those of a standby's copies that differ from the owner's rows, while the owner takes writes. All share each pass over a table.
  *
  * @param isCurrent false for a copy that has stopped following since: it may differ
  */
 export async function compareCopies<C extends KeyRange>(
-  sides: Sides,
+  { owner, standby, stream }: Sides,
   all: readonly C[],
   withShared: boolean,
   isCurrent: (copy: C) => boolean,
 ): Promise<[C, Difference][]> {
-  const copies = all.filter(isCurrent)
-  const difference = copies.length === 0 ? undefined : await compareRows(sides, copies, withShared)
-  if (difference === undefined) return []
-  if (difference.isShared || copies.length === 1) return copies.map((copy) => [copy, difference])
-  const half = Math.ceil(copies.length / 2)
-  return [
-    ...(await compareCopies(sides, copies.slice(0, half), withShared, isCurrent)),
-    ...(await compareCopies(sides, copies.slice(half), withShared, isCurrent)),
-  ]
-}
-
-/** The first table in which the rows of these keys differ, while the owner takes writes. */
-async function compareRows(
-  { owner, standby, stream }: Sides,
-  keys: readonly KeyRange[],
-  withShared: boolean,
-): Promise<Difference | undefined> {
-  const tables = await tablesOf(standby, keys, withShared)
+  const found = new Map<C, Difference>()
+  const open = (): C[] => all.filter((copy) => !found.has(copy) && isCurrent(copy))
+  const parts = partsOf(open())
+  if (parts.length === 0) return []
+  const tables = await tablesOf(standby, parts, withShared)
   const [ours, theirs] = await Promise.all([totalsOf(owner, tables), totalsOf(standby, tables)])
   for (const { table, column, rows: read } of tables.filter((_, at) => ours[at] !== theirs[at])) {
+    if (open().length === 0) break
     const isShared = column === undefined
     const caughtUp = async (): Promise<void> => {
       if (isShared || (await reachMark(owner, standby, stream, LAG_MS_MAX))) return
       throw new MeridianError('TOO_STALE', 'the stream does not catch up')
     }
-    const row = await firstDifference(read, { owner, standby, caughtUp, trustsUpdates: !isShared })
-    if (row === undefined) continue
-    const name = `the ${isShared ? 'shared ' : ''}table ${formatTable(table)}`
-    if (row.kind === 'unsettled') throw new MeridianError('UNAVAILABLE', `a row of ${name} stays locked at the owner`)
-    const what = {
-      missing: "lacks rows of the owner's",
-      extra: "has rows that the owner's lacks",
-      changed: "has other values than the owner's",
-    }[row.kind]
-    const remedy = isShared
-      ? 'Make it equal in all regions'
-      : '`meridian postgres recopy` replaces this copy, which cannot take over until then'
-    return { isShared, text: `${name} ${what}. \`meridian postgres verify\` names the rows. ${remedy}` }
+    const kinds = await differingParts(
+      read,
+      { owner, standby, caughtUp, trustsUpdates: !isShared },
+      isShared ? 1 : parts.length,
+    )
+    const judged = parts.map((part, at) => ({ ...part, kind: kinds.get(isShared ? 0 : at) }))
+    for (const copy of open()) {
+      const kind = overlapping(judged, copy).find((part) => part.kind !== undefined)?.kind
+      if (kind !== undefined) found.set(copy, differenceOf(table, isShared, kind))
+    }
   }
-  return undefined
+  return [...found]
+}
+
+/** The keys of the copies, sorted and cut at all their bounds. Those of two transfers may overlap. */
+function partsOf(copies: readonly KeyRange[]): KeyRange[] {
+  const bounds = [...new Set(copies.flatMap(({ start, end }) => [start, end]))].toSorted()
+  return common(
+    bounds.map((start, at) => ({ start, end: bounds[at + 1] ?? EMPTY_KEY })),
+    union(copies),
+  )
+}
+
+function differenceOf(table: QualifiedName, isShared: boolean, kind: DifferentRow['kind']): Difference {
+  const name = `the ${isShared ? 'shared ' : ''}table ${formatTable(table)}`
+  if (kind === 'unsettled') throw new MeridianError('UNAVAILABLE', `a row of ${name} stays locked at the owner`)
+  const what = {
+    missing: "lacks rows of the owner's",
+    extra: "has rows that the owner's lacks",
+    changed: "has other values than the owner's",
+  }[kind]
+  const remedy = isShared
+    ? 'Make it equal in all regions'
+    : '`meridian postgres recopy` replaces this copy, which cannot take over until then'
+  return { isShared, text: `${name} ${what}. \`meridian postgres verify\` names the rows. ${remedy}` }
 }
