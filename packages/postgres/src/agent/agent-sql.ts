@@ -11,6 +11,13 @@ import { PIN_OLD_MARKS } from './upgrade/old-sql.ts'
 
 /** The agent's tables and functions. It can be applied again. `state.ts` describes the documents. */
 export const agentSql = (type: KeyType): string => `
+-- All at once: agents and streams would else hold the next table while they wait for the first.
+do $$
+declare
+  tables text := concat_ws(', ', to_regclass('meridian.signal'), to_regclass('meridian.lost'), to_regclass('meridian.copy'), to_regclass('meridian.mark'));
+begin
+  if tables <> '' then execute 'lock table ' || tables; end if;
+end $$;
 create table if not exists meridian.agent (
   single boolean primary key default true check (single),
   node text,

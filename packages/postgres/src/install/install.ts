@@ -19,8 +19,6 @@ export interface InstallOptions extends StepOptions {
   readonly adopt?: boolean
 }
 
-const UPGRADE = `update meridian.installation set version = ${SCHEMA_VERSION};`
-
 /** Installs the fence and the agent's tables, or adds what is missing. It checks nothing: `check` comes first. */
 export async function install(db: Database, tables: Tables, options: InstallOptions): Promise<void> {
   await runSteps(db, await installSteps(db, tables, options), options)
@@ -39,19 +37,21 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
     values (${SCHEMA_VERSION}, ${quoteText(file.keyspace)}, '${keyType}');`
   const unclaimed = `insert into meridian.shard (start_key, end_key, low, layout)
     values ('', '', ${quoteText(tenantAtOrAbove(keyType, EMPTY_KEY) ?? '')}, 1);`
-  const own = before === undefined ? [first, ...(adopt ? [unclaimed] : [])] : before.isOutdated ? [UPGRADE] : []
+  const own = before === undefined ? [first, ...(adopt ? [unclaimed] : [])] : []
   // What an administrator adds must belong to the agent's role too.
   const asOwner = await value<string>(
     db,
     `select format('set local role %s;', relowner::regrole) from pg_class
      where oid = to_regclass('meridian.installation') and pg_get_userbyid(relowner) <> current_user`,
   )
-  const steps: Step[] = [
-    {
-      title: `${before?.isOutdated ? 'upgrade' : 'create'} the schema meridian`,
-      sql: [...(asOwner ? [asOwner] : []), fenceSql(keyType), agentSql(keyType), ...own].join('\n'),
-    },
-  ]
+  const step = (title: string, ...sql: string[]): Step => ({
+    title,
+    sql: [...(asOwner ? [asOwner] : []), ...sql].join('\n'),
+  })
+  // Running agents wait for the locked fence while they read their own tables. One transaction would hardly get both.
+  const steps = before?.isOutdated
+    ? [step('upgrade the fence', fenceSql(keyType)), step('upgrade the schema meridian', agentSql(keyType))]
+    : [step('create the schema meridian', fenceSql(keyType), agentSql(keyType), ...own)]
   for (const table of file.tables) steps.push(...(await fenceSteps(db, keyType, table)))
   const listed = [
     ...file.tables.map((table) => `(${quoteText(quoteTable(table))}, ${quoteText(table.column)})`),
@@ -61,7 +61,7 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
     title: 'record the tables',
     sql: `delete from meridian.listed_table;
 insert into meridian.listed_table values ${listed.join(', ')};
-update meridian.installation set complete = true;`,
+update meridian.installation set complete = true, version = ${SCHEMA_VERSION};`,
   })
   return steps
 }
