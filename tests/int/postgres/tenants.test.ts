@@ -20,7 +20,8 @@ async function start(options = {}) {
 it('moves tenants under writes, restricts one, and leaves no trace when all are back', async () => {
   await using regions = await start()
   await using folder = await tempDir('tenants-')
-  const { us, eu, command, json, owners } = regions
+  const { us, eu, json, owners } = regions
+  const command = (line: string, exits?: number[]) => regions.command(line, exits)
   const [moves, home, placed] = ['eu.csv', 'home.yaml', 'placed.yaml'].map((name) => join(folder.path, name))
   await using bank = await startBank(regions, [1, 7, 8, 42])
   await bank.wrote(us)
