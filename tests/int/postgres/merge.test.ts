@@ -6,7 +6,8 @@ const servers = sharedServers(2)
 
 it('merges ranges and shards without a copy, and keeps the lists of lost transactions that are owed or stored', async () => {
   await using regions = await startPostgresRegions({ servers })
-  const { us, eu, command, until } = regions
+  const { us, eu, until } = regions
+  const command = regions.command.bind(regions)
   await regions.open()
   await using bank = await startBank(regions, [1, 15, 25, 35])
   for (const tenant of [10, 20, 30]) await until('the split', () => command(`shard split shop/${tenant}`))

@@ -129,6 +129,7 @@ function snapped(command: OwnershipCommand, map: RangeMap): OwnershipCommand {
       return { ...command, start: snap(command.start) }
     case 'split':
     case 'create-keyspace':
+    case 'thaw-transfer':
     case 'cut':
     case 'join':
     case 'merge-shards':
