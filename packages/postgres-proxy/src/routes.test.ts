@@ -64,3 +64,10 @@ it('names only the shards whose pages have changed', () => {
   changed()
   expect(heard).toEqual([undefined, [start], []])
 })
+
+it('finds the database of a standby in the map, to log in there before a move', () => {
+  const { map } = world()
+  const page = pageSample(2, [{ replicas: [nodeId(EU)] }], { role: 'standby' })
+  map.region(EU).put(pageKey(page.rangeId), encodePage(page))
+  expect(map.replicas(keyspace, start)).toMatchObject([{ clientAddress: 'eu:5432' }])
+})

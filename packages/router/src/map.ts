@@ -66,7 +66,8 @@ export class RouteMap {
       for (const replica of page.shard(shard).replicas) {
         const node = regional.nodes.get(replica)
         if (node?.status !== 'up' || node.address === '') continue
-        routes.push(plainRoute(new PackedRoute().set(regional.region, page, shard, nodeNumber(replica), node.address)))
+        const { region, nodes } = regional
+        routes.push(plainRoute(new PackedRoute().set(region, page, shard, nodeNumber(replica), node.address, nodes)))
       }
     }
     return routes
