@@ -68,7 +68,12 @@ export async function startPostgresCluster(release: Release = THIS_RELEASE): Pro
     // A killed process loses nothing by that.
     settings: { fsync: 'off', log_statement: 'ddl' },
   }
-  const options = { ...defaults, binaries: { ...defaults.binaries, main: release.main }, postgres, calibrationSamples: 5 }
+  const options = {
+    ...defaults,
+    binaries: { ...defaults.binaries, main: release.main },
+    postgres,
+    calibrationSamples: 5,
+  }
   const world = stack.use(
     await onFreePorts(async () =>
       release.startWorld({ ...options, basePort: await freeBasePort(), regions: 3, etcdMembers: 1, fresh: true }),

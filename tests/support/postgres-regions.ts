@@ -81,7 +81,7 @@ export interface PostgresRegions extends AsyncDisposable {
   /** `host:port` of a region's server. */
   readonly serverOf: (name: Name) => string
   /** Runs a command against a region that is not cut off. Fails unless it exits with one of these. */
-  command(line: string, exits?: readonly number[]): Promise<string>
+  readonly command: (line: string, exits?: readonly number[]) => Promise<string>
   /** Creates and opens the keyspace `shop`, owned by `us`. Only a person takes it over. */
   open(standbys?: readonly Name[]): Promise<void>
   readonly until: <T>(what: string, probe: () => T | NotYet | Promise<T | NotYet>) => Promise<T>
@@ -314,7 +314,12 @@ export async function startPostgresRegions(options: RegionsOptions): Promise<Pos
   }
 }
 
-async function startControlPlane(stack: AsyncDisposableStack, logger: (name: string) => Logger, broken: string[], release = RELEASE) {
+async function startControlPlane(
+  stack: AsyncDisposableStack,
+  logger: (name: string) => Logger,
+  broken: string[],
+  release = RELEASE,
+) {
   const { path } = stack.use(await tempDir('postgres-regions-'))
   const addresses = new Map<Name, string>()
   for (const name of NAMES) addresses.set(name, `127.0.0.1:${await freePort()}`)

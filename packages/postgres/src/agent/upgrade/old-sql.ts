@@ -1,5 +1,12 @@
 /** Tables and functions that only an upgraded database has. */
-export const OLD_OBJECTS: ReadonlySet<string> = new Set(['term', 'publication', 'at_barrier', 'old_term', 'mirror_mark', 'as_mirrored'])
+export const OLD_OBJECTS: ReadonlySet<string> = new Set([
+  'term',
+  'publication',
+  'at_barrier',
+  'old_term',
+  'mirror_mark',
+  'as_mirrored',
+])
 
 /** Only the publications of 0.4.0 have the table of the marks. */
 export const OLD_PUBLICATIONS = `pg_publication_rel join pg_publication on pg_publication.oid = prpubid
