@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
+import { startSchemaRegions } from '../../support/postgres-schemas.ts'
 import { arrived, expectHealed, told } from '../../support/postgres-stalls.ts'
 
 const SCHEMA = `create extension ltree;
@@ -104,13 +105,27 @@ describe('the agent', () => {
     await expectHealed(regions)
   })
 
+  it('takes a version back whose constraint refuses a row, and sets no tenant aside for that', async () => {
+    await using shop = await startSchemaRegions({ servers })
+    const { us, eu, until, log } = shop.regions
+    await shop.bank.stop()
+    await eu.sql('insert into audit.hold values (0)')
+    await shop.migrate('alter table accounts add constraint positive check (id > 0)')
+    await until('the canary has the constraint', async () => (await shop.ran(us)).length > 0)
+    await until('a write', () => eu.sql('insert into accounts values (11, -1, 0)'))
+    await arrived(shop.regions, us, 'accounts where id < 0')
+    await shop.comesTo('halted')
+    expect(log.join()).not.toContain('set aside')
+  })
+
   it('finds a row that was written during the first copy of its table', async () => {
     await using regions = await startPostgresRegions({ servers, ...PEOPLE })
     const { us, eu, until } = regions
     await us.sql(`insert into people values ('a', 1)`)
+    // By its name, the trigger runs after the guard, and so not in the steady stream.
     await eu.sql(`${BORN}; select pg_advisory_lock(1);
       create function hold() returns trigger language plpgsql as 'begin perform pg_advisory_xact_lock_shared(1); return new; end';
-      create trigger hold before insert on people for each row execute function hold(); alter table people enable replica trigger hold`)
+      create trigger wait before insert on people for each row execute function hold(); alter table people enable replica trigger wait`)
     await regions.open()
     await told(regions, eu, 'waits for a lock')
     await until('a write', () => us.sql(`insert into people values ('b', 1, -1), ('c', 1, 1)`))
