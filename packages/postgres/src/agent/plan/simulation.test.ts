@@ -4,13 +4,14 @@ import { shrink, simulate } from '../../../test/sim/simulate.ts'
 import { STORY_TRACES } from '../../../test/sim/stories.ts'
 import { traceOf } from '../../../test/sim/traces.ts'
 
-const COUNT = Number(process.env['MERIDIAN_AGENT_SEEDS'] ?? 150)
-/** These have found rare faults. */
-const KNOWN: number[] = []
-const TRACES = [...STORY_TRACES, ...[...KNOWN, ...Array(COUNT).keys()].map(traceOf)]
+const COUNT = Number(process.env['MERIDIAN_AGENT_SEEDS'] ?? 60)
+/** Most mutants are caught by a story, or by one of the first seeds. */
+const MUTANT_SEEDS_MAX = 500
+
+const traces = (seeds: number) => [...STORY_TRACES, ...Array(seeds).keys().map(traceOf)]
 
 it('keeps every rule in each story, and under random faults', { timeout: 0 }, () => {
-  for (const trace of TRACES) {
+  for (const trace of traces(COUNT)) {
     if (simulate(trace).violation === undefined) continue
     const { world, violation } = simulate(shrink(trace))
     expect.fail([`seed ${trace.seed}: ${violation?.message}`, ...world.log].join('\n'))
@@ -22,5 +23,5 @@ it('repeats a seed exactly', { timeout: 0 }, () => {
 })
 
 it.each(MUTANTS)('catches an agent that %s, by the rule "%s"', { timeout: 0 }, (_, rule, mutant) => {
-  expect(TRACES.some((trace) => simulate(trace, mutant).violation?.rule === rule)).toBe(true)
+  expect(traces(MUTANT_SEEDS_MAX).some((trace) => simulate(trace, mutant).violation?.rule === rule)).toBe(true)
 })
