@@ -116,7 +116,9 @@ export async function stopSubscription(db: Database, name: string): Promise<numb
   const oid = await value<number>(db, `select oid ${OWN}`, [name])
   if (oid === undefined) return undefined
   await db.query(`alter subscription ${quoteName(name)} disable`)
-  const workers = 'select count(pg_terminate_backend(pid))::int from pg_stat_get_subscription(null) where subid = $1'
+  // A worker that is just starting has no role yet, and only a superuser may end it.
+  const workers = `select count(case when usesysid is null then false else pg_terminate_backend(pid) end)::int
+    from pg_stat_get_subscription(null) left join pg_stat_activity using (pid) where subid = $1`
   while ((await value<number>(db, workers, [oid])) !== 0) await db.query('select pg_sleep(0.002)')
   return oid
 }
