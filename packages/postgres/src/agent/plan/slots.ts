@@ -2,7 +2,7 @@ import type { NodeId } from '@meridian/topology'
 import { common, overlapping } from '../../key-sets.ts'
 import { memo } from '../memo.ts'
 import { isReadBy, isStreamName, parseCopySlotName } from '../names.ts'
-import { filterFor, hasAgent, markOf, steadyFrom, streamOf } from '../state-queries.ts'
+import { filterFor, hasAgent, markOf, steadyFrom, streamOf, usableSlot } from '../state-queries.ts'
 import type { Copy, Slot, Term } from '../state.ts'
 import { isDismissed, isKeptForList } from '../upgrade/old-streams.ts'
 import { copiesOn, liveKeys, ownTerms } from './copy-index.ts'
@@ -101,7 +101,9 @@ function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[]
     return matters ? [oldest] : []
   }
   const steady = steadyFrom(theirs, self)
-  const streamed = steady === undefined ? [] : [Math.max(oldest, markOf(theirs, steady.name)?.lsn ?? 0)]
+  // A crash takes back what a standby has not confirmed.
+  const kept = Math.min(markOf(theirs, steady?.name)?.lsn ?? 0, usableSlot(local, steady?.name)?.confirmed ?? Infinity)
+  const streamed = steady === undefined ? [] : [Math.max(oldest, kept)]
   return [...streamed, ...placesOf(theirs.copies, terms, steady?.name)]
 }
 
