@@ -28,8 +28,11 @@ interface Question extends Pick<Ask, 'kind' | 'node'> {
 export class Questions {
   readonly #questions = new Map<string, Question>()
   readonly #nowMs: number
+  readonly #beat: number
 
-  constructor(nowMs: number) {
+  /** @param beat that of the transfers that are not frozen */
+  constructor(nowMs: number, beat: number) {
+    this.#beat = beat
     this.#nowMs = nowMs
   }
 
@@ -39,7 +42,7 @@ export class Questions {
     const compareFor = transfer.isFrozen ? undefined : transfer.compareFor
     // A question from before the freeze must not delay the next one.
     const name = [kind, node.nodeId, freeze, compareFor].join(' ')
-    const beat = Math.floor(this.#nowMs / transfer.everyMs)
+    const beat = transfer.isFrozen ? Math.floor(this.#nowMs / transfer.everyMs) : this.#beat
     if (beat <= (transfer.asked.get(name) ?? -Infinity)) return
     let key = name
     while ((this.#questions.get(key)?.shards.length ?? -Infinity) + shards.length > SHARDS_MAX) key += '+'

@@ -17,6 +17,10 @@ import type { StepMeans, StoredTransfer, TransferStep } from './transfer-steps.t
 const TRANSFERS_MAX = 1024
 /** The same for transfers that share nothing. */
 const UNSHARED_MAX = 16
+/** For each so many transfers, those that are not frozen let one more beat pass between two questions. */
+const TRANSFERS_PER_BEAT = 256
+/** Among many transfers, the rest after a round is so many times as long as the round. Commits and pages need the time. */
+const REST_FACTOR = 4
 /** Pause after a command without effect, ms. */
 const RETRY_MS = 250
 
@@ -53,8 +57,12 @@ export class TransferRounds {
     stack.defer(view.subscribe(this.#ring))
     stack.defer(ports.subscribe(this.#ring))
     for (;;) {
+      const begunMs = clock.nowMs()
       this.#admit()
       this.#round()
+      const tookMs = clock.nowMs() - begunMs
+      if (this.#running.size > UNSHARED_MAX && tookMs > 0)
+        await clock.sleep(Math.min(RETRY_MS, REST_FACTOR * tookMs), this.#scope.signal)
       const everyMs = Math.min(...this.#running.values().map((transfer) => transfer.everyMs))
       await this.#pause.wait(Math.ceil(everyMs - (clock.nowMs() % everyMs)), this.#scope.signal)
     }
@@ -96,11 +104,12 @@ export class TransferRounds {
   #round(): void {
     const { view, ports, clock, timing, objection } = this.#options
     const nowMs = clock.nowMs()
-    const beat = Math.floor(nowMs / timing.followEveryMs)
+    const stride = Math.max(1, Math.ceil(this.#running.size / TRANSFERS_PER_BEAT))
+    const beat = stride * Math.floor(nowMs / timing.followEveryMs / stride)
     // Among many, only paused transfers look at each change of a page.
     const areAllDue = beat !== this.#beat || this.#running.size <= UNSHARED_MAX
     this.#beat = beat
-    const questions = new Questions(nowMs)
+    const questions = new Questions(nowMs, beat)
     const objections = new Map<RegionId, string | undefined>()
     const freezeId = this.#newId('freeze')
     let frozen = this.#count((transfer) => transfer.isPaused || view.range(transfer.entry.rangeId)?.status === 'frozen')
