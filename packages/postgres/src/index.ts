@@ -19,7 +19,9 @@ export { READ_LEASE } from './fence/read-lease.ts'
 /** @internal */
 export { openShards, renewLeases } from './fence/fence.ts'
 /** @internal */
-export { mirrorFence, overlapping } from './fence/mirror.ts'
+export { mirrorFence } from './fence/mirror.ts'
+/** @internal */
+export { overlapping } from './key-sets.ts'
 /** @internal */
 export type { FenceMirror, ShardRow } from './fence/mirror.ts'
 export { agentGrants } from './install/agent-role.ts'

@@ -2,13 +2,14 @@ import { formatToken, MeridianError, rangesOverlap } from '@meridian/topology'
 import type { KeyRange, ShardId, Token } from '@meridian/topology'
 import { rows } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { byStart } from '../key-sets.ts'
 import { changing, openingsSql, readFence, removeSql, versionSql } from './change.ts'
 import { compile } from './compile.ts'
 import { drain, giveNotice } from './drain.ts'
 import type { DrainOptions } from './drain.ts'
 import { LEASES } from './lease-groups.ts'
 import { wantedFor, writeLeases } from './leases.ts'
-import { byKey, parseToken } from './mirror.ts'
+import { parseToken } from './mirror.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 import { rangeOf, tryToOpen } from './open.ts'
 import type { StoredRange } from './open.ts'
@@ -92,7 +93,7 @@ export async function openShards(
   leaseLeft: (id: ShardId) => number,
   options: DrainOptions & { readonly resumes?: boolean } = {},
 ): Promise<void> {
-  const sorted = byKey(shards.map(({ id, range: { start, end }, token }) => ({ id, start, end, token })))
+  const sorted = shards.map(({ id, range: { start, end }, token }) => ({ id, start, end, token })).toSorted(byStart)
   const twice = sorted.find((shard, at) => at > 0 && rangesOverlap(sorted[at - 1] ?? shard, shard))
   if (twice !== undefined)
     throw new MeridianError('INVALID_ARGUMENT', `shard ${twice.id} overlaps another that is to open`)

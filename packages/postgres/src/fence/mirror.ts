@@ -1,5 +1,6 @@
-import { keyOfBytes, lastAtOrBelow, rangesOverlap, token } from '@meridian/topology'
+import { keyOfBytes, token } from '@meridian/topology'
 import type { Key, KeyRange, ShardId, Token } from '@meridian/topology'
+import { byStart } from '../key-sets.ts'
 import type { KeyType } from '../keys.ts'
 import { LEASES } from './lease-groups.ts'
 
@@ -87,16 +88,7 @@ export function mirrorFence(before: FenceMirror | undefined, json: string): Fenc
     shut,
   }))
   const gone = new Set([...removed, ...changed.map(({ opening }) => opening)])
-  return { ...head, shards: byKey([...known.filter(({ opening }) => !gone.has(opening)), ...changed]) }
-}
-
-export const byKey = <T extends KeyRange>(ranges: readonly T[]): T[] =>
-  ranges.toSorted((a, b) => (a.start < b.start ? -1 : 1))
-
-/** @param sorted by key, without overlaps */
-export function overlapping<T extends KeyRange>(sorted: readonly T[], range: KeyRange): T[] {
-  const end = range.end === '' ? sorted.length : lastAtOrBelow(sorted, range.end) + 1
-  return sorted.slice(Math.max(0, lastAtOrBelow(sorted, range.start)), end).filter((each) => rangesOverlap(each, range))
+  return { ...head, shards: [...known.filter(({ opening }) => !gone.has(opening)), ...changed].toSorted(byStart) }
 }
 
 const keyOfHex = (hex: string): Key => keyOfBytes(Buffer.from(hex, 'hex'))

@@ -1,22 +1,13 @@
-import {
-  compareEnds,
-  compareTokens,
-  EMPTY_KEY,
-  formatToken,
-  keyBytes,
-  keyOfBytes,
-  MeridianError,
-  tokensEqual,
-} from '@meridian/topology'
+import { compareTokens, formatToken, keyBytes, keyOfBytes, MeridianError, tokensEqual } from '@meridian/topology'
 import type { Key, KeyRange, ShardId, Token } from '@meridian/topology'
 import { rows } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { minus, overlapping } from '../key-sets.ts'
 import { tenantsIn } from '../keys.ts'
 import type { KeyType } from '../keys.ts'
 import { quoteText } from '../quoting.ts'
 import { openingsSql, removeSql } from './change.ts'
 import { wantedFor, writeLeases } from './leases.ts'
-import { overlapping } from './mirror.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 
 /** After so many new rows, the plans of writers must not wait for autovacuum. */
@@ -74,7 +65,7 @@ export async function tryToOpen(
     // A cut or a merge: its keys have never left, and all stay open.
     return (
       isLeased(row) &&
-      without(row, shards).length === 0 &&
+      minus([row], shards).length === 0 &&
       !overlapping(shards, row).some((heir) => hasSameKeys(heir, row))
     )
   }
@@ -152,23 +143,11 @@ function claimSql(
   shards: readonly KeyRange[],
 ): string {
   if (unclaimed.every((range) => overlapping(shards, range).length === 0)) return ''
-  const rest = unclaimed.flatMap((range) => without(range, shards)).map((range) => boundsOf(keyType, range))
+  const rest = minus(unclaimed, shards).map((range) => boundsOf(keyType, range))
   return `delete from meridian.shard where id is null;
     update meridian.installation set layout = ${layout + 1};
     insert into meridian.shard (start_key, end_key, low, high, layout)
       select start_key, end_key, low, high, ${layout + 1} from ${recordsSql(rest)};`
-}
-
-/** @param cuts by key */
-function without(range: KeyRange, cuts: readonly KeyRange[]): KeyRange[] {
-  const rest: KeyRange[] = []
-  let { start } = range
-  for (const cut of overlapping(cuts, range)) {
-    if (start < cut.start) rest.push({ start, end: cut.start })
-    if (cut.end === EMPTY_KEY || compareEnds(cut.end, range.end) >= 0) return rest
-    start = cut.end
-  }
-  return [...rest, { start, end: range.end }]
 }
 
 const byteaOf = (key: Key): string => `\\x${Buffer.from(keyBytes(key)).toString('hex')}`
