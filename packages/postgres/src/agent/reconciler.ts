@@ -24,7 +24,7 @@ const AT_REST_MS = 500
 const HURRY_MS = 3_000
 const HURRIED_MS = 50
 /** A plan with more steps is followed by a rest. Otherwise planning would leave no time for them, or for the leases. */
-const LARGE_PLAN = 512
+const LARGE_PLAN = { steps: 16, restFactor: 3, restMsMax: 500 }
 /** For so long after the server has refused the synchronous mode, the agent does without, ms. */
 const REFUSAL_KEPT_MS = 60_000
 /** A job says again and again which keys are forbidden. Its word counts for so long, ms. */
@@ -129,7 +129,8 @@ export class Reconciler {
             each.kind === 'wait' || ((each.kind === 'begin' || each.kind === 'seal') && each.afterMs !== undefined),
         )
         for (const batch of this.#schedule.take(steps, busy, clock.nowMs())) void this.#carryOut(batch, local, signal)
-        if (planned.length > LARGE_PLAN) await clock.sleep(2 * (clock.nowMs() - begunMs), signal)
+        if (planned.length > LARGE_PLAN.steps)
+          await clock.sleep(Math.min(LARGE_PLAN.restMsMax, LARGE_PLAN.restFactor * (clock.nowMs() - begunMs)), signal)
       }
       await this.#sleep.wait(this.#isHurried ? HURRIED_MS : AT_REST_MS, signal)
     }

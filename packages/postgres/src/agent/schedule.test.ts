@@ -61,3 +61,12 @@ it('does not let one range fail the others for ever', () => {
   }
   expect(left).toEqual([bad])
 })
+
+it('gathers the seals of a takeover while one batch of them runs', () => {
+  const schedule = new Schedule(() => 0)
+  const [low, high] = [LOW, HIGH].map((on) => ({ kind: 'seal', on }) as Step)
+  const [first] = schedule.take([low], [], 0)
+  expect(schedule.take([low, high], schedule.running, 1)).toEqual([])
+  schedule.ended(first, 2)
+  expect(schedule.take([high], schedule.running, 3)).toEqual([[high]])
+})

@@ -143,10 +143,14 @@ export class Schedule {
     return taken
   }
 
-  /** Long steps wait for the batch of their group, so that they gather in the next. */
+  /** Long steps wait for the batch of their group, so that they gather in the next. Two seals would both stop one stream. */
   #hasRoom(step: Step, others: readonly Batch[]): boolean {
     const isLong = LONG.has(step.kind)
-    if (isLong && others.some(([first]) => first.kind === step.kind && groupOf(first) === groupOf(step))) return false
+    if (
+      (isLong || step.kind === 'seal') &&
+      others.some(([first]) => first.kind === step.kind && groupOf(first) === groupOf(step))
+    )
+      return false
     return (
       this.running.filter(([{ kind }]) => LONG.has(kind) === isLong).length < RUNNING_MAX[isLong ? 'long' : 'short']
     )

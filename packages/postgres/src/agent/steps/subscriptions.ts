@@ -115,7 +115,8 @@ export async function originProgressSql(db: Database, oid: string): Promise<stri
 export async function stopSubscription(db: Database, name: string): Promise<number | undefined> {
   const oid = await value<number>(db, `select oid ${OWN}`, [name])
   if (oid === undefined) return undefined
-  await db.query(`alter subscription ${quoteName(name)} disable`)
+  if (await value(db, `select subenabled ${OWN}`, [name]))
+    await db.query(`alter subscription ${quoteName(name)} disable`)
   // A worker that is just starting has no role yet, and only a superuser may end it.
   const workers = `select count(case when usesysid is null then false else pg_terminate_backend(pid) end)::int
     from pg_stat_get_subscription(null) left join pg_stat_activity using (pid) where subid = $1`
