@@ -52,7 +52,7 @@ export interface ReadLease extends KeyRange {
   /** The map shows a freeze or another owner, so the last transaction releases it. */
   isLeaving: boolean
   /** Those that a cut or a merge put in its place while it was valid. */
-  heirs: readonly ReadLease[]
+  successors: readonly ReadLease[]
 }
 
 export const isValid = (lease: ReadLease): boolean => lease.state === 'held' && systemClock.nowMs() < lease.untilMs
@@ -60,8 +60,8 @@ export const isValid = (lease: ReadLease): boolean => lease.state === 'held' && 
 /** Whether no other database can have owned the key between the two. */
 export function continues(lease: ReadLease, next: ReadLease, key: Key): boolean {
   if (lease.token.generation === next.token.generation) return true
-  const heir = lease.heirs.find((each) => rangeContains(each, key))
-  return heir !== undefined && continues(heir, next, key)
+  const successor = lease.successors.find((each) => rangeContains(each, key))
+  return successor !== undefined && continues(successor, next, key)
 }
 
 /** No transaction begins until the fence is seen open again. */
@@ -87,7 +87,7 @@ const leaseFor = (shard: ShardRow, state: ReadLease['state']): ReadLease => ({
   doubtedAtMs: -Infinity,
   users: 0,
   isLeaving: false,
-  heirs: [],
+  successors: [],
 })
 
 export interface FenceEvents {
@@ -326,8 +326,9 @@ export class FenceWatch {
   }
 
   #forgetRemoved(lease: ReadLease, { shards }: FenceMirror): void {
-    if (isValid(lease)) lease.heirs = overlapping(shards, lease).flatMap((heir) => this.leaseOf(heir.start) ?? [])
-    end(lease, lease.heirs.length > 0 ? 'recalled' : 'none')
+    if (isValid(lease))
+      lease.successors = overlapping(shards, lease).flatMap((successor) => this.leaseOf(successor.start) ?? [])
+    end(lease, lease.successors.length > 0 ? 'recalled' : 'none')
     this.#leases.delete(lease.opening)
     this.#releasedAtMs.delete(lease.opening)
     this.#withdraw(lease.opening)

@@ -85,4 +85,5 @@ export const awaitedLease = (key: Key, token: Token): ReadLease => ({
   doubtedAtMs: -Infinity,
   users: 0,
   isLeaving: false,
+  successors: [],
 })

@@ -58,7 +58,9 @@ export async function tryToOpen(
     resumes &&
     row.state !== 'closed' &&
     isLeased(row) &&
-    overlapping(shards, row).some((heir) => hasSameKeys(heir, row) && heir.token.generation === row.token.generation)
+    overlapping(shards, row).some(
+      (successor) => hasSameKeys(successor, row) && successor.token.generation === row.token.generation,
+    )
   const mayGo = (row: ShardRow): boolean => {
     if (isResumed(row)) return true
     if (row.state !== 'open') return (row.shut ?? 0) <= (drained.get(row.opening) ?? -1)
@@ -66,7 +68,7 @@ export async function tryToOpen(
     return (
       isLeased(row) &&
       minus([row], shards).length === 0 &&
-      !overlapping(shards, row).some((heir) => hasSameKeys(heir, row))
+      !overlapping(shards, row).some((successor) => hasSameKeys(successor, row))
     )
   }
   const busy = [...replaced].filter((row) => !mayGo(row))
