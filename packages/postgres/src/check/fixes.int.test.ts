@@ -1,5 +1,5 @@
 import { waitFor } from '@meridian/testkit'
-import { EMPTY_KEY, parseShardId } from '@meridian/topology'
+import { EMPTY_KEY } from '@meridian/topology'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { publish } from '../agent/steps/publications.ts'
 import { createSlot } from '../agent/steps/slots.ts'
@@ -128,7 +128,7 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     expect(await followAdvice(databases, tables)).toEqual({ ran: ['fence-changed', 'replica-identity'], left: [] })
 
     const owner = await databases[0].connect()
-    await publish(owner, 'p', { shard: parseShardId('1.0'), start: EMPTY_KEY, end: keyOfTenant('bigint', '10') })
+    await publish(owner, 'p', [{ start: EMPTY_KEY, end: keyOfTenant('bigint', '10') }])
     await createSlot(owner, 's')
     await standby.query(`set role meridian;
       create subscription s connection 'host=127.0.0.1 port=${server.port} dbname=kinds_1 user=meridian password=${TEST_PASSWORD}'
