@@ -6,7 +6,7 @@ import type { ClockGuardLoop } from '@meridian/hlc'
 import { InterruptibleSleep, unlessAborted } from '@meridian/loop'
 import type { ChannelPool, FaultGate } from '@meridian/rpc'
 import { keyBytes, keyspaceName, MeridianError, RELEASE } from '@meridian/topology'
-import type { KeyRange, NodeEpoch, ShardId } from '@meridian/topology'
+import type { KeyRange, NodeEpoch } from '@meridian/topology'
 import { renewLeases } from '../fence/fence.ts'
 import { overlapping } from '../key-sets.ts'
 import { ParameterHandler } from '../parameters/parameter-handler.ts'
@@ -14,7 +14,7 @@ import type { PostgresAgentConfig } from './agent-config.ts'
 import { ApplyLoad } from './apply-load.ts'
 import { shared } from './connections.ts'
 import { Duties, ledPairs, pairOf } from './duties.ts'
-import { gateDuties } from './gate-duties.ts'
+import { GateDuties } from './gate-duties.ts'
 import { stopWrites, WatchedLeases, writeMarks } from './heartbeat.ts'
 import { countLost } from './lost/quarantine.ts'
 import { newId } from './names.ts'
@@ -77,7 +77,7 @@ export class AgentRun {
   readonly #passLeasesOn: () => Promise<void>
   #lost: Reported['lost'] = new Map()
   #duties: Duties | undefined
-  #gateDuties: ReadonlyMap<ShardId, Duty | null> = new Map()
+  readonly #gateDuties = new GateDuties()
   #toldSchema: string | undefined
   /** Until a lease is granted or dropped, the fence keeps that of an earlier run. */
   #hasLeases = false
@@ -105,7 +105,10 @@ export class AgentRun {
       duties: () => this.duties,
       synchronousStandby: config.synchronousStandby,
       limits,
-      leaseLeft: (duty) => this.#leaseLeft(duty),
+      leaseLeft: (duty) => {
+        this.#gateDuties.opens(duty)
+        return this.#leaseLeft(duty)
+      },
       isReleased: (copy) => this.#isReleased(copy, signal),
       clock,
       log,
@@ -240,11 +243,11 @@ export class AgentRun {
   /** Copies the region leases into the fence, which ends by itself when nobody does. */
   async #renewLeases(): Promise<void> {
     const { session } = this
-    this.#gateDuties = gateDuties((await session.observe()).gates, this.duties, this.#gateDuties)
+    const duties = this.#gateDuties.of((await session.observe()).gates, this.duties)
     if (!this.#hasLeases) return
     await session.connections.use((db) =>
       renewLeases(db, (shard) => {
-        const duty = this.#gateDuties.get(shard)
+        const duty = duties.get(shard)
         return duty === null ? 0 : duty && this.#leaseLeft(duty)
       }),
     )

@@ -36,3 +36,8 @@ it('moves nobody who is one renewal behind', () => {
     ),
   ).toEqual({ ends: new Map([[1, 6500]]), moved: new Map() })
 })
+
+it('leaves the group to the one shard that stays when all others move away', () => {
+  const before = renewed(NEW, () => 8000)
+  expect(renewed(before, (at) => (at === 0 ? 8000 : 0))[0]).toEqual(before[0])
+})

@@ -40,7 +40,10 @@ export function groupLeases<T extends Leased>(shards: readonly T[], nowMs: numbe
 
   const strays: T[] = []
   for (const [lease, members] of [...before].toSorted(([, a], [, b]) => b.length - a.length)) {
-    const medianMs = Float64Array.from(members, ({ untilMs }) => untilMs).toSorted()[members.length >> 1] ?? 0
+    // Leaving a group can fail running transactions, so it stays with those who have a lease.
+    const leased = members.filter(({ untilMs }) => untilMs > nowMs)
+    const ends = Float64Array.from(leased.length > 0 ? leased : members, ({ untilMs }) => untilMs).toSorted()
+    const medianMs = ends[ends.length >> 1] ?? 0
     const isSpare = free.length < LEASES / 2 && groups.some((larger) => fits(larger, medianMs))
     const group = isSpare ? undefined : found(lease, medianMs)
     for (const member of members) {

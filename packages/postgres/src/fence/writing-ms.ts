@@ -18,7 +18,8 @@ export async function writingMs(db: Database): Promise<Map<ShardId, number>> {
   const fence = await readFence(db)
   const writers = Map.groupBy(await writersOf(db, fence, fence.shards), ([{ pid }]) => pid)
   const ages = new Map<ShardId, number>()
-  for (const [pid, ageMs] of await agesOf(db, [...writers.keys()])) {
+  // A prepared transaction has no process, and no freeze can end it. It would hold up all shards of a shared freeze.
+  for (const [pid, ageMs] of (await agesOf(db, [...writers.keys()])).set(null, GUESSED_MS_MAX)) {
     if (ageMs === undefined) continue
     for (const [, shards] of writers.get(pid) ?? [])
       for (const { id } of shards) ages.set(id, Math.max(ageMs, ages.get(id) ?? 0))
