@@ -102,7 +102,9 @@ describe('servers as operators set them up', () => {
     ).query(`grant execute on function pg_reload_conf to meridian;
       grant alter system on parameter synchronous_standby_names to meridian`)
     await regions.open()
-    await regions.until('the mode was tried and given up', () => us.count('set-synchronous') >= 2)
+    await regions.until('the mode was tried and given up', () =>
+      regions.log.some((line) => /step failed.*synchronize/.test(line)),
+    )
     await regions.noted(us, /may not set synchronous_standby_names/)
     await regions.noted(us, /commits of 1 shard do not wait/)
     await regions.command('shard split shop/0000000000000000042')
