@@ -18,16 +18,17 @@ async function shop(seed: number) {
     world.mutate({ kind: 'assign', keyspace, assignments: [{ start: EMPTY_KEY, owner: a, standbys: [b] }] }),
   )
   await world.pass(5000)
-  const begin = async (orders: Partial<TenantOrder>[], operation = world.operation()): Promise<OperationId> => {
+  const send = async (orders: Partial<TenantOrder>[], operation = world.operation()): Promise<OperationId> => {
     const client = clientOf(
       TenantServiceDefinition,
       world.server(0).pool.channel(addressOf(world.sim.plans[2]?.servers[0] ?? '')),
     )
     const tenants = orders.map((each) => ({ tenant: '', owner: '', standbys: [], residency: [], line: 0, ...each }))
     const request = { operation, keyspace, tenants, validateOnly: false, reason: '', requester: 'ann' }
-    await world.finish(client.placeTenants(request, { timeoutMs: 10_000 }))
+    await client.placeTenants(request, { timeoutMs: 10_000 })
     return operation
   }
+  const begin: typeof send = (...given) => world.finish(send(...given))
   const job = (id: OperationId) => world.server().globalView.jobs.get(id)
   const end = async (id: OperationId): Promise<string> => {
     await world.until('the end of the job', () => !isRunning(job(id)))
@@ -47,7 +48,7 @@ async function shop(seed: number) {
       node.trouble = ({ start }) => (keyOfBytes(start) === tenant ? { obstacle: 'a row is in the way' } : {})
   }
   const merged = (count: number) => world.until(`${count} ranges`, () => world.ranges.length === count)
-  return { world, a, b, c, begin, job, end, regions, stall, merged }
+  return { world, a, b, c, send, begin, job, end, regions, stall, merged }
 }
 
 test('a tenant keeps its number of standbys, and leaves no trace after a round trip through all regions', async () => {
@@ -140,4 +141,52 @@ test('wrong orders are refused by line, and nothing moves', async () => {
   ].map(([tenant = '', owner = ''], at) => ({ tenant, owner, line: at + 1 }))
   await expect(begin(orders)).rejects.toThrow(/line 2: no region mars.*\nline 3: "FR" is named twice, first in line 1/)
   expect([world.ranges.length, world.server().globalView.jobs.size]).toEqual([1, 0])
+})
+
+test('the repeat of a failed move gives up no standby for a broken copy', async () => {
+  const { a, b, c, begin, end, regions, stall } = await shop(7)
+  stall('FR')
+  const move = async () => end(await begin([{ tenant: 'FR', owner: b, standbys: [c] }]))
+  expect(await move()).toMatch(/^failed/)
+  expect(await move()).toMatch(/^failed/)
+  expect(regions('FR')).toEqual([b, c, a])
+  stall('nobody')
+  expect(await move()).toMatch(/^done/)
+})
+
+test('of simultaneous jobs, only one gets a tenant', async () => {
+  const { world, c, send } = await shop(8)
+  const sent = ['FR', 'FR', 'DE'].map((tenant) => send([{ tenant, owner: c }]))
+  const answers = await world.finish(Promise.allSettled(sent))
+  expect(answers.filter(({ status }) => status === 'rejected')).toMatchObject([
+    { reason: { message: expect.stringContaining('FR is in a running job') } },
+  ])
+})
+
+test.each(['cleared', 'widened'])('a restriction fails if its rule is %s during the purge', async (how) => {
+  const { world, a, b, begin, end, job } = await shop(9)
+  const id = await begin([{ tenant: 'FR', residency: [a] }])
+  await world.until('the search', () => job(id)?.phase === 'purge')
+  const rule = how === 'widened' && { regions: [a, b].toSorted() }
+  await world.finish(world.mutate({ kind: 'set-residency', keyspace, key: keyOfText('FR'), ...rule }))
+  expect(await end(id)).toMatch(/^failed: .*the rule of FR was loosened/)
+})
+
+test('a job does not overwrite a rule that is committed just before its own', async () => {
+  const { world, a, b, c, begin, end } = await shop(10)
+  const regions = [a, b].toSorted()
+  for (const { ownership } of [0, 1, 2].map((at) => world.server(at))) {
+    const mutate = ownership.mutate.bind(ownership)
+    vi.spyOn(ownership, 'mutate').mockImplementation(async (operation, command, ...rest) => {
+      if (command.kind === 'set-residency')
+        await mutate(
+          world.operation(),
+          { kind: 'set-residency', keyspace, key: keyOfText('FR'), regions },
+          world.signal,
+        )
+      return mutate(operation, command, ...rest)
+    })
+  }
+  expect(await end(await begin([{ tenant: 'FR', residency: [a, b, c] }]))).toContain('its rule was changed meanwhile')
+  expect(world.ranges[1]?.residency).toEqual(regions)
 })

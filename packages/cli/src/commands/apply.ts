@@ -69,16 +69,13 @@ export function addApply(program: Command): void {
       if (schema === true) return context.terminal.document(desiredSchema())
       await using connection = await connect(context, { need: 'nothing' })
       const { exportedCluster } = await import('../desired/cluster-state.ts')
-      const ranges = await describedRanges(context, connection.client)
-      const file = {
-        ...(await exportedKeyspaces(context, ranges)),
-        ...(await exportedCluster(context, connection.client)),
-      }
+      const { ranges, nodes } = await withMapIfNeeded(context, await describedRanges(context, connection.client))
+      const cluster = await exportedCluster(context, connection.client)
       let excess: string | undefined
       context.terminal.show(
-        () => file,
+        () => ({ ...exported(ranges, nodes, 'json'), ...cluster }),
         () => {
-          const text = yamlText(file)
+          const text = yamlText({ ...exported(ranges, nodes, 'yaml'), ...cluster })
           excess = desiredExcess(text)
           return text.trimEnd().split('\n')
         },
@@ -162,11 +159,13 @@ async function run(context: CommandContext, options: Options, isDiff: boolean): 
 }
 
 /** Only tenants need the map. */
-async function exportedKeyspaces(context: CommandContext, listed: readonly RangeDescriptor[]): Promise<object> {
-  if (listed.every(({ pool }) => pool === undefined)) return exported(listed)
+async function withMapIfNeeded(
+  context: CommandContext,
+  listed: RangeDescriptor[],
+): Promise<ReturnType<typeof withMap>> {
+  if (listed.every(({ pool }) => pool === undefined)) return { ranges: listed, nodes: [] }
   await using connection = await connect(context, { need: 'map' })
-  const { ranges, nodes } = withMap(connection.client, listed)
-  return exported(ranges, nodes)
+  return withMap(connection.client, listed)
 }
 
 /** Adds what only the map has. */

@@ -1,8 +1,11 @@
 import { isDeepStrictEqual } from 'node:util'
-import { formatBound, replicasOf, soleTenantOf, tenantTypeOf } from '@meridian/topology'
+import { formatBound, formatKey, replicasOf, soleTenantOf, tenantTypeOf } from '@meridian/topology'
 import type { KeyType, NodeRecord, RangeDescriptor } from '@meridian/topology'
 import { durationText, REPLICATION } from './plan.ts'
 import type { TenantEntry } from './tenant-plan.ts'
+
+/** JSON has all 19 digits of an integer bound. */
+type Form = 'json' | 'yaml'
 
 const placementOf = ({ owner, standbys, residency }: RangeDescriptor) => ({
   owner,
@@ -21,17 +24,21 @@ const policyOf = (range: RangeDescriptor) => ({
 })
 
 /** The content of a file for which the plan is empty. @param nodes they tell which keyspaces have tenants */
-export const exported = (ranges: readonly RangeDescriptor[], nodes: readonly NodeRecord[] = []) => ({
+export const exported = (
+  ranges: readonly RangeDescriptor[],
+  nodes: readonly NodeRecord[] = [],
+  form: Form = 'json',
+) => ({
   keyspaces: [...Map.groupBy(ranges, ({ keyspace }) => keyspace)].map(([name, own]) => ({
     name,
     ...(own[0]?.pool && { pool: own[0].pool }),
     ...(own[0]?.keyspaceResidency && { residency: own[0].keyspaceResidency }),
-    ...entriesOf(own, tenantTypeOf(nodes, own[0] ?? {})),
+    ...entriesOf(own, tenantTypeOf(nodes, own[0] ?? {}), form),
   })),
 })
 
 /** A range that a job has made needs no entry if it continues the one before, or is a single tenant. */
-function entriesOf(all: readonly RangeDescriptor[], type: KeyType | undefined) {
+function entriesOf(all: readonly RangeDescriptor[], type: KeyType | undefined, form: Form) {
   const entries: RangeDescriptor[] = []
   const tenants: TenantEntry[] = []
   for (const range of all) {
@@ -45,7 +52,7 @@ function entriesOf(all: readonly RangeDescriptor[], type: KeyType | undefined) {
   }
   return {
     ranges: entries.map((range) => ({
-      start: formatBound(range, range.start),
+      start: form === 'json' ? formatKey(range.start) : formatBound(range, range.start),
       ...placementOf(range),
       ...policyOf(range),
     })),

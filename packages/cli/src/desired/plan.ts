@@ -7,6 +7,7 @@ import {
   checkRegions,
   formatPlace,
   lastAtOrBelow,
+  mayVanish,
   operationId,
   poolCan,
   rangeId,
@@ -106,7 +107,9 @@ export function planOf(
 ): Plan {
   const plan: Plan = { steps: [], held: [], problems: [] }
   let map = RangeMap.empty.apply(ranges)
+  const fragile = new Set<Key>()
   const add = (text: string, change: Change): void => {
+    for (const range of fragileBounds(map, change)) fragile.add(range.start)
     map = changed(map, change)
     plan.steps.push({ change, text })
   }
@@ -220,10 +223,16 @@ export function planOf(
     tenants: WantedTenants,
   ): void {
     const [before, firstStep] = [map, plan.steps.length]
+    fragile.clear()
+    for (const [number, own] of Map.groupBy(map.list(keyspace), ({ start }) => lastAtOrBelow(entries, start))) {
+      const entry = entries[number] as Entry
+      for (const range of own.slice(1)) tenants.takeBack(range, entry)
+      at([...path, 'ranges', number], () => tenants.checkKeepsRules(own, entry.residency))
+    }
+    shelter(keyspace, residency, entries, tenants)
     const parts = map.list(keyspace).map((range) => {
       const number = lastAtOrBelow(entries, range.start)
       const given = entries[number] as Entry
-      if (given.start !== range.start) tenants.takeBack(range, given)
       const entry = tenants.covers(range)
         ? { ...given, owner: range.owner, standbys: undefined, residency: undefined }
         : given
@@ -247,11 +256,32 @@ export function planOf(
     if (plan.problems.length > problemsBefore) return
     // The job cuts ranges, so their rules come before it.
     for (const { place, rule } of rules) if (rule.key !== undefined) at(place, () => finishRule(rule))
-    plan.steps.splice(firstStep, 0, ...keptBounds(before, map, keyspace, entries))
+    plan.steps.splice(firstStep, 0, ...keptBounds(before, map, keyspace, entries, fragile))
     at([...path, 'tenants'], () => {
       for (const { text, change } of tenants.steps(map, isHeld)) add(text, change)
     })
     for (const { place, rule } of rules) if (rule.key === undefined) at(place, () => finishRule(rule))
+  }
+
+  /** Rules are cleared before the job runs. A tenant that would have none until then first gets a range and a rule of its own. */
+  function shelter(
+    keyspace: KeyspaceName,
+    shared: Entry['residency'],
+    entries: readonly Entry[],
+    tenants: WantedTenants,
+  ): void {
+    for (const { start, end, regions: rule } of tenants.restricted()) {
+      const range = map.find(keyspace, start)
+      if (range === undefined) continue
+      const given = tenants.covers(range) ? undefined : entries[lastAtOrBelow(entries, start)]?.residency
+      const losesShared = shared === 'none' && range.keyspaceResidency !== undefined
+      if (!(range.residency ? given === 'none' : losesShared && (given ?? 'none') === 'none')) continue
+      for (const key of [start, end].filter((each) => map.get(keyspace, each) === undefined))
+        add(`${formatPlace({ ...range, start: key })}: split here`, { kind: 'split', keyspace, at: [key] })
+      if (range.residency !== undefined) continue
+      const step = stepBeforeMoves(map, { keyspace, key: start, regions: rule })
+      if (step !== undefined) add(step.text, step.change)
+    }
   }
 
   function isHeld(range: RangeDescriptor, owner: RegionId, name: string): boolean {
@@ -342,10 +372,35 @@ function checkStaysHome(range: RangeDescriptor, entry: Entry, rule: readonly Reg
     refuse(`its range would copy it to ${abroad} first: restrict the tenant before you change that range`)
 }
 
-/** A bound that a job has made vanishes once both sides are equal. Between two steps, a later one would then hit both entries. */
-function keptBounds(before: RangeMap, after: RangeMap, keyspace: KeyspaceName, entries: readonly Entry[]): Step[] {
+/** Where the ranges start that a step changes. */
+function startsOf(change: Change): readonly Key[] {
+  if (change.kind === 'assign') return change.assignments.map(({ start }) => start)
+  if (change.kind === 'activate') return change.openings.map(({ start }) => start)
+  if (change.kind === 'set-replication') return change.starts
+  if (change.kind === 'set-residency') return change.key === undefined ? [] : [change.key]
+  return 'start' in change ? [change.start] : []
+}
+
+/** The ranges at whose start the step needs a bound, which may vanish before it. */
+const fragileBounds = (map: RangeMap, change: Change): RangeDescriptor[] =>
+  startsOf(change)
+    .flatMap((start) => map.get(change.keyspace, start) ?? [])
+    .flatMap((range) => [range, map.get(range.keyspace, range.end) ?? range])
+    .filter((right) => {
+      const left = right.cutFor && map.before(right)
+      return left !== undefined && mayVanish(left, right, () => true)
+    })
+
+/** A bound that a job has made vanishes once both sides are equal. Between two steps, a later one would then hit both sides. */
+function keptBounds(
+  before: RangeMap,
+  after: RangeMap,
+  keyspace: KeyspaceName,
+  entries: readonly Entry[],
+  fragile: ReadonlySet<Key>,
+): Step[] {
   const changes = (range: RangeDescriptor | undefined): boolean => range !== (range && after.get(keyspace, range.start))
-  return entries.flatMap(({ start }) => {
+  return [...new Set([...entries.map(({ start }) => start), ...fragile])].flatMap((start) => {
     const range = before.get(keyspace, start)
     if (range?.cutFor === undefined || !(changes(range) || changes(before.before(range)))) return []
     return { text: `${formatPlace(range)}: keep this bound`, change: { kind: 'split', keyspace, at: [start] } }

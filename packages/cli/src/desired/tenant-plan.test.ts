@@ -62,3 +62,57 @@ test.each([
     { path: ['keyspaces', 0, 'tenants', expect.any(Number)], message: expect.stringContaining(message) },
   ])
 })
+
+const ruled = (rule: string): string => HOME.replace('open', `residency: ${rule}, open`)
+const all = (ranges: readonly RangeDescriptor[], change: object) => ranges.map((range) => ({ ...range, ...change }))
+const ONLY_EU = '{ tenant: 42, owner: eu, standbys: [], residency: [eu] }'
+
+test.each([
+  ['residency', file(ONLY_EU, ruled('none'))],
+  ['keyspaceResidency', file(ONLY_EU).replace('ranges', 'residency: none, ranges')],
+])('a tenant has a rule after each step that replaces the %s by its own', (field, text) => {
+  for (const ranges of [whole, placed()]) {
+    let map = RangeMap.empty.apply(all(ranges, { [field]: ['eu', 'us'] }))
+    const ruleOf = (tenant: string) => {
+      const range = map.find(whole[0].keyspace, spanOfTenant('bigint', tenant).start)
+      return range?.residency ?? range?.keyspaceResidency
+    }
+    expect(plan(text, map.list()).problems).toEqual([])
+    for (const { change } of plan(text, map.list()).steps) {
+      map = changed(map, change)
+      expect(ruleOf('42')).toBeDefined()
+    }
+    expect(['41', '42', '43'].map(ruleOf)).toEqual([undefined, ['eu'], undefined])
+  }
+})
+
+test.each(['[eu, us]', 'none'])('an entry with the residency %s loosens no rule by omission', (rule) => {
+  const ranges = placed({ standbys: [], residency: ['eu'] })
+  const run = [ranges[0], { ...ranges[1], end: ranges[3].end }, ranges[4]]
+  const stated = [42, 43, 44].map((tenant) => `{ tenant: ${tenant}, owner: eu, residency: ${rule} }`).join()
+  for (const present of [ranges, run]) {
+    for (const tenants of ['', '{ tenant: 42, owner: eu }'])
+      expect(plan(file(tenants, ruled(rule)), present).problems).toMatchObject([
+        { message: expect.stringContaining('loosen the residency eu of shop/42') },
+      ])
+    expect(plan(file(stated, ruled(rule)), present).problems).toEqual([])
+  }
+})
+
+test('a tenant keeps its bounds if an interim rule makes its neighbours equal to it', () => {
+  const ranges = placed({ owner: 'us', standbys: ['eu'], residency: ['ap', 'eu', 'us'] })
+  const text = file(
+    '{ tenant: 42, owner: us, residency: [ap, eu, us] }',
+    "{ start: '', owner: ap, standbys: [eu], residency: [ap, eu] }",
+  )
+  expect(steps(text, [ranges[0], ranges[1], { ...ranges[2], end: ranges[4].end }]).slice(0, 2)).toEqual([
+    'shop/42: keep this bound',
+    'shop/43: keep this bound',
+  ])
+})
+
+test('an export has all digits of a bound in JSON, and the number in YAML', () => {
+  const ranges = placed({ cutFor: undefined })
+  expect(exported(ranges, nodes, 'json').keyspaces[0].ranges[1].start).toBe('0000000000000000042')
+  expect(exported(ranges, nodes, 'yaml').keyspaces[0].ranges[1].start).toBe('42')
+})

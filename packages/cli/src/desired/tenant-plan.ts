@@ -1,6 +1,7 @@
 import {
   compareEnds,
   counted,
+  formatPlace,
   formatTenant,
   keyOfTenant,
   lastAtOrBelow,
@@ -35,6 +36,8 @@ type IsHeld = (range: RangeDescriptor, owner: RegionId, name: string) => boolean
 
 interface Wanted extends TenantEntry, KeyRange {
   readonly key: Key
+  /** The file gives the tenant itself a residency. */
+  readonly statesRule: boolean
 }
 
 /** The tenants of one keyspace that a job places, and not the entries of their ranges. */
@@ -55,19 +58,45 @@ export class WantedTenants {
     if (this.#byStart.has(span.start)) refuse(`${formatTenant(entry.tenant)} is named twice`)
     const { owner, standbys = [], residency = entries[lastAtOrBelow(entries, key)]?.residency } = entry
     checkWithin([owner, ...standbys], residency)
-    this.#byStart.set(span.start, { ...entry, residency, key, ...span })
+    this.#byStart.set(span.start, { ...entry, residency, statesRule: entry.residency !== undefined, key, ...span })
     return key
   }
 
   /** A job has made this range, and the file does not name its tenant. So it goes where its entry says, and merges. */
   takeBack(range: RangeDescriptor, { owner, standbys, residency }: Omit<TenantEntry, 'tenant'>): void {
     const tenant = this.#type && range.cutFor && soleTenantOf(this.#type, range)
-    if (tenant !== undefined && !this.#byStart.has(range.start)) this.add({ tenant, owner, standbys, residency }, [])
+    if (tenant !== undefined && !this.#byStart.has(range.start))
+      this.add({ tenant, owner, standbys }, [{ start: range.start, residency }])
+  }
+
+  /** Refuses to loosen a rule that only some tenants of an entry have. @param ranges all of that entry */
+  checkKeepsRules(ranges: readonly RangeDescriptor[], given: TenantEntry['residency']): void {
+    const type = this.#type
+    if (type === undefined || given === undefined) return
+    const unstated = ranges.filter((range) => !this.covers(range, ({ statesRule }) => statesRule))
+    // Rules change in key order, so the last range has the old one also after an interruption.
+    const common = unstated.findLast((range) => soleTenantOf(type, range) === undefined)?.residency
+    for (const range of unstated) {
+      const { residency } = range
+      const isEntry = range === ranges[0] && ranges[1]?.cutFor === undefined && soleTenantOf(type, range) === undefined
+      if (ranges.length === 1 || isEntry || residency === undefined || residency.join() === common?.join()) continue
+      if (given === 'none' || given.some((region) => !residency.includes(region)))
+        refuse(
+          `this would loosen the residency ${residency.join(', ')} of ${formatPlace(range)}: state its residency in tenants, or in an entry of its own`,
+        )
+    }
+  }
+
+  /** Those that are to have a rule. */
+  restricted(): (KeyRange & { regions: readonly RegionId[] })[] {
+    return [...this.#byStart.values()].flatMap(({ start, end, residency = 'none' }) =>
+      residency === 'none' ? [] : { start, end, regions: residency },
+    )
   }
 
   /** Whether the range holds no other tenants. */
-  covers({ start, end }: KeyRange): boolean {
-    for (let next = this.#byStart.get(start); next !== undefined; next = this.#byStart.get(next.end))
+  covers({ start, end }: KeyRange, counts: (tenant: Wanted) => boolean = () => true): boolean {
+    for (let next = this.#byStart.get(start); next && counts(next); next = this.#byStart.get(next.end))
       if (compareEnds(next.end, end) >= 0) return true
     return false
   }

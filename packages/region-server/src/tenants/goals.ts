@@ -28,6 +28,8 @@ interface StoredGoal {
 /** What a job does with one tenant. */
 export interface Goal extends StoredGoal, KeyRange {
   readonly key: Key
+  /** It only takes back what the job has added, so it does not wait for the old copies. */
+  readonly isRollback?: boolean
 }
 
 export const goalOf = (type: KeyType, stored: StoredGoal): Goal => ({

@@ -22,6 +22,12 @@ export async function findLeftover(
   goals: readonly Goal[],
   signal: AbortSignal,
 ): Promise<Leftover | undefined> {
+  const loosened = goals.find(({ key, to }) => {
+    const range = server.globalView.ranges.find(keyspace, key)
+    return range && to.residency && range.residency?.every((region) => mayHold(to, region)) !== true
+  })
+  if (loosened !== undefined)
+    return { text: `the rule of ${formatTenant(loosened.tenant)} was loosened meanwhile`, needsPerson: true }
   const ruled = goals.flatMap(({ tenant, key, start, end }) => {
     const range = server.globalView.ranges.find(keyspace, key)
     return range && allowedRegions(range) ? [{ ...range, start, end, tenant }] : []

@@ -174,13 +174,13 @@ export class Mover {
     if (phase === 'aborted') this.#giveUp(goals, `its transfer was aborted: ${note}`)
   }
 
-  /** It is refused if a range has other bounds by now, so it never reaches a neighbour. */
+  /** It is refused if a range has other bounds or another rule by now, so it reaches no neighbour and undoes no rule. */
   #change(
     tasks: readonly Task[],
     command: Extract<OwnershipCommand, { kind: 'assign' | 'set-residency' }>,
   ): Promise<void> {
     const { ownership, globalView } = this.#server
-    const expected = tasks.map(({ range: { start, generation } }) => ({ start, generation }))
+    const expected = tasks.map(({ range: { start, generation, residency = [] } }) => ({ start, generation, residency }))
     const operation = this.#idOf(JSON.stringify([command, String(globalView.revision)]))
     return this.#attempt(tasks, async () => {
       const { revision } = await ownership.mutate(operation, { ...command, expected }, this.#signal)

@@ -45,10 +45,12 @@ export type Step =
  */
 export function nextStep(
   range: RangeDescriptor,
-  { from, to, run }: GoalInRun,
+  { from, to, run, isRollback = false }: GoalInRun,
   hasCopy: (region: RegionId) => boolean,
 ): Step {
-  const region = to.standbys.find((each) => !regionsOf(from).includes(each) && !hasCopy(each))
+  // A standby that a failed job has left is listed, but may have no copy.
+  const givesUp = !isRollback && regionsOf(from).some((each) => !regionsOf(to).includes(each))
+  const region = to.standbys.find((each) => (givesUp || !regionsOf(from).includes(each)) && !hasCopy(each))
   const copy = region && ({ kind: 'copy', region } as const)
   if (range.status !== 'active') return { kind: 'busy' }
   if (samePlacement(range, to)) return copy ?? { kind: 'done' }

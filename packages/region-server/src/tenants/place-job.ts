@@ -95,7 +95,7 @@ function settling({ server, keyspace, isAborting }: Placing, goals: readonly Goa
     const range = server.globalView.ranges.find(keyspace, goal.key)
     if (range === undefined || hasForeignRule(range, goal)) return []
     if (samePlacement(range, goal.to) || samePlacement(range, goal.from)) return []
-    if (range.owner === goal.from.owner) return { ...goal, from: placementOf(range), to: goal.from }
+    if (range.owner === goal.from.owner) return { ...goal, from: placementOf(range), to: goal.from, isRollback: true }
     return range.owner === goal.to.owner && isAborting() ? goal : []
   })
 }

@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto'
-import { checkPermission, isRunning, toWireJob } from '@meridian/global'
+import { asApplied, checkPermission, isRunning, toWireJob } from '@meridian/global'
+import type { JobRecord, JobStep } from '@meridian/global'
 import type { PlaceTenantsRequest, PlaceTenantsResponse, TenantPlacement } from '@meridian/protocol'
 import type { Call } from '@meridian/rpc'
 import {
@@ -8,6 +9,7 @@ import {
   formatTenant,
   invalidField,
   jobInputKey,
+  LAST_PLACEMENT_KEY,
   MeridianError,
   TENANT_ORDERS_MAX,
 } from '@meridian/topology'
@@ -23,7 +25,7 @@ import { PLACE_TENANTS } from './place-job.ts'
 import { sameList, samePlacement } from './placement.ts'
 import type { Placement } from './placement.ts'
 import { withRuns } from './next-step.ts'
-import { obstaclesTo, permissionsFor, planGoals } from './plan.ts'
+import { inRunningJob, obstaclesTo, permissionsFor, planGoals } from './plan.ts'
 
 const LISTED_MAX = 1000
 const NAMED_MAX = 3
@@ -54,7 +56,8 @@ export async function placeTenants(
     throw new MeridianError('OPERATION_REUSED', `operation id ${known.operation} was used before for another operation`)
 
   server.bounds.checkCanCut(keyspace)
-  const goals = planGoals(server, { keyspace, type }, tenants, await busyTenants(server, keyspace, signal))
+  const checked = new Set(runningJobs(server, keyspace).map(({ operation }) => operation))
+  const goals = planGoals(server, { keyspace, type }, tenants, await busyTenants(server, checked, signal))
   const changing = goals.filter(({ from, to }) => !samePlacement(from, to))
   server.bounds.checkCanCut(
     keyspace,
@@ -72,24 +75,44 @@ export async function placeTenants(
   const blocking = obstacles.find(({ blocks }) => blocks)
   if (blocking !== undefined) throw new MeridianError('RANGE_BUSY', blocking.text)
   const purge = String(tenants.some(({ residency }) => residency.length > 0 && !sameList(residency, ['none'])))
-  const job = await server.jobs.begin(
-    { ...asked, kind: PLACE_TENANTS, order: { keyspace, digest, purge }, subject: subjectOf(keyspace, goals) },
-    () => ({ phase: 'move', operations: [{ kind: 'put', key: jobInputKey(asked.operation), value }] }),
-    signal,
-  )
-  return { ...answer, operation: toWireJob(job), obstacles: [] }
+  const wanted = {
+    ...asked,
+    kind: PLACE_TENANTS,
+    order: { keyspace, digest, purge },
+    subject: subjectOf(keyspace, goals),
+  }
+  const first = (): JobStep | JobRecord =>
+    runningJobs(server, keyspace).find(({ operation }) => !checked.has(operation)) ?? {
+      phase: 'move',
+      guards: [asApplied(globalView, LAST_PLACEMENT_KEY)],
+      operations: [
+        { kind: 'put', key: jobInputKey(asked.operation), value },
+        { kind: 'put', key: LAST_PLACEMENT_KEY, value: Buffer.from(JSON.stringify({ job: asked.operation })) },
+      ],
+    }
+  for (;;) {
+    const job = await server.jobs.begin(wanted, first, signal)
+    if (job.operation === asked.operation) return { ...answer, operation: toWireJob(job), obstacles: [] }
+    // That job has begun since the plan was made.
+    const busy = await busyTenants(server, [job.operation], signal)
+    const shared = goals.find(({ key }) => busy.has(key))
+    if (shared !== undefined) throw inRunningJob(keyspace, shared.tenant, job.operation)
+    checked.add(job.operation)
+  }
 }
 
+const runningJobs = ({ globalView }: ServerParts, keyspace: KeyspaceName): JobRecord[] =>
+  [...globalView.jobs.values()].filter(
+    (job) => isRunning(job) && job.kind === PLACE_TENANTS && job.order['keyspace'] === keyspace,
+  )
+
 async function busyTenants(
-  { globalView, globalStore }: ServerParts,
-  keyspace: KeyspaceName,
+  { globalStore }: ServerParts,
+  jobs: Iterable<OperationId>,
   signal: AbortSignal,
 ): Promise<Map<Key, OperationId>> {
   const busy = new Map<Key, OperationId>()
-  for (const job of [...globalView.jobs.values()].filter(isRunning)) {
-    if (job.kind !== PLACE_TENANTS || job.order['keyspace'] !== keyspace) continue
-    for (const { key } of (await readGoals(globalStore, job.operation, signal)) ?? []) busy.set(key, job.operation)
-  }
+  for (const job of jobs) for (const { key } of (await readGoals(globalStore, job, signal)) ?? []) busy.set(key, job)
   return busy
 }
 

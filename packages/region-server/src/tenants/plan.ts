@@ -96,9 +96,12 @@ function wishOf(server: ServerParts, { owner, standbys, residency }: TenantOrder
   }
 }
 
+export const inRunningJob = (keyspace: KeyspaceName, tenant: string, job: OperationId): MeridianError =>
+  new MeridianError('RANGE_BUSY', `${keyspace}/${formatTenant(tenant)} is in a running job: meridian ops wait ${job}`)
+
 function checkGoal({ nodesOf }: ServerParts, range: RangeDescriptor, { tenant, to }: Goal, job?: OperationId): void {
   const path = `${range.keyspace}/${formatTenant(tenant)}`
-  if (job !== undefined) throw new MeridianError('RANGE_BUSY', `${path} is in a running job: meridian ops wait ${job}`)
+  if (job !== undefined) throw inRunningJob(range.keyspace, tenant, job)
   if (range.status === 'vacant')
     throw new MeridianError('RANGE_NOT_ACTIVE', `the range of ${path} is vacant: open it with meridian range open`)
   checkRegions(to.owner, to.standbys)

@@ -31,6 +31,8 @@ export function batchWeight({ start, end, shards = [] }: Pick<RangeDescriptor, '
 export interface ExpectedGeneration {
   readonly start: Key
   readonly generation: Generation
+  /** The range's own rule, which changes without the generation. Empty: it has none. */
+  readonly residency?: readonly RegionId[]
 }
 
 export interface OnKeyspace {
@@ -94,6 +96,8 @@ export function expectedRanges(map: RangeMap, { keyspace, expected = [] }: OnRan
   }
   return expected.map((belief) => {
     const range = map.get(keyspace, belief.start)
+    if (range && belief.residency && belief.residency.join() !== (range.residency ?? []).join())
+      refuse('RANGE_BUSY', `the rule of ${named(range)} was changed meanwhile`)
     if (range?.generation === belief.generation) return range
     const found = range === undefined ? 'no range starts there' : `it has ${range.generation}`
     return refuse(

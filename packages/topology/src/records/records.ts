@@ -15,6 +15,7 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /evacuation/<region>               the last evacuation of this region, or return to it
  *       /job/<operation id>                job that runs or ended recently
  *       /job-input/<operation id>          the tenants of a running job
+ *       /last-placement                    written when a job of tenants begins
  *       /backups/<place>                   a place of backups, with its schedule and its last good backup
  *       /subject/<kind>/<name>             SubjectRecord: the active version and the last rollout
  *       /deleted/<keyspace>                DeletedKeyspace
@@ -97,6 +98,8 @@ export const JOB_PREFIX = '/job/'
 export const jobKey = (operation: OperationId): string => JOB_PREFIX + operation
 export const JOB_INPUT_PREFIX = '/job-input/'
 export const jobInputKey = (operation: OperationId): string => JOB_INPUT_PREFIX + operation
+/** Each job of tenants compares and writes it when it begins, so none overlooks another. */
+export const LAST_PLACEMENT_KEY = '/last-placement'
 export const DELETED_PREFIX = '/deleted/'
 export const deletedKey = (keyspace: KeyspaceName): string => DELETED_PREFIX + keyspace
 export const EVENTS_PREFIX = '/events/'
