@@ -17,3 +17,8 @@ export const refusedCopies = memo((copies: readonly Copy[]) =>
 )
 
 export const ownTerms = memo((copies: readonly Copy[]): Term[] => copies.filter(isTerm))
+
+/** Without copies that rest at a barrier: those of a removed standby rest there until they are deleted. */
+export const activeKeys = memo((copies: readonly Copy[]): KeyRange[] =>
+  union(copies.filter((copy) => hasStream(copy) || isTerm(copy))),
+)

@@ -5,7 +5,7 @@ import { memo } from '../memo.ts'
 import { ALL_ROWS, steadyPublication, temporaryPublication } from '../names.ts'
 import { filterFor, isPublished, isTerm } from '../state-queries.ts'
 import type { Copy, DatabaseState, FilledCopy, Filter } from '../state.ts'
-import { liveKeys } from './copy-index.ts'
+import { activeKeys } from './copy-index.ts'
 import { MAKING_MS, peerState } from './step.ts'
 import type { Duty, Facts, Step } from './step.ts'
 
@@ -136,7 +136,7 @@ function planFilter(facts: Facts, reader: NodeId): Step[] {
   const narrow = (ranges: readonly KeyRange[], afterMs: number): Step[] =>
     ranges.map((keys) => ({ kind: 'narrow', on: `${name} ${formatKeyRange(keys)}`, reader, keys, afterMs }))
   // A removed standby stops by itself. One that still reads may be unknown to this region only for a while.
-  const read = common(own, theirs === undefined ? surplus : common(liveKeys(theirs.copies), surplus))
+  const read = common(own, theirs === undefined ? surplus : common(activeKeys(theirs.copies), surplus))
   const steps = [
     ...narrow(read, Math.max(limits.deleteAfterMs, limits.idleMs)),
     ...narrow(minus(common(own, surplus), read), limits.idleMs),

@@ -208,3 +208,13 @@ describe('the synchronous mode', () => {
     expect(stepsOn(awaiting(factsOf(US, local, peer, duty)), 'synchronous_standby_names')).toBe(expected)
   })
 })
+
+it.each<[string, Peer, number]>([
+  ['still follows', {}, AGENT_LIMITS.deleteAfterMs],
+  ['has stopped', { copies: [sealed] }, AGENT_LIMITS.idleMs],
+  ['rests at a barrier', { copies: [{ ...sealed, position: { ...WRITTEN, barrier: 'last' } }] }, AGENT_LIMITS.idleMs],
+])('an owner stops sending to a removed standby that %s', (_what, peer, afterMs) => {
+  expect(plan(factsOf(US, {}, peer, { learners: [] })).filter(({ kind }) => kind === 'narrow')).toMatchObject([
+    { afterMs },
+  ])
+})
