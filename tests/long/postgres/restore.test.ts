@@ -5,7 +5,7 @@ import { at } from '../../support/postgres-bank.ts'
 import { startNotes } from '../../support/postgres-notes.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
-const DROP_SLOTS = `select pg_drop_replication_slot(slot_name) from pg_replication_slots
+const DROP_SLOTS = `select pg_terminate_backend(active_pid, 1000), pg_drop_replication_slot(slot_name) from pg_replication_slots
   where database = current_database() and slot_name like 'meridian\\_%'`
 
 describe('a restored database', () => {
@@ -50,6 +50,9 @@ describe('a restored database', () => {
     const restore = await backUp(servers[1])
     await regions.write(us, 2)
     await regions.confirmed(us)
+    // As the agent does within a minute. Until then the list would be exact.
+    await us.sql(`select pg_replication_slot_advance(slot_name, pg_current_wal_lsn()) from pg_replication_slots
+                  where database = current_database() and slot_name ~ 'spare'`)
     regions.cutOff('us', true)
     await restore()
     await regions.failOver('us')
@@ -109,6 +112,8 @@ describe('pg_upgrade', () => {
       await regions.command(`region evacuate ${site.name}`)
       await regions.settled()
       await site.stopAgent()
+      const isMissed = `select from meridian.mark where term = '' and wall_ms < meridian.now_ms() - 10000`
+      await regions.until('the others have missed it', async () => (await site.sql(isMissed))[0])
       await regions.until('the slots are dropped', () => site.sql(DROP_SLOTS))
       await Promise.all([upgrade(servers[place]), regions.write(other, 2 + place, [])])
       await site.startAgent()

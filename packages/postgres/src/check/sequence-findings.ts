@@ -129,7 +129,7 @@ export async function addSequenceFindings(
       const floor = top + (user.state.last === top && top > 1n ? 0n : room < HEADROOM ? room : HEADROOM)
       const effect =
         user.sharedTable === undefined
-          ? 'their stream stops at the duplicate.'
+          ? 'standbys stop following the tenants with the duplicate.'
           : `a tenant that moves then points to another row of ${formatTable(user.sharedTable)}. Insert each row in one region, and copy it with its id to the others.`
       const message = `${why}, so two regions can draw the same value, and ${effect}`
       const fix = interleave(sequence, floor, offset)

@@ -20,7 +20,7 @@ export interface Followed extends OwnedShard {
 
 /** What a standby has of the shards of one owner. */
 export interface Coverage {
-  /** Shards of which it gets any rows, also by a first copy. */
+  /** Shards of which it gets any rows, also by a first copy, or has set a tenant aside. */
   readonly streamed: ShardId[]
   /** By stream. Two databases have one, unless 0.4.0 has made them. */
   readonly followed: Map<string, Followed[]>
@@ -42,7 +42,7 @@ export function coverageOf(shards: readonly OwnedShard[], owner: Holdings, stand
   const follows = (copy: Copy): boolean => copy.state === 'following' && copy.source === owner.node
   for (const shard of shards) {
     const copies = within(standby.copies, shard)
-    if (copies.some(hasStream)) coverage.streamed.push(shard.id)
+    if (copies.some((copy) => hasStream(copy) || copy.refusal !== undefined)) coverage.streamed.push(shard.id)
     // A former standby keeps its rows for a while.
     else if (!copies.some((copy) => overlapping(sent, copy).length > 0)) continue
     const following = copies.filter(hasStream).filter(follows)

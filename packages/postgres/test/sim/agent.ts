@@ -1,6 +1,6 @@
 import type { ShardPosition } from '@meridian/protocol'
 import type { NodeId, ShardId } from '@meridian/topology'
-import { gateDuties } from '../../src/agent/gate-duties.ts'
+import { GateDuties } from '../../src/agent/gate-duties.ts'
 import { needsPeers } from '../../src/agent/plan/owner.ts'
 import { plan } from '../../src/agent/plan/plan.ts'
 import { AGENT_LIMITS } from '../../src/agent/plan/step.ts'
@@ -38,7 +38,7 @@ export class Agent {
   readonly #peers = new Map<NodeId, DatabaseState | string | undefined>()
   readonly #running = new Map<Batch, Work>()
   readonly #leases = new Map<string, number>()
-  #gateDuties = new Map<ShardId, Duty | null>()
+  readonly #gateDuties = new GateDuties()
   #told = ''
   readonly #stuckUntilMs = new WeakMap<Batch, number>()
 
@@ -80,8 +80,8 @@ export class Agent {
 
   renewLeases(granted: readonly Duty[], untilMs: number): void {
     for (const duty of granted) this.#leases.set(pairOf(duty), untilMs)
-    this.#gateDuties = gateDuties(this.#db.disk.gates, this.duties, this.#gateDuties)
-    for (const [shard, duty] of this.#gateDuties) this.#db.leases.set(shard, duty ? this.#leaseEnd(duty) : 0)
+    for (const [shard, duty] of this.#gateDuties.of(this.#db.disk.gates, this.duties))
+      this.#db.leases.set(shard, duty ? this.#leaseEnd(duty) : 0)
   }
 
   read(peer: Database): void {

@@ -9,7 +9,7 @@ import type { ActionOf, Facts, Planned } from './step.ts'
 type Loss = Pick<ActionOf<'list'>, 'from' | 'unchanged' | 'gap'>
 
 const NO_SLOT =
-  'the replication slot that had them is gone: it reached the limit of WAL, or this database was promoted or restored'
+  'the replication slot that had them is gone, or has passed them: it reached the limit of WAL, or one of the databases was promoted or restored'
 const DOUBTED =
   'the copy of the new owner may lack earlier transactions: its stream had a hole, it lacked a table, or its database was promoted'
 const MERGED = 'the copy of the new owner is older than a merge of these ranges'

@@ -4,6 +4,7 @@ import { memo } from '../memo.ts'
 import { publicationOf, steadyPublication, temporaryPublication } from '../names.ts'
 import {
   freezesOf,
+  hasAgent,
   isPublished,
   markOf,
   ownMark,
@@ -50,7 +51,9 @@ export function planStreams(facts: Facts): Planned[] {
   const missing = [...facts.peers.keys()].flatMap((peer): Step[] => {
     const source = resumed(facts, peer)
     if (source === undefined || steadyFrom(local, peer) !== undefined || !sharesKeys(facts, source)) return []
-    if (otherForm(local, source) !== undefined || !isPublished(source, steadyPublication(self))) return []
+    // Without its agent a database takes no writes, and an upgrade of its server needs it free of slots.
+    if (!hasAgent(source) || otherForm(local, source) !== undefined || !isPublished(source, steadyPublication(self)))
+      return []
     return [
       { kind: 'subscribe', on: `the stream from ${peer}`, peer, failover: local.major >= 17 && source.failoverSlots },
     ]

@@ -33,6 +33,8 @@ export function planSynchronous(facts: Facts): Step[] {
   const names = old?.names ?? `ANY 1 (${stream}, ${signatureOf(self)})`
   if ((old || joins) && names !== local.synchronousNames) return [set(names)]
   if (!isSynchronous(local)) return []
+  // No commit of a range waits yet. After a takeover from that standby, the first ones would.
+  if (ownTerms(local.copies).length === 0 && typeof facts.peers.get(synchronousStandby) === 'string') return [set('')]
   const slot = local.slots.find(({ name, lost }) => !lost && local.synchronousNames.includes(name))
   const isGone = slot === undefined || (theirs !== undefined && !theirs.streams.some(({ name }) => name === slot.name))
   return [

@@ -43,7 +43,7 @@ export function replicationFindings(schema: Schema, table: Table, keyType: KeyTy
     .map((key) =>
       warning(
         'unique-across-tenants',
-        `${key.name} lacks ${tenantColumn}, so it holds only within a region. If two regions write the same value, their stream stops.`,
+        `${key.name} lacks ${tenantColumn}, so it holds only within a region. If two regions write the same value, standbys stop following these tenants.`,
       ),
     )
   return [...identityFindings(table), ...keys, ...regional]
