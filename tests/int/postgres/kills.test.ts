@@ -63,8 +63,11 @@ it(
     let splitAt = 100
     const begin: Record<keyof typeof STEPS, (owner: Site, standby: Site) => Promise<unknown>> = {
       async copy(_, standby) {
-        const [{ subname } = {}] = await standby.sql(
-          `select name as subname from meridian.stream where document ->> 'kind' = 'steady'`,
+        // The connection may be to a server that was killed since.
+        const { subname } = await regions.until(
+          'the standby has a stream',
+          async () =>
+            (await standby.sql(`select name as subname from meridian.stream where document ->> 'kind' = 'steady'`))[0],
         )
         await standby.sql(`alter subscription ${subname} disable; alter subscription ${subname} set (slot_name = none);
           drop subscription ${subname}`)

@@ -22,7 +22,7 @@ export async function uniqueFindings(db: Database, table: Sharded): Promise<Find
     const what = rule.isExclusion ? 'rows that conflict' : 'the same value'
     const effect = rule.isDeferrable
       ? 'both rows reach every database, because it is deferrable. Only check and verify show that'
-      : 'their streams stop'
+      : 'standbys stop following these tenants'
     const message = `${rule.name} lacks ${lack}, so it holds only within a region. If two regions write ${what}, ${effect}.`
     return warning('unique-across-tenants', formatTable(rule.table), message)
   })
