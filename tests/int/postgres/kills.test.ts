@@ -109,6 +109,9 @@ it(
           await (victim === 'agent' ? site.startAgent() : server.start())
         }
         await Promise.all([begin[operation](owner, standby), restart()])
+        // A region that a person has failed over takes no range until then.
+        if (operation === 'takeover' && IS_WHOLE)
+          await regions.until('it returns', () => regions.command(`region return ${owner.name}`))
         await regions.until(`all is at rest after ${what}`, async () => {
           const { ranges } = JSON.parse(await regions.command('range list shop --json')) as {
             ranges: { status: string }[]
