@@ -25,7 +25,6 @@ export { GATE_LOCKS } from './locks.ts'
  */
 export function fenceSql(type: KeyType): string {
   const exact = exactly(type)
-  const holds = (tenant: string): string => `low <= ${tenant}${exact} and (high is null or ${tenant}${exact} < high)`
   return `
 select pg_advisory_xact_lock(${CHANGE_LOCK});
 create schema if not exists meridian;
@@ -115,7 +114,9 @@ create or replace function meridian.open_token(tenant text) returns text languag
   return (select case when meridian.gauge('meridian.open_', gate) = opening
                        and meridian.gauge('meridian.until_', gate) > meridian.now_ms()
                        and coalesce(pg_sequence_last_value('meridian.paused_until'::text::regclass), 0) <= meridian.now_ms() then token end
-          from meridian.shard where gate is not null and ${holds(`tenant::${type}`)});
+          from (select gate, opening, token, high from meridian.shard
+                where low${exact} <= tenant::${type} order by low${exact} desc limit 1) below
+          where gate is not null and (high is null or tenant::${type} < high${exact}));
 
 grant execute on function meridian.now_ms, meridian.gauge, meridian.refuse, meridian.admit, meridian.open_token,
   meridian.lease_end, meridian.look_up, meridian.check_gates, meridian.fence_changes, meridian.watch_fence to public;
