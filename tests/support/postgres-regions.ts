@@ -20,6 +20,7 @@ import { messageOf, nodeId, poolName, regionId, RELEASE, zoneId } from '@meridia
 import type { NodeId, Release } from '@meridian/topology'
 import { afterAll, beforeAll, vi } from 'vitest'
 import { removeStreams } from '../../packages/postgres/src/agent/remove-streams.ts'
+import { dropSlot } from '../../packages/postgres/src/agent/steps/slots.ts'
 import { systemPorts } from '../../packages/server/src/region-server.ts'
 import { BANK, connectDirectly, lostIn, reconnecting } from './postgres-bank.ts'
 import type { Branch, Lost } from './postgres-bank.ts'
@@ -110,6 +111,17 @@ export function sharedServers(count: number, options: PostgresOptions = {}): rea
   )
   afterAll(() => Promise.all(servers.map((server) => server[Symbol.asyncDispose]())))
   return servers
+}
+
+/** A subscriber may connect again sooner than `pg_terminate_backend` with a timeout returns. So this does as the agent does. */
+export async function dropSlots(site: Site, condition: string): Promise<void> {
+  const slots = await site.sql<{ name: string }>(
+    `select slot_name as name from pg_replication_slots where database = current_database() and ${condition}`,
+  )
+  if (slots.length === 0) throw new Error(`${site.name} has no slot with ${condition}`)
+  await withDatabase(site.address, async (db) => {
+    for (const { name } of slots) await dropSlot(db, name)
+  })
 }
 
 let databases = 0

@@ -1,7 +1,7 @@
 import { install, tablesFile } from '@meridian/postgres'
 import { describe, expect, it } from 'vitest'
 import { startNotes } from '../../support/postgres-notes.ts'
-import { sharedServers } from '../../support/postgres-regions.ts'
+import { dropSlots, sharedServers } from '../../support/postgres-regions.ts'
 
 const AS_REPLICA = 'set local session_replication_role = replica;'
 
@@ -42,10 +42,7 @@ describe('a copy that differs', () => {
     expect(us.count('freeze')).toBe(0)
 
     // A new copy for another reason saves the row first.
-    await regions.until('the slot is dropped', () =>
-      us.sql(`select pg_terminate_backend(active_pid, 1000), pg_drop_replication_slot(slot_name) from pg_replication_slots
-              where database = current_database() and slot_name !~ 'spare'`),
-    )
+    await dropSlots(us, `slot_name !~ 'spare'`)
     await regions.has(eu, [1])
     await regions.settled()
     expect(await regions.lost()).toMatchObject([{ document: { changes: [{ new: { id: '7', body: 'only here' } }] } }])

@@ -3,10 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { backUp, login, runBeside, upgrade } from '../../support/postgres-backups.ts'
 import { at } from '../../support/postgres-bank.ts'
 import { startNotes } from '../../support/postgres-notes.ts'
-import { sharedServers } from '../../support/postgres-regions.ts'
-
-const DROP_SLOTS = `select pg_terminate_backend(active_pid, 1000), pg_drop_replication_slot(slot_name) from pg_replication_slots
-  where database = current_database() and slot_name like 'meridian\\_%'`
+import { dropSlots, sharedServers } from '../../support/postgres-regions.ts'
 
 describe('a restored database', () => {
   const servers = sharedServers(2)
@@ -114,7 +111,7 @@ describe('pg_upgrade', () => {
       await site.stopAgent()
       const isMissed = `select from meridian.mark where term = '' and wall_ms < meridian.now_ms() - 10000`
       await regions.until('the others have missed it', async () => (await site.sql(isMissed))[0])
-      await regions.until('the slots are dropped', () => site.sql(DROP_SLOTS))
+      await dropSlots(site, `starts_with(slot_name, 'meridian_')`)
       await Promise.all([upgrade(servers[place]), regions.write(other, 2 + place, [])])
       await site.startAgent()
       await regions.until('it copies again', () => site.count('copy') > place)
