@@ -30,6 +30,10 @@ export { findInstallation, readInstallation } from './install/installation.ts'
 export type { Installation } from './install/installation.ts'
 export { keyOfTenant, rangeCondition, tenantsIn } from './keys.ts'
 export type { KeyType } from './keys.ts'
+/** @internal */
+export { homeTenant } from './keys.ts'
+/** @internal */
+export { GLOBAL_WRITES } from './fence/global-sql.ts'
 export { createServerData, serverCommand, serverFile, serverFolder, serverSettings } from './local/data-folder.ts'
 export { findPostgres, serverAccount } from './local/programs.ts'
 export type { PostgresPrograms } from './local/programs.ts'

@@ -6,6 +6,23 @@ import { quoteName, quoteText } from './quoting.ts'
 export { keyOfTenant, tenantAtOrAbove } from '@meridian/topology'
 export type { KeyType } from '@meridian/topology'
 
+/** In place of the tenant column of a global table, also in `meridian.listed_table`. */
+export const NO_TENANT = ''
+
+/**
+ * Global rows count as rows of the lowest tenant: 0, the nil UUID, or the empty text. So the first range of a keyspace is
+ * their home, and has their fence, lease, streams and list of lost transactions.
+ */
+export const homeTenant = (type: KeyType): string => tenantAtOrAbove(type, EMPTY_KEY) ?? ''
+
+/** SQL for the tenant of a row, which is never NULL. @param row an alias, or `new` or `old` */
+export function tenantSql(type: KeyType, column: string, row?: string): string {
+  const home = `${quoteText(homeTenant(type))}::${type}`
+  return column === NO_TENANT
+    ? home
+    : `coalesce(${row === undefined ? '' : `${row}.`}${quoteName(column)}::${type}, ${home})`
+}
+
 /** Values of a tenant column, as text: from `low`, up to but without `high`. No `high` means no limit. */
 export interface TenantRange {
   readonly low: string
@@ -23,9 +40,12 @@ export function tenantsIn(type: KeyType, range: KeyRange): TenantRange | undefin
 export function rangeCondition(type: KeyType, column: string, range: KeyRange): string {
   const tenants = tenantsIn(type, range)
   if (tenants === undefined) return '(false)'
+  const isHome = tenants.low === homeTenant(type)
+  if (column === NO_TENANT) return `(${isHome})`
   const left = type === 'text' ? `${quoteName(column)} collate "C"` : quoteName(column)
   const from = `${left} >= ${quoteText(tenants.low)}::${type}`
-  return tenants.high === undefined ? `(${from})` : `(${from} and ${left} < ${quoteText(tenants.high)}::${type})`
+  const within = tenants.high === undefined ? from : `${from} and ${left} < ${quoteText(tenants.high)}::${type}`
+  return isHome ? `(${within} or ${quoteName(column)} is null)` : `(${within})`
 }
 
 /** Up to so many ranges are tested one by one, which an index can serve. */
@@ -38,6 +58,7 @@ export function rangesCondition(type: KeyType, column: string, ranges: readonly 
   const joined = union(ranges)
   const [first, last] = [joined[0], joined.at(-1)]
   if (first === undefined || last === undefined) return '(false)'
+  if (column === NO_TENANT) return rangeCondition(type, column, first)
   if (joined.length <= LISTED_MAX) return `(${joined.map((range) => rangeCondition(type, column, range)).join(' or ')})`
   // Bounds begin and end ranges in turn.
   const bounds = joined
@@ -57,7 +78,7 @@ export function rangeIndexSql(type: KeyType, column: string, ranges: readonly Ke
 
 /** SQL that counts the sorted values that are not above a row's tenant. */
 function boundsReachedSql(type: KeyType, column: string, bounds: readonly string[]): string {
-  const tenant = `${quoteName(column)}::${type}${type === 'text' ? ' collate "C"' : ''}`
+  const tenant = `${tenantSql(type, column)}${type === 'text' ? ' collate "C"' : ''}`
   if (type !== 'text' || bounds.length <= TEXT_BOUNDS_MAX) {
     const array = `{${bounds.map((bound) => `"${bound.replaceAll(/["\\]/g, '\\$&')}"`).join(',')}}`
     return `width_bucket(${tenant}, ${quoteText(array)}::${type}[])`

@@ -1,13 +1,16 @@
 import { keyspaceName, messageOf } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
 import { z } from 'zod'
+import { NO_TENANT } from './keys.ts'
 import { formatTable, quoteTable } from './quoting.ts'
 import type { QualifiedName } from './quoting.ts'
 
 /** A table whose rows belong to tenants. Of a partitioned table, this is the root. */
 export interface ShardedTable extends QualifiedName {
-  /** The tenant column. */
+  /** The tenant column. Rows where it is NULL are global rows. */
   readonly column: string
+  /** Only in the file: the column of a foreign key to the parent, from which `install` fills the tenant column. */
+  readonly via?: string
 }
 
 /** What the tables file says. */
@@ -16,7 +19,19 @@ export interface Tables {
   readonly tables: readonly ShardedTable[]
   /** Tables that every region has in full. Meridian compares them, but neither copies nor fences them. */
   readonly shared: readonly QualifiedName[]
+  /** Tables that only the home writes, and that every region has a streamed copy of. */
+  readonly global?: readonly QualifiedName[]
+  /** Tables that are never copied or compared. */
+  readonly local?: readonly QualifiedName[]
+  /** The application's own name for `meridian.key`, such as `app.tenant_id`. */
+  readonly setting?: string
 }
+
+/** The tables that are fenced and streamed. A global one has the column {@link NO_TENANT}. */
+export const copiedTables = ({ tables, global = [] }: Pick<Tables, 'tables' | 'global'>): ShardedTable[] => [
+  ...tables,
+  ...global.map(({ schema, name }) => ({ schema, name, column: NO_TENANT })),
+]
 
 export const TABLES_MAX = 1_000
 const NAME_BYTES_MAX = 63
@@ -35,6 +50,11 @@ function expanded(entry: unknown): unknown {
   return dot < 0 ? { name: entry } : { schema: entry.slice(0, dot), name: entry.slice(dot + 1) }
 }
 
+const names = z
+  .array(z.preprocess(expanded, z.strictObject(place)))
+  .max(TABLES_MAX)
+  .nullish()
+
 /** The schema of the tables file. Names are those of the catalog: case matters, and they have no quotes. */
 export const tablesFile: z.ZodType<Tables> = z
   .strictObject({
@@ -48,17 +68,21 @@ export const tablesFile: z.ZodType<Tables> = z
     }),
     column: name,
     tables: z
-      .array(z.preprocess(expanded, z.strictObject({ ...place, column: name.optional() })))
+      .array(z.preprocess(expanded, z.strictObject({ ...place, column: name.optional(), via: name.optional() })))
       .min(1, 'list at least one table')
       .max(TABLES_MAX),
-    shared: z
-      .array(z.preprocess(expanded, z.strictObject(place)))
-      .max(TABLES_MAX)
-      .nullish(),
+    shared: names,
+    global: names,
+    local: names,
+    setting: z
+      .string()
+      .regex(/^(?!meridian\.)[a-z_]\w{0,62}(\.[a-z_]\w{0,62}){1,3}$/i, 'write a name with a dot, such as app.tenant_id')
+      .transform((text) => text.toLowerCase())
+      .optional(),
   })
   .transform((file, context) => {
     const seen = new Set<string>()
-    for (const list of ['tables', 'shared'] as const) {
+    for (const list of ['tables', 'global', 'local', 'shared'] as const) {
       for (const [index, table] of (file[list] ?? []).entries()) {
         if (seen.has(quoteTable(table)))
           context.addIssue({ code: 'custom', path: [list, index], message: `${formatTable(table)} is listed twice` })
@@ -67,7 +91,14 @@ export const tablesFile: z.ZodType<Tables> = z
     }
     return {
       keyspace: file.keyspace,
-      tables: file.tables.map((table) => ({ ...table, column: table.column ?? file.column })),
+      tables: file.tables.map(({ via, ...table }) => ({
+        ...table,
+        column: table.column ?? file.column,
+        ...(via !== undefined && { via }),
+      })),
       shared: file.shared ?? [],
+      ...(file.global && { global: file.global }),
+      ...(file.local && { local: file.local }),
+      ...(file.setting !== undefined && { setting: file.setting }),
     }
   })

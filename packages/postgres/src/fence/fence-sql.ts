@@ -1,8 +1,10 @@
+import { NO_TENANT } from '../keys.ts'
 import type { KeyType } from '../keys.ts'
 import { quoteName, quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import type { ShardedTable } from '../tables-file.ts'
 import { entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
+import { globalSql } from './global-sql.ts'
 import { LEASES } from './lease-groups.ts'
 import { CHANGE_LOCK } from './locks.ts'
 import { CHANGES_SQL } from './mirror.ts'
@@ -36,7 +38,11 @@ create table if not exists meridian.installation (
   layout integer not null default 1,
   complete boolean not null default false
 );
+-- The tenant column of a global table is empty, and that of a shared one NULL.
 create table if not exists meridian.listed_table (relation regclass primary key, tenant_column name);
+create table if not exists meridian.local_table (relation regclass primary key);
+-- The application's own name for meridian.key, if it has one.
+create table if not exists meridian.tenant_setting (name text primary key);
 create table if not exists meridian.shard (
   id text unique,
   start_key bytea primary key,
@@ -78,7 +84,7 @@ create unlogged sequence if not exists meridian.recalls;
 -- Until this time, the shards are frozen for a change of the schema, or about to be.
 create unlogged sequence if not exists meridian.paused_until minvalue 0;
 grant usage on schema meridian to public;
-grant select on meridian.installation, meridian.shard, meridian.fence, meridian.removed_shards,
+grant select on meridian.installation, meridian.listed_table, meridian.tenant_setting, meridian.shard, meridian.fence, meridian.removed_shards,
   meridian.calm, meridian.narrowed, meridian.revoked, meridian.replaced, meridian.paused_until to public;
 
 create or replace function meridian.now_ms() returns bigint language sql volatile
@@ -93,6 +99,7 @@ begin
     hint = 'Run the transaction again, in the region that owns the tenant.';
 end $$;
 ${lookUpSql(type)}
+${globalSql(type)}
 ${CHANGES_SQL}
 ${WATCH_SQL}
 
@@ -127,29 +134,47 @@ grant execute on function meridian.now_ms, meridian.gauge, meridian.refuse, meri
 export const openFenceSql = (type: KeyType): string => `
 select pg_advisory_xact_lock(${CHANGE_LOCK});
 create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql as $$ begin return false; end $$;
-create or replace function meridian.at_commit() returns trigger language plpgsql as $$ begin return null; end $$;`
+create or replace function meridian.at_commit() returns trigger language plpgsql as $$ begin return null; end $$;
+create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$ begin return null; end $$;`
 
 /** The row triggers of a sharded table. PostgreSQL copies them to its partitions. */
 export const ROW_TRIGGERS = ['meridian_write', 'meridian_delete', 'meridian_tenant'] as const
 export const TRUNCATE_TRIGGER = 'meridian_truncate'
 
 /**
- * The statement for each of {@link ROW_TRIGGERS}. `WHEN` runs at once for each row, even in a deferred trigger. It is
- * short, because PostgreSQL compiles it again for each statement.
+ * The statement for each of {@link ROW_TRIGGERS} that the table needs. `WHEN` runs at once for each row, even in a deferred
+ * trigger. It is short, because PostgreSQL compiles it again for each statement.
+ *
+ * @param isNullable its tenant column may be NULL. Without this, the triggers refuse such a row
  */
-export function rowTriggerSql(type: KeyType, table: ShardedTable): Record<(typeof ROW_TRIGGERS)[number], string> {
+export function rowTriggerSql(
+  type: KeyType,
+  table: ShardedTable,
+  isNullable = false,
+): Partial<Record<(typeof ROW_TRIGGERS)[number], string>> {
+  const isGlobal = table.column === NO_TENANT
   const tenant = (row: string): string => `${row}.${quoteName(table.column)}`
+  const admission = (row: string): string => {
+    const ofHome = `meridian.admit_global(${row}.tableoid)`
+    if (isGlobal) return ofHome
+    const ofTenant = `meridian.admit(${tenant(row)}::${type})`
+    return isNullable ? `case when ${tenant(row)} is null then ${ofHome} else ${ofTenant} end` : ofTenant
+  }
   const admits = (name: string, events: string, row: string): string =>
     `create constraint trigger ${name} after ${events} on ${quoteTable(table)} initially deferred for each row
-       when (meridian.admit(${tenant(row)}::${type}))
-       execute function meridian.at_commit()`
-  const exact = exactly(type)
-  return {
+       when (${admission(row)})
+       execute function meridian.${isGlobal || isNullable ? 'at_global_commit' : 'at_commit'}()`
+  const fence = {
     meridian_write: admits('meridian_write', 'insert or update', 'new'),
     meridian_delete: admits('meridian_delete', 'delete', 'old'),
+  }
+  if (isGlobal) return fence
+  const exact = exactly(type)
+  return {
+    ...fence,
     // Not `update of`: that misses a change by another trigger.
     meridian_tenant: `create trigger meridian_tenant after update on ${quoteTable(table)} for each row
-       when (${tenant('old')}${exact} <> ${tenant('new')}${exact})
+       when (${tenant('old')}${exact} ${isNullable ? 'is distinct from' : '<>'} ${tenant('new')}${exact})
        execute function meridian.forbid('a change of the tenant', 'Insert a new row, and delete the old one.')`,
   }
 }

@@ -1,13 +1,14 @@
-import { EMPTY_KEY, MeridianError } from '@meridian/topology'
+import { MeridianError } from '@meridian/topology'
 import { agentSql } from '../agent/agent-sql.ts'
 import { GUARD_TRIGGERS, guardTriggerSql } from '../agent/sql/guard-sql.ts'
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fenceSql, ROW_TRIGGERS, rowTriggerSql, TRUNCATE_TRIGGER, truncateTriggerSql } from '../fence/fence-sql.ts'
-import { tenantAtOrAbove } from '../keys.ts'
+import { homeTenant } from '../keys.ts'
 import type { KeyType } from '../keys.ts'
 import { formatTable, quoteTable, quoteText } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
+import { copiedTables } from '../tables-file.ts'
 import type { ShardedTable, Tables } from '../tables-file.ts'
 import { findInstallation, SCHEMA_VERSION } from './installation.ts'
 import { runSteps } from './steps.ts'
@@ -36,7 +37,7 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
   const first = `insert into meridian.installation (version, keyspace, key_type)
     values (${SCHEMA_VERSION}, ${quoteText(file.keyspace)}, '${keyType}');`
   const unclaimed = `insert into meridian.shard (start_key, end_key, low, layout)
-    values ('', '', ${quoteText(tenantAtOrAbove(keyType, EMPTY_KEY) ?? '')}, 1);`
+    values ('', '', ${quoteText(homeTenant(keyType))}, 1);`
   const own = before === undefined ? [first, ...(adopt ? [unclaimed] : [])] : []
   // What an administrator adds must belong to the agent's role too.
   const asOwner = await value<string>(
@@ -52,15 +53,20 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
   const steps = before?.isOutdated
     ? [step('upgrade the fence', fenceSql(keyType)), step('upgrade the schema meridian', agentSql(keyType))]
     : [step('create the schema meridian', fenceSql(keyType), agentSql(keyType), ...own)]
-  for (const table of file.tables) steps.push(...(await fenceSteps(db, keyType, table)))
+  for (const table of copiedTables(file)) steps.push(...(await fenceSteps(db, keyType, table)))
   const listed = [
-    ...file.tables.map((table) => `(${quoteText(quoteTable(table))}, ${quoteText(table.column)})`),
+    ...copiedTables(file).map((table) => `(${quoteText(quoteTable(table))}, ${quoteText(table.column)})`),
     ...file.shared.map((table) => `(${quoteText(quoteTable(table))}, null)`),
   ]
+  const texts = (all: readonly string[]): string => `unnest(array[${all.map(quoteText).join(', ')}]::text[])`
   steps.push({
     title: 'record the tables',
     sql: `delete from meridian.listed_table;
 insert into meridian.listed_table values ${listed.join(', ')};
+delete from meridian.local_table;
+insert into meridian.local_table select ${texts((file.local ?? []).map(quoteTable))}::regclass;
+delete from meridian.tenant_setting;
+insert into meridian.tenant_setting select ${texts(file.setting === undefined ? [] : [file.setting])};
 update meridian.installation set complete = true, version = ${SCHEMA_VERSION};`,
   })
   return steps
@@ -68,12 +74,22 @@ update meridian.installation set complete = true, version = ${SCHEMA_VERSION};`,
 
 /** None if the table and its partitions have all their triggers. */
 export async function fenceSteps(db: Database, keyType: KeyType, table: ShardedTable): Promise<Step[]> {
-  const triggers = { ...rowTriggerSql(keyType, table), ...guardTriggerSql(table) }
+  const isNullable = await value<boolean>(
+    db,
+    'select not attnotnull from pg_attribute where attrelid = $1::regclass and attname = $2',
+    [quoteTable(table), table.column],
+  )
+  const triggers = { ...rowTriggerSql(keyType, table, isNullable), ...guardTriggerSql(table) }
   const parts = await partsOf(db, table)
+  const present = parts[0]?.triggers ?? []
+  // The column has become nullable since.
+  const outdated =
+    isNullable === true && !parts[0]?.admitsGlobal ? ROW_TRIGGERS.filter((name) => present.includes(name)) : []
   const missing = [
+    ...outdated.map((name) => `drop trigger ${name} on ${quoteTable(table)}`),
     ...[...ROW_TRIGGERS, ...GUARD_TRIGGERS]
-      .filter((name) => !parts[0]?.triggers.includes(name))
-      .map((name) => triggers[name]),
+      .filter((name) => !present.includes(name) || outdated.some((each) => each === name))
+      .flatMap((name) => triggers[name] ?? []),
     ...parts.filter((part) => !part.triggers.includes(TRUNCATE_TRIGGER)).map(truncateTriggerSql),
   ]
   if (missing.length === 0) return []
@@ -81,10 +97,14 @@ export async function fenceSteps(db: Database, keyType: KeyType, table: ShardedT
 }
 
 /** The table, and then its partitions at all levels. */
-function partsOf(db: Database, table: QualifiedName): Promise<(QualifiedName & { triggers: string[] })[]> {
+function partsOf(
+  db: Database,
+  table: QualifiedName,
+): Promise<(QualifiedName & { triggers: string[]; admitsGlobal: boolean })[]> {
   return rows(
     db,
-    `select n.nspname as schema, c.relname as name, array(select tgname::text from pg_trigger where tgrelid = c.oid) as triggers
+    `select n.nspname as schema, c.relname as name, array(select tgname::text from pg_trigger where tgrelid = c.oid) as triggers,
+       exists (select from pg_trigger where tgrelid = c.oid and tgfoid = to_regproc('meridian.at_global_commit')) as "admitsGlobal"
      from pg_class c join pg_namespace n on n.oid = c.relnamespace
      where c.oid = $1::regclass or c.oid in (select relid from pg_partition_tree($1::regclass))
      order by c.oid <> $1::regclass, 1, 2`,

@@ -2,7 +2,9 @@ import { MeridianError } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { NO_TENANT } from '../keys.ts'
 import type { KeyType } from '../keys.ts'
+import type { QualifiedName } from '../quoting.ts'
 import type { Tables } from '../tables-file.ts'
 
 /** Version of the schema `meridian`. `install` upgrades earlier ones. */
@@ -40,13 +42,27 @@ export async function findInstallation(db: Database): Promise<Installation | und
      from meridian.listed_table t join pg_class c on c.oid = t.relation join pg_namespace n on n.oid = c.relnamespace
      order by 1, 2`,
   )
+  const isOutdated = head.version < SCHEMA_VERSION
+  const [more] = isOutdated
+    ? []
+    : await rows<{ local: QualifiedName[]; setting: string | null }>(
+        db,
+        `select (select name from meridian.tenant_setting) as setting,
+           coalesce(json_agg(json_build_object('schema', nspname, 'name', relname) order by nspname, relname), '[]') as local
+         from meridian.local_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = c.relnamespace`,
+      )
   return {
     keyspace: head.keyspace,
     keyType: head.key_type,
     complete: head.complete,
-    isOutdated: head.version < SCHEMA_VERSION,
-    tables: listed.flatMap(({ column, ...table }) => (column === null ? [] : [{ ...table, column }])),
+    isOutdated,
+    tables: listed.flatMap(({ column, ...table }) =>
+      column === null || column === NO_TENANT ? [] : [{ ...table, column }],
+    ),
     shared: listed.flatMap(({ column, ...table }) => (column === null ? [table] : [])),
+    global: listed.flatMap(({ column, ...table }) => (column === NO_TENANT ? [table] : [])),
+    local: more?.local ?? [],
+    ...(more?.setting && { setting: more.setting }),
   }
 }
 

@@ -1,7 +1,7 @@
 import { GATE_LOCKS } from '../../fence/fence-sql.ts'
-import { keySql } from '../../keys.ts'
+import { homeTenant, keySql, NO_TENANT } from '../../keys.ts'
 import type { KeyType } from '../../keys.ts'
-import { quoteName, quoteTable } from '../../quoting.ts'
+import { quoteName, quoteTable, quoteText } from '../../quoting.ts'
 import type { ShardedTable } from '../../tables-file.ts'
 import { BY_INDEX } from './copy-sql.ts'
 
@@ -30,6 +30,7 @@ create or replace function meridian.skips(tenant text) returns boolean language 
 declare
   own text;
 begin
+  tenant := coalesce(tenant, ${quoteText(homeTenant(type))});
   if current_setting('meridian.accepted', true) = ('=' || tenant) collate "C" then return false; end if;
   own := meridian.own_stream();
   if own = '-' then return false; end if;
@@ -44,9 +45,10 @@ grant execute on function meridian.own_stream, meridian.skips to public;
 export const GUARD_TRIGGERS = ['meridian_guard_write', 'meridian_guard_delete'] as const
 
 export function guardTriggerSql(table: ShardedTable): Record<(typeof GUARD_TRIGGERS)[number], string> {
+  const tenant = (row: string): string => (table.column === NO_TENANT ? 'null' : `${row}.${quoteName(table.column)}`)
   const guards = (name: string, events: string, row: string): string =>
     `create trigger ${name} before ${events} on ${quoteTable(table)} for each row
-       when (meridian.skips(${row}.${quoteName(table.column)}::text)) execute function meridian.skip();
+       when (meridian.skips(${tenant(row)}::text)) execute function meridian.skip();
      alter table ${quoteTable(table)} enable replica trigger ${name}`
   return {
     meridian_guard_write: guards('meridian_guard_write', 'insert or update', 'new'),

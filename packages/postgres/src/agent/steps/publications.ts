@@ -6,6 +6,7 @@ import type { Installation } from '../../install/installation.ts'
 import { common, minus, union } from '../../key-sets.ts'
 import { rangesCondition } from '../../keys.ts'
 import { quoteName } from '../../quoting.ts'
+import { copiedTables } from '../../tables-file.ts'
 import { ALL_ROWS } from '../names.ts'
 import type { ActionOf } from '../plan/step.ts'
 import { LOCK_PUBLICATIONS } from '../sql/filter-sql.ts'
@@ -22,9 +23,9 @@ export async function lockPublications(db: Database): Promise<void> {
 }
 
 /** The row filter for each name of a tenant column. */
-function conditionsOf({ tables, keyType }: Installation, keys: readonly KeyRange[]): Record<string, string> {
-  const columns = new Set(tables.map(({ column }) => column))
-  return Object.fromEntries([...columns].map((column) => [column, rangesCondition(keyType, column, keys)]))
+function conditionsOf(own: Installation, keys: readonly KeyRange[]): Record<string, string> {
+  const columns = new Set(copiedTables(own).map(({ column }) => column))
+  return Object.fromEntries([...columns].map((column) => [column, rangesCondition(own.keyType, column, keys)]))
 }
 
 /** Creates a publication, or gives it the present tables. Without keys it has all rows. */

@@ -4,6 +4,7 @@ import type { Database } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
 import { rangesCondition } from '../../keys.ts'
 import { formatTable, quoteTable } from '../../quoting.ts'
+import { copiedTables } from '../../tables-file.ts'
 import { narrow } from './publications.ts'
 
 /** One transaction deletes from so many pages of a table: 16 MB. */
@@ -14,9 +15,9 @@ const hasRows = async (db: Database, from: string): Promise<boolean> =>
 
 /** The first table that has rows of these keys. */
 export async function tableWithRows(db: Database, keys: readonly KeyRange[]): Promise<string | undefined> {
-  const { tables, keyType } = await readInstallation(db)
-  for (const table of tables) {
-    if (await hasRows(db, `${quoteTable(table)} where ${rangesCondition(keyType, table.column, keys)}`))
+  const own = await readInstallation(db)
+  for (const table of copiedTables(own)) {
+    if (await hasRows(db, `${quoteTable(table)} where ${rangesCondition(own.keyType, table.column, keys)}`))
       return formatTable(table)
   }
   return undefined
@@ -29,9 +30,9 @@ export async function tableWithRows(db: Database, keys: readonly KeyRange[]): Pr
  */
 export async function purge(db: Database, keys: readonly KeyRange[]): Promise<void> {
   await narrow(db, keys)
-  const { tables, keyType } = await readInstallation(db)
-  for (const table of tables) {
-    const from = `${quoteTable(table)} where ${rangesCondition(keyType, table.column, keys)}`
+  const own = await readInstallation(db)
+  for (const table of copiedTables(own)) {
+    const from = `${quoteTable(table)} where ${rangesCondition(own.keyType, table.column, keys)}`
     while (await hasRows(db, from)) {
       const pages = await value<string>(
         db,
