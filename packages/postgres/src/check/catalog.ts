@@ -76,12 +76,18 @@ export interface Relation extends QualifiedName {
   readonly triggers: readonly { readonly name: string; readonly enabled: string }[]
 }
 
-/** A listed table that can be sharded. */
-export interface Sharded extends Relation {
-  readonly tenant: Column
-  readonly keyType: KeyType
+/** A listed table that can be fenced and streamed. */
+export interface Copied extends Relation {
+  /** A global table has none. */
+  readonly tenant?: Column
   /** At all levels. */
   readonly partitions: readonly Relation[]
+}
+
+/** A listed table that can be sharded. */
+export interface Sharded extends Copied {
+  readonly tenant: Column
+  readonly keyType: KeyType
 }
 
 export const isSame = (a: QualifiedName, b: QualifiedName): boolean => a.schema === b.schema && a.name === b.name
@@ -149,7 +155,7 @@ export function readRelations(db: Database, only?: readonly QualifiedName[]): Pr
               and not row_security_active(c.oid) as "isReadable",
             exists (select from pg_depend where classid = 'pg_class'::regclass and objid = c.oid and deptype = 'e') as "ofExtension",
             (select a.attname from pg_trigger t join pg_depend d on d.classid = 'pg_trigger'::regclass and d.objid = t.oid
-               join pg_attribute a on a.attrelid = c.oid and d.refobjid = c.oid and a.attnum = d.refobjsubid
+               join pg_attribute a on a.attrelid = c.oid and d.refobjid = c.oid and a.attnum = d.refobjsubid and a.attnum > 0
              where t.tgrelid = c.oid and t.tgname = '${ROW_TRIGGERS[0]}' limit 1) as "fencedBy",
             ${list(COLUMNS)} as columns, ${list(INDEXES)} as indexes, ${list(FOREIGN_KEYS)} as "foreignKeys",
             ${list('select tgname as name, tgenabled as enabled from pg_trigger where tgrelid = c.oid and not tgisinternal')} as triggers

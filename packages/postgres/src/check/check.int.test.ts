@@ -47,7 +47,6 @@ describe.each(findPostgres())('check on PostgreSQL $major', (programs) => {
       ...[odd, 'deferred', 'fitting', 'included', 'keyless', 'parts'].map((name) => `replica-identity ${name}`),
       // On 15 the owner is a superuser, whom no policy binds.
       ...(programs.major > 15 ? ['row-security secure'] : []),
-      `tenant-nullable ${odd}`,
       'unlogged keyless',
     ])
     await fix(await database.connect('postgres'), before?.findings)

@@ -1,33 +1,31 @@
 import { MeridianError } from '@meridian/topology'
 import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
-import { GUARD_TRIGGERS } from '../agent/sql/guard-sql.ts'
-import { ROW_TRIGGERS, TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { unclaimedRanges } from '../fence/fence.ts'
-import { findInstallation, OUTDATED } from '../install/installation.ts'
-import type { Installation } from '../install/installation.ts'
+import { findInstallation } from '../install/installation.ts'
 import type { KeyType } from '../keys.ts'
 import { formatTable, quoteTable } from '../quoting.ts'
 import type { Tables } from '../tables-file.ts'
 import { isSame, readRelations } from './catalog.ts'
-import type { Relation } from './catalog.ts'
+import type { Copied, Relation, Sharded } from './catalog.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { foreignKeyFindings } from './foreign-key-findings.ts'
+import { installedFindings } from './installed-findings.ts'
+import { addJoiningFindings } from './joining-findings.ts'
 import { exposureFindings, ownerFinding } from './role-findings.ts'
 import { addSequenceFindings, SEQUENCE_STEP } from './sequence-findings.ts'
 import type { WithTables } from './sequence-findings.ts'
 import { serverFindings, unusableServer } from './server-findings.ts'
 import { streamFindings } from './stream-findings.ts'
 import type { StreamTrial } from './stream-findings.ts'
-import { findSharded, findTable, tableFindings } from './table-findings.ts'
-import type { Sharded } from './table-findings.ts'
+import { findCopied, findSharded, findTable, tableFindings } from './table-findings.ts'
 import { uncopiedFindings } from './uncopied-findings.ts'
 
 /** What `check` says of one database. */
 export interface Checked {
   readonly installed: boolean
-  /** Whether a sharded table has a row. */
+  /** Whether a tenant table or a global table has a row. */
   readonly hasRows: boolean
   /** Undefined if no table can be sharded. */
   readonly keyType: KeyType | undefined
@@ -38,6 +36,7 @@ export interface Checked {
 interface Inspected extends WithTables, Omit<Checked, 'findings'> {
   /** The same for two connections to one database. */
   readonly identity: string | undefined
+  readonly hasTenants?: boolean
   /** It takes writes to keys that no range has claimed. */
   readonly isAdopted?: boolean
   /** Nothing about its server or role is refused. */
@@ -75,7 +74,8 @@ export async function check(
   const inspected: Inspected[] = []
   for (const db of databases) inspected.push(await inspect(db, tables))
   for (const [at, each] of inspected.entries()) each.findings.push(...differences(each, inspected, at))
-  await addSequenceFindings(inspected, tables.shared)
+  await addJoiningFindings(inspected)
+  await addSequenceFindings(inspected, tables)
   const streamsTried = trial !== undefined && inspected.length > 1 && inspected.every(({ mayStream }) => mayStream)
   if (streamsTried)
     for (const [at, found] of (await streamFindings(trial)).entries()) inspected[at]?.findings.push(...found)
@@ -98,13 +98,12 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
   )
   const unusable = await unusableServer(db)
   if (unusable !== undefined)
-    return { db, identity, installed: false, hasRows: false, keyType: undefined, sharded: [], findings: [unusable] }
+    return { db, identity, installed: false, hasRows: false, keyType: undefined, copied: [], findings: [unusable] }
   const findings = await serverFindings(db)
   const mayStream = findings.every(({ severity }) => severity !== 'refused')
   const [installation, relations] = [await findInstallation(db), await readRelations(db)]
   const role = (await value<string>(db, 'select current_user')) ?? ''
   const sharded: Sharded[] = []
-  let hasRows = false
   for (const listed of file.tables) {
     const table = findSharded(relations, listed)
     if ('severity' in table) {
@@ -118,7 +117,11 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
     }
     sharded.push(table)
     findings.push(...(await tableFindings(db, table, role)))
-    if (table.isReadable) hasRows ||= (await value(db, `select true from ${quoteTable(table)} limit 1`)) === true
+  }
+  const copied: Copied[] = [...sharded]
+  for (const table of (file.global ?? []).map((listed) => findCopied(relations, listed))) {
+    findings.push(...('severity' in table ? [table] : await tableFindings(db, table, role)))
+    if (!('severity' in table)) copied.push(table)
   }
   const keyType = sharded[0]?.keyType
   const encoding = await value<string>(db, 'show server_encoding')
@@ -128,12 +131,12 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
     ...(await foreignKeyFindings(db, relations, file, sharded)),
     ...(await exposureFindings(
       db,
-      sharded.flatMap(({ owner, owned }) => (owned ? [owner] : [])),
+      copied.flatMap(({ owner, owned }) => (owned ? [owner] : [])),
     )),
     ...otherTables(relations, file),
     ...(installation === undefined
       ? []
-      : [...installedFindings(installation, file, sharded), ...(await uncopiedFindings(db, sharded))]),
+      : [...installedFindings(installation, file, copied, keyType), ...(await uncopiedFindings(db, copied))]),
   )
   const isAdopted = installation !== undefined && (await unclaimedRanges(db)).length > 0
   return {
@@ -143,14 +146,21 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
     mayStream,
     encoding,
     installed: installation !== undefined,
-    hasRows,
+    hasRows: await haveRows(db, copied),
+    hasTenants: await haveRows(db, sharded),
     keyType,
-    sharded,
+    copied,
     findings,
   }
 }
 
-function otherTables(relations: readonly Relation[], { tables, shared }: Tables): Finding[] {
+async function haveRows(db: Database, tables: readonly Relation[]): Promise<boolean> {
+  for (const table of tables.filter(({ isReadable }) => isReadable))
+    if (await value(db, `select true from ${quoteTable(table)} limit 1`)) return true
+  return false
+}
+
+function otherTables(relations: readonly Relation[], { tables, shared, global = [], local = [] }: Tables): Finding[] {
   const names = (list: Tables['shared']): string =>
     list.slice(0, NAMES_MAX).map(formatTable).join(', ') +
     (list.length > NAMES_MAX ? ` and ${list.length - NAMES_MAX} more` : '')
@@ -159,10 +169,10 @@ function otherTables(relations: readonly Relation[], { tables, shared }: Tables)
       ['r', 'p'].includes(table.kind) &&
       table.root === null &&
       !table.ofExtension &&
-      ![...tables, ...shared].some((each) => isSame(each, table)),
+      ![...tables, ...shared, ...global, ...local].some((each) => isSame(each, table)),
   )
   return [
-    ...shared.map((table) => findTable(relations, table)).filter((each) => 'severity' in each),
+    ...[...shared, ...local].map((table) => findTable(relations, table)).filter((each) => 'severity' in each),
     ...(shared.length === 0
       ? []
       : [
@@ -178,37 +188,10 @@ function otherTables(relations: readonly Relation[], { tables, shared }: Tables)
           warning(
             'unlisted',
             names(unlisted),
-            'not in the tables file. These rows stay where they are written when a tenant moves.',
+            'not in the tables file. These rows stay where they are written when a tenant moves. If that is right, list them under "local".',
           ),
         ]),
   ]
-}
-
-function installedFindings(installation: Installation, file: Tables, sharded: readonly Sharded[]): Finding[] {
-  const found: Finding[] = []
-  const refuse = (subject: string, message: string): void =>
-    void found.push(
-      refused('installed', subject, `${message} Only tables can be added; for anything else, uninstall first.`),
-    )
-  const [{ keyType } = installation] = sharded
-  if (installation.keyspace !== file.keyspace || installation.keyType !== keyType)
-    refuse('database', `serves the keyspace ${installation.keyspace} with ${installation.keyType} keys.`)
-  if (installation.isOutdated) found.push(warning('fence-outdated', 'database', `${OUTDATED}.`))
-  for (const table of installation.tables) {
-    // The triggers follow a column that is renamed.
-    const isRenamed = sharded.some((each) => isSame(each, table) && each.fencedBy === each.tenant.name)
-    if (!isRenamed && !file.tables.some((each) => isSame(each, table) && each.column === table.column))
-      refuse(formatTable(table), `is sharded by ${table.column}, and the tables file does not say so.`)
-  }
-  for (const part of sharded.flatMap((table) => [table, ...table.partitions])) {
-    if (
-      ![...ROW_TRIGGERS, ...GUARD_TRIGGERS, TRUNCATE_TRIGGER].every((name) =>
-        part.triggers.some((trigger) => trigger.name === name),
-      )
-    )
-      found.push(warning('fence-missing', formatTable(part), 'lacks triggers of the fence. Run install.'))
-  }
-  return found
 }
 
 function differences(own: Inspected, all: readonly Inspected[], at: number): Finding[] {
@@ -227,8 +210,8 @@ function differences(own: Inspected, all: readonly Inspected[], at: number): Fin
         `has the encoding ${own.encoding}, and the first one ${encoding}. A character that one of them lacks stops its stream.`,
       ),
     )
-  const other = all.findIndex((each, index) => each.hasRows && (each.installed || index < at))
-  if (own.hasRows && !own.installed && other >= 0) {
+  const other = all.findIndex((each, index) => each.hasTenants && (each.installed || index < at))
+  if (own.hasTenants && !own.installed && other >= 0) {
     const message = `has rows, and so has database ${other + 1}. Only one can be adopted: empty the sharded tables of the others.`
     found.push(refused('rows-twice', 'database', message))
   }
@@ -237,7 +220,7 @@ function differences(own: Inspected, all: readonly Inspected[], at: number): Fin
     const message = `is adopted, and so is database ${adopted + 1}. If it is a copy, uninstall it and empty its sharded tables.`
     found.push(refused('rows-twice', 'database', message))
   }
-  const columnsOf = ({ columns }: Sharded): string[] =>
+  const columnsOf = ({ columns }: Copied): string[] =>
     columns.map(({ name, type, generated, labels }) =>
       [
         name,
@@ -248,8 +231,8 @@ function differences(own: Inspected, all: readonly Inspected[], at: number): Fin
         .flat()
         .join(' '),
     )
-  for (const table of own.sharded) {
-    const first = all[0]?.sharded.find((each) => isSame(each, table)) ?? table
+  for (const table of own.copied) {
+    const first = all[0]?.copied.find((each) => isSame(each, table)) ?? table
     const odd = [...new Set(columnsOf(table)).symmetricDifference(new Set(columnsOf(first)))]
     if (odd.length > 0)
       found.push(

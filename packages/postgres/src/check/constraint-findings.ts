@@ -1,16 +1,19 @@
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { findInstallation } from '../install/installation.ts'
+import { NO_TENANT } from '../keys.ts'
 import { formatTable, quoteTable } from '../quoting.ts'
-import type { Sharded } from './catalog.ts'
+import type { Copied } from './catalog.ts'
 import { findDuplicates } from './duplicates.ts'
 import { asWarning, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { formatRow, namingColumns, readUniqueRules, textsSql } from './unique-rules.ts'
 
 /** Unique indexes and exclusion constraints that two regions can break together. */
-export async function uniqueFindings(db: Database, table: Sharded): Promise<Finding[]> {
+export async function uniqueFindings(db: Database, table: Copied): Promise<Finding[]> {
   const { tenant } = table
+  // One region writes a global table.
+  if (tenant === undefined) return []
   return (await readUniqueRules(db, table)).flatMap((rule) => {
     const equal = table.columns.filter(({ name }) => rule.equalColumns.includes(name))
     // Any other uuid may come from a client, or from another system.
@@ -29,16 +32,16 @@ export async function uniqueFindings(db: Database, table: Sharded): Promise<Find
 }
 
 /** Rows that break a constraint of their table. They do not stop an upgrade, without which no agent serves. */
-export async function rowFindings(db: Database, table: Sharded): Promise<Finding[]> {
-  const subject = formatTable(table)
-  const found = (await findDuplicates(db, table, table.tenant.name, 1)).map(({ constraint, keys }) =>
+export async function rowFindings(db: Database, table: Copied): Promise<Finding[]> {
+  const [subject, tenant] = [formatTable(table), table.tenant?.name ?? NO_TENANT]
+  const found = (await findDuplicates(db, table, tenant, 1)).map(({ constraint, keys }) =>
     refused(
       'duplicate',
       subject,
       `the rows ${keys.join(' and ')} break ${constraint}. Change or delete one, at its owner. verify lists more.`,
     ),
   )
-  const columns = namingColumns(table, table.tenant.name)
+  const columns = namingColumns(table, tenant)
   for (const { name, part, holds } of await rows<Record<'name' | 'part' | 'holds', string>>(db, NOT_VALID, [
     quoteTable(table),
   ])) {

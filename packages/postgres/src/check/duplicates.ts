@@ -1,5 +1,6 @@
 import { rows } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { NO_TENANT } from '../keys.ts'
 import { quoteTable } from '../quoting.ts'
 import type { Relation } from './catalog.ts'
 import { formatRow, namingColumns, readUniqueRules, textsSql } from './unique-rules.ts'
@@ -19,6 +20,7 @@ export async function findDuplicates(
   tenant: string,
   limit: number,
 ): Promise<Duplicate[]> {
+  if (tenant === NO_TENANT) return []
   const columns = namingColumns(table, tenant)
   const found: Duplicate[] = []
   for (const rule of await readUniqueRules(db, table)) {

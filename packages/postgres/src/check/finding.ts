@@ -1,3 +1,12 @@
+/**
+ * What a fix needs besides the agent's login.
+ *
+ * - `superuser`: or the administrator of a managed service
+ * - `restart`: of PostgreSQL, after the statements
+ * - `review`: a person's decision. It deletes rows, blocks a table for long, or changes what the application does
+ */
+type FixNeed = 'superuser' | 'restart' | 'review'
+
 /** Something that `check` has found in one database. */
 export interface Finding {
   /** `refused` stops `install`. */
@@ -9,6 +18,8 @@ export interface Finding {
   readonly message: string
   /** Statements that fix it. Each runs in a transaction of its own. */
   readonly fix: readonly string[]
+  /** Empty if a program may run the fix with the agent's login, while the application runs. */
+  readonly fixNeeds: readonly FixNeed[]
 }
 
 const finding =
@@ -19,9 +30,13 @@ const finding =
     subject,
     message,
     fix,
+    fixNeeds: [],
   })
 
 export const refused = finding('refused')
 export const warning = finding('warning')
+
+export const needing = (found: Finding, ...needs: FixNeed[]): Finding =>
+  found.fix.length === 0 ? found : { ...found, fixNeeds: [...found.fixNeeds, ...needs] }
 
 export const asWarning = (found: Finding): Finding => ({ ...found, severity: 'warning' })

@@ -26,7 +26,7 @@ const said = (findings: readonly Finding[], wanted: string): string[] =>
     code === wanted ? `${severity} ${subject}: ${message}` : [],
   )
 
-/** Runs each printed line as a superuser, and checks again, until none is printed. @returns their codes, and what is still refused */
+/** Runs each printed line with the rights that it asks for, and checks again, until none is printed. @returns their codes, and what is still refused */
 async function followAdvice(
   databases: readonly TestDatabase[],
   tables: Tables,
@@ -36,7 +36,7 @@ async function followAdvice(
   const ran = new Set<string>()
   for (let round = 0; round < 4; round++) {
     const found = (await check(agents, tables)).databases.flatMap(({ findings }, at) =>
-      findings.map((each) => ({ ...each, admin: admins[at] })),
+      findings.map((each) => ({ ...each, admin: (each.fixNeeds.includes('superuser') ? admins : agents)[at] })),
     )
     if (found.every(({ fix }) => fix.length === 0))
       return {
@@ -51,8 +51,8 @@ async function followAdvice(
   throw new Error('the fixes do not remove their findings')
 }
 
-// `@` is the table's name. Each has a nullable tenant and a sequence, and gets FAULTS.
-const COLUMNS = 't int, id serial, n int'
+// `@` is the table's name. Each has a sequence, and gets FAULTS.
+const COLUMNS = 't int not null, id serial, n int'
 const partitioned = (key: string): string => `create table "@" (${COLUMNS}${key}) partition by hash (id);
   create unlogged table "@0" partition of "@" for values with (modulus 2, remainder 0);
   create table "@1" partition of "@" for values with (modulus 2, remainder 1) partition by range (id);
@@ -74,7 +74,12 @@ const KINDS: Readonly<Record<string, string>> = {
   computed: plain(', primary key (id), g int not null generated always as (id * 2) stored, unique (t, g)'),
   nothing: `${plain()} alter table "@" replica identity nothing`,
   name_taken: `${plain()} create index "@_tenant_identity" on "@" (n)`,
-  interrupted: `${plain()} alter table "@" add constraint meridian_not_null check (t is not null) not valid`,
+  interrupted: plain(),
+  nullable: `${plain(`, primary key (id), body json default '{}'`)} alter table "@" alter t drop not null`,
+  global_keyed: plain(),
+  global_keyless: plain(''),
+  global_unique: plain(`, unique (id), body json default '{}'`),
+  global_parts: partitioned(''),
   referring: `create unlogged table kinds (id serial primary key); ${plain(', primary key (id), kind int references kinds')}`,
   filtered: `${plain(', primary key (id), k serial, unique (t, k)')} alter table "@" set logged; create publication f for table "@" where (id > 0)`,
   listed: `${plain()} alter table "@" set logged; create publication l for table "@" (id, t)`,
@@ -102,7 +107,9 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     const schema = Object.entries(KINDS).map(([name, sql]) => named(`${sql}; ${FAULTS}`, name))
     const addOne = `create function add_one() returns trigger language plpgsql as 'begin new.n := new.n + 1; return new; end'`
     const databases = await pair('kinds', [addOne, ...schema].join(';'))
-    const tables = file(names, ['kinds'])
+    const global = names.filter((name) => name.startsWith('global'))
+    const tenant = names.filter((name) => !global.includes(name))
+    const tables = tablesFile.parse({ keyspace: 'shop', column: 't', tables: tenant, shared: ['kinds'], global })
     const [admin, standby] = [await databases[0].session('postgres'), await databases[1].session('postgres')]
     await admin.query('insert into interrupted (t) values (50), (50)')
     await expect(
@@ -115,7 +122,7 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     // On 15 the agent is a superuser.
     const ofRole = programs.major > 15 ? ['rights', 'row-security'] : []
     expect(await followAdvice(databases, tables)).toEqual({
-      ran: ['replica-identity', 'replica-trigger', ...ofRole, 'sequence', 'tenant-nullable', 'unlogged'],
+      ran: ['replica-identity', 'replica-trigger', ...ofRole, 'sequence', 'unlogged'],
       left: [],
     })
     expect(await value(admin, 'select count(*)::int from pg_class where relforcerowsecurity')).toBe(names.length)
@@ -143,7 +150,7 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
         timeoutMs: 60_000,
         diagnose: server.logs,
       })
-      expect(copied, name).toBe('1:1 2:11')
+      expect(copied, name).toBe(global.includes(name) ? '1:1 2:11 20:11' : '1:1 2:11')
     }
   })
 
@@ -165,13 +172,9 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     )
     const tables = file('templates tenants orphans notes parts hen egg ids old'.split(' '))
     const { ran, left } = await followAdvice([database], tables)
-    expect(ran).toEqual([])
+    expect(ran).toEqual(['replica-identity'])
     expect(left.map(({ subject, message }) => `${subject}: ${message}`)).toEqual(
       [
-        /^templates: .* It has 1 such row/,
-        /^templates: .* other faults/,
-        /^orphans: .* orphans_t_fkey sets it to NULL/,
-        /^orphans: .* other faults/,
         /^notes: .* warehouse. Let its column list include t, id/,
         /^parts: .* lake. Remove its column list/,
         /^hen: .* cycle/,
@@ -184,10 +187,10 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
       ].map((pattern): unknown => expect.stringMatching(pattern)),
     )
     const admin = await database.session('postgres')
-    await admin.query(`update templates set t = 0; alter publication warehouse set table notes (id, t);
+    await admin.query(`alter publication warehouse set table notes (id, t);
       alter publication lake set table part; create publication everything for all tables`)
-    const mended = file(['templates', 'notes', 'parts'])
-    expect(await followAdvice([database], mended)).toEqual({ ran: ['replica-identity', 'tenant-nullable'], left: [] })
+    const mended = file(['tenants', 'orphans', 'notes', 'parts'])
+    expect(await followAdvice([database], mended)).toEqual({ ran: ['replica-identity'], left: [] })
     await admin.query(
       'insert into notes values (1, 1); insert into parts values (1, 1); update notes set id = 2; update parts set id = 2',
     )
@@ -195,6 +198,7 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     expect(said(findings, 'publication').join('\n')).toMatch(
       /notes: .* everything.* FOR ALL TABLES.*\n.*notes: .* warehouse/,
     )
+    expect(said(findings, 'tenant-nullable')).toEqual([expect.stringMatching(/^warning orphans: .* sets it to NULL/)])
     expect(said(findings, 'new-partitions')).toEqual([expect.stringContaining('warning parts:')])
   })
 
@@ -224,6 +228,92 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
         await value(from, 'insert into public.people default values returning id'),
       ])
     expect(await followAdvice(databases, tables)).toEqual({ ran: [], left: [] })
+  })
+
+  it('judges foreign keys between all kinds, and refuses only those that reach a table of no kind', async () => {
+    const kinds = ['tenant', 'global', 'local', 'shared']
+    const keys = (from: string, targets: readonly string[]): string[] =>
+      targets.map((to) => `alter table "${from}" add to_${to} int constraint to_${to} references "${to}"`)
+    const databases = await pair(
+      'references',
+      [
+        ...[...kinds, 'unlisted'].map((name) => `create table "${name}" (t int not null, id bigserial primary key)`),
+        'create unlogged table cache (id serial, body json); alter table global add mail text unique',
+        ...keys('tenant', ['global', 'local']),
+        ...keys('global', [...kinds, 'unlisted']),
+        ...keys('local', kinds),
+        ...keys('shared', ['global']),
+      ].join(';'),
+    )
+    const tables = tablesFile.parse({
+      keyspace: 'shop',
+      column: 't',
+      tables: ['tenant'],
+      global: ['global'],
+      local: ['local', 'cache', 'gone'],
+      shared: ['shared'],
+    })
+    const db = await databases[0].connect()
+    expect(said(await findingsOf(db, tables), 'sequence').map((each) => each.split(':')[0])).toEqual(
+      kinds.map((name) => `refused ${name}_id_seq`),
+    )
+    const { left } = await followAdvice(databases, tables)
+    expect(new Set(left.map(({ code, subject }) => `${code} ${subject}`))).toEqual(
+      new Set(['foreign-key global', 'no-table gone']),
+    )
+    const findings = await findingsOf(db, tables)
+    expect(said(findings, 'foreign-key').map((each) => each.split(' points')[0])).toEqual([
+      'warning global: to_local',
+      'warning global: to_tenant',
+      'refused global: to_unlisted',
+      'warning local: to_global',
+      'warning local: to_tenant',
+      'warning shared: to_global',
+      'warning tenant: to_local',
+    ])
+    expect(said(findings, 'unique-across-tenants')).toEqual([])
+    expect(said(findings, 'unlisted')).toEqual([expect.stringMatching(/^warning unlisted:/)])
+  })
+
+  it('empties a table that becomes global away from the home, but never of a row that the home lacks', async () => {
+    const databases = await pair(
+      'joining',
+      `create table people (id int primary key, seen timestamptz, body json); insert into people values (1, '2026-01-01', '{}');
+       create table members (t int primary key, person int references people on delete cascade);
+       create table notes (t int primary key); insert into notes values (1)`,
+    )
+    const [home, other] = [await databases[0].connect(), await databases[1].connect()]
+    for (const db of [home, other])
+      await install(db, file(['members'], ['people', 'notes']), { keyType: 'bigint', adopt: db === home })
+    await other.query(`set session_replication_role = replica; insert into public.members values (1, 1);
+      insert into public.people values (2); reset session_replication_role`)
+    const tables = tablesFile.parse({ keyspace: 'shop', column: 't', tables: ['members', 'notes'], global: ['people'] })
+    const refusals = async (): Promise<Finding[]> => (await followAdvice(databases, tables)).left
+    const [notes, people] = await refusals()
+    expect(people).toMatchObject({
+      code: 'rows-twice',
+      message: expect.stringContaining('1 row that the home lacks') as unknown,
+    })
+    await other.query(notes?.message.split('run here: ')[1] ?? 'no advice')
+    await home.query('insert into public.people values (2), (3)')
+
+    const finding = (await check([home, other], tables)).databases[1]?.findings.find(({ fix }) => fix.length > 0)
+    expect(finding).toMatchObject({ subject: 'people', fixNeeds: ['review'] })
+    const [fix = '', session] = [finding?.fix[0], await databases[1].session('meridian')]
+    await session.query(`set timezone = 'Asia/Tokyo'; insert into people values (4)`)
+    await expect(session.query(fix)).rejects.toThrow('check again')
+    await session.query('rollback; delete from people where id = 4')
+    await session.query(fix)
+    expect(await refusals()).toEqual([])
+    expect(await value(other, 'select count(*)::int from public.members')).toBe(1)
+
+    for (const db of [home, other]) await install(db, tables, { keyType: 'bigint' })
+    expect((await check([home, other])).databases.flatMap(({ findings }) => said(findings, 'fence-missing'))).toEqual(
+      [],
+    )
+    expect(said(await findingsOf(home, { ...tables, global: [], local: tables.global ?? [] }), 'installed')).toEqual([
+      expect.stringMatching(/^refused people: is global/),
+    ])
   })
 
   it('warns of each constraint that two regions can break, and names the rows that have broken one', async () => {

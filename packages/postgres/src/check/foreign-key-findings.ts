@@ -8,7 +8,36 @@ import type { ForeignKey, Relation, Sharded } from './catalog.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
-/** A tenant moves alone. So a foreign key must stay within one tenant, or point to a table that every region has. */
+type Kind = 'tenant' | 'global' | 'local' | 'shared' | 'unlisted'
+
+const DANGLING = 'After a move, the reference points to nothing.'
+const NO_ACTION = 'A delete at the home runs its action only there, so other regions keep rows that point to nothing.'
+
+/**
+ * By the kinds of a table and of its target. Streams check no foreign key, so none stops them. A key is refused if rows
+ * would be left behind and the tables file does not say so.
+ */
+const VERDICTS: Partial<Record<`${Kind} ${Kind}`, (table: string, target: string) => [typeof refused, string]>> = {
+  'shared tenant': (table) => [refused, `whose rows move away. List ${table} under "tables".`],
+  'unlisted tenant': (table) => [refused, `whose rows move away. List ${table} under "tables".`],
+  'tenant unlisted': () => [refused, 'which other regions lack. List that under "tables", "global" or "shared".'],
+  'global unlisted': () => [refused, 'which other regions lack. List that under "global" or "shared".'],
+  'tenant local': (_, target) => [warning, `which is local. ${DANGLING} List ${target} under "tables" or "global".`],
+  'global local': (_, target) => [warning, `which is local. ${DANGLING} List ${target} under "global".`],
+  'global tenant': (table) => [
+    warning,
+    'whose rows belong to tenants. The home can refer only to rows that it has: keep it a standby of these tenants. ' +
+      `Away from the home, a delete whose action changes ${table} is refused: change those rows first. To avoid both, list ${table} under "tables".`,
+  ],
+  'local tenant': (table) => [
+    warning,
+    `whose rows move away. The rows of ${table} stay, and may then point to nothing. If they must follow, list ${table} under "tables".`,
+  ],
+  'local global': (table) => [warning, `which is global. ${NO_ACTION} If that matters, list ${table} under "global".`],
+  'shared global': (table) => [warning, `which is global. ${NO_ACTION} List ${table} under "global".`],
+}
+
+/** A tenant moves alone. So a foreign key should stay within one tenant, or point to a table that every region has. */
 export async function foreignKeyFindings(
   db: Database,
   relations: readonly Relation[],
@@ -18,19 +47,20 @@ export async function foreignKeyFindings(
   const rootOf = (table: QualifiedName): QualifiedName => relations.find((each) => isSame(each, table))?.root ?? table
   const among = <T extends QualifiedName>(tables: readonly T[], table: QualifiedName): T | undefined =>
     tables.find((each) => isSame(each, rootOf(table)))
+  const { tables: tenant, global = [], local = [], shared } = file
+  const lists = { tenant, global, local, shared }
+  const kindOf = (table: QualifiedName): Kind =>
+    (['tenant', 'global', 'local', 'shared'] as const).find((kind) => among(lists[kind], table)) ?? 'unlisted'
   const found: Finding[] = []
   for (const table of relations) {
     for (const key of table.foreignKeys) {
       const [subject, target] = [formatTable(table), formatTable(rootOf(key.target))]
-      const [fromSharded, toSharded] = [among(file.tables, table), among(file.tables, key.target)]
-      const refuse = (message: string): void => {
+      const report = (finding: typeof refused, message: string): void => {
         const drop = `alter table ${quoteTable(table)} drop constraint ${quoteName(key.name)}`
-        found.push(refused('foreign-key', subject, `${key.name} ${message} Or drop the constraint: ${drop}`))
+        found.push(finding('foreign-key', subject, `${key.name} ${message} Or drop the constraint: ${drop}`))
       }
-      if (toSharded && !fromSharded)
-        refuse(`points to ${target}, whose rows move away. List ${subject} under "tables".`)
-      if (fromSharded && !toSharded && !among(file.shared, key.target))
-        refuse(`points to ${target}, which other regions lack. List that under "tables" or "shared".`)
+      const verdict = VERDICTS[`${kindOf(table)} ${kindOf(key.target)}`]?.(subject, target)
+      if (verdict !== undefined) report(verdict[0], `points to ${target}, ${verdict[1]}`)
       const [from, to] = [among(sharded, table), among(sharded, key.target)]
       if (from === undefined || to === undefined) continue
       if (key.columns.some((column, at) => column === from.tenant.name && key.targetColumns[at] === to.tenant.name))
@@ -39,7 +69,7 @@ export async function foreignKeyFindings(
       if (crossing === undefined) {
         const message = `${key.name} lacks ${from.tenant.name}. No row points to another tenant now, and the application must keep it so.`
         found.push(warning('foreign-key', subject, message))
-      } else refuse(`links a row of tenant ${crossing} to another tenant in ${target}. Change such rows.`)
+      } else report(refused, `links a row of tenant ${crossing} to another tenant in ${target}. Change such rows.`)
     }
   }
   return found

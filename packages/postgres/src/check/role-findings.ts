@@ -6,7 +6,7 @@ import type { Database } from '../connection.ts'
 import { agentRights } from '../install/agent-role.ts'
 import type { Provider } from '../parameters/manager.ts'
 import { quoteName } from '../quoting.ts'
-import { refused, warning } from './finding.ts'
+import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
 /** Calls of the agent that a service may have removed or forbidden. With null, only the right is tested. */
@@ -45,7 +45,7 @@ export async function roleFindings(db: Database, major: number, provider: Provid
   )
   const found: Finding[] = []
   const refuse = (message: string, ...fix: string[]): void =>
-    void found.push(refused('rights', `role ${role}`, message, ...fix))
+    void found.push(needing(refused('rights', `role ${role}`, message, ...fix), 'superuser'))
   const missing: string[] = []
   for (const { held, trial, grant, reserved } of agentRights(major, role, database, provider)) {
     if ((await value(db, `select ${held}`)) === true) continue
@@ -96,9 +96,8 @@ async function nameFindings(db: Database): Promise<Finding[]> {
   )
   if (isShadowed !== true) return []
   const message = 'has the name of our schema, so the tables that it creates would go there.'
-  return [
-    warning('search-path', 'role meridian', message, `alter role ${quoteName('meridian')} set search_path = public`),
-  ]
+  const fix = `alter role ${quoteName('meridian')} set search_path = public`
+  return [needing(warning('search-path', 'role meridian', message, fix), 'superuser')]
 }
 
 /** Names the logins that can get the agent's rights without having them. @param owners of the sharded tables */
@@ -138,5 +137,6 @@ export async function ownerFinding(db: Database): Promise<Finding | undefined> {
   )
   if (foreign[0] === undefined) return undefined
   const message = `belongs to the role ${foreign[0].owner}. If the agents log in as that role, use it here too. If not, run the fix as an administrator.`
-  return refused('rights', 'schema meridian', message, foreign.map(({ sql }) => sql).join('; '))
+  const fix = foreign.map(({ sql }) => sql).join('; ')
+  return needing(refused('rights', 'schema meridian', message, fix), 'superuser', 'review')
 }

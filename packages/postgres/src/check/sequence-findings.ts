@@ -3,9 +3,10 @@ import type { Database } from '../connection.ts'
 import { findInstallation } from '../install/installation.ts'
 import { formatTable, quoteName, quoteTable, quoteText } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
+import type { Tables } from '../tables-file.ts'
 import { isSame, readRelations } from './catalog.ts'
-import type { Relation, Sharded } from './catalog.ts'
-import { asWarning, refused, warning } from './finding.ts'
+import type { Copied, Relation } from './catalog.ts'
+import { asWarning, needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { accessFindings } from './table-findings.ts'
 
@@ -22,7 +23,7 @@ const TYPE_MAX = new Map([
 
 export interface WithTables {
   readonly db: Database
-  readonly sharded: readonly Sharded[]
+  readonly copied: readonly Copied[]
   /** Is added to. */
   readonly findings: Finding[]
 }
@@ -36,27 +37,29 @@ interface State {
 }
 
 /**
- * Rows move, so no database may draw a value that another has drawn or will draw. That also holds for shared tables, to
- * which they point.
+ * Rows move, so no database may draw a value that another has drawn or will draw. That also holds for shared tables, and
+ * for the local ones to which they point.
  */
 export async function addSequenceFindings(
   inspected: readonly WithTables[],
-  shared: readonly QualifiedName[] = [],
+  { shared, local = [] }: Tables,
 ): Promise<void> {
-  const usable = inspected.filter(({ sharded }) => sharded.length > 0)
+  const usable = inspected.filter(({ copied }) => copied.length > 0)
   // Earlier releases have installed shared tables without these rules, and `install` must go on working there.
   const accepted: QualifiedName[] = []
   for (const { db } of usable) accepted.push(...((await findInstallation(db))?.shared ?? []))
   const isShared = (table: Relation): boolean => shared.some((each) => isSame(each, table))
   const isAccepted = (table: Relation): boolean => isShared(table) && accepted.some((each) => isSame(each, table))
   const databases = []
-  for (const { db, sharded, findings } of usable) {
-    const common = shared.length === 0 ? [] : (await readRelations(db)).filter(isShared)
+  for (const { db, copied, findings } of usable) {
+    const targets = copied.flatMap(({ foreignKeys }) => foreignKeys.map(({ target }) => target))
+    const others = [...shared, ...local.filter((table) => targets.some((target) => isSame(target, table)))]
+    const common = others.length === 0 ? [] : (await readRelations(db, others)).filter(({ root }) => root === null)
     for (const table of common.filter(({ isReadable }) => !isReadable)) {
       const lacks = await accessFindings(db, table, (await value<string>(db, 'select current_user')) ?? '')
       findings.push(...(isAccepted(table) ? lacks.map(asWarning) : lacks))
     }
-    databases.push({ db, findings, tables: [...sharded, ...common] })
+    databases.push({ db, findings, tables: [...copied, ...common] })
   }
   const all = databases.flatMap(({ tables }) =>
     tables.flatMap(({ columns }) => columns.flatMap(({ sequence }) => sequence ?? [])),
@@ -74,14 +77,8 @@ export async function addSequenceFindings(
       const state = await stateOf(db, sequence)
       if (state === undefined) {
         const role = quoteName((await value<string>(db, 'select current_user')) ?? '')
-        findings.push(
-          report(
-            'rights',
-            formatTable(sequence),
-            'cannot be read.',
-            `grant select on sequence ${quoteTable(sequence)} to ${role}`,
-          ),
-        )
+        const grant = `grant select on sequence ${quoteTable(sequence)} to ${role}`
+        findings.push(needing(report('rights', formatTable(sequence), 'cannot be read.', grant), 'superuser'))
         continue
       }
       // The highest value in the tables, for each offset.
@@ -103,6 +100,8 @@ export async function addSequenceFindings(
         max,
         report,
         sharedTable: uses.map(({ table }) => table).find(isShared),
+        localTable: local.find((each) => uses.some(({ table }) => isSame(table, each))),
+        isOwned: uses.every(({ table }) => table.owned),
       })
     }
     // Read again, after all tables: a value that was drawn meanwhile is no collision.
@@ -127,16 +126,18 @@ export async function addSequenceFindings(
       taken.add(offset)
       const room = (user.max - top) / 100n
       const floor = top + (user.state.last === top && top > 1n ? 0n : room < HEADROOM ? room : HEADROOM)
+      const target = user.sharedTable ?? user.localTable
+      const advice = user.sharedTable ? ' Insert each row in one region, and copy it with its id to the others.' : ''
       const effect =
-        user.sharedTable === undefined
+        target === undefined
           ? 'standbys stop following the tenants with the duplicate.'
-          : `a tenant that moves then points to another row of ${formatTable(user.sharedTable)}. Insert each row in one region, and copy it with its id to the others.`
+          : `a tenant that moves then points to another row of ${formatTable(target)}.${advice}`
       const message = `${why}, so two regions can draw the same value, and ${effect}`
       const fix = interleave(sequence, floor, offset)
       const caveat = caveatOf(user.state.step, user.max - floor, fix)
       user.findings.push(
         caveat === undefined
-          ? user.report('sequence', subject, message, fix)
+          ? needing(user.report('sequence', subject, message, fix), ...(user.isOwned ? [] : (['superuser'] as const)))
           : user.report('sequence', subject, `${message} ${caveat}`),
       )
     }

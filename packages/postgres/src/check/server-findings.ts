@@ -3,7 +3,7 @@ import type { Database } from '../connection.ts'
 import { MAJOR_MIN } from '../local/programs.ts'
 import { otherManager, providerOf } from '../parameters/manager.ts'
 import type { Provider } from '../parameters/manager.ts'
-import { refused, warning } from './finding.ts'
+import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { ownerFinding, roleFindings } from './role-findings.ts'
 
@@ -16,6 +16,8 @@ const CAPACITIES = [
   'max_active_replication_origins',
 ]
 const CAPACITY = { least: 4, wanted: 32, advised: 40 }
+/** The right value depends on the disk, or on what else uses the server. */
+const REVIEWED = ['max_slot_wal_keep_size', 'idle_replication_slot_timeout', 'session_replication_role']
 const RELOAD = 'select pg_reload_conf()'
 
 /** Why nothing else can be checked, if so. */
@@ -64,7 +66,12 @@ async function settingFindings(db: Database, provider: Provider | undefined): Pr
     const wanted = (name === 'wal_level' && provider?.logical) || `${name} = ${to}`
     found.push(
       elsewhere === undefined
-        ? finding('setting', name, message, `alter system set ${name} = '${to}'`, ...(restarts ? [] : [RELOAD]))
+        ? needing(
+            finding('setting', name, message, `alter system set ${name} = '${to}'`, ...(restarts ? [] : [RELOAD])),
+            'superuser',
+            ...(restarts ? (['restart'] as const) : []),
+            ...(REVIEWED.includes(name) ? (['review'] as const) : []),
+          )
         : finding('setting', name, `${message} Set ${wanted}. ${elsewhere}.`),
     )
   }
@@ -130,12 +137,14 @@ async function replicaFindings(db: Database): Promise<Finding[]> {
      from pg_db_role_setting left join pg_roles r on r.oid = setrole left join pg_database d on d.oid = setdatabase
      where '${name}=replica' ilike any(setconfig) and (setdatabase = 0 or datname = current_database()) order by 1`,
   )
-  return stored.map(({ role, sql }) =>
-    (role === null ? refused : warning)(
-      'setting',
-      name,
-      `is replica for ${role ?? 'all roles'}, whose writes the fence does not check.`,
-      sql,
-    ),
-  )
+  return stored
+    .map(({ role, sql }) =>
+      (role === null ? refused : warning)(
+        'setting',
+        name,
+        `is replica for ${role ?? 'all roles'}, whose writes the fence does not check.`,
+        sql,
+      ),
+    )
+    .map((found) => needing(found, 'superuser', 'review'))
 }

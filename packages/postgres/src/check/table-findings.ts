@@ -1,4 +1,3 @@
-import { counted } from '@meridian/topology'
 import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { GUARD_TRIGGERS } from '../agent/sql/guard-sql.ts'
@@ -8,9 +7,9 @@ import { formatTable, quoteName, quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import type { ShardedTable } from '../tables-file.ts'
 import { isSame, readRelations, WITH_PARTITIONS } from './catalog.ts'
-import type { Relation, Sharded } from './catalog.ts'
+import type { Copied, Relation, Sharded } from './catalog.ts'
 import { rowFindings, uniqueFindings } from './constraint-findings.ts'
-import { refused, warning } from './finding.ts'
+import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { identityFindings } from './identity-findings.ts'
 import { publicationFindings, readPublications } from './publications.ts'
@@ -29,8 +28,6 @@ const OUR_TRIGGERS = new Map<string, string>([
   ...GUARD_TRIGGERS.map((name) => [name, 'R'] as const),
 ])
 
-export type { Sharded }
-
 /** The table of that name, or why there is none. */
 export function findTable(relations: readonly Relation[], table: QualifiedName): Relation | Finding {
   const subject = formatTable(table)
@@ -47,17 +44,25 @@ export function findTable(relations: readonly Relation[], table: QualifiedName):
   return found
 }
 
-/** The table with its tenant column, or why it cannot be sharded. */
-export function findSharded(relations: readonly Relation[], table: ShardedTable): Sharded | Finding {
+/** The table with its partitions, or why it cannot be copied. */
+export function findCopied(relations: readonly Relation[], table: QualifiedName): Copied | Finding {
   const found = findTable(relations, table)
   if ('severity' in found) return found
+  if (found.inherits)
+    return refused('kind', formatTable(table), 'uses INHERITS, which is not supported. Use declarative partitioning.')
+  return { ...found, partitions: relations.filter(({ root }) => root !== null && isSame(root, found)) }
+}
+
+/** The table with its tenant column, or why it cannot be sharded. */
+export function findSharded(relations: readonly Relation[], table: ShardedTable): Sharded | Finding {
+  const found = findCopied(relations, table)
+  if ('severity' in found) return found
   const refuse = (code: string, message: string): Finding => refused(code, formatTable(table), message)
-  if (found.inherits) return refuse('kind', 'uses INHERITS, which is not supported. Use declarative partitioning.')
   const tenant = found.columns.find(({ name }) => name === table.column)
   if (tenant === undefined)
     return refuse(
       'tenant-column',
-      `has no column ${table.column}. Add it, name another with "column", or list the table as shared.`,
+      `has no column ${table.column}. Name another with "column", name the foreign key to its parent with "via", or list the table as global.`,
     )
   const keyType = KEY_TYPES.get(tenant.builtIn)
   if (tenant.isInexact)
@@ -72,23 +77,21 @@ export function findSharded(relations: readonly Relation[], table: ShardedTable)
       `${tenant.name} ${what}. Use a plain column of bigint, integer, smallint, uuid, text or varchar.`,
     )
   }
-  return { ...found, tenant, keyType, partitions: relations.filter(({ root }) => root !== null && isSame(root, found)) }
+  return { ...found, tenant, keyType }
 }
 
-export async function tableFindings(db: Database, table: Sharded, role: string): Promise<Finding[]> {
+export async function tableFindings(db: Database, table: Copied, role: string): Promise<Finding[]> {
   const parts = [table, ...table.partitions]
   const found: Finding[] = []
   for (const part of parts) found.push(...(await partFindings(db, part, role)))
   const isLocal = parts.every(({ kind }) => kind !== 'f')
   const isReadable = isLocal && table.isReadable
-  const nullable = table.tenant.notNull ? [] : [await nullableFinding(db, table, isReadable)]
-  const isFixable = isLocal && nullable.every(({ fix }) => fix.length > 0)
   const publications = await readPublications(db, table)
   return [
     ...found,
-    ...nullable,
+    ...nullableFindings(table),
     ...(isReadable ? await negativeFindings(db, table) : []),
-    ...(await identityFindings(db, table, publications, isFixable)),
+    ...(await identityFindings(db, table, publications, isLocal)),
     ...publicationFindings(table, publications),
     ...(await uniqueFindings(db, table)),
     ...(isLocal && parts.every((part) => part.isReadable) ? await rowFindings(db, table) : []),
@@ -120,10 +123,11 @@ async function partFindings(db: Database, part: Relation, role: string): Promise
           fix(wanted === 'R' ? 'enable replica' : 'enable'),
         ),
       )
-    else if (enabled === 'A' || enabled === 'R') {
+    else if (!name.startsWith('meridian_') && (enabled === 'A' || enabled === 'R')) {
       const message = `the trigger ${name} runs for copied rows, so regions may differ.`
       // One that ran only for copied rows must not begin to run for the application.
-      found.push(warning('replica-trigger', subject, message, fix(enabled === 'A' ? 'enable' : 'disable')))
+      const verb = enabled === 'A' ? 'enable' : 'disable'
+      found.push(needing(warning('replica-trigger', subject, message, fix(verb)), 'review'))
     }
   }
   return found
@@ -159,12 +163,15 @@ export async function accessFindings(db: Database, table: Relation, role: string
       refused('rights', subject, `cannot be read by ${role}.`, ...grants.map((each) => `grant ${each} to ${agent}`)),
     )
   }
-  return found
+  return found.map((each) => needing(each, 'superuser'))
 }
 
 async function unloggedFinding(db: Database, table: Relation): Promise<Finding> {
   const refuse = (advice: string, ...fix: string[]): Finding =>
-    refused('unlogged', formatTable(table), `is unlogged, so its rows cannot be copied.${advice}`, ...fix)
+    needing(
+      refused('unlogged', formatTable(table), `is unlogged, so its rows cannot be copied.${advice}`, ...fix),
+      'review',
+    )
   const order = loggingOrder(table.foreignKeys.length === 0 ? [] : await readRelations(db), table)
   if (order === undefined)
     return refuse(' Foreign keys between unlogged tables form a cycle: drop one, and check again.')
@@ -192,39 +199,21 @@ function loggingOrder(
   return before.every((each) => each !== undefined) ? [...before.flat(), table] : undefined
 }
 
-/** It has a fix only if that is known to succeed: the first line alone makes writes of NULL fail. */
-async function nullableFinding(db: Database, table: Sharded, isReadable: boolean): Promise<Finding> {
+function nullableFindings(table: Copied): Finding[] {
   const { tenant } = table
-  const [name, column, proof] = [quoteTable(table), quoteName(tenant.name), quoteName('meridian_not_null')]
-  const refuse = (advice: string, ...fix: string[]): Finding =>
-    refused(
-      'tenant-nullable',
-      formatTable(table),
-      `${tenant.name} may be NULL, and such a row belongs to no range. ${advice}`,
-      ...fix,
-    )
-  if (!isReadable) return refuse('Check again when the agent can read the table.')
-  const count = Number(await value(db, `select count(*) from ${name} where ${column} is null`))
-  if (count > 0)
-    return refuse(
-      `It has ${counted(count, 'such row')}. Give each a tenant, or move it to a shared table. Then check again.`,
-    )
+  if (tenant === undefined || tenant.notNull) return []
   const key = [table, ...table.partitions]
     .flatMap(({ foreignKeys }) => foreignKeys)
     .find(({ nulled }) => nulled.includes(tenant.name))
-  if (key !== undefined)
-    return refuse(`${key.name} sets it to NULL. Give that foreign key another action, and check again.`)
-  return refuse(
-    'It has none now, and after the fix the application cannot write one. The fix reads the table without blocking writes.',
-    `alter table ${name} drop constraint if exists ${proof}, add constraint ${proof} check (${column} is not null) not valid`,
-    `alter table ${name} validate constraint ${proof}`,
-    `alter table ${name} alter ${column} set not null`,
-    `alter table ${name} drop constraint ${proof}`,
-  )
+  const message =
+    `${tenant.name} may be NULL. Such rows are global: every region has them, only the home writes them, and they cannot get a tenant later. ` +
+    'If rows must gain or lose their tenant, list the table as global.'
+  const action = key === undefined ? '' : ` ${key.name} sets it to NULL, so the fence refuses that action.`
+  return [warning('tenant-nullable', formatTable(table), message + action)]
 }
 
-async function negativeFindings(db: Database, table: Sharded): Promise<Finding[]> {
-  if (table.keyType !== 'bigint') return []
+async function negativeFindings(db: Database, table: Copied): Promise<Finding[]> {
+  if (table.tenant === undefined || KEY_TYPES.get(table.tenant.builtIn) !== 'bigint') return []
   const column = quoteName(table.tenant.name)
   const negative = await value<string>(db, `select min(${column})::text from ${quoteTable(table)} where ${column} < 0`)
   if (negative === undefined) return []

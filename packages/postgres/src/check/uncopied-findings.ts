@@ -3,7 +3,7 @@ import type { Database } from '../connection.ts'
 import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { countStreams } from '../install/installation.ts'
 import { formatTable, quoteTable } from '../quoting.ts'
-import type { Relation, Sharded } from './catalog.ts'
+import type { Copied, Relation } from './catalog.ts'
 import { refused } from './finding.ts'
 import type { Finding } from './finding.ts'
 
@@ -13,7 +13,7 @@ const ADVICE =
 const isFenced = ({ triggers }: Relation): boolean => triggers.some(({ name }) => name === TRUNCATE_TRIGGER)
 
 /** Rows that came into the tables of an installed database by DDL. Until `install` has passed, no transfer ends. */
-export async function uncopiedFindings(db: Database, sharded: readonly Sharded[]): Promise<Finding[]> {
+export async function uncopiedFindings(db: Database, copied: readonly Copied[]): Promise<Finding[]> {
   if ((await countStreams(db)) === 0) return []
   const isOneGone = await value(
     db,
@@ -21,7 +21,7 @@ export async function uncopiedFindings(db: Database, sharded: readonly Sharded[]
      where tenant_column is not null and not exists (select from pg_class where oid = relation)`,
   )
   const found: Finding[] = []
-  for (const table of sharded) {
+  for (const table of copied) {
     if (!isFenced(table)) {
       if (isOneGone === true)
         found.push(

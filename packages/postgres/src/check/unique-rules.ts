@@ -1,5 +1,6 @@
 import { rows } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { NO_TENANT } from '../keys.ts'
 import { quoteName } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import { WITH_PARTITIONS } from './catalog.ts'
@@ -54,12 +55,12 @@ export function readUniqueRules(db: Database, table: QualifiedName): Promise<Uni
 /** The columns by which messages name a row: its tenant, and its key if it has one. Other values may be private. */
 export function namingColumns({ indexes }: Relation, tenant: string): string[] {
   const key = indexes.find(({ primary }) => primary) ?? indexes.find(({ identity }) => identity)
-  return [...new Set([tenant, ...(key?.columns ?? [])])]
+  return [...new Set([tenant, ...(key?.columns ?? [])])].filter((name) => name !== NO_TENANT)
 }
 
 /** SQL for an array with the text of each column. */
 export const textsSql = (columns: readonly string[]): string =>
-  `array[${columns.map((name) => `${quoteName(name)}::text collate "C"`).join(', ')}]`
+  `array[${columns.map((name) => `${quoteName(name)}::text collate "C"`).join(', ')}]::text[]`
 
 const VALUE_CHARS_MAX = 80
 

@@ -1,0 +1,48 @@
+import { GUARD_TRIGGERS } from '../agent/sql/guard-sql.ts'
+import { ROW_TRIGGERS, TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
+import { OUTDATED } from '../install/installation.ts'
+import type { Installation } from '../install/installation.ts'
+import type { KeyType } from '../keys.ts'
+import { formatTable } from '../quoting.ts'
+import type { Tables } from '../tables-file.ts'
+import { isSame } from './catalog.ts'
+import type { Copied } from './catalog.ts'
+import { refused, warning } from './finding.ts'
+import type { Finding } from './finding.ts'
+
+/** Where the tables file or the triggers differ from what was installed. */
+export function installedFindings(
+  installation: Installation,
+  file: Tables,
+  copied: readonly Copied[],
+  keyType: KeyType = installation.keyType,
+): Finding[] {
+  const found: Finding[] = []
+  const refuse = (subject: string, message: string): void =>
+    void found.push(
+      refused('installed', subject, `${message} Only tables can be added; for anything else, uninstall first.`),
+    )
+  if (installation.keyspace !== file.keyspace || installation.keyType !== keyType)
+    refuse('database', `serves the keyspace ${installation.keyspace} with ${installation.keyType} keys.`)
+  if (installation.isOutdated) found.push(warning('fence-outdated', 'database', `${OUTDATED}.`))
+  for (const table of installation.tables) {
+    // The triggers follow a column that is renamed.
+    const isRenamed = copied.some((each) => isSame(each, table) && each.fencedBy === each.tenant?.name)
+    if (!isRenamed && !file.tables.some((each) => isSame(each, table) && each.column === table.column))
+      refuse(formatTable(table), `is sharded by ${table.column}, and the tables file does not say so.`)
+  }
+  for (const table of installation.global ?? []) {
+    if (!file.global?.some((each) => isSame(each, table)))
+      refuse(formatTable(table), 'is global, and the tables file does not say so.')
+  }
+  for (const table of copied) {
+    const wanted = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, TRUNCATE_TRIGGER].filter(
+      (name) => table.tenant !== undefined || name !== 'meridian_tenant',
+    )
+    for (const part of [table, ...table.partitions]) {
+      if (!wanted.every((name) => part.triggers.some((trigger) => trigger.name === name)))
+        found.push(warning('fence-missing', formatTable(part), 'lacks triggers of the fence. Run install.'))
+    }
+  }
+  return found
+}
