@@ -40,9 +40,13 @@ export interface RegionsOptions {
   readonly members?: Partial<Record<Name, readonly Pick<PostgresServer, 'port'>[]>>
   readonly schema?: string
   readonly tables?: readonly string[]
+  /** This and the next two are as in the tables file. */
+  readonly global?: readonly string[]
+  readonly local?: readonly string[]
+  readonly setting?: string
   readonly keyType?: KeyType
   readonly adopt?: Name
-  /** Gives the empty databases their tables and the fence, in place of the four options above. */
+  /** Gives the empty databases their tables and the fence, in place of the options from `schema` on. */
   readonly prepare?: (databases: readonly TestDatabase[]) => Promise<void>
   /** Starts the first agent of each site, such as one of another release. */
   readonly firstAgent?: Pick<typeof PostgresAgent, 'start'>
@@ -162,7 +166,8 @@ export async function startPostgresRegions(options: RegionsOptions): Promise<Pos
     return { ...database.address(), hosts: await Promise.all(hosts) }
   }
   const placed = made.map((database, at) => ({ database, name: NAMES[at] ?? 'us' }))
-  const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables })
+  const { global, local, setting } = options
+  const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables, global, local, setting })
   const fence = ({ database, name }: (typeof placed)[number]): Promise<void> =>
     withDatabase(database.address(), (db) => install(db, file, { keyType, adopt: options.adopt === name }))
   await (prepare?.(made) ?? Promise.all(placed.map(fence)))

@@ -6,10 +6,11 @@ import { rows, transaction } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { readInstallation } from '../install/installation.ts'
 import { minus, overlapping, union } from '../key-sets.ts'
-import { keyOfTenant, rangesCondition } from '../keys.ts'
+import { keyOfTenant, rangesCondition, tenantSql } from '../keys.ts'
 import type { KeyType } from '../keys.ts'
-import { quoteName, quoteTable } from '../quoting.ts'
+import { quoteTable } from '../quoting.ts'
 import type { AgentRun } from './agent-run.ts'
+import { tablesWith } from './home/home-keys.ts'
 
 /** A quarantine with more tenants counts for all keys. */
 const TENANTS_MAX = 10_000
@@ -69,11 +70,12 @@ async function strayKeys(run: AgentRun): Promise<KeyRange[]> {
   const gaps = minus([EVERY_KEY], union([...local.copies, ...local.unclaimed]))
   if (gaps.length === 0) return []
   return run.session.forSteps.use(async (db) => {
-    const { tables, keyType } = await readInstallation(db)
+    const installation = await readInstallation(db)
+    const { keyType } = installation
     const tenants = new Set<string>()
-    for (const table of tables) {
+    for (const table of tablesWith(installation, gaps)) {
       const outside = rangesCondition(keyType, table.column, gaps)
-      const select = `select distinct ${quoteName(table.column)}::text collate "C" as tenant from ${quoteTable(table)}
+      const select = `select distinct ${tenantSql(keyType, table.column)}::text collate "C" as tenant from ${quoteTable(table)}
                       where ${outside} limit ${TENANTS_MAX + 1}`
       // A row policy must fail the search, and not hide rows from it.
       const found = await transaction(db, () => rows<{ tenant: string }>(db, select), { row_security: 'off' })

@@ -6,10 +6,11 @@ import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fenceSql, openFenceSql } from '../fence/fence-sql.ts'
 import { fencedShards, unclaimedRanges } from '../fence/fence.ts'
-import { rangesCondition } from '../keys.ts'
+import { NO_TENANT, rangesCondition } from '../keys.ts'
 import { PARAMETERS_SQL } from '../parameters/held.ts'
 import { formatTable, quoteName, quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
+import { copiedTables } from '../tables-file.ts'
 import { countStreams, findInstallation } from './installation.ts'
 import { runSteps } from './steps.ts'
 import type { Step, StepOptions } from './steps.ts'
@@ -33,14 +34,15 @@ export async function uninstallObjections(db: Database): Promise<string[]> {
   }
   const open = (await fencedShards(db)).filter(({ state }) => state === 'open').map(({ range }) => range)
   const own = [...open, ...(await unclaimedRanges(db))]
-  for (const table of installation.tables) {
+  for (const table of copiedTables(installation)) {
     const within = (ranges: typeof own): string => rangesCondition(installation.keyType, table.column, ranges)
-    const tenant = await value<string>(
+    const [stranger] = await rows<{ tenant: string | null }>(
       db,
-      `select ${quoteName(table.column)}::text from ${quoteTable(table)} where (${within([EVERY_KEY])}) and not (${within(own)}) limit 1`,
+      `select ${table.column === NO_TENANT ? 'null' : quoteName(table.column)}::text as tenant from ${quoteTable(table)} where (${within([EVERY_KEY])}) and ${within(own)} is not true limit 1`,
     )
-    if (tenant === undefined) continue
-    objections.push(`${formatTable(table)} has rows of tenant ${tenant}, which this database does not own now`)
+    if (stranger === undefined) continue
+    const what = stranger.tenant === null ? 'global rows' : `rows of tenant ${stranger.tenant}`
+    objections.push(`${formatTable(table)} has ${what}, which this database does not own now`)
     break
   }
   const lost =

@@ -1,5 +1,6 @@
 import { isMeridianError, MeridianError } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
+import { tablesWith } from '../agent/home/home-keys.ts'
 import { observe } from '../agent/observe.ts'
 import { readOldState } from '../agent/upgrade/old-state.ts'
 import { isSame, readRelations } from '../check/catalog.ts'
@@ -14,6 +15,7 @@ import { holds, union } from '../key-sets.ts'
 import { rangeIndexSql, rangesCondition } from '../keys.ts'
 import { formatTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
+import { copiedTables } from '../tables-file.ts'
 import { compare } from './compare.ts'
 import type { Compared } from './compare.ts'
 import { coverageOf, shardsText } from './coverage.ts'
@@ -117,7 +119,8 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
 /** All shards of a stream share one pass over each table. */
 async function compareShards(task: Task, stream: string, shards: readonly Followed[]): Promise<void> {
   const { owner, standby, comparisons, unchecked, lagMsMax, differentMax } = task
-  const { tables, keyType } = await readInstallation(owner.db)
+  const installation = await readInstallation(owner.db)
+  const { keyType } = installation
   const caughtUp = async (): Promise<void> => {
     if (await reachMark(owner.db, standby.db, stream, lagMsMax)) return
     const what = `${standby.name} did not reach the mark of ${shardsText(shards.map(({ id }) => id))} in ${lagMsMax} ms`
@@ -126,7 +129,7 @@ async function compareShards(task: Task, stream: string, shards: readonly Follow
   const keys = shards.flatMap(({ parts }) => parts)
   const results: [QualifiedName, (part: number) => Compared][] = []
   try {
-    for (const table of tables) {
+    for (const table of tablesWith(installation, keys)) {
       const relation = begin(task, table)
       if (relation === undefined) continue
       const rows = new TableRows(
@@ -146,9 +149,10 @@ async function compareShards(task: Task, stream: string, shards: readonly Follow
   )
   const gone: ShardId[] = []
   for (const [at, { id, parts, isPartial }] of shards.entries()) {
+    const present = tablesWith(installation, parts)
     if (!parts.every((part) => holds(still, part))) gone.push(id)
     else
-      for (const [table, resultOf] of results)
+      for (const [table, resultOf] of results.filter(([each]) => present.some((one) => isSame(one, each))))
         comparisons.push({ shard: id, ...placeOf(task, table), ...resultOf(at), ...(isPartial && { isPartial }) })
   }
   if (gone.length > 0)
@@ -182,7 +186,7 @@ function begin({ owner, standby, unchecked, onProgress }: Task, table: Qualified
 
 async function duplicatesIn({ name, db, relations }: Member, limit: number): Promise<Verified['duplicates']> {
   const found = []
-  for (const listed of (await readInstallation(db)).tables) {
+  for (const listed of copiedTables(await readInstallation(db))) {
     const table = relations.find((each) => isSame(each, listed))
     for (const each of table ? await findDuplicates(db, table, listed.column, Math.max(1, limit)) : [])
       found.push({ database: name, table: formatTable(listed), ...each })

@@ -1,5 +1,7 @@
 import { rows } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
+import { homeTenant, NO_TENANT } from '../../keys.ts'
+import type { KeyType } from '../../keys.ts'
 import type { QualifiedName } from '../../quoting.ts'
 import type { Relation, RowMessage, Tuple } from './pgoutput.ts'
 
@@ -11,6 +13,7 @@ export interface Change {
   readonly operation: RowMessage['kind']
   readonly schema: string
   readonly table: string
+  /** The lowest one for a global row. Null if it is not known. */
   readonly tenant: string | null
   /** Finds the row of an update or a delete. */
   readonly key?: Row
@@ -62,7 +65,12 @@ export async function tableFacts(db: Database): Promise<Map<number, TableFacts>>
   return new Map(found.map((table) => [table.oid, table]))
 }
 
-export function changeOf({ kind, before, after }: RowMessage, relation: Relation, table: TableFacts): Change {
+export function changeOf(
+  { kind, before, after }: RowMessage,
+  relation: Relation,
+  table: TableFacts,
+  type: KeyType,
+): Change {
   const rowOf = (values: Tuple, wanted: (column: Relation['columns'][number]) => boolean = () => true): Row =>
     Object.fromEntries(
       relation.columns.flatMap((column, at) => {
@@ -75,11 +83,13 @@ export function changeOf({ kind, before, after }: RowMessage, relation: Relation
     ? ({ name }) => table.primaryKey.length === 0 || table.primaryKey.includes(name) || name === table.tenant
     : (column) => column.isKey
   const known = before?.values ?? after ?? []
+  const isGlobal = table !== DROPPED && table.tenant === NO_TENANT
+  const tenant = isGlobal ? null : known[relation.columns.findIndex(({ name }) => name === table.tenant)]
   return {
     operation: kind,
     schema: relation.schema,
     table: relation.name,
-    tenant: known[relation.columns.findIndex(({ name }) => name === table.tenant)] ?? null,
+    tenant: tenant === null ? homeTenant(type) : (tenant ?? null),
     ...(kind !== 'insert' && { key: rowOf(known, isKey) }),
     ...(before?.isWhole === true && { old: rowOf(before.values) }),
     ...(after !== undefined && { new: rowOf(after) }),

@@ -3,7 +3,7 @@ import type { ShardId } from '@meridian/topology'
 import type { Database } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
 import { byStart } from '../../key-sets.ts'
-import { keyOfTenant } from '../../keys.ts'
+import { homeTenant, keyOfTenant } from '../../keys.ts'
 import { ownRows } from '../../verify/compare.ts'
 import type { ActionOf } from '../plan/step.ts'
 import { tablesOf } from '../proof/compare-copy.ts'
@@ -83,13 +83,14 @@ async function withOwnRows(
   const differing = new Set<VoidCopy | undefined>()
   for (const { column = '', rows } of await tablesOf(db, copies, false)) {
     for await (const found of ownRows(rows, db, owner))
-      for (const row of found) differing.add(copies[lastAtOrBelow(copies, keyOfTenant(keyType, row[column] ?? ''))])
+      for (const row of found)
+        differing.add(copies[lastAtOrBelow(copies, keyOfTenant(keyType, row[column] ?? homeTenant(keyType)))])
   }
   return differing
 }
 
 async function saveCopy(context: StepContext, owner: Database, { copy, term, at }: ActionOf<'save'>): Promise<void> {
-  const { db, self } = context
+  const { db, self, local } = context
   const why = unlistedText(
     at === undefined
       ? `the copy of ${self} differed from the owner's`
@@ -101,7 +102,13 @@ async function saveCopy(context: StepContext, owner: Database, { copy, term, at 
     for (const { table, column = '', rows } of await tablesOf(db, [copy], false)) {
       for await (const found of ownRows(rows, db, owner)) {
         const { schema, name } = table
-        const changes = found.map((row) => ({ operation: 'keep', schema, table: name, tenant: row[column], new: row }))
+        const changes = found.map((row) => ({
+          operation: 'keep',
+          schema,
+          table: name,
+          tenant: row[column] ?? homeTenant(local.keyType),
+          new: row,
+        }))
         const unlisted = `${why} These are its rows that the owner lacks, or has with other values.`
         const document = JSON.stringify({ unlisted, changes })
         documents.push(document)

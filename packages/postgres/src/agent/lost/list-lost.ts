@@ -130,7 +130,7 @@ export async function* decode<P extends Part>(
       else if ('oid' in message) {
         const [relation, table = DROPPED] = [relations.get(message.oid), tables.get(message.oid)]
         if (relation === undefined) continue
-        const change = changeOf(message, relation, table)
+        const change = changeOf(message, relation, table, keyType)
         for (const part of partsOf(change, keyType, parts)) {
           if (head.commitLsn < part.lsn) continue
           getOrInsert(found, part, () => []).push(change)

@@ -1,3 +1,10 @@
+import { homeTenant, NO_TENANT } from '../../keys.ts'
+import { quoteText } from '../../quoting.ts'
+
+const HOME_TENANTS = (['bigint', 'uuid', 'text'] as const)
+  .map((type) => `when '${type}' then ${quoteText(homeTenant(type))}`)
+  .join(' ')
+
 /**
  * What the script of lost transactions calls. It can be applied again. The functions have the rights of their caller.
  *
@@ -52,13 +59,16 @@ end $$;
 create or replace function meridian.replayed() returns trigger language plpgsql as $$
 declare
   parts oid[] := array(select new.relation union select relid from pg_partition_tree(new.relation));
+  is_global boolean := (select case key_type ${HOME_TENANTS} end from meridian.installation) = any(new.keys);
   k record;
   query text;
   is_broken boolean;
 begin
   for k in select c.*, conrelid = any(parts) and new.kind <> 'delete' as has_new, confrelid = any(parts) and new.kind <> 'insert' as has_gone,
-        coalesce((select format('c.%I = any(%L)', tenant_column, new.keys) from meridian.listed_table
-          where relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column is not null), 'true') as of_tenants,
+        -- Any tenant may refer to a global row that is deleted.
+        coalesce((select format('(c.%1$I = any(%2$L) or %3$L and c.%1$I is null)', tenant_column, new.keys, is_global) from meridian.listed_table
+          where relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column <> '${NO_TENANT}'
+            and not (is_global and new.kind = 'delete')), 'true') as of_tenants,
         array(select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
           from unnest(coalesce(conpfeqop, conexclop)) with ordinality u (id, n) join pg_operator o on o.oid = id order by n) as operators
       from pg_constraint c where (conrelid = any(parts) or confrelid = any(parts)) and conparentid = 0 and convalidated

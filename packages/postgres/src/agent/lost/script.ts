@@ -80,7 +80,7 @@ function redosOf(change: Change, facts: TableFacts): Redo[] {
 function whereOf({ key = {}, old }: Change, table: string, { tenant, primaryKey, printed }: TableFacts): string {
   const isKeyless = old !== undefined && primaryKey.length === 0
   const { exact = [], texts = [] } = Object.groupBy(Object.entries(isKeyless ? old : key), ([column, text]) =>
-    column === tenant || !(isKeyless || text === null || printed.includes(column)) ? 'exact' : 'texts',
+    text !== null && (column === tenant || !(isKeyless || printed.includes(column))) ? 'exact' : 'texts',
   )
   const sides = [texts.map(([column]) => name(column)), texts.map(([, text]) => constant(text))]
   const same = texts.length === 0 ? [] : [sides.map((side) => `ROW(${side.join(', ')})::text`).join(' = ')]

@@ -12,12 +12,13 @@ import { differingParts } from '../../verify/compare.ts'
 import type { DifferentRow } from '../../verify/compare.ts'
 import { reachMark } from '../../verify/reach-mark.ts'
 import { TableRows } from '../../verify/table-rows.ts'
+import { tablesWith } from '../home/home-keys.ts'
 
 const LAG_MS_MAX = 30_000
 
 interface ComparedTable {
   readonly table: QualifiedName
-  /** That of the tenant. A shared table has none. */
+  /** That of the tenant. A shared table has none, and a global one `NO_TENANT`. */
   readonly column?: string
   readonly rows: TableRows
 }
@@ -30,7 +31,9 @@ export interface Difference {
 
 /** The rows of these keys in each sharded table, without the columns that no stream carries yet. Each range is a part. */
 export async function tablesOf(db: Database, keys: readonly KeyRange[], withShared: boolean): Promise<ComparedTable[]> {
-  const { tables, shared, keyType } = await readInstallation(db)
+  const installation = await readInstallation(db)
+  const { shared, keyType } = installation
+  const tables = tablesWith(installation, keys)
   const listed: (QualifiedName & { readonly column?: string })[] = [...tables, ...(withShared ? shared : [])]
   const relations = await readRelations(db, listed)
   const hidden = await rows<QualifiedName & { column: string }>(

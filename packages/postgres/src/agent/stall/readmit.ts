@@ -5,6 +5,7 @@ import { namingColumns } from '../../check/unique-rules.ts'
 import { readInstallation } from '../../install/installation.ts'
 import { rangesCondition } from '../../keys.ts'
 import { quoteName, quoteTable, quoteText } from '../../quoting.ts'
+import { copiedTables } from '../../tables-file.ts'
 import { steadyPublication } from '../names.ts'
 import type { Copy, DatabaseState, RefusedCopy } from '../state.ts'
 import { durably } from '../steps/context.ts'
@@ -30,7 +31,7 @@ interface Context extends Sides {
  */
 export async function readmit(context: Context, copies: readonly RefusedCopy[]): Promise<string[]> {
   const { db, local, badRows } = context
-  const tables = (await readRelations(db, (await readInstallation(db)).tables)).filter(({ root }) => root === null)
+  const tables = (await readRelations(db, copiedTables(await readInstallation(db)))).filter(({ root }) => root === null)
   const changed: Copy[] = []
   const keep = async (copy: RefusedCopy, bad: BadRow): Promise<void> => {
     badRows.set(bad.tenant, bad)
@@ -69,10 +70,12 @@ async function tryRow(
 ): Promise<BadRow | undefined> {
   const { table, kind } = change
   if (!table.indexes.some(({ primary, identity }) => primary || identity)) return undefined
-  const key = new Map(namingColumns(table, table.fencedBy ?? '').map((name) => [name, valueOf(change, name) ?? '']))
+  const key = new Map(namingColumns(table, table.fencedBy ?? '').map((name) => [name, valueOf(change, name) ?? null]))
   // The operators of other types are not on the search path.
   const cast = (column: string): string => (table.columns.find(({ name }) => name === column)?.base ? '' : '::text')
-  const condition = [...key].map(([name, text]) => `${quoteName(name)}${cast(name)} = ${quoteText(text)}`).join(' and ')
+  const condition = [...key]
+    .map(([name, text]) => `${quoteName(name)}${cast(name)} ${text === null ? 'is null' : `= ${quoteText(text)}`}`)
+    .join(' and ')
   const present: Pending[] = []
   for await (const batch of pendingRows(owner, steadyPublication(self), table, condition)) present.push(...batch)
   const changes: Pending[] = [

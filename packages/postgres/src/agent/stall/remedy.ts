@@ -5,6 +5,7 @@ import type { UniqueRule } from '../../check/unique-rules.ts'
 import { value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { overlapping } from '../../key-sets.ts'
+import { homeTenant, NO_TENANT } from '../../keys.ts'
 import { formatTable, quoteName, quoteTable } from '../../quoting.ts'
 import { hasStream } from '../state-queries.ts'
 import type { DatabaseState, Refusal } from '../state.ts'
@@ -36,7 +37,9 @@ export function placeOf(bad: BadRow): string {
 }
 
 export function refusalOf(bad: BadRow, { cause, remedy, differs }: Explanation): Refusal {
-  const head = `tenant ${formatTenant(bad.tenant)} is set aside, and the others go on. Its copy stands still at ${placeOf(bad)}`
+  const isGlobal = (valueOf(bad.change, bad.change.table.fencedBy ?? NO_TENANT) ?? null) === null
+  const who = `tenant ${formatTenant(bad.tenant)}${isGlobal ? ', which has the global rows,' : ''}`
+  const head = `${who} is set aside, and the others go on. Its copy stands still at ${placeOf(bad)}`
   const end = differs
     ? ''
     : `${remedy === ALIGN ? ', or correct the row at the owner' : ''}. The tenant is then copied again`
@@ -82,8 +85,8 @@ async function explainConflict({ db, owner }: Sides, local: DatabaseState, bad: 
   const columns = columnsOf(bad)
   const other = await conflictingRow(db, bad, columns)
   const cause = `it conflicts in ${bad.error.constraint} with ${other ? `the row ${formatRow(columns, other)}` : 'another row'}`
-  const rival = other?.[0]
-  if (rival === undefined) return { cause, remedy: ALIGN }
+  if (other === undefined) return { cause, remedy: ALIGN }
+  const rival = other[columns.indexOf(bad.change.table.fencedBy ?? NO_TENANT)] ?? homeTenant(local.keyType)
   const [holder] = overlapping(local.copies, spanOfTenant(local.keyType, rival))
   if (rival === bad.tenant) {
     const [ours, theirs] = [await brokenRule(db, bad), await brokenRule(owner, bad)]

@@ -3,6 +3,8 @@ import type { DatabaseError, QueryConfig } from 'pg'
 import { isSame } from '../../check/catalog.ts'
 import type { Relation } from '../../check/catalog.ts'
 import type { Database } from '../../connection.ts'
+import { readInstallation } from '../../install/installation.ts'
+import { homeTenant, NO_TENANT } from '../../keys.ts'
 import { quoteText } from '../../quoting.ts'
 import type { Pending } from './pending.ts'
 import { statementsOf } from './statements.ts'
@@ -32,8 +34,6 @@ const SKIP_ALL = { text: `set local meridian.stream = 'none'; set local meridian
 export const valueOf = ({ row, key }: Pending, column: string): string | null | undefined =>
   row.get(column) ?? key.get(column)
 
-const tenantOf = (change: Change): string => valueOf(change, change.table.fencedBy ?? '') ?? ''
-
 /** Runs `work` as a replica, and rolls it back. @param stream the guard admits only its rows; without one, all */
 export async function inTrial<T>(db: Database, stream: string | undefined, work: () => Promise<T>): Promise<T> {
   await db.query(`begin; set local session_replication_role = replica; set local meridian.stream = ${quoteText(stream ?? '-')};
@@ -51,6 +51,8 @@ export async function badRowsOf(
   tables: readonly Relation[],
   batches: AsyncIterable<Pending[]> | Iterable<Pending[]>,
 ): Promise<BadRow[]> {
+  const home = homeTenant((await readInstallation(db)).keyType)
+  const tenantOf = (change: Change): string => valueOf(change, change.table.fencedBy ?? NO_TENANT) ?? home
   const found = new Map<string, BadRow>()
   const search = async (all: readonly Change[]): Promise<void> => {
     const changes = all.filter((each) => !found.has(tenantOf(each)))
