@@ -85,6 +85,8 @@ export interface PostgresRegions extends AsyncDisposable {
   readonly log: readonly string[]
   /** `host:port` of a region's server. */
   readonly serverOf: (name: Name) => string
+  /** That of all regions, for a client that follows the map. */
+  readonly bus: MemoryBus
   /** Runs a command against a region that is not cut off. Fails unless it exits with one of these. */
   readonly command: (line: string, exits?: readonly number[]) => Promise<string>
   /** Creates and opens the keyspace `shop`, owned by `us`. Only a person takes it over. */
@@ -293,6 +295,7 @@ export async function startPostgresRegions(options: RegionsOptions): Promise<Pos
     eu,
     log: lines,
     serverOf: control.addressOf,
+    bus: control.bus,
     command,
     until,
     settled,
@@ -395,5 +398,5 @@ async function startControlPlane(
   // The first one becomes the authority, and no test cuts it off.
   for (const name of NAMES.toReversed()) await start(name)
   const isolate = (name: Name, isCut: boolean): void => stores.get(name)?.faults[isCut ? 'isolate' : 'heal']()
-  return { addressOf, agentOf, isolate }
+  return { addressOf, agentOf, isolate, bus }
 }
