@@ -2,6 +2,11 @@ from django.conf import settings
 from django.db import models
 
 
+def user_key(**options):
+    """The database acts on the deletion of a user, not Django. The first migration has the constraints."""
+    return models.ForeignKey(settings.AUTH_USER_MODEL, models.DO_NOTHING, db_constraint=False, **options)
+
+
 class Organization(models.Model):
     name = models.CharField(max_length=100)
 
@@ -11,7 +16,7 @@ class Organization(models.Model):
 
 class Membership(models.Model):
     organization = models.ForeignKey(Organization, models.CASCADE)
-    user = models.ForeignKey(settings.AUTH_USER_MODEL, models.CASCADE)
+    user = user_key()
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["organization", "user"], name="member_once")]
@@ -26,11 +31,11 @@ class Mail(models.Model):
 
 class Comment(models.Model):
     ticket = models.ForeignKey("Ticket", models.CASCADE)
-    author = models.ForeignKey(settings.AUTH_USER_MODEL, models.CASCADE)
+    author = user_key()
     text = models.TextField()
 
 
 class Ticket(models.Model):
     organization = models.ForeignKey(Organization, models.CASCADE)
-    author = models.ForeignKey(settings.AUTH_USER_MODEL, models.SET_NULL, null=True)
+    author = user_key(null=True)
     title = models.CharField(max_length=200)

@@ -1,59 +1,49 @@
-import django.db.models.deletion
 from django.conf import settings
 from django.db import migrations, models
 
 
+def model(name, *fields, **options):
+    key = models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")
+    return migrations.CreateModel(name, [("id", key), *fields], options)
+
+
+def user_key(**options):
+    return models.ForeignKey(settings.AUTH_USER_MODEL, models.DO_NOTHING, db_constraint=False, **options)
+
+
+def on_delete(table, column, action):
+    return migrations.RunSQL(
+        f"ALTER TABLE {table} ADD FOREIGN KEY ({column}) REFERENCES auth_user"
+        f" ON DELETE {action} DEFERRABLE INITIALLY DEFERRED",
+        migrations.RunSQL.noop,
+    )
+
+
 class Migration(migrations.Migration):
-
     initial = True
-
-    dependencies = [
-        migrations.swappable_dependency(settings.AUTH_USER_MODEL),
-    ]
-
+    dependencies = [migrations.swappable_dependency(settings.AUTH_USER_MODEL)]
     operations = [
-        migrations.CreateModel(
-            name='Mail',
-            fields=[
-                ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('recipient', models.CharField(max_length=150)),
-                ('subject', models.TextField()),
-            ],
+        model("Organization", ("name", models.CharField(max_length=100))),
+        model(
+            "Membership",
+            ("organization", models.ForeignKey("desk.organization", models.CASCADE)),
+            ("user", user_key()),
+            constraints=[models.UniqueConstraint(fields=("organization", "user"), name="member_once")],
         ),
-        migrations.CreateModel(
-            name='Organization',
-            fields=[
-                ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('name', models.CharField(max_length=100)),
-            ],
+        model(
+            "Ticket",
+            ("organization", models.ForeignKey("desk.organization", models.CASCADE)),
+            ("author", user_key(null=True)),
+            ("title", models.CharField(max_length=200)),
         ),
-        migrations.CreateModel(
-            name='Ticket',
-            fields=[
-                ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('title', models.CharField(max_length=200)),
-                ('author', models.ForeignKey(null=True, on_delete=django.db.models.deletion.SET_NULL, to=settings.AUTH_USER_MODEL)),
-                ('organization', models.ForeignKey(on_delete=django.db.models.deletion.CASCADE, to='desk.organization')),
-            ],
+        model(
+            "Comment",
+            ("ticket", models.ForeignKey("desk.ticket", models.CASCADE)),
+            ("author", user_key()),
+            ("text", models.TextField()),
         ),
-        migrations.CreateModel(
-            name='Comment',
-            fields=[
-                ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('text', models.TextField()),
-                ('author', models.ForeignKey(on_delete=django.db.models.deletion.CASCADE, to=settings.AUTH_USER_MODEL)),
-                ('ticket', models.ForeignKey(on_delete=django.db.models.deletion.CASCADE, to='desk.ticket')),
-            ],
-        ),
-        migrations.CreateModel(
-            name='Membership',
-            fields=[
-                ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('user', models.ForeignKey(on_delete=django.db.models.deletion.CASCADE, to=settings.AUTH_USER_MODEL)),
-                ('organization', models.ForeignKey(on_delete=django.db.models.deletion.CASCADE, to='desk.organization')),
-            ],
-            options={
-                'constraints': [models.UniqueConstraint(fields=('organization', 'user'), name='member_once')],
-            },
-        ),
+        model("Mail", ("recipient", models.CharField(max_length=150)), ("subject", models.TextField())),
+        on_delete("desk_membership", "user_id", "CASCADE"),
+        on_delete("desk_ticket", "author_id", "SET NULL"),
+        on_delete("desk_comment", "author_id", "CASCADE"),
     ]
