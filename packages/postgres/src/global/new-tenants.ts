@@ -1,0 +1,103 @@
+import { aborted } from '@meridian/loop'
+import type { Clock, Logger } from '@meridian/loop'
+import { EMPTY_KEY, messageOf } from '@meridian/topology'
+import type { Key } from '@meridian/topology'
+import type { Duty } from '../agent/plan/step.ts'
+import { isLockFailure, LOCK_TIMEOUT } from '../agent/schema/locks.ts'
+import type { Session } from '../agent/session.ts'
+import { durably } from '../agent/steps/context.ts'
+import { rows, value } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { tenantAtOrAbove } from '../keys.ts'
+import { quoteText } from '../quoting.ts'
+
+const LOOK_EVERY_MS = 250
+/** While the ranges stay, only a new table or a `setval` changes anything. */
+const AGAIN_MS = 5_000
+
+/** The sequences that feed a tenant column, with the highest value that all their columns can hold. */
+const SEQUENCES = `
+with feeds as (
+  select refobjid as sequence, adrelid as relation, adnum as number from pg_attrdef f
+    join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid and refclassid = 'pg_class'::regclass
+  union all select objid, refobjid, refobjsubid from pg_depend join pg_sequence on seqrelid = objid
+    where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i')
+select seqrelid::regclass::text as name, seqincrement as step,
+  least(seqmax, min(case coalesce(nullif(typbasetype, 0), atttypid) when 'int2'::regtype then ${2 ** 15 - 1} when 'int4'::regtype then ${2 ** 31 - 1} end)) as max
+from feeds f join pg_sequence on seqrelid = sequence join pg_attribute on (attrelid, attnum) = (f.relation, number)
+  join pg_type y on y.oid = atttypid left join meridian.listed_table t on t.relation = f.relation and tenant_column = attname
+where seqincrement > 0 group by seqrelid, seqincrement, seqmax having count(t.relation) > 0`
+
+/** Where the keys begin that are led here up to the end of the keyspace. */
+function ownTail(duties: readonly Duty[]): Key | undefined {
+  let start: Key | undefined
+  for (let at = duties.length - 1; duties[at]?.role === 'leader' && duties[at]?.end === (start ?? EMPTY_KEY); at--)
+    start = duties[at]?.start
+  return start
+}
+
+/** Lets each sequence of a tenant column go on at `floor` or above, with its offset. @returns why some cannot */
+export async function raiseSequences(db: Database, floor: bigint): Promise<string[]> {
+  const obstacles: string[] = []
+  for (const { name, step, max } of await rows<Record<'name' | 'step' | 'max', string>>(db, SEQUENCES)) {
+    const next = `(last_value::numeric + is_called::int * ${step})`
+    const wanted = `select ${next} + (div(${floor} - ${next} - 1, ${step}) + 1) * ${step} as first from ${name} where ${next} < ${floor}`
+    const first = await value<string>(db, wanted)
+    if (first === undefined) continue
+    if (BigInt(first) > BigInt(max)) {
+      obstacles.push(
+        `the sequence ${name} cannot reach the last range, which begins at ${floor}, so new tenants may be refused. ` +
+          'Give that range to the owner of the highest tenants, or widen the sequence and its column',
+      )
+      continue
+    }
+    // `ALTER SEQUENCE` holds back `nextval`, and ends the caches of sessions. `last_value` must count as drawn for `check`.
+    const raise = `alter sequence ${name} increment by ${step};
+      select setval(${quoteText(name)}, (first - ${step})::bigint) from (${wanted}) wanted where first <= ${max}`
+    await durably(db, () => db.query(raise), { lock_timeout: LOCK_TIMEOUT })
+  }
+  return obstacles
+}
+
+export interface NewTenantsOptions {
+  readonly session: Session
+  readonly duties: () => readonly Duty[] | undefined
+  readonly clock: Clock
+  readonly log: Logger
+}
+
+/**
+ * Makes the owner of the last range draw the keys of new tenants inside it. A proxy repeats a refused insert at the owner of
+ * the key that was drawn, and that database draws again. This ends only where a database draws a key of its own.
+ */
+export class NewTenants {
+  notes: readonly string[] = []
+  readonly #options: NewTenantsOptions
+
+  constructor(options: NewTenantsOptions) {
+    this.#options = options
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { session, duties, clock, log } = this.#options
+    let done: { readonly start: Key | undefined; readonly atMs: number } | undefined
+    let seen: { readonly duties: readonly Duty[]; readonly start: Key | undefined } | undefined
+    for (; session.state.keyType === 'bigint'; await clock.sleep(LOOK_EVERY_MS, signal)) {
+      const now = duties() ?? []
+      if (seen?.duties !== now) seen = { duties: now, start: ownTail(now) }
+      const { start } = seen
+      if (done !== undefined && done.start === start && clock.nowMs() < done.atMs + AGAIN_MS) continue
+      const floor = start === undefined || start === EMPTY_KEY ? undefined : tenantAtOrAbove('bigint', start)
+      try {
+        this.notes = floor === undefined ? [] : await session.forSteps.use((db) => raiseSequences(db, BigInt(floor)))
+      } catch (error) {
+        signal.throwIfAborted()
+        if (isLockFailure(error)) continue
+        log.warn({ reason: messageOf(error) }, 'cannot raise the sequences of new tenants')
+        this.notes = [`the sequences of new tenants cannot be raised to the last range: ${messageOf(error)}`]
+      }
+      done = { start, atMs: clock.nowMs() }
+    }
+    await aborted(signal)
+  }
+}
