@@ -118,10 +118,14 @@ export const ACCESS: AccessTable = {
     getTenant: { permission: 'status:read' },
     // The handler checks what else the orders need.
     placeTenants: { permission: 'range:transfer' },
+    getHome: { permission: 'status:read' },
+    moveHome: { permission: 'range:transfer' },
   },
   TenantRowsService: {
     measureTenants: { processes: servers },
     expediteDeletion: { processes: servers },
+    describeTables: { processes: servers },
+    countMixedWrites: { processes: servers },
   },
   HoldingService: {
     findCopies: { processes: servers },

@@ -17,6 +17,8 @@ const BLANK = ShardPosition.decode(Buffer.of())
 const NO_ROWS = implement(TenantRowsServiceDefinition, {
   measureTenants: () => Promise.resolve({ tenants: [] }),
   expediteDeletion: () => Promise.resolve({}),
+  describeTables: () => Promise.resolve({ keyspace: '', tables: undefined, unlisted: [] }),
+  countMixedWrites: () => Promise.resolve({ counts: [], nextPageToken: '' }),
 })
 
 const pairOf = (shard: ShardRecord) => ({

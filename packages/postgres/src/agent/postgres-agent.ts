@@ -13,6 +13,7 @@ import type { AgentStatus } from './agent-status.ts'
 import { newId } from './names.ts'
 import { AGENT_LIMITS } from './plan/step.ts'
 import { Session } from './session.ts'
+import { keepCounting } from '../tenants/mixed-writes.ts'
 import { tenantService } from '../tenants/tenant-service.ts'
 import { shardService } from './shard-service.ts'
 
@@ -174,7 +175,10 @@ export class PostgresAgent implements AsyncDisposable {
       )
       this.#run = run
       this.#server?.setServing(true)
-      const loops = Object.values(run.loops()).map((loop) => loop(over.signal).then(() => end(undefined), end))
+      const counting = (ended: AbortSignal): Promise<void> => keepCounting(run, config.clock, config.log, ended)
+      const loops = [...Object.values(run.loops()), counting].map((loop) =>
+        loop(over.signal).then(() => end(undefined), end),
+      )
       await aborted(over.signal)
       this.#run = undefined
       this.#server?.setServing(false)

@@ -13,18 +13,36 @@ export const GLOBAL_WRITES = {
 
 /**
  * The fence of global rows: that of the lowest tenant. The setting `meridian.global` names the first global table that the
- * transaction has written.
+ * transaction has written, and `meridian.globals` has ` OID;` for each.
  */
 export const globalSql = (type: KeyType): string => `
+-- Transactions that wrote global rows and a tenant. It has no key, so writers never meet. The agent moves its rows to mixed_count.
+create unlogged table if not exists meridian.mixed_write (xid xid8 not null, at_ms bigint not null, gates text not null,
+  globals text not null, cascaded text not null) with (vacuum_truncate = false);
+grant insert on meridian.mixed_write to public;
+-- The tenant is as in meridian.gates.
+create unlogged table if not exists meridian.mixed_count (
+  tenant text collate "C",
+  relation oid,
+  transactions bigint not null,
+  first_ms bigint not null,
+  last_ms bigint not null,
+  primary key (tenant, relation)
+);
+-- It has a row while this database is the home. A crash empties it, together with the counts.
+create unlogged table if not exists meridian.mixed_since (single boolean primary key default true check (single), since_ms bigint not null);
+
 -- For a tenant that this database does not own. The error's field "column" has that tenant, and "table" the global table.
 create or replace function meridian.refuse_stranger(tenant text, has_written boolean) returns void language plpgsql as $$
 declare
   relation text := coalesce(current_setting('meridian.global', true), '');
+  deleting constant text := ' To delete a global row, delete only that, and give the foreign keys to it an ON DELETE action (Django: with on_delete=DO_NOTHING).';
 begin
   if relation = '' then
     raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', column = tenant,
       detail = format('This database does not own tenant %s.', tenant),
-      hint = 'Run the transaction again, in the region that owns the tenant.';
+      hint = 'Run the transaction again, in the region that owns the tenant.' ||
+        case when has_written and exists (select from meridian.listed_table t where t.tenant_column = '' and t.relation::text !~ '^meridian[.]') then deleting else '' end;
   elsif not has_written then
     raise exception using errcode = '40001', message = 'meridian: NOT_HOME', column = tenant, table = relation,
       detail = format('Only the home writes the global rows of %s.', relation),
@@ -32,12 +50,16 @@ begin
   end if;
   raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = relation,
     message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
-    hint = 'Write them in two transactions, or move the tenant to the home.';
+    hint = 'Write them in two transactions, or move the tenant to the home.' || deleting;
 end $$;
 
 -- Returns whether it is the first global write of the transaction.
 create or replace function meridian.admit_global(relation regclass) returns boolean language plpgsql as $$
+declare
+  entry text := concat(' ', relation::oid, ';');
 begin
+  if strpos(current_setting('meridian.globals', true), entry) > 0 then return false; end if;
+  perform set_config('meridian.globals', concat(current_setting('meridian.globals', true), entry), true);
   if current_setting('meridian.global', true) <> '' then return false; end if;
   perform set_config('meridian.global', coalesce(pg_partition_root(relation), relation)::text, true);
   perform meridian.admit(${quoteText(homeTenant(type))}::${type});
@@ -47,9 +69,23 @@ begin
   return true;
 end $$;
 
+-- Before and after the cascade of a deleted global row. It works wherever a tenant is, so the gates that it adds are not counted.
+create or replace function meridian.mark_cascade(begins boolean) returns text language sql volatile
+  return case when begins then set_config('meridian.cascade_at', length(concat(current_setting('meridian.gates', true)))::text, true)
+    else set_config('meridian.cascaded', concat(current_setting('meridian.cascaded', true),
+      substr(current_setting('meridian.gates', true), current_setting('meridian.cascade_at')::integer + 1)), true)
+      || set_config('meridian.cascade_at', length(concat(current_setting('meridian.gates', true)))::text, true) end;
+
 create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$
+declare
+  held text collate "C" := current_setting('meridian.gates', true);
 begin
-  if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
+  -- One of the gates is that of the home. The check of the lease comes last.
+  if current_setting('meridian.globals', true) <> '' and held like '%; %' then
+    insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
+      coalesce(current_setting('meridian.cascaded', true), ''));
+  end if;
+  if held <> '' then perform meridian.check_gates(); end if;
   return null;
 end $$;
 grant execute on function meridian.refuse_stranger, meridian.admit_global to public;

@@ -3,7 +3,13 @@ import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
 import { invalidField, isMeridianError, MeridianError, messageOf, TENANT_ORDERS_MAX } from '@meridian/topology'
 import type { AgentRun } from '../agent/agent-run.ts'
+import { describeTables } from './describe-tables.ts'
 import { keysOf, measureTenants } from './measure-tenants.ts'
+import { foldMixedWrites, isHome, readMixedWrites } from './mixed-writes.ts'
+
+function failed(error: unknown): never {
+  throw isMeridianError(error) ? error : new MeridianError('UNAVAILABLE', `the database failed: ${messageOf(error)}`)
+}
 
 /** Measures for one caller at a time, so that lists take at most one core of the database. */
 export function tenantService(current: () => AgentRun): Service {
@@ -22,13 +28,24 @@ export function tenantService(current: () => AgentRun): Service {
         return current().session.forSteps.use((db) => measureTenants(db, request))
       })
       last = measured.catch(() => {})
-      try {
-        return { tenants: await measured }
-      } catch (error) {
-        throw isMeridianError(error)
-          ? error
-          : new MeridianError('UNAVAILABLE', `the database failed: ${messageOf(error)}`)
-      }
+      return { tenants: await measured.catch(failed) }
+    },
+    describeTables: async () => {
+      const { session } = current()
+      return { keyspace: session.state.keyspace, ...(await session.forSteps.use(describeTables).catch(failed)) }
+    },
+    countMixedWrites: async (request) => {
+      if (request.tenants.length > TENANT_ORDERS_MAX)
+        throw new MeridianError('REQUEST_TOO_LARGE', `tenants: at most ${TENANT_ORDERS_MAX}`)
+      const run = current()
+      const { keyspace, keyType } = run.session.state
+      if (keyspace !== request.keyspace) throw new MeridianError('KEYSPACE_UNKNOWN', `its database serves ${keyspace}`)
+      return run.session.forSteps
+        .use(async (db) => {
+          await foldMixedWrites(db, keyType, isHome(run))
+          return readMixedWrites(db, keyType, request)
+        })
+        .catch(failed)
     },
   })
 }

@@ -120,6 +120,20 @@ export interface PlaceTenantsResponse {
   /** With `validate_only`: what prevents moves now. At most 20. */
   obstacles: string[];
   warnings: string[];
+  /** Transactions that would be refused afterwards, because their tenant and the home part. The 1,000 highest counts. */
+  mixedWrites: MixedWrites[];
+  /** Since when the home has counted them. Absent: it did not tell, or no tenant parts from it. */
+  countedSinceWallMs?: number | undefined;
+}
+
+/** Committed transactions that wrote both a tenant and global rows of a table. */
+export interface MixedWrites {
+  /** Empty: transactions with too many tenants to name them all. */
+  tenant: string;
+  table: string;
+  transactions: number;
+  /** The time of the first. */
+  sinceWallMs: number;
 }
 
 export interface TenantChange {
@@ -133,6 +147,88 @@ export interface TenantPlacement {
   standbys: string[];
   /** Its own rule. Empty: none. */
   residency: string[];
+}
+
+export interface GetHomeRequest {
+  keyspace: string;
+}
+
+export interface GetHomeResponse {
+  /** The home. */
+  owner: string;
+  standbys: TenantStandby[];
+  rangeId: number;
+  /** Of its range, as for a tenant. */
+  status: string;
+  /** Absent: no database has told them. */
+  tables:
+    | GlobalTables
+    | undefined;
+  /** Regions with a database of the pool that may hold the keyspace, and have no copy of its global rows. */
+  withoutCopy: string[];
+  /** What is wrong or unknown. */
+  problems: string[];
+}
+
+/** Both are empty in a keyspace without global rows. */
+export interface GlobalTables {
+  global: string[];
+  /** Tenant tables whose tenant may be NULL. Such rows are global rows. */
+  nullable: string[];
+}
+
+export interface MoveHomeRequest {
+  /** Id of the job. A repeated request gets the job of the first one. */
+  operation: string;
+  keyspace: string;
+  /** The new home. With the present one, databases only get the copies that they lack. */
+  to: string;
+  validateOnly: boolean;
+  reason: string;
+  /** Who asks. It counts only in a cluster without TLS. */
+  requester: string;
+}
+
+/** As PlaceTenantsResponse. */
+export interface MoveHomeResponse {
+  operation: Operation | undefined;
+  changed: number;
+  changes: TenantChange[];
+  obstacles: string[];
+  warnings: string[];
+  mixedWrites: MixedWrites[];
+  countedSinceWallMs?: number | undefined;
+}
+
+export interface DescribeTablesRequest {
+}
+
+export interface DescribeTablesResponse {
+  keyspace: string;
+  tables:
+    | GlobalTables
+    | undefined;
+  /** The first 100 tables that the tables file does not list. */
+  unlisted: string[];
+}
+
+export interface CountMixedWritesRequest {
+  keyspace: string;
+  /** At most 10,000. Empty: all. */
+  tenants: string[];
+  /** `next_page_token` of the page before. Empty: the first page. */
+  pageToken: string;
+}
+
+export interface CountMixedWritesResponse {
+  /** At most 3,000. A count ends 30 days after its last transaction. */
+  counts: MixedWrites[];
+  /** A tenant without a count has had no such transaction since then. Absent: this database is not the home. */
+  sinceWallMs?:
+    | number
+    | undefined;
+  /** Empty: this is the last page. */
+  nextPageToken: string;
 }
 
 export interface MeasureTenantsRequest {
@@ -991,7 +1087,15 @@ export const TenantOrder: MessageFns<TenantOrder> = {
 };
 
 function createBasePlaceTenantsResponse(): PlaceTenantsResponse {
-  return { operation: undefined, changed: 0, changes: [], obstacles: [], warnings: [] };
+  return {
+    operation: undefined,
+    changed: 0,
+    changes: [],
+    obstacles: [],
+    warnings: [],
+    mixedWrites: [],
+    countedSinceWallMs: undefined,
+  };
 }
 
 export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
@@ -1010,6 +1114,12 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
     }
     for (const v of message.warnings) {
       writer.uint32(42).string(v!);
+    }
+    for (const v of message.mixedWrites) {
+      MixedWrites.encode(v!, writer.uint32(50).fork()).join();
+    }
+    if (message.countedSinceWallMs !== undefined) {
+      writer.uint32(57).double(message.countedSinceWallMs);
     }
     return writer;
   },
@@ -1065,6 +1175,101 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
             }
 
             message.warnings.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.mixedWrites.push(MixedWrites.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 7: {
+            if (tag !== 57) {
+              break;
+            }
+
+            message.countedSinceWallMs = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseMixedWrites(): MixedWrites {
+  return { tenant: "", table: "", transactions: 0, sinceWallMs: 0 };
+}
+
+export const MixedWrites: MessageFns<MixedWrites> = {
+  encode(message: MixedWrites, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tenant !== "") {
+      writer.uint32(10).string(message.tenant);
+    }
+    if (message.table !== "") {
+      writer.uint32(18).string(message.table);
+    }
+    if (message.transactions !== 0) {
+      writer.uint32(25).double(message.transactions);
+    }
+    if (message.sinceWallMs !== 0) {
+      writer.uint32(33).double(message.sinceWallMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MixedWrites {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMixedWrites();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tenant = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.table = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.transactions = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.sinceWallMs = reader.double();
             continue;
           }
         }
@@ -1201,6 +1406,681 @@ export const TenantPlacement: MessageFns<TenantPlacement> = {
             }
 
             message.residency.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseGetHomeRequest(): GetHomeRequest {
+  return { keyspace: "" };
+}
+
+export const GetHomeRequest: MessageFns<GetHomeRequest> = {
+  encode(message: GetHomeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetHomeRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetHomeRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseGetHomeResponse(): GetHomeResponse {
+  return { owner: "", standbys: [], rangeId: 0, status: "", tables: undefined, withoutCopy: [], problems: [] };
+}
+
+export const GetHomeResponse: MessageFns<GetHomeResponse> = {
+  encode(message: GetHomeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.owner !== "") {
+      writer.uint32(10).string(message.owner);
+    }
+    for (const v of message.standbys) {
+      TenantStandby.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.rangeId !== 0) {
+      writer.uint32(24).uint32(message.rangeId);
+    }
+    if (message.status !== "") {
+      writer.uint32(34).string(message.status);
+    }
+    if (message.tables !== undefined) {
+      GlobalTables.encode(message.tables, writer.uint32(42).fork()).join();
+    }
+    for (const v of message.withoutCopy) {
+      writer.uint32(50).string(v!);
+    }
+    for (const v of message.problems) {
+      writer.uint32(58).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetHomeResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetHomeResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.owner = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.standbys.push(TenantStandby.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.rangeId = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.status = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.tables = GlobalTables.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.withoutCopy.push(reader.string());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.problems.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseGlobalTables(): GlobalTables {
+  return { global: [], nullable: [] };
+}
+
+export const GlobalTables: MessageFns<GlobalTables> = {
+  encode(message: GlobalTables, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.global) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.nullable) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GlobalTables {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGlobalTables();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.global.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nullable.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseMoveHomeRequest(): MoveHomeRequest {
+  return { operation: "", keyspace: "", to: "", validateOnly: false, reason: "", requester: "" };
+}
+
+export const MoveHomeRequest: MessageFns<MoveHomeRequest> = {
+  encode(message: MoveHomeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.operation !== "") {
+      writer.uint32(10).string(message.operation);
+    }
+    if (message.keyspace !== "") {
+      writer.uint32(18).string(message.keyspace);
+    }
+    if (message.to !== "") {
+      writer.uint32(26).string(message.to);
+    }
+    if (message.validateOnly !== false) {
+      writer.uint32(32).bool(message.validateOnly);
+    }
+    if (message.reason !== "") {
+      writer.uint32(42).string(message.reason);
+    }
+    if (message.requester !== "") {
+      writer.uint32(50).string(message.requester);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MoveHomeRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMoveHomeRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.operation = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.to = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.validateOnly = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.requester = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseMoveHomeResponse(): MoveHomeResponse {
+  return {
+    operation: undefined,
+    changed: 0,
+    changes: [],
+    obstacles: [],
+    warnings: [],
+    mixedWrites: [],
+    countedSinceWallMs: undefined,
+  };
+}
+
+export const MoveHomeResponse: MessageFns<MoveHomeResponse> = {
+  encode(message: MoveHomeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.operation !== undefined) {
+      Operation.encode(message.operation, writer.uint32(10).fork()).join();
+    }
+    if (message.changed !== 0) {
+      writer.uint32(16).uint32(message.changed);
+    }
+    for (const v of message.changes) {
+      TenantChange.encode(v!, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.obstacles) {
+      writer.uint32(34).string(v!);
+    }
+    for (const v of message.warnings) {
+      writer.uint32(42).string(v!);
+    }
+    for (const v of message.mixedWrites) {
+      MixedWrites.encode(v!, writer.uint32(50).fork()).join();
+    }
+    if (message.countedSinceWallMs !== undefined) {
+      writer.uint32(57).double(message.countedSinceWallMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MoveHomeResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMoveHomeResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.operation = Operation.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.changed = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.changes.push(TenantChange.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.obstacles.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.warnings.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.mixedWrites.push(MixedWrites.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 7: {
+            if (tag !== 57) {
+              break;
+            }
+
+            message.countedSinceWallMs = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDescribeTablesRequest(): DescribeTablesRequest {
+  return {};
+}
+
+export const DescribeTablesRequest: MessageFns<DescribeTablesRequest> = {
+  encode(_: DescribeTablesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DescribeTablesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDescribeTablesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDescribeTablesResponse(): DescribeTablesResponse {
+  return { keyspace: "", tables: undefined, unlisted: [] };
+}
+
+export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
+  encode(message: DescribeTablesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    if (message.tables !== undefined) {
+      GlobalTables.encode(message.tables, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.unlisted) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DescribeTablesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDescribeTablesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.tables = GlobalTables.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.unlisted.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCountMixedWritesRequest(): CountMixedWritesRequest {
+  return { keyspace: "", tenants: [], pageToken: "" };
+}
+
+export const CountMixedWritesRequest: MessageFns<CountMixedWritesRequest> = {
+  encode(message: CountMixedWritesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    for (const v of message.tenants) {
+      writer.uint32(18).string(v!);
+    }
+    if (message.pageToken !== "") {
+      writer.uint32(26).string(message.pageToken);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CountMixedWritesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCountMixedWritesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.tenants.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.pageToken = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCountMixedWritesResponse(): CountMixedWritesResponse {
+  return { counts: [], sinceWallMs: undefined, nextPageToken: "" };
+}
+
+export const CountMixedWritesResponse: MessageFns<CountMixedWritesResponse> = {
+  encode(message: CountMixedWritesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.counts) {
+      MixedWrites.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.sinceWallMs !== undefined) {
+      writer.uint32(17).double(message.sinceWallMs);
+    }
+    if (message.nextPageToken !== "") {
+      writer.uint32(26).string(message.nextPageToken);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CountMixedWritesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCountMixedWritesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.counts.push(MixedWrites.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.sinceWallMs = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.nextPageToken = reader.string();
             continue;
           }
         }
@@ -1738,6 +2618,110 @@ export const TenantServiceDefinition = {
         },
       },
     },
+    /** The region that writes the global rows of a keyspace, and their copies. */
+    getHome: {
+      name: "GetHome",
+      requestType: GetHomeRequest as typeof GetHomeRequest,
+      requestStream: false,
+      responseType: GetHomeResponse as typeof GetHomeResponse,
+      responseStream: false,
+      options: {
+        _unknownFields: {
+          578365826: [
+            Buffer.from([
+              31,
+              18,
+              29,
+              47,
+              118,
+              49,
+              47,
+              107,
+              101,
+              121,
+              115,
+              112,
+              97,
+              99,
+              101,
+              115,
+              47,
+              123,
+              107,
+              101,
+              121,
+              115,
+              112,
+              97,
+              99,
+              101,
+              125,
+              47,
+              104,
+              111,
+              109,
+              101,
+            ]) as Buffer,
+          ],
+        },
+      },
+    },
+    /** Moves the global rows, and gives every other database a copy. It is PlaceTenants for the lowest tenant, with its permissions. */
+    moveHome: {
+      name: "MoveHome",
+      requestType: MoveHomeRequest as typeof MoveHomeRequest,
+      requestStream: false,
+      responseType: MoveHomeResponse as typeof MoveHomeResponse,
+      responseStream: false,
+      options: {
+        _unknownFields: {
+          578365826: [
+            Buffer.from([
+              39,
+              58,
+              1,
+              42,
+              34,
+              34,
+              47,
+              118,
+              49,
+              47,
+              107,
+              101,
+              121,
+              115,
+              112,
+              97,
+              99,
+              101,
+              115,
+              47,
+              123,
+              107,
+              101,
+              121,
+              115,
+              112,
+              97,
+              99,
+              101,
+              125,
+              47,
+              104,
+              111,
+              109,
+              101,
+              58,
+              109,
+              111,
+              118,
+              101,
+            ]) as Buffer,
+          ],
+        },
+      },
+    },
   },
 } as const;
 
@@ -1761,6 +2745,23 @@ export const TenantRowsServiceDefinition = {
       requestType: ExpediteDeletionRequest as typeof ExpediteDeletionRequest,
       requestStream: false,
       responseType: ExpediteDeletionResponse as typeof ExpediteDeletionResponse,
+      responseStream: false,
+      options: {},
+    },
+    describeTables: {
+      name: "DescribeTables",
+      requestType: DescribeTablesRequest as typeof DescribeTablesRequest,
+      requestStream: false,
+      responseType: DescribeTablesResponse as typeof DescribeTablesResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Only the home has counts. */
+    countMixedWrites: {
+      name: "CountMixedWrites",
+      requestType: CountMixedWritesRequest as typeof CountMixedWritesRequest,
+      requestStream: false,
+      responseType: CountMixedWritesResponse as typeof CountMixedWritesResponse,
       responseStream: false,
       options: {},
     },

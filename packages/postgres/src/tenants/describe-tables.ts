@@ -1,0 +1,27 @@
+import type { DescribeTablesResponse } from '@meridian/protocol'
+import { rows } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { readInstallation } from '../install/installation.ts'
+import { unlistedTables } from '../install/unlisted.ts'
+import { NO_TENANT } from '../keys.ts'
+import { formatTable } from '../quoting.ts'
+import type { QualifiedName } from '../quoting.ts'
+
+const UNLISTED_MAX = 100
+
+// The fence of a table tells whether it admits global rows. A column may allow NULL before `install` has seen that.
+const WITH_GLOBAL_ROWS = `
+  select nspname as schema, relname as name, tenant_column = '${NO_TENANT}' as "isGlobal"
+  from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
+  where nspname <> 'meridian'
+    and exists (select from pg_trigger where tgrelid = c.oid and tgfoid = 'meridian.at_global_commit'::regproc) order by 1, 2`
+
+/** The tables with global rows, and those of no kind. */
+export async function describeTables(db: Database): Promise<Omit<DescribeTablesResponse, 'keyspace'>> {
+  const found = await rows<QualifiedName & { isGlobal: boolean }>(db, WITH_GLOBAL_ROWS)
+  const named = (wanted: boolean): string[] => found.filter(({ isGlobal }) => isGlobal === wanted).map(formatTable)
+  return {
+    tables: { global: named(true), nullable: named(false) },
+    unlisted: (await unlistedTables(db, await readInstallation(db))).slice(0, UNLISTED_MAX).map(formatTable),
+  }
+}

@@ -1,0 +1,71 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { value } from '../connection.ts'
+import { install } from '../install/install.ts'
+import { uninstall } from '../install/uninstall.ts'
+import { tablesFile } from '../tables-file.ts'
+import { startPostgres } from '../testing/index.ts'
+import type { PostgresServer } from '../testing/index.ts'
+import { foldMixedWrites, readMixedWrites } from './mixed-writes.ts'
+
+let server: PostgresServer
+let databases = 0
+beforeAll(async () => void (server = await startPostgres()))
+afterAll(() => server[Symbol.asyncDispose]())
+
+/** One open shard with all tenants, and a long lease. */
+const OPEN = `
+insert into meridian.shard (id, start_key, end_key, low, gate, opening, token, state, lease) values ('1.0', '', '', 0, 1, 1, 'g1.e1', 'open', 1);
+select setval('meridian.lease_1', meridian.now_ms() + 3600000)`
+
+async function shop() {
+  const database = await server.createDatabase(
+    `shop_${++databases}`,
+    'create table users (id int primary key); create table notes (tenant bigint, id int, primary key (tenant, id))',
+  )
+  const [db, app, other] = await Promise.all([database.connect(), database.connect('app'), database.connect('app')])
+  const tables = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['notes'], global: ['users'] })
+  await install(db, tables, { keyType: 'bigint', adopt: false })
+  await db.query(OPEN)
+  for (const session of [app, other]) await session.query('set search_path = public')
+  const read = async (tenants: string[] = [], pageToken = '') => {
+    await foldMixedWrites(db, 'bigint', true)
+    return readMixedWrites(db, 'bigint', { tenants, pageToken })
+  }
+  const counts = async (tenants?: string[]): Promise<string[]> =>
+    (await read(tenants)).counts.map(({ tenant, table, transactions }) => `${tenant} ${table} ${transactions}`)
+  return { db, app, other, read, counts }
+}
+
+it('counts serializable writers of one tenant side by side, and notes nothing for other transactions', async () => {
+  const { db, app, other, counts } = await shop()
+  await app.query('insert into notes values (7, 1), (8, 1)')
+  await app.query('insert into users values (1); insert into notes values (0, 1)')
+  expect(await value(db, 'select count(*)::int from meridian.mixed_write')).toBe(0)
+  for (const [id, session] of [app, other].entries())
+    await session.query(`begin isolation level serializable; insert into users values (${10 + id});
+      insert into notes values (7, ${10 + id}); set constraints all immediate`)
+  expect(await counts()).toEqual([])
+  await Promise.all([app.query('commit'), other.query('commit')])
+  expect(await counts(['007', '8'])).toEqual(['7 users 2'])
+  await app.query(`delete from users where id = 1; insert into notes values (7, 2);
+    select meridian.mark_cascade(true); delete from notes where tenant = 8; select meridian.mark_cascade(false)`)
+  expect(await counts()).toEqual(['7 users 3'])
+  expect(await value(db, 'select count(*)::int from meridian.mixed_write')).toBe(0)
+
+  await foldMixedWrites(db, 'bigint', false)
+  expect(await readMixedWrites(db, 'bigint', { tenants: [], pageToken: '' })).toEqual({ counts: [], nextPageToken: '' })
+  await uninstall(db)
+  expect(await value(db, `select to_regnamespace('meridian')`)).toBeUndefined()
+})
+
+it('pages through thousands of tenants, and counts those that a transaction does not name', async () => {
+  const { app, read, counts } = await shop()
+  await app.query(`do $$ begin for n in 0..309 loop
+    insert into users values (n); insert into notes select n * 10 + t, 1 from generate_series(1, 10) t; commit; end loop; end $$`)
+  const first = await read()
+  const second = await read([], first.nextPageToken)
+  expect(new Set([...first.counts, ...second.counts].map(({ tenant }) => tenant)).size).toBe(3100)
+  expect(second.nextPageToken).toBe('')
+  await app.query('insert into users values (-1); insert into notes select t, 2 from generate_series(1, 100) t')
+  expect(await counts(['100'])).toEqual([' users 1', '100 users 1'])
+})

@@ -1,0 +1,106 @@
+import type { Clock, Logger } from '@meridian/loop'
+import type { CountMixedWritesRequest, CountMixedWritesResponse } from '@meridian/protocol'
+import { EMPTY_KEY, invalidField, keyOfTenant, messageOf, tenantAtOrAbove } from '@meridian/topology'
+import type { KeyType } from '@meridian/topology'
+import type { AgentRun } from '../agent/agent-run.ts'
+import { rows, transaction, value } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { homeTenant } from '../keys.ts'
+import { formatTable } from '../quoting.ts'
+import type { QualifiedName } from '../quoting.ts'
+
+const FOLD_EVERY_MS = 5_000
+/** A count ends so long after its last transaction, so deleted tenants leave nothing behind. */
+const KEPT_MS = 30 * 24 * 3_600_000
+const EXPIRE_EVERY_FOLDS = 720
+const PAGE_MAX = 3_000
+/** In `meridian.gates`, for tenants beyond those that it names. */
+const UNNAMED = '*'
+
+/** A tenant as `meridian.gates` has it. */
+const tagOf = (type: KeyType, tenant: string): string =>
+  type === 'text' ? Buffer.from(tenant).toString('hex') : (tenantAtOrAbove(type, keyOfTenant(type, tenant)) ?? tenant)
+
+function tenantOf(type: KeyType, tag: string): string {
+  if (tag === UNNAMED) return ''
+  return type === 'text' ? Buffer.from(tag, 'hex').toString() : tag
+}
+
+// The trigger may fire several times in a transaction. Any session can write these texts, so they are matched, and not cast.
+const FOLD = `
+with taken as (delete from meridian.mixed_write returning *)
+insert into meridian.mixed_count as c
+select tag[1], coalesce(pg_partition_root(id[1]::oid), id[1]::oid), count(distinct xid), min(at_ms), max(at_ms)
+from taken, regexp_matches(gates, '/([0-9a-f-]*|[*]);', 'g') tag, regexp_matches(globals, ' ([0-9]{1,10});', 'g') id
+where tag[1] <> $1 and strpos(cascaded, concat('/', tag[1], ';')) = 0 and length(tag[1]) <= 2048 and id[1]::bigint < 2 ^ 32 group by 1, 2
+on conflict (tenant, relation) do update set transactions = c.transactions + excluded.transactions, last_ms = excluded.last_ms`
+
+/**
+ * Adds what the fence has noted to the counts. A database that is not the home forgets them: it would miss what came meanwhile.
+ *
+ * @param isHome undefined: not known yet
+ */
+export function foldMixedWrites(db: Database, type: KeyType, isHome: boolean | undefined): Promise<void> {
+  return transaction(db, async () => {
+    await db.query('lock table meridian.mixed_since in exclusive mode')
+    if (isHome === false)
+      return void (await db.query(
+        'delete from meridian.mixed_write; delete from meridian.mixed_count; delete from meridian.mixed_since',
+      ))
+    await db.query(FOLD, [tagOf(type, homeTenant(type))])
+    if (isHome)
+      await db.query('insert into meridian.mixed_since values (true, meridian.now_ms()) on conflict do nothing')
+  })
+}
+
+/** One page of the counts. That of unnamed tenants is always among them. */
+export async function readMixedWrites(
+  db: Database,
+  type: KeyType,
+  { tenants, pageToken }: Omit<CountMixedWritesRequest, 'keyspace'>,
+): Promise<CountMixedWritesResponse> {
+  const [, tag = '', id = '0'] = /^([\da-f*-]+) (\d{1,10})$/.exec(pageToken) ?? []
+  if (pageToken !== '' && tag === '')
+    throw invalidField('pageToken', 'pageToken: give the nextPageToken of the page before')
+  const found = await rows<QualifiedName & { tenant: string; id: string; transactions: number; sinceWallMs: number }>(
+    db,
+    `select tenant, relation::text as id, nspname as schema, relname as name, transactions::float8, first_ms::float8 as "sinceWallMs"
+     from meridian.mixed_count join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
+     where nspname <> 'meridian' and ($1::text[] is null or tenant = any($1)) and (tenant, relation) > ($2, $3::oid) order by tenant, relation limit ${PAGE_MAX}`,
+    [tenants.length === 0 ? null : [UNNAMED, ...tenants.map((each) => tagOf(type, each))], tag, id],
+  )
+  const last = found[PAGE_MAX - 1]
+  return {
+    counts: found.map(({ tenant, transactions, sinceWallMs, ...table }) => ({
+      tenant: tenantOf(type, tenant),
+      table: formatTable(table),
+      transactions,
+      sinceWallMs,
+    })),
+    sinceWallMs: await value<number>(
+      db,
+      `select greatest(since_ms, meridian.now_ms() - ${KEPT_MS})::float8 from meridian.mixed_since`,
+    ),
+    nextPageToken: last === undefined ? '' : `${last.tenant} ${last.id}`,
+  }
+}
+
+export const isHome = ({ duties }: AgentRun): boolean | undefined =>
+  duties?.some(({ start, role }) => start === EMPTY_KEY && role === 'leader')
+
+/** Keeps the fence's notes few. Without an agent the lease ends, and so do the notes. */
+export async function keepCounting(run: AgentRun, clock: Clock, log: Logger, signal: AbortSignal): Promise<void> {
+  const { session } = run
+  for (let folds = 1; ; folds++) {
+    await clock.sleep(FOLD_EVERY_MS, signal)
+    const fold = async (db: Database): Promise<void> => {
+      await foldMixedWrites(db, session.state.keyType, isHome(run))
+      if (folds % EXPIRE_EVERY_FOLDS === 1)
+        await db.query(`delete from meridian.mixed_count where last_ms < meridian.now_ms() - ${KEPT_MS}`)
+    }
+    await session.forSteps.use(fold).catch((error: unknown) => {
+      signal.throwIfAborted()
+      log.warn({ reason: messageOf(error) }, 'cannot count the transactions that write global rows and a tenant')
+    })
+  }
+}
