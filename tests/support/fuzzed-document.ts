@@ -10,7 +10,7 @@ const HARMLESS = `
   approveOperation drainRegion undrainRegion readmitRegion changeSettings handOverShard moveReplica finalizeUpgrade setRole
   decommissionNode rebalanceShards moveShard updateReplicationConfig electShardLeader setResidency clearResidency pauseTakeovers
   resumeTakeovers applyParameters rollBackParameters startRollout pauseRollout resumeRollout retryRollout rollBackRollout putTexts
-  placeTenants`
+  placeTenants moveHome`
   .trim()
   .split(/\s+/)
 

@@ -10,6 +10,7 @@ import { addEvents } from './commands/events.ts'
 import { addExplain } from './commands/explain.ts'
 import { addGet } from './commands/get.ts'
 import { addHelp } from './commands/help.ts'
+import { addHome } from './commands/home.ts'
 import { addKeyspace } from './commands/keyspace.ts'
 import { addLaggards } from './commands/laggards.ts'
 import { addLeader } from './commands/leader.ts'
@@ -50,6 +51,7 @@ export function addClientCommands(program: Command, openBucket?: OpenBucket): vo
   addConsole(program)
   addKeyspace(program)
   addTenant(program)
+  addHome(program)
   addRange(program)
   addApply(program)
   addParameters(program)

@@ -16,6 +16,7 @@ import { openAudit } from './audit/open-audit.ts'
 import { startDuties } from './duties.ts'
 import type { Aside, Duties } from './duties.ts'
 import { FEATURES } from './features/list.ts'
+import { guardingHome } from './home/guarded-handlers.ts'
 import { RangeBounds } from './bounds/range-bounds.ts'
 import { Inventory } from './cluster/inventory.ts'
 import { loadPorts } from './nodes/load-ports.ts'
@@ -109,7 +110,7 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
     if (parts !== undefined) return parts
     throw new MeridianError('UNAVAILABLE', startingWords())
   }
-  const global = globalHandlers(present)
+  const global = guardingHome(present, globalHandlers(present))
   const regional = regionalHandlers(present, global.node.confirmRanges)
   const services = FEATURES.flatMap((each) => each.services?.(present, { global, regional }, options) ?? [])
   const server = started.use(

@@ -33,6 +33,8 @@ export const ROUTES: readonly Question[] = [
   ],
   ['GET /v1/keyspaces/shop/tenants', ['"state":"stopped"', '"unasked":[{"region":"ap-southeast"']],
   ['GET /v1/keyspaces/shop/tenants/20', [/^(?!.*"size").*"unasked":\[\{"region":"ap-southeast"/]],
+  always('GET /v1/keyspaces/shop/home', '"state":"stopped"', '"problems":["the copy in eu-west is stopped'),
+  always(dry('POST /v1/keyspaces/shop/home:move', { to: 'eu-west' }), THE_ROW),
   always(dry('POST /v1/keyspaces/shop/tenants:place', { tenants: [{ tenant: '1', owner: 'eu-west' }] }), THE_ROW),
   ['GET /v1/upgrade', ['status 503', 'has not heard from ap-southeast']],
   ['GET /v1/members', [/"name":"ap-southeast"[^}]*"works":false/]],

@@ -27,6 +27,7 @@ import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
 import { checkRegionsKnown, DRY_RUN_NOTE, foreseen } from '../dry-run.ts'
 import type { Change } from '../dry-run.ts'
+import { globalRowsNote } from '../global-rows.ts'
 import { parseKeyPath } from '../key-path.ts'
 import { missingKeyspace, unseenText, viewOf } from '../map-view.ts'
 import type { RouteMap } from '../map-view.ts'
@@ -230,22 +231,45 @@ function addSet(group: Command): void {
         }
       }
       const { keyspace } = place
-      await change(
-        standbys === undefined ? [] : ranges.filter((range) => range.standbys.join() !== others(range).join()),
-        (batch) => ({
-          kind: 'assign',
-          keyspace,
-          assignments: batch.map((range) => ({ start: range.start, owner: range.owner, standbys: others(range) })),
-          // The lists are meant for the owners that were read above.
-          expected: batch,
-        }),
-      )
+      const assign = (some: readonly RangeDescriptor[], listOf: (range: RangeDescriptor) => RegionId[]) =>
+        change(
+          some.filter((range) => (changed.get(range.rangeId) ?? range).standbys.join() !== listOf(range).join()),
+          (batch) => ({
+            kind: 'assign',
+            keyspace,
+            assignments: batch.map((range) => ({ start: range.start, owner: range.owner, standbys: listOf(range) })),
+            // The lists are meant for the owners that were read above.
+            expected: batch,
+          }),
+        )
+      const [first, ...rest] = ranges
+      const hasHome =
+        standbys !== undefined &&
+        first !== undefined &&
+        rest.length > 0 &&
+        (await globalRowsNote(connection.client, first, call)) !== undefined
+      // The first range has the global rows. Every owner needs them, and a standby gets them first and loses them last.
+      const kept = hasHome
+        ? [...new Set(rest.map(({ owner }) => owner))].filter(
+            (each) => each !== first.owner && !standbys.includes(each),
+          )
+        : []
+      if (hasHome) {
+        const ofHome = [...others(first), ...kept]
+        const listOf = (range: RangeDescriptor): RegionId[] =>
+          range.rangeId === first.rangeId ? ofHome : others(range)
+        if (ranges.length > OWNERSHIP_BATCH_MAX)
+          await assign([first], () => [...new Set([...first.standbys, ...ofHome])])
+        await assign([...rest, first], listOf)
+      } else if (standbys !== undefined) await assign(ranges, others)
       await change(
         ranges.filter((range) => !sameReplication(range, { ...range, ...policy })),
         (batch) => ({ kind: 'set-replication', keyspace, starts: batch.map(({ start }) => start), policy }),
       )
       const now = ranges.map((range) => changed.get(range.rangeId) ?? range)
       const warnings = (replicas ?? standbys) === undefined ? [] : nodeShortages(router.map, now)
+      if (kept.length > 0)
+        warnings.push(`the first range stays in ${kept.join(', ')} too: the tenants there need its global rows`)
       context.terminal.show(
         () => ({ changed: [...changed.values()].map(rangeJson), warnings, dryRun }),
         () => {

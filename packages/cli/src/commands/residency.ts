@@ -1,5 +1,6 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
+import type { MeridianClient } from '@meridian/client'
 import { EXIT_CODES, fromWireRange, ResidencyServiceDefinition } from '@meridian/protocol'
 import type { RangeResidency, UnaskedPlace } from '@meridian/protocol'
 import {
@@ -13,10 +14,11 @@ import {
   regionId,
   residencyRule,
 } from '@meridian/topology'
-import type { Generation, Key, KeyspaceName, RegionId } from '@meridian/topology'
+import type { Generation, Key, KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
 import { DRY_RUN_NOTE } from '../dry-run.ts'
+import { globalRowsNote } from '../global-rows.ts'
 import { expectOption, mutate, operationOption } from '../mutation.ts'
 import type { MutationOptions } from '../mutation.ts'
 import { countIn, reportJson, reportLines, ruleJson, ruleLines } from '../print/residency.ts'
@@ -132,6 +134,7 @@ async function change(context: CommandContext, { keyspace, key }: Scope, options
   const open = regions === undefined ? [] : ranges.filter(rangeIsOpen)
   const alone = open.filter(({ standbys }) => standbys.length === 0).length
   if (alone > 0) terminal.note(`${counted(alone, 'range')} without a standby: unavailable while the owner is lost`)
+  await noteGlobalRows(context, connection.client, open)
   if (dryRun) terminal.note(DRY_RUN_NOTE)
   else if (open.length > 0)
     terminal.note(`earlier copies may still be elsewhere: meridian residency report ${keyspace}`)
@@ -150,6 +153,17 @@ async function show(context: CommandContext, scope: Scope | undefined): Promise<
     () => ({ revision: listed.revision, ranges: ranges.map(ruleJson) }),
     () => (ranges.length === 0 ? ['no range has a rule'] : ruleLines(ranges, terminal.layout)),
   )
+  await noteGlobalRows(context, connection.client, ranges)
+}
+
+async function noteGlobalRows(
+  context: CommandContext,
+  client: MeridianClient,
+  ranges: readonly RangeDescriptor[],
+): Promise<void> {
+  const ofEach = new Map(ranges.map((range) => [range.keyspace, range])).values()
+  for (const note of await Promise.all(ofEach.map((range) => globalRowsNote(client, range, callOptions(context)))))
+    if (note !== undefined) context.terminal.note(note)
 }
 
 async function report(context: CommandContext, keyspace: string, restrictedOnly: boolean): Promise<void> {

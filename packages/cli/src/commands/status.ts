@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import type { BackupPlace, Operation } from '@meridian/protocol'
+import type { BackupPlace, Operation, Problem } from '@meridian/protocol'
 import { ERROR_TABLE, EXIT_CODES, JobServiceDefinition, ViewServiceDefinition } from '@meridian/protocol'
 import { isMeridianError } from '@meridian/topology'
 import { regionsToAsk } from '../asked-regions.ts'
@@ -33,13 +33,15 @@ async function status(context: CommandContext, watch: boolean): Promise<void> {
   let world: WorldStatus = { regions: [], operations: undefined }
   await showing(context, watch, async () => {
     const asked = await toAsk()
-    const [regions, operations, backups, halts] = await Promise.all([
+    const [regions, operations, backups, problems] = await Promise.all([
       Promise.all(asked.map((each) => answerOf(context, each))),
       runningOperations(context, asked),
       backupPlaces(asked),
-      haltedRollouts(asked),
+      problemsOf(asked),
     ])
-    world = { regions, operations, backups, halts }
+    const textsOf = (...kinds: string[]) => problems?.flatMap(({ kind, text }) => (kinds.includes(kind) ? text : []))
+    const [halts, tables] = [textsOf('rollout-halted'), textsOf('table-unlisted', 'home-copy-missing')]
+    world = { regions, operations, backups, halts, tables }
     const [wallMs, { layout }] = [context.now().getTime(), terminal]
     const lines = [summaryLine(world, wallMs, layout), '', ...statusLines(world, wallMs, layout)]
     return { json: statusJson(world), lines }
@@ -81,12 +83,12 @@ function backupPlaces(asked: readonly AskedRegion[]): Promise<readonly BackupPla
 }
 
 /** Undefined as for `backupPlaces`. */
-function haltedRollouts(asked: readonly AskedRegion[]): Promise<readonly string[] | undefined> {
+function problemsOf(asked: readonly AskedRegion[]): Promise<readonly Problem[] | undefined> {
   const answers = asked.map((each) =>
     each.ask(({ calls }, from, call) => calls.of(ViewServiceDefinition, call, from).getOverview({})),
   )
   return Promise.any(answers).then(
-    ({ overview }) => overview?.problems.flatMap(({ kind, text }) => (kind === 'rollout-halted' ? text : [])),
+    ({ overview }) => overview?.problems,
     () => undefined,
   )
 }

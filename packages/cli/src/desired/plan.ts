@@ -252,7 +252,10 @@ export function planOf(
         if (step !== undefined) add(step.text, step.change)
       })
     const problemsBefore = plan.problems.length
-    for (const { place, range, entry } of parts) at(place, () => planRange(range, entry))
+    // The first range has the global rows of PostgreSQL. A region loses them after its tenants.
+    const [first, ...others] = parts
+    const inTurn = first?.range.pool !== undefined && onlyLoses(first.range, first.entry) ? [...others, first] : parts
+    for (const { place, range, entry } of inTurn) at(place, () => planRange(range, entry))
     if (plan.problems.length > problemsBefore) return
     // The job cuts ranges, so their rules come before it.
     for (const { place, rule } of rules) if (rule.key !== undefined) at(place, () => finishRule(rule))
@@ -361,6 +364,11 @@ export function planOf(
     if (entry.open === false && range.status !== 'vacant')
       plan.held.push(`${name} is open, and no range is ever closed`)
   }
+}
+
+function onlyLoses(range: RangeDescriptor, { owner, standbys }: Entry): boolean {
+  if (standbys === undefined || standbys.length >= range.standbys.length) return false
+  return [owner, ...standbys].every((region) => region === range.owner || range.standbys.includes(region))
 }
 
 /** Ranges move before tenants. That must not carry a tenant's rows to a region that its new rule forbids. */

@@ -6,7 +6,7 @@ import type { Layout } from './table.ts'
 
 /** One line that says whether all is well. A part that gave no answer is never well. */
 export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout): string {
-  const { regions, operations, backups, halts } = world
+  const { regions, operations, backups, halts, tables = [] } = world
   const answers = regions.flatMap(({ region, answer }) => (answer.ok ? [{ region, ...answer }] : []))
   const impaired = answers.filter(
     ({ status, health }) =>
@@ -23,6 +23,7 @@ export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout):
     named('problems in', impaired),
     answers.some(({ status }) => status.takeoverPause !== undefined) && 'takeovers are paused',
     (halts ?? []).length > 0 && 'a rollout has halted',
+    tables.length > 0 && 'tables are not copied',
     overdueLines(backups ?? [], wallMs, layout).length > 0 && 'a backup is overdue',
   ].filter((text) => text !== false)
   if (problems.length > 0) return layout.paint('bad', printable(`Needs attention: ${problems.join('; ')}.`))

@@ -38,14 +38,17 @@ export interface WorldStatus {
   readonly backups?: readonly BackupPlace[] | undefined
   /** One sentence for each rollout that has halted, or is unfinished. */
   readonly halts?: readonly string[] | undefined
+  /** Findings about tables: those of no kind, and global ones that a region lacks. */
+  readonly tables?: readonly string[] | undefined
 }
 
-export function statusJson({ regions, operations, backups, halts }: WorldStatus) {
+export function statusJson({ regions, operations, backups, halts, tables }: WorldStatus) {
   return {
     regions: regions.map(regionJson),
     operations: operations?.map(operationJson) ?? null,
     takeoverPause: pauseJson(pauseIn(regions)),
     ...(halts && { haltedRollouts: halts }),
+    ...(tables && { tableFindings: tables }),
     ...(backups && { backups: backups.map(backupPlaceJson) }),
   }
 }
@@ -101,7 +104,7 @@ function positionJson({ stream, position, ageMs }: GetStatusResponse['positions'
 
 /** @param wallMs current time, for the ages of operations */
 export function statusLines(
-  { regions, operations = [], backups = [], halts = [] }: WorldStatus,
+  { regions, operations = [], backups = [], halts = [], tables = [] }: WorldStatus,
   wallMs: number,
   layout: Layout,
 ): string[] {
@@ -114,6 +117,8 @@ export function statusLines(
   const pause = pauseIn(regions)
   if (pause !== undefined) lines.push('', ...pauseLines(pause, layout))
   lines.push(...overdueLines(backups, wallMs, layout), ...haltedLines(halts, layout))
+  if (tables.length > 0)
+    lines.push('', layout.paint('bad', 'tables'), ...tables.flatMap((text) => complaintLines(text, layout.width)))
   if (operations.length === 0) return lines
   // A job that places tenants must not be lost among its thousand transfers.
   const hidden = new Set(operations.filter(({ kind }) => kind === 'transfer').slice(TRANSFERS_MAX))

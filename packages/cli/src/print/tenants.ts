@@ -14,11 +14,12 @@ export const tenantJson = ({ standbys, residency, size, ...rest }: Tenant) => ({
   size: size ?? null,
 })
 
-const listText = (regions: readonly string[]): string => printable(regions.join(' ')) || 'none'
+export const listText = (regions: readonly string[]): string => printable(regions.join(' ')) || 'none'
 const rowsText = ({ size }: Tenant): string => (size ? `${size.rowsExact ? '' : '~'}${size.rows}` : 'unknown')
 const sizeText = ({ size }: Tenant): string =>
   size ? `${size.rows === 0 ? '' : '~'}${formatByteSize(size.bytes)}` : 'unknown'
-const ownerText = ({ owner, status }: Tenant): string => printable(status === 'active' ? owner : `${owner} (${status})`)
+export const ownerText = ({ owner, status }: Pick<Tenant, 'owner' | 'status'>): string =>
+  printable(status === 'active' ? owner : `${owner} (${status})`)
 
 /** That of the worst standby. */
 function lagText(standbys: readonly TenantStandby[]): string {
@@ -50,7 +51,7 @@ export const tenantLines = (tenants: readonly Tenant[], layout: Layout): string[
     layout,
   )
 
-const standbyText = (standby: TenantStandby): string =>
+export const standbyText = (standby: TenantStandby): string =>
   printable(
     `${standby.region}, ${standby.state === 'following' ? 'lag ' : ''}${lagText([standby])}${standby.reason && `: ${standby.reason}`}`,
   )

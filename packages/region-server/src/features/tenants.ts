@@ -1,17 +1,29 @@
 import { TenantServiceDefinition } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
+import { getHome, moveHome } from '../home/handlers.ts'
+import { TableWatch } from '../home/table-watch.ts'
 import { getTenant, listTenants } from '../tenants/list-tenants.ts'
 import { placeKind } from '../tenants/place-job.ts'
 import { placeTenants } from '../tenants/place-tenants.ts'
 import { feature } from './feature.ts'
 
-export const tenants = feature({
-  open: (server) => ({ jobKinds: [placeKind(server)] }),
+export const tenants = feature<{ readonly tableWatch: TableWatch }>({
+  open: (server) => {
+    const tableWatch = new TableWatch(server)
+    return {
+      parts: { tableWatch },
+      jobKinds: [placeKind(server)],
+      sideLoops: { 'table watch': (signal) => tableWatch.run(signal) },
+    }
+  },
+  notes: ({ tableWatch }) => tableWatch.findings.map(({ text }) => text),
   services: (parts) => [
     implement(TenantServiceDefinition, {
       listTenants: async (request, { signal }) => listTenants(parts(), request, signal),
       getTenant: async (request, { signal }) => getTenant(parts(), request, signal),
       placeTenants: async (request, call) => placeTenants(parts(), request, call),
+      getHome: async (request, { signal }) => getHome(parts(), request, signal),
+      moveHome: async (request, call) => moveHome(parts(), request, call),
     }),
   ],
 })

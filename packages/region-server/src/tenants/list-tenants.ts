@@ -50,7 +50,9 @@ export async function listTenants(
     signal,
   )
   const bytesOf = (each: FoundTenant): number => each.size?.bytes ?? -1
-  const inOrder = found.toSorted((a, b) => (a.key < b.key ? -1 : 1))
+  // The range of the lowest tenant is mostly that of the global rows. Only its database knows whether it is a tenant.
+  const isHome = (each: FoundTenant): boolean => !each.size && spanOfTenant(of.type, each.tenant).start === EMPTY_KEY
+  const inOrder = found.filter((each) => !isHome(each)).toSorted((a, b) => (a.key < b.key ? -1 : 1))
   const all = largest ? inOrder.toSorted((a, b) => bytesOf(b) - bytesOf(a)).slice(0, PAGE_SIZE.max) : inOrder
   const page = all.slice(skipped, skipped + size)
   const next = largest
@@ -116,7 +118,7 @@ async function described(
   }))
 }
 
-function standbyOf({ copies }: ServerParts, { rangeId }: RangeDescriptor, region: RegionId): TenantStandby {
+export function standbyOf({ copies }: ServerParts, { rangeId }: RangeDescriptor, region: RegionId): TenantStandby {
   const facts = copies.standbyFacts(rangeId, region)
   const lagMs = shownLagMs(facts)
   const unsure = facts.hasPage && facts.unfinished === true ? 'copying' : 'unknown'

@@ -1,4 +1,4 @@
-import { compareEnds, STANDBYS_MAX } from '@meridian/topology'
+import { compareEnds, EMPTY_KEY, STANDBYS_MAX } from '@meridian/topology'
 import type { KeyRange, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { Goal } from './goals.ts'
 import { regionsOf, sameList, samePlacement } from './placement.ts'
@@ -58,6 +58,10 @@ export function nextStep(
   const { residency } = range
   if (residency !== undefined && regionsOf(to).some((each) => !residency.includes(each)))
     return { kind: 'rule', regions: widened(residency, to) }
+  // After a transfer to a region without a copy, the old owner loses its own. Its tenants need that of the global rows.
+  const isHome = range.start === EMPTY_KEY && to.standbys.includes(range.owner)
+  if (isHome && !regionsOf(range).includes(to.owner) && range.standbys.length < STANDBYS_MAX)
+    return { kind: 'standbys', standbys: [...range.standbys, to.owner] }
   if (range.owner !== to.owner) return { kind: 'transfer' }
   if (to.standbys.some((each) => !range.standbys.includes(each)))
     return { kind: 'standbys', standbys: [...new Set([...to.standbys, ...range.standbys])].slice(0, STANDBYS_MAX) }

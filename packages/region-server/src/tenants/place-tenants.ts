@@ -6,6 +6,7 @@ import type { Call } from '@meridian/rpc'
 import {
   counted,
   cutText,
+  EMPTY_KEY,
   formatTenant,
   invalidField,
   jobInputKey,
@@ -13,7 +14,10 @@ import {
   MeridianError,
   TENANT_ORDERS_MAX,
 } from '@meridian/topology'
-import type { Key, KeyspaceName, OperationId } from '@meridian/topology'
+import type { Key, KeyspaceName, OperationId, RangeDescriptor } from '@meridian/topology'
+import { checkHomeCopies } from '../home/home-copies.ts'
+import type { Outcome } from '../home/home-copies.ts'
+import { breakageOf } from '../home/mixed-writes.ts'
 import { askedBy } from '../jobs/job-request.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { askOwners } from './ask-owners.ts'
@@ -24,18 +28,19 @@ import type { TenantKeyspace } from './keyspace.ts'
 import { PLACE_TENANTS } from './place-job.ts'
 import { sameList, samePlacement } from './placement.ts'
 import type { Placement } from './placement.ts'
-import { withRuns } from './next-step.ts'
+import { isWithin, withRuns } from './next-step.ts'
 import { inRunningJob, obstaclesTo, permissionsFor, planGoals } from './plan.ts'
 
 const LISTED_MAX = 1000
 const NAMED_MAX = 3
 const SUBJECT_CHARS_MAX = 200
 
-/** Checks all orders, and begins their job. */
+/** Checks all orders, and begins their job. With `isHome`, the only order is that for the global rows. */
 export async function placeTenants(
   server: ServerParts,
   request: PlaceTenantsRequest,
   { caller, signal }: Call,
+  { isHome = false } = {},
 ): Promise<PlaceTenantsResponse> {
   const { globalView, ownership } = server
   const { tenants, validateOnly } = request
@@ -47,17 +52,21 @@ export async function placeTenants(
   const { keyspace, type } = tenantKeyspace(server, request.keyspace)
   const digest = hash(
     'sha256',
-    JSON.stringify([keyspace, tenants.map((each) => [each.tenant, each.owner, each.standbys, each.residency])]),
+    // The standbys of the home are chosen anew for a repeated request.
+    JSON.stringify([
+      keyspace,
+      tenants.map((each) => [each.tenant, each.owner, isHome || each.standbys, each.residency]),
+    ]),
   ).slice(0, 16)
   const known = asked && globalView.jobs.get(asked.operation)
   if (known?.order['digest'] === digest)
-    return { operation: toWireJob(known), changed: 0, changes: [], obstacles: [], warnings: [] }
+    return { operation: toWireJob(known), changed: 0, changes: [], obstacles: [], warnings: [], mixedWrites: [] }
   if (known !== undefined)
     throw new MeridianError('OPERATION_REUSED', `operation id ${known.operation} was used before for another operation`)
 
   server.bounds.checkCanCut(keyspace)
   const checked = new Set(runningJobs(server, keyspace).map(({ operation }) => operation))
-  const goals = planGoals(server, { keyspace, type }, tenants, await busyTenants(server, checked, signal))
+  const goals = planGoals(server, { keyspace, type }, tenants, await busyTenants(server, checked, signal), isHome)
   const changing = goals.filter(({ from, to }) => !samePlacement(from, to))
   server.bounds.checkCanCut(
     keyspace,
@@ -65,11 +74,26 @@ export async function placeTenants(
   )
   const rangeOf = (key: Key) => ownership.lookupLocal(keyspace, key)
   for (const permission of permissionsFor(changing, rangeOf)) checkPermission(globalView.access, caller, permission)
+  await checkHomeCopies(
+    server,
+    rangeOf(EMPTY_KEY),
+    outcomeOf(globalView.ranges.list(keyspace), changing, rangeOf),
+    signal,
+  )
   const value = encodeGoals(type, goals)
   if (validateOnly) await server.copies.refresh?.([...new Set(changing.map(({ key }) => rangeOf(key)))], signal)
   const obstacles = obstaclesTo(server, keyspace, changing)
-  const answer = { ...described(changing), operation: undefined, obstacles: obstacles.map(({ text }) => text) }
-  answer.warnings.push(...(await withoutRows(server, { keyspace, type }, goals, signal)))
+  const [empty, { warnings, ...mixed }] = await Promise.all([
+    isHome ? [] : withoutRows(server, { keyspace, type }, goals, signal),
+    breakageOf(server, { keyspace, type }, changing, signal),
+  ])
+  const answer = {
+    ...described(changing),
+    ...mixed,
+    operation: undefined,
+    obstacles: obstacles.map(({ text }) => text),
+  }
+  answer.warnings.push(...empty, ...warnings)
   if (asked === undefined || goals.length === 0) return answer
 
   const blocking = obstacles.find(({ blocks }) => blocks)
@@ -79,7 +103,7 @@ export async function placeTenants(
     ...asked,
     kind: PLACE_TENANTS,
     order: { keyspace, digest, purge },
-    subject: subjectOf(keyspace, goals),
+    subject: isHome ? `place the home of ${keyspace} in ${goals[0]?.to.owner}` : subjectOf(keyspace, goals),
   }
   const first = (): JobStep | JobRecord =>
     runningJobs(server, keyspace).find(({ operation }) => !checked.has(operation)) ?? {
@@ -98,6 +122,22 @@ export async function placeTenants(
     const shared = goals.find(({ key }) => busy.has(key))
     if (shared !== undefined) throw inRunningJob(keyspace, shared.tenant, job.operation)
     checked.add(job.operation)
+  }
+}
+
+function outcomeOf(
+  ranges: readonly RangeDescriptor[],
+  goals: readonly Goal[],
+  rangeOf: (key: Key) => RangeDescriptor,
+): Outcome {
+  const whole = new Set(
+    withRuns(goals).flatMap(({ key, run }) => (isWithin(rangeOf(key), run) ? rangeOf(key).start : [])),
+  )
+  const home = goals.find(({ start }) => start === EMPTY_KEY)
+  return {
+    home: home?.to,
+    changes: goals.filter((goal) => goal !== home),
+    staying: ranges.filter(({ start }) => !whole.has(start)),
   }
 }
 

@@ -34,6 +34,7 @@ function refuse(message: string): never {
  * The goals of the tenants that change or get a rule, in key order.
  *
  * @param busy the tenants of running jobs
+ * @param isHome the order is for the global rows, whose tenant may be the empty text
  * @throws MeridianError with the code of the first wrong order, and the lines of several
  */
 export function planGoals(
@@ -41,6 +42,7 @@ export function planGoals(
   { keyspace, type }: TenantKeyspace,
   orders: readonly TenantOrder[],
   busy: ReadonlyMap<Key, OperationId>,
+  isHome = false,
 ): Goal[] {
   const { globalView, ownership, nodesOf } = server
   const ranges = globalView.ranges.list(keyspace)
@@ -50,7 +52,7 @@ export function planGoals(
   const place = placer(ranges, isFit)
   const named = new Map<Key, string>()
   const plan = (order: TenantOrder, where: string): Goal[] => {
-    if (order.tenant === '') refuse('the tenant is missing')
+    if (order.tenant === '' && !isHome) refuse('the tenant is missing')
     const key = keyOfTenant(type, order.tenant)
     const tenant = tenantAtOrAbove(type, key) ?? order.tenant
     if (named.has(key)) refuse(`${quoted(tenant)} is named twice, first in ${named.get(key)}`)

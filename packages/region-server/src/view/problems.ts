@@ -50,7 +50,7 @@ export function ofServer({ server, globalView, regionView, sideDuties }: ViewPar
   ]
 }
 
-export function ofCluster({ globalView, nodesOf }: ViewParts): Impairment[] {
+export function ofCluster({ globalView, nodesOf, tableWatch }: ViewParts): Impairment[] {
   const versions = new Set(
     [...globalView.regions.values()].flatMap((record) => versionsIn(record, nodesOf(record.region))),
   )
@@ -58,6 +58,7 @@ export function ofCluster({ globalView, nodesOf }: ViewParts): Impairment[] {
   return [
     ...(pause === undefined ? [] : [impairment('takeovers-paused', pauseText(pause))]),
     ...globalView.subjects.values().flatMap(ofRollout),
+    ...(tableWatch?.findings ?? []),
     ...(versions.size < 2
       ? []
       : [impairment('versions-differ', `versions differ: ${[...versions].toSorted().join(', ')}`)]),

@@ -4,6 +4,7 @@ import type { RttMatrix } from '@meridian/tax'
 import type { RegionId } from '@meridian/topology'
 import type { AuditParts } from '../audit/handlers.ts'
 import type { HealthParts } from '../region-health/handlers.ts'
+import type { Impairment } from '../region-health/impairments.ts'
 import type { VoterPlaces } from '../tax/voter-places.ts'
 import { PageCounts } from './page-counts.ts'
 import type { PageSources } from './page-counts.ts'
@@ -28,6 +29,8 @@ export interface ViewParts extends HealthParts, AuditParts {
   readonly clock: Clock
   readonly wallMs: () => number
   readonly views: Views
+  /** Absent until its feature is open. */
+  readonly tableWatch?: { readonly findings: readonly Impairment[] }
 }
 
 type Sources = PageSources & Pick<ViewParts, 'globalView' | 'wallMs'> & Pick<Views, 'voters' | 'closing'>

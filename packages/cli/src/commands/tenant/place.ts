@@ -23,19 +23,27 @@ import { callOptions } from '../range-results.ts'
 import { parseTenantPath, tenantIn } from './tenant-path.ts'
 import type { TenantPath } from './tenant-path.ts'
 
-interface PlaceOptions extends MutationOptions {
+export interface PlaceOptions extends MutationOptions {
   readonly standbys?: readonly RegionId[]
   readonly dryRun?: boolean
   readonly wait: boolean
 }
 
-const AS_A_JOB =
+export const AS_A_JOB =
   'The servers go on if you interrupt the command; meridian ops abort stops them. Exits with 4 unless all is done, and a dry run ' +
   `with ${EXIT_CODES.findings} if something prevents it.`
 
 const placing = (command: Command): Command =>
+  asJob(
+    command.option(
+      '--standbys <region,...>',
+      'the standbys afterwards, or "none"; default: as many as before',
+      regionList,
+    ),
+  )
+
+export const asJob = (command: Command): Command =>
   command
-    .option('--standbys <region,...>', 'the standbys afterwards, or "none"; default: as many as before', regionList)
     .option('--dry-run', 'only check, and show what would change')
     .option('--no-wait', 'return as soon as the job has begun')
     .addOption(operationOption())
@@ -130,18 +138,37 @@ export function sendOrders(
   return persistently(context, () => calls.of(TenantServiceDefinition, callOptions(context)).placeTenants(request))
 }
 
-async function place(
+function place(
   context: CommandContext,
   keyspace: KeyspaceName,
   orders: TenantOrder[],
   options: PlaceOptions,
 ): Promise<void> {
+  const all = counted(orders.length, 'tenant')
+  return runPlacement(context, options, {
+    send: (client, id) => sendOrders(context, client, keyspace, orders, id),
+    changes: (plan) => changeLines(plan, options.dryRun ?? false, context.terminal.layout),
+    verdict: (changed) =>
+      changed === 0 ? `nothing to do: ${all} in place already` : `${changed} of ${all} would change`,
+  })
+}
+
+interface Placing {
+  /** Without an operation id, it only checks. */
+  readonly send: (client: MeridianClient, id?: OperationId) => Promise<PlaceTenantsResponse>
+  readonly changes: (plan: Omit<PlaceTenantsResponse, 'operation'>) => string[]
+  /** The last line, if no job begins. */
+  readonly verdict: (changed: number) => string
+}
+
+/** Begins the job, waits for it, and prints what it has changed. */
+export async function runPlacement(context: CommandContext, options: PlaceOptions, words: Placing): Promise<void> {
   const { terminal, clock } = context
   const { dryRun = false, wait } = options
   await using connection = await connect(context, { need: 'nothing' })
   const { client } = connection
   const beganMs = clock.nowMs()
-  const send = (id?: OperationId) => sendOrders(context, client, keyspace, orders, id)
+  const send = (id?: OperationId) => words.send(client, id)
   const { operation: begun, ...plan } = dryRun ? await send() : (await mutate(context, options, send)).result
   for (const warning of plan.warnings) terminal.note(printable(warning))
   const job = begun && wait ? await untilDone(context, client.operations, operationId(begun.operation)) : begun
@@ -150,13 +177,18 @@ async function place(
     if (job?.ended === false)
       return `begun; wait: meridian ops wait ${job.operation}; stop: meridian ops abort ${job.operation}`
     if (job !== undefined) return `${job.phase} in ${formatMs(tookMs)}: ${job.note}`
-    const all = counted(orders.length, 'tenant')
-    return plan.changed === 0 ? `nothing to do: ${all} in place already` : `${plan.changed} of ${all} would change`
+    return words.verdict(plan.changed)
   }
   terminal.show(
-    () => ({ operation: job === undefined ? null : operationJson(job), dryRun, ...plan, tookMs }),
+    () => ({
+      operation: job === undefined ? null : operationJson(job),
+      dryRun,
+      ...plan,
+      countedSinceWallMs: plan.countedSinceWallMs ?? null,
+      tookMs,
+    }),
     () => [
-      ...changeLines(plan, dryRun, terminal.layout),
+      ...words.changes(plan),
       ...[...plan.obstacles.map((text) => `prevented: ${text}`), outcome()].map(printable),
     ],
   )

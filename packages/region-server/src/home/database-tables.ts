@@ -1,0 +1,53 @@
+import { isMeridianError, poolCan, poolObjection } from '@meridian/topology'
+import type { GlobalTables } from '@meridian/protocol'
+import type { RangeDescriptor, RegionId } from '@meridian/topology'
+import type { ServerParts } from '../server-parts.ts'
+import { agentIn } from '../tenants/ask-owners.ts'
+
+const ASK_MS = 3000
+const NONE = { tables: { global: [], nullable: [] }, unlisted: [] }
+
+export interface DatabaseTables {
+  readonly tables: GlobalTables
+  readonly unlisted: readonly string[]
+}
+
+/** The regions that are known to have a database in the pool of this range. */
+export const databasesOf = ({ globalView, nodesOf }: ServerParts, range: RangeDescriptor): RegionId[] =>
+  [...globalView.regions.keys()]
+    .filter((region) => range.pool !== undefined && poolObjection(nodesOf(region), range) === undefined)
+    .toSorted()
+
+/** Other data planes and older agents have neither global tables nor tables of no kind. @throws Error if it does not answer */
+export async function tablesIn(
+  server: ServerParts,
+  region: RegionId,
+  range: RangeDescriptor,
+  signal: AbortSignal,
+): Promise<DatabaseTables> {
+  if (!poolCan(server.nodesOf(region) ?? [], range, 'relabel')) return NONE
+  try {
+    const { keyspace, tables, unlisted } = await agentIn(server, region, range).describeTables(
+      {},
+      { timeoutMs: ASK_MS, signal },
+    )
+    return keyspace === range.keyspace && tables !== undefined ? { tables, unlisted } : NONE
+  } catch (error) {
+    if (isMeridianError(error, 'VERSION_MISMATCH')) return NONE
+    throw error
+  }
+}
+
+/** From the first database that answers: all have the same tables. Undefined: none does. */
+export function globalTablesOf(
+  server: ServerParts,
+  range: RangeDescriptor,
+  signal: AbortSignal,
+): Promise<GlobalTables | undefined> {
+  const answers = databasesOf(server, range).map(
+    async (region) => (await tablesIn(server, region, range, signal)).tables,
+  )
+  return Promise.any(answers).catch(() => undefined)
+}
+
+export const hasGlobalRows = ({ global, nullable }: GlobalTables): boolean => global.length + nullable.length > 0

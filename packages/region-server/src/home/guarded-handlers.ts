@@ -1,0 +1,84 @@
+import { knownRegion } from '@meridian/global'
+import { isMeridianError, keyOfBytes, keyspaceName, rangeContains, tenantTypeOf } from '@meridian/topology'
+import type { RangeDescriptor } from '@meridian/topology'
+import type { TierHandlers } from '../features/feature.ts'
+import type { ServerParts } from '../server-parts.ts'
+import { standbysUnder } from '../tenants/placement.ts'
+import type { Placement } from '../tenants/placement.ts'
+import { checkHomeCopies } from './home-copies.ts'
+
+type Handlers = TierHandlers['global']
+
+/** @param after undefined for a range that stays as it is */
+async function check(
+  server: ServerParts,
+  name: string,
+  after: (range: RangeDescriptor) => Placement | undefined,
+  signal: AbortSignal,
+): Promise<void> {
+  const { globalView, nodesOf } = server
+  const nodes = [...globalView.regions.keys()].flatMap((region) => [...(nodesOf(region) ?? [])])
+  const attempt = async (): Promise<void> => {
+    const [first, ...others] = globalView.ranges.list(keyspaceName(name))
+    if (first === undefined || tenantTypeOf(nodes, first) === undefined) return
+    const changes = others.flatMap((from) => [after(from) ?? []].flat().map((to) => ({ from, to })))
+    const staying = others.filter((range) => after(range) === undefined)
+    await checkHomeCopies(server, first, { home: after(first), changes, staying }, signal)
+  }
+  // Only a refusal pays for a round trip: this server may lack the caller's last change.
+  await attempt().catch(() => server.ownership.catchUp(signal).then(attempt))
+}
+
+/** The calls that change ranges, with the check that no tenant is parted from the global rows. Takeovers and spares need none. */
+export function guardingHome(parts: () => ServerParts, handlers: Handlers): Handlers {
+  const { ownership, residency, operation } = handlers
+  const checkTransfer = (request: { keyspace: string; key: Uint8Array; target: string }, signal: AbortSignal) => {
+    const [key, owner] = [keyOfBytes(request.key), knownRegion(parts(), request.target)]
+    const after = (range: RangeDescriptor): Placement | undefined =>
+      rangeContains(range, key) ? { ...range, owner, standbys: standbysUnder(owner, range) } : undefined
+    return check(parts(), request.keyspace, after, signal)
+  }
+  return {
+    ...handlers,
+    ownership: {
+      ...ownership,
+      assignRanges: async (request, call) => {
+        const wanted = new Map(request.assignments.map((each) => [keyOfBytes(each.start), each]))
+        const known = (name: string) => knownRegion(parts(), name)
+        const after = (range: RangeDescriptor): Placement | undefined => {
+          const to = wanted.get(range.start)
+          return to && { ...range, owner: known(to.owner), standbys: to.standbys.map(known) }
+        }
+        await check(parts(), request.keyspace, after, call.signal)
+        return ownership.assignRanges(request, call)
+      },
+    },
+    residency: {
+      ...residency,
+      setResidency: async (request, call) => {
+        const key = request.key && keyOfBytes(request.key)
+        const rule = request.regions.map((name) => knownRegion(parts(), name)).toSorted()
+        const after = (range: RangeDescriptor): Placement | undefined =>
+          key !== undefined && rangeContains(range, key) ? { ...range, residency: rule } : undefined
+        if (key !== undefined && rule.length > 0) await check(parts(), request.keyspace, after, call.signal)
+        return residency.setResidency(request, call)
+      },
+    },
+    operation: {
+      ...operation,
+      transferRange: async (request, call) => {
+        await checkTransfer(request, call.signal)
+        return operation.transferRange(request, call)
+      },
+      planTransfers: async (request, call) => {
+        const plan = await operation.planTransfers(request, call)
+        if (request.keyspace !== '' && request.target !== '')
+          await checkTransfer(request, call.signal).catch((error: unknown) => {
+            if (!isMeridianError(error)) throw error
+            plan.transfers[0]?.obstacles.push(error.message)
+          })
+        return plan
+      },
+    },
+  }
+}
