@@ -160,7 +160,7 @@ export function readRelations(db: Database, only?: readonly QualifiedName[]): Pr
             ${list(COLUMNS)} as columns, ${list(INDEXES)} as indexes, ${list(FOREIGN_KEYS)} as "foreignKeys",
             ${list('select tgname as name, tgenabled as enabled from pg_trigger where tgrelid = c.oid and not tgisinternal')} as triggers
      from pg_class c join pg_namespace n on n.oid = c.relnamespace join pg_roles r on r.oid = c.relowner
-     where c.relkind in ('r', 'p', 'v', 'm', 'f') and n.nspname !~ '^pg_' and n.nspname not in ('information_schema', 'meridian')
+     where c.relkind in ('r', 'p', 'v', 'm', 'f') and n.nspname !~ '^pg_' and n.nspname <> 'information_schema' and (n.nspname <> 'meridian' or $1::text[] is not null)
        and ($1::text[] is null or coalesce(pg_partition_root(c.oid), c.oid) in (select to_regclass(unnest($1::text[]))))
      order by 1, 2`,
     [only?.map(quoteTable)],
