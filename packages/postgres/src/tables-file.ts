@@ -25,12 +25,24 @@ export interface Tables {
   readonly local?: readonly QualifiedName[]
   /** The application's own name for `meridian.key`, such as `app.tenant_id`. */
   readonly setting?: string
+  /** Never in the file. Tombstones of deleted global rows are streamed, as one more global table. */
+  readonly hasTombstones?: boolean
 }
 
+export const TOMBSTONES: QualifiedName = { schema: 'meridian', name: 'tombstone' }
+
 /** The tables that are fenced and streamed. A global one has the column {@link NO_TENANT}. */
-export const copiedTables = ({ tables, global = [] }: Pick<Tables, 'tables' | 'global'>): ShardedTable[] => [
+export const copiedTables = ({
+  tables,
+  global = [],
+  hasTombstones,
+}: Pick<Tables, 'tables' | 'global' | 'hasTombstones'>): ShardedTable[] => [
   ...tables,
-  ...global.map(({ schema, name }) => ({ schema, name, column: NO_TENANT })),
+  ...[...global, ...(hasTombstones ? [TOMBSTONES] : [])].map(({ schema, name }) => ({
+    schema,
+    name,
+    column: NO_TENANT,
+  })),
 ]
 
 export const TABLES_MAX = 1_000

@@ -39,7 +39,7 @@ describe('global rows', () => {
     await regions.settled()
     const lost = await regions.lost()
     expect(lost.map(({ document }) => document.changes?.map(({ table }) => table))).toEqual([
-      ['users', 'users', 'users', 'tags', 'tags'],
+      ['users', 'users', 'users', 'tombstone', 'tags', 'tags'],
     ])
     expect(await regions.differences()).toEqual([])
     const script = await regions.command(`quarantine list --shard ${lost[0]?.shardId} --sql`)

@@ -8,6 +8,8 @@ import type { ChannelPool, FaultGate } from '@meridian/rpc'
 import { keyBytes, keyspaceName, MeridianError, RELEASE } from '@meridian/topology'
 import type { KeyRange, NodeEpoch } from '@meridian/topology'
 import { renewLeases } from '../fence/fence.ts'
+import { NewTenants } from '../global/new-tenants.ts'
+import { Sweeper } from '../global/sweeper.ts'
 import { overlapping } from '../key-sets.ts'
 import { ParameterHandler } from '../parameters/parameter-handler.ts'
 import type { PostgresAgentConfig } from './agent-config.ts'
@@ -58,6 +60,8 @@ export class AgentRun {
   readonly schema: SchemaTarget
   readonly comparer: Comparer
   readonly stalls: Stalls
+  readonly sweeper: Sweeper
+  readonly newTenants: NewTenants
   /** The region has seen a later state of this database. */
   isRefused = false
   readonly nodeLease = new LeaseClock()
@@ -133,6 +137,8 @@ export class AgentRun {
       stalls: this.stalls,
     })
     this.comparer = new Comparer({ session, peers: this.reconciler.peers, idleMs: limits.idleMs, clock, log })
+    this.sweeper = new Sweeper({ session, peers: this.reconciler.peers, clock, log })
+    this.newTenants = new NewTenants({ session, duties: () => this.duties, clock, log })
     const { pool, database } = config
     this.#parameters = new ParameterHandler({ pool, database, connections: session.connections, clock, log })
     this.#target = new RolloutTarget({
@@ -177,6 +183,8 @@ export class AgentRun {
       marks: (signal) => writeMarks(this.session, synchronousStandby, clock, signal),
       load: (signal) => this.applyLoad.run(this.session, clock, signal),
       partitions: (signal) => watchPartitions(this.session, clock, log, signal),
+      sweeps: (signal) => this.sweeper.run(signal),
+      sequences: (signal) => this.newTenants.run(signal),
       upgrade: (signal) =>
         finishUpgrade({ connections: this.session.connections, facts: () => this.reported(), clock, log }, signal),
       quarantine: async (signal) => {

@@ -1,3 +1,4 @@
+import { deletesSql } from '../global/global-triggers.ts'
 import type { KeyType } from '../keys.ts'
 import { REPLAY_SQL } from './lost/replay-sql.ts'
 import { PROOF_SQL } from './proof/proof-sql.ts'
@@ -54,7 +55,7 @@ exception when others or query_canceled then
   raise exception using errcode = sqlstate, message = sqlerrm;
 end $$;
 revoke all on function meridian.secretly from public;
-${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${RECEIVER_SQL}${PIN_OLD_MARKS}`
+${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${RECEIVER_SQL}${deletesSql(type)}${PIN_OLD_MARKS}`
 
 /**
  * Makes the fence's unlogged sequences again if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was

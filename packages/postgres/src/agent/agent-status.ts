@@ -57,6 +57,8 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     ),
     ...obstacleNotes(reported, positions),
     ...run.applyLoad.notes,
+    ...run.sweeper.notes,
+    ...run.newTenants.notes,
     run.schema.note !== undefined && `the schema changes: it ${run.schema.note}`,
     slotBytes > limits.slotBytesMax / 2 &&
       `a replication slot holds ${slotBytes} bytes of WAL back. The agent drops its own at ${limits.slotBytesMax}`,

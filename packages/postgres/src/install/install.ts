@@ -4,6 +4,7 @@ import { GUARD_TRIGGERS, guardTriggerSql } from '../agent/sql/guard-sql.ts'
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fenceSql, ROW_TRIGGERS, rowTriggerSql, TRUNCATE_TRIGGER, truncateTriggerSql } from '../fence/fence-sql.ts'
+import { deleteTriggerSql, hasGlobalRows } from '../global/global-triggers.ts'
 import { homeTenant } from '../keys.ts'
 import type { KeyType } from '../keys.ts'
 import { formatTable, quoteTable, quoteText } from '../quoting.ts'
@@ -53,9 +54,10 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
   const steps = before?.isOutdated
     ? [step('upgrade the fence', fenceSql(keyType)), step('upgrade the schema meridian', agentSql(keyType))]
     : [step('create the schema meridian', fenceSql(keyType), agentSql(keyType), ...own)]
-  for (const table of copiedTables(file)) steps.push(...(await fenceSteps(db, keyType, table)))
+  const copied = copiedTables({ ...file, hasTombstones: await hasGlobalRows(db, file) })
+  for (const table of copied) steps.push(...(await fenceSteps(db, keyType, table)))
   const listed = [
-    ...copiedTables(file).map((table) => `(${quoteText(quoteTable(table))}, ${quoteText(table.column)})`),
+    ...copied.map((table) => `(${quoteText(quoteTable(table))}, ${quoteText(table.column)})`),
     ...file.shared.map((table) => `(${quoteText(quoteTable(table))}, null)`),
   ]
   const texts = (all: readonly string[]): string => `unnest(array[${all.map(quoteText).join(', ')}]::text[])`
@@ -76,7 +78,7 @@ update meridian.installation set complete = true, version = ${SCHEMA_VERSION};`,
 export async function fenceSteps(db: Database, keyType: KeyType, table: ShardedTable): Promise<Step[]> {
   const isNullable = await value<boolean>(
     db,
-    'select not attnotnull from pg_attribute where attrelid = $1::regclass and attname = $2',
+    'select not attnotnull from pg_attribute where attrelid = to_regclass($1) and attname = $2',
     [quoteTable(table), table.column],
   )
   const triggers = { ...rowTriggerSql(keyType, table, isNullable), ...guardTriggerSql(table) }
@@ -90,7 +92,11 @@ export async function fenceSteps(db: Database, keyType: KeyType, table: ShardedT
     ...[...ROW_TRIGGERS, ...GUARD_TRIGGERS]
       .filter((name) => !present.includes(name) || outdated.some((each) => each === name))
       .flatMap((name) => triggers[name] ?? []),
-    ...parts.filter((part) => !part.triggers.includes(TRUNCATE_TRIGGER)).map(truncateTriggerSql),
+    ...(await deleteTriggerSql(db, keyType, table, present)),
+    // The table of tombstones may be made by an earlier step.
+    ...(parts.length === 0 ? [table] : parts.filter((part) => !part.triggers.includes(TRUNCATE_TRIGGER))).map(
+      truncateTriggerSql,
+    ),
   ]
   if (missing.length === 0) return []
   return [{ title: `fence ${formatTable(table)}`, sql: `${missing.join(';\n')};`, locks: quoteTable(table) }]
@@ -106,8 +112,8 @@ function partsOf(
     `select n.nspname as schema, c.relname as name, array(select tgname::text from pg_trigger where tgrelid = c.oid) as triggers,
        exists (select from pg_trigger where tgrelid = c.oid and tgfoid = to_regproc('meridian.at_global_commit')) as "admitsGlobal"
      from pg_class c join pg_namespace n on n.oid = c.relnamespace
-     where c.oid = $1::regclass or c.oid in (select relid from pg_partition_tree($1::regclass))
-     order by c.oid <> $1::regclass, 1, 2`,
+     where c.oid = to_regclass($1) or c.oid in (select relid from pg_partition_tree(to_regclass($1)))
+     order by c.oid <> to_regclass($1), 1, 2`,
     [quoteTable(table)],
   )
 }

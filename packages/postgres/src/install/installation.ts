@@ -5,6 +5,7 @@ import type { Database } from '../connection.ts'
 import { NO_TENANT } from '../keys.ts'
 import type { KeyType } from '../keys.ts'
 import type { QualifiedName } from '../quoting.ts'
+import { TOMBSTONES } from '../tables-file.ts'
 import type { Tables } from '../tables-file.ts'
 
 /** Version of the schema `meridian`. `install` upgrades earlier ones. */
@@ -21,6 +22,8 @@ export interface Installation extends Tables {
   /** An earlier release has made it. */
   readonly isOutdated: boolean
 }
+
+const isOurs = ({ schema, name }: QualifiedName): boolean => schema === TOMBSTONES.schema && name === TOMBSTONES.name
 
 /** Undefined if nothing is installed. @throws MeridianError VERSION_MISMATCH if a later version has installed it. */
 export async function findInstallation(db: Database): Promise<Installation | undefined> {
@@ -60,7 +63,8 @@ export async function findInstallation(db: Database): Promise<Installation | und
       column === null || column === NO_TENANT ? [] : [{ ...table, column }],
     ),
     shared: listed.flatMap(({ column, ...table }) => (column === null ? [table] : [])),
-    global: listed.flatMap(({ column, ...table }) => (column === NO_TENANT ? [table] : [])),
+    global: listed.flatMap(({ column, ...table }) => (column === NO_TENANT && !isOurs(table) ? [table] : [])),
+    ...(listed.some(isOurs) && { hasTombstones: true }),
     local: more?.local ?? [],
     ...(more?.setting && { setting: more.setting }),
   }

@@ -38,7 +38,7 @@ const TABLES = `
           from pg_partition_tree(c.oid) tree join pg_class p on p.oid = tree.relid join pg_namespace m on m.oid = p.relnamespace
           where p.oid <> c.oid) as partitions
   from meridian.listed_table t join pg_class c on c.oid = t.relation join pg_namespace n on n.oid = c.relnamespace
-  order by 1, 2`
+  where n.nspname <> 'meridian' order by 1, 2`
 
 const OBJECTS = `
   select kind, nspname as schema, name from (

@@ -15,7 +15,7 @@ import { holds, union } from '../key-sets.ts'
 import { rangeIndexSql, rangesCondition } from '../keys.ts'
 import { formatTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
-import { copiedTables } from '../tables-file.ts'
+import { copiedTables, TOMBSTONES } from '../tables-file.ts'
 import { compare } from './compare.ts'
 import type { Compared } from './compare.ts'
 import { coverageOf, shardsText } from './coverage.ts'
@@ -83,7 +83,7 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
   for (const [name, db] of databases) {
     await db.query(SAME_TEXT)
     await readInstallation(db)
-    members.push({ name, db, relations: await readRelations(db) })
+    members.push({ name, db, relations: [...(await readRelations(db)), ...(await readRelations(db, [TOMBSTONES]))] })
   }
   const [comparisons, unchecked, owned]: [Comparison[], string[], OwnedShard[]] = [[], [], []]
   const followed = new Set<ShardId>()

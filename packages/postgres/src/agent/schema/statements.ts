@@ -19,7 +19,7 @@ export async function tableOwner(db: Database): Promise<string> {
   const owner = await value<string>(
     db,
     `select coalesce(mode() within group (order by pg_get_userbyid(relowner)), current_user)
-     from meridian.listed_table join pg_class on oid = relation where tenant_column is not null`,
+     from meridian.listed_table join pg_class on oid = relation where tenant_column is not null and relnamespace <> 'meridian'::regnamespace`,
   )
   return owner ?? ''
 }
