@@ -3,6 +3,8 @@ export const SESSION_SETTINGS = {
   role: 'none',
   search_path: 'pg_catalog',
   row_security: 'off',
+  // Passes the guard against DDL by hand.
+  'meridian.ddl': 'on',
 
   // How values are read and printed. The driver asks for UTF8.
   timezone: 'UTC',

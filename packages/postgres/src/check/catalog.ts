@@ -76,10 +76,24 @@ export interface Relation extends QualifiedName {
   readonly triggers: readonly { readonly name: string; readonly enabled: string }[]
 }
 
+/** How a child table gets its tenant. */
+export interface Via {
+  readonly column: string
+  readonly key: ForeignKey
+  readonly parent: Sharded
+  /** The tenant column as it is now, if it exists. */
+  readonly present: Column | undefined
+  /** `install` has yet to fill the column, and to set the replica identity. */
+  readonly isPending: boolean
+  /** SQL that holds for a row and its parent, by their aliases. */
+  readonly joins: (row: string, parent: string) => string
+}
+
 /** A listed table that can be fenced and streamed. */
 export interface Copied extends Relation {
   /** A global table has none. */
   readonly tenant?: Column
+  readonly via?: Via
   /** At all levels. */
   readonly partitions: readonly Relation[]
 }

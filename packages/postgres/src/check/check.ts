@@ -1,17 +1,20 @@
 import { MeridianError } from '@meridian/topology'
 import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { findTenantTables, withInstalledVia } from '../children/find-children.ts'
 import { unclaimedRanges } from '../fence/fence.ts'
 import { findInstallation } from '../install/installation.ts'
+import { unlistedTables } from '../install/unlisted.ts'
 import type { KeyType } from '../keys.ts'
 import { formatTable, quoteTable } from '../quoting.ts'
 import type { Tables } from '../tables-file.ts'
 import { isSame, readRelations } from './catalog.ts'
 import type { Copied, Relation, Sharded } from './catalog.ts'
+import { childFindings } from './child-findings.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { foreignKeyFindings } from './foreign-key-findings.ts'
-import { installedFindings } from './installed-findings.ts'
+import { ddlGuardFindings, installedFindings } from './installed-findings.ts'
 import { addJoiningFindings } from './joining-findings.ts'
 import { exposureFindings, ownerFinding } from './role-findings.ts'
 import { addSequenceFindings, SEQUENCE_STEP } from './sequence-findings.ts'
@@ -19,7 +22,7 @@ import type { WithTables } from './sequence-findings.ts'
 import { serverFindings, unusableServer } from './server-findings.ts'
 import { streamFindings } from './stream-findings.ts'
 import type { StreamTrial } from './stream-findings.ts'
-import { findCopied, findSharded, findTable, tableFindings } from './table-findings.ts'
+import { findCopied, findTable, tableFindings } from './table-findings.ts'
 import { uncopiedFindings } from './uncopied-findings.ts'
 
 /** What `check` says of one database. */
@@ -104,8 +107,7 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
   const [installation, relations] = [await findInstallation(db), await readRelations(db)]
   const role = (await value<string>(db, 'select current_user')) ?? ''
   const sharded: Sharded[] = []
-  for (const listed of file.tables) {
-    const table = findSharded(relations, listed)
+  for (const table of await findTenantTables(db, relations, await withInstalledVia(db, file.tables))) {
     if ('severity' in table) {
       findings.push(table)
       continue
@@ -116,7 +118,8 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
       findings.push(refused('tenant-column', formatTable(table), message))
     }
     sharded.push(table)
-    findings.push(...(await tableFindings(db, table, role)))
+    const listed = file.tables.find((each) => isSame(each, table))
+    findings.push(...(await childFindings(db, table, listed)), ...(await tableFindings(db, table, role)))
   }
   const copied: Copied[] = [...sharded]
   for (const table of (file.global ?? []).map((listed) => findCopied(relations, listed))) {
@@ -133,10 +136,14 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
       db,
       copied.flatMap(({ owner, owned }) => (owned ? [owner] : [])),
     )),
-    ...otherTables(relations, file),
+    ...otherTables(relations, file, await unlistedTables(db, file)),
     ...(installation === undefined
       ? []
-      : [...installedFindings(installation, file, copied, keyType), ...(await uncopiedFindings(db, copied))]),
+      : [
+          ...installedFindings(installation, file, copied, keyType),
+          ...(await uncopiedFindings(db, copied)),
+          ...(await ddlGuardFindings(db)),
+        ]),
   )
   const isAdopted = installation !== undefined && (await unclaimedRanges(db)).length > 0
   return {
@@ -160,17 +167,14 @@ async function haveRows(db: Database, tables: readonly Relation[]): Promise<bool
   return false
 }
 
-function otherTables(relations: readonly Relation[], { tables, shared, global = [], local = [] }: Tables): Finding[] {
+function otherTables(
+  relations: readonly Relation[],
+  { shared, local = [] }: Tables,
+  unlisted: Tables['shared'],
+): Finding[] {
   const names = (list: Tables['shared']): string =>
     list.slice(0, NAMES_MAX).map(formatTable).join(', ') +
     (list.length > NAMES_MAX ? ` and ${list.length - NAMES_MAX} more` : '')
-  const unlisted = relations.filter(
-    (table) =>
-      ['r', 'p'].includes(table.kind) &&
-      table.root === null &&
-      !table.ofExtension &&
-      ![...tables, ...shared, ...global, ...local].some((each) => isSame(each, table)),
-  )
   return [
     ...[...shared, ...local].map((table) => findTable(relations, table)).filter((each) => 'severity' in each),
     ...(shared.length === 0

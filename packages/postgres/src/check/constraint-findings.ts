@@ -1,3 +1,4 @@
+import { HAS_TENANT } from '../children/child-sql.ts'
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { findInstallation } from '../install/installation.ts'
@@ -20,7 +21,8 @@ export async function uniqueFindings(db: Database, table: Copied): Promise<Findi
     const isDistinct = equal.some(
       (column) => column === tenant || column.sequence !== null || (rule.isPrimary && column.drawsUuid),
     )
-    if (isDistinct || rule.isInherited) return []
+    const isOfOneParent = table.via?.key.columns.every((name) => rule.equalColumns.includes(name)) === true
+    if (isDistinct || isOfOneParent || rule.isInherited) return []
     const lack = rule.isExclusion ? `${tenant.name} WITH =` : tenant.name
     const what = rule.isExclusion ? 'rows that conflict' : 'the same value'
     const effect = rule.isDeferrable
@@ -33,7 +35,7 @@ export async function uniqueFindings(db: Database, table: Copied): Promise<Findi
 
 /** Rows that break a constraint of their table. They do not stop an upgrade, without which no agent serves. */
 export async function rowFindings(db: Database, table: Copied): Promise<Finding[]> {
-  const [subject, tenant] = [formatTable(table), table.tenant?.name ?? NO_TENANT]
+  const [subject, tenant] = [formatTable(table), (table.via ? table.via.present : table.tenant)?.name ?? NO_TENANT]
   const found = (await findDuplicates(db, table, tenant, 1)).map(({ constraint, keys }) =>
     refused(
       'duplicate',
@@ -58,7 +60,7 @@ export async function rowFindings(db: Database, table: Copied): Promise<Finding[
 const NOT_VALID = `
 select conname as name, conrelid::regclass::text as part, coalesce(pg_get_expr(conbin, conrelid),
          (select format('num_nulls(%I) = 0', attname) from pg_attribute where attrelid = conrelid and attnum = conkey[1])) as holds
-from pg_constraint where not convalidated and contype in ('c', 'n') and coninhcount = 0
+from pg_constraint where not convalidated and contype in ('c', 'n') and coninhcount = 0 and conname <> '${HAS_TENANT}'
   and to_jsonb(pg_constraint) ->> 'conenforced' is distinct from 'false'
   and conrelid in (select $1::regclass union select relid from pg_partition_tree($1::regclass))
 union all

@@ -1,3 +1,4 @@
+import { hasReadableTenant, tenantOf } from '../children/tenant-of.ts'
 import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { formatTable, quoteName, quoteTable } from '../quoting.ts'
@@ -65,8 +66,11 @@ export async function foreignKeyFindings(
       if (from === undefined || to === undefined) continue
       if (key.columns.some((column, at) => column === from.tenant.name && key.targetColumns[at] === to.tenant.name))
         continue
+      if (key === from.via?.key && from.via.present === undefined) continue
       const crossing = await crossingTenant(db, table, key, from, to)
       if (crossing === undefined) {
+        // Our trigger keeps that one within the tenant.
+        if (key === from.via?.key) continue
         const message = `${key.name} lacks ${from.tenant.name}. No row points to another tenant now, and the application must keep it so.`
         found.push(warning('foreign-key', subject, message))
       } else report(refused, `links a row of tenant ${crossing} to another tenant in ${target}. Change such rows.`)
@@ -83,9 +87,9 @@ async function crossingTenant(
   to: Sharded,
 ): Promise<string | undefined> {
   // These are refused already, and could not be read.
-  if ([table, from, to].some(({ isReadable }) => !isReadable)) return undefined
+  if (!table.isReadable || ![from, to].every(hasReadableTenant)) return undefined
   const on = key.columns.map((column, at) => `a.${quoteName(column)} = b.${quoteName(key.targetColumns[at] ?? '')}`)
-  const [mine, theirs] = [`a.${quoteName(from.tenant.name)}::text`, `b.${quoteName(to.tenant.name)}::text`]
+  const [mine, theirs] = [`${tenantOf(from, 'a')}::text`, `${tenantOf(to, 'b')}::text`]
   return value<string>(
     db,
     `select ${mine} from ${quoteTable(table)} a join ${quoteTable(key.target)} b on ${on.join(' and ')}

@@ -1,6 +1,9 @@
 import { GUARD_TRIGGERS } from '../agent/sql/guard-sql.ts'
+import { CHILD_TRIGGERS } from '../children/child-sql.ts'
+import type { Database } from '../connection.ts'
 import { ROW_TRIGGERS, TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
-import { OUTDATED } from '../install/installation.ts'
+import { hasDdlGuard } from '../install/ddl-guard.ts'
+import { countStreams, OUTDATED } from '../install/installation.ts'
 import type { Installation } from '../install/installation.ts'
 import type { KeyType } from '../keys.ts'
 import { formatTable } from '../quoting.ts'
@@ -36,7 +39,7 @@ export function installedFindings(
       refuse(formatTable(table), 'is global, and the tables file does not say so.')
   }
   for (const table of copied) {
-    const wanted = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, TRUNCATE_TRIGGER].filter(
+    const wanted = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, TRUNCATE_TRIGGER, ...(table.via ? CHILD_TRIGGERS : [])].filter(
       (name) => table.tenant !== undefined || name !== 'meridian_tenant',
     )
     for (const part of [table, ...table.partitions]) {
@@ -45,4 +48,11 @@ export function installedFindings(
     }
   }
   return found
+}
+
+export async function ddlGuardFindings(db: Database): Promise<Finding[]> {
+  if ((await countStreams(db)) === 0 || (await hasDdlGuard(db))) return []
+  const message =
+    'takes DDL by hand that stops its streams. To refuse that, run install once with the URL of a superuser.'
+  return [warning('ddl-guard', 'database', message)]
 }

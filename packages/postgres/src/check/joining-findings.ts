@@ -1,5 +1,6 @@
 import { counted, EMPTY_KEY } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
+import { hasReadableTenant, tenantOf } from '../children/tenant-of.ts'
 import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fencedShards, unclaimedRanges } from '../fence/fence.ts'
@@ -37,7 +38,7 @@ export async function addJoiningFindings(all: readonly Joined[]): Promise<void> 
     adoptable.find(({ hasRows }) => hasRows)
   for (const each of databases) {
     const { db, installation, owned, findings } = each
-    for (const table of each.copied.filter(({ isReadable }) => isReadable)) {
+    for (const table of each.copied.filter(hasReadableTenant)) {
       if (table.tenant !== undefined) {
         if (installation?.isOutdated === false)
           findings.push(...(await strangerFindings(db, installation, table, owned)))
@@ -61,7 +62,8 @@ async function strangerFindings(
 ): Promise<Finding[]> {
   const column = table.tenant?.name
   if (column === undefined || ![...shared, ...local].some((each) => isSame(each, table))) return []
-  const from = `${quoteTable(table)} where ${rangesCondition(keyType, column, owned)} is not true`
+  const row = `(select ${tenantOf(table, 'c')} as ${quoteName(column)}) r`
+  const from = `${quoteTable(table)} c where not exists (select from ${row} where ${rangesCondition(keyType, column, owned)})`
   const count = Number(await value(db, `select count(*) from ${from}`))
   if (count === 0) return []
   const message = `has ${counted(count, 'row')} of tenants that this database does not own. Copy those that their owners lack, and then run here: ${deletion(from)}`

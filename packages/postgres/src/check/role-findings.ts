@@ -132,7 +132,8 @@ export async function ownerFinding(db: Database): Promise<Finding | undefined> {
        select 1 as place, nspowner as owner, 'schema meridian' as object where not has_schema_privilege(n.oid, 'create')
        union all select case relkind when 'r' then 2 else 3 end, relowner, 'table ' || oid::regclass
          from pg_class where relnamespace = n.oid and relkind in ('r', 'S', 'v')
-       union all select 4, proowner, 'routine ' || oid::regprocedure from pg_proc where pronamespace = n.oid) objects
+       union all select 4, proowner, 'routine ' || oid::regprocedure from pg_proc
+         where pronamespace = n.oid and prorettype <> 'event_trigger'::regtype) objects
      where nspname = 'meridian' and not pg_has_role(owner, 'usage') order by place, object`,
   )
   if (foreign[0] === undefined) return undefined

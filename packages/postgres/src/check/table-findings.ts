@@ -1,3 +1,4 @@
+import { CHILD_TRIGGERS } from '../children/child-sql.ts'
 import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { GUARD_TRIGGERS } from '../agent/sql/guard-sql.ts'
@@ -24,7 +25,7 @@ const KEY_TYPES = new Map<string | null, KeyType>([
 ])
 /** How each of our triggers is enabled, as in `tgenabled`. */
 const OUR_TRIGGERS = new Map<string, string>([
-  ...[...ROW_TRIGGERS, TRUNCATE_TRIGGER].map((name) => [name, 'O'] as const),
+  ...[...ROW_TRIGGERS, TRUNCATE_TRIGGER, ...CHILD_TRIGGERS].map((name) => [name, 'O'] as const),
   ...GUARD_TRIGGERS.map((name) => [name, 'R'] as const),
 ])
 
@@ -86,12 +87,14 @@ export async function tableFindings(db: Database, table: Copied, role: string): 
   for (const part of parts) found.push(...(await partFindings(db, part, role)))
   const isLocal = parts.every(({ kind }) => kind !== 'f')
   const isReadable = isLocal && table.isReadable
+  const isPending = table.via?.isPending === true
   const publications = await readPublications(db, table)
   return [
     ...found,
     ...nullableFindings(table),
-    ...(isReadable ? await negativeFindings(db, table) : []),
-    ...(await identityFindings(db, table, publications, isLocal)),
+    ...(isReadable && !isPending ? await negativeFindings(db, table) : []),
+    // For a child, install runs these fixes.
+    ...(await identityFindings(db, table, publications, isLocal)).filter(({ fix }) => !isPending || fix.length === 0),
     ...publicationFindings(table, publications),
     ...(await uniqueFindings(db, table)),
     ...(isLocal && parts.every((part) => part.isReadable) ? await rowFindings(db, table) : []),

@@ -3,12 +3,16 @@ import { MeridianError } from '@meridian/topology'
 import { isLockTimeout, rows, transaction } from '../connection.ts'
 import type { Database } from '../connection.ts'
 
-/** One transaction of `install` or `uninstall`. */
+/** One transaction of `install` or `uninstall`, unless it says otherwise. */
 export interface Step {
   readonly title: string
   readonly sql: string
   /** The quoted name of the application's table that it locks. */
   readonly locks?: string
+  /** It runs outside a transaction, and its waits block no writes. */
+  readonly isConcurrent?: boolean
+  /** These run in its place. Its own SQL then only shows what they do. */
+  readonly parts?: (db: Database) => AsyncIterable<Step>
 }
 
 export interface StepOptions {
@@ -20,23 +24,52 @@ export interface StepOptions {
 const TIMEOUT_MS = 60_000
 /** Writers queue behind a lock that we wait for, so this is their longest delay. It is far below `deadlock_timeout`. */
 const LOCK_TIMEOUT = '100ms'
+/** Longer than `deadlock_timeout`, after which autovacuum gives way. Reads and writes do not queue behind this lock. */
+const VACUUM_WAIT_MS = 3_000
 const PAUSE_MS = 200
 
 /** @throws MeridianError UNAVAILABLE if a table stays locked. The steps before it are done. */
 export async function runSteps(db: Database, steps: readonly Step[], options: StepOptions = {}): Promise<void> {
+  const { timeoutMs = TIMEOUT_MS, onStep } = options
   for (const step of steps) {
-    const deadline = performance.now() + (options.timeoutMs ?? TIMEOUT_MS)
-    for (;;) {
-      try {
-        await transaction(db, () => db.query(step.sql), { lock_timeout: LOCK_TIMEOUT })
-        break
-      } catch (error) {
-        if (!isLockTimeout(error)) throw error
-      }
-      if (performance.now() >= deadline) throw await stillLocked(db, step)
-      await delay(PAUSE_MS)
+    let last = ''
+    for await (const part of step.parts?.(db) ?? [step]) {
+      await (part.isConcurrent === true ? runConcurrently : runBriefly)(db, part, Math.max(1, Math.ceil(timeoutMs)))
+      if (part.title !== last) onStep?.(part)
+      last = part.title
     }
-    options.onStep?.(step)
+  }
+}
+
+async function runBriefly(db: Database, step: Step, timeoutMs: number): Promise<void> {
+  const deadline = performance.now() + timeoutMs
+  const run = async (): Promise<void> => {
+    if (step.locks !== undefined) {
+      await db.query(`set local lock_timeout = ${Math.min(VACUUM_WAIT_MS, timeoutMs)};
+        lock table ${step.locks} in share update exclusive mode; set local lock_timeout = '${LOCK_TIMEOUT}'`)
+    }
+    await db.query(step.sql)
+  }
+  for (;;) {
+    try {
+      return await transaction(db, run, { lock_timeout: LOCK_TIMEOUT })
+    } catch (error) {
+      if (!isLockTimeout(error)) throw error
+    }
+    if (performance.now() >= deadline) throw await stillLocked(db, step)
+    await delay(PAUSE_MS)
+  }
+}
+
+async function runConcurrently(db: Database, step: Step, timeoutMs: number): Promise<void> {
+  await db.query(`set lock_timeout = ${Math.min(timeoutMs, 2 ** 31 - 1)}`)
+  try {
+    await db.query(step.sql)
+  } catch (error) {
+    throw isLockTimeout(error) ? await stillLocked(db, step) : error
+  } finally {
+    // On a broken connection the first error is the one to report.
+    await db.query('reset lock_timeout').catch(() => {})
   }
 }
 

@@ -1,0 +1,101 @@
+import { quoteTable } from '../quoting.ts'
+import type { QualifiedName } from '../quoting.ts'
+
+/** The comment of a column that `install` has added. It marks the column as ours, also in a dump. */
+export const OUR_COLUMN = 'Meridian fills this column with the tenant of the parent row.'
+/** Proves NOT NULL while `install` runs. */
+export const HAS_TENANT = 'meridian_has_tenant'
+
+/** Triggers run in the order of their names, and the application's may still set the foreign key. */
+export const CHILD_TRIGGERS = ['zz_meridian_via', 'meridian_via'] as const
+
+export const childTriggerSql = (table: QualifiedName): Record<(typeof CHILD_TRIGGERS)[number], string> => ({
+  zz_meridian_via: `create trigger zz_meridian_via before insert or update on ${quoteTable(table)}
+    for each row execute function meridian.follow_parent()`,
+  meridian_via: `create constraint trigger meridian_via after insert or update on ${quoteTable(table)} initially deferred
+    for each row when (current_setting('meridian.parent_due', true) = 'on') execute function meridian.follow_parent()`,
+})
+
+/** SQL for a column of the child `c`. Its number outlasts a renaming, and its name a dump. */
+export const recordedColumn = (role: 'tenant' | 'via'): string => `(
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = c.relation and not attisdropped and (attname = c.${role}_column or attnum = c.${role}_number)
+  order by attname = c.${role}_column desc limit 1)`
+
+/**
+ * Gives the rows of child tables the tenant of their parents. It can be applied again.
+ *
+ * The function finds the foreign key in the catalog for each row. So nothing of ours depends on the key or the parent, and
+ * migrations can rename or drop them. It has its owner's rights, as the check of a foreign key has: the writer may not see
+ * the parent. It therefore acts only for the tables that are recorded.
+ */
+export const CHILD_SQL = `
+create table if not exists meridian.child_table (
+  relation regclass primary key,
+  tenant_column name not null,
+  tenant_number smallint not null,
+  via_column name not null,
+  via_number smallint not null,
+  parent regclass not null,
+  parent_column name not null
+);
+delete from meridian.child_table where not exists (select from pg_class where oid = relation);
+
+create or replace function meridian.follow_parent() returns trigger language plpgsql
+  security definer set search_path = pg_catalog, pg_temp set plan_cache_mode = force_generic_plan as $$
+declare
+  child record;
+  own text;
+  wanted text;
+  is_loose boolean;
+  has_parent boolean;
+begin
+  select t.attname as tenant, t.attnotnull as is_required, c.via_column as via, link.* into child
+  from meridian.child_table c cross join lateral ${recordedColumn('tenant')} t left join lateral (
+    select conname, format('(select num_nulls(%s) > 0) loose left join (select true, p.%I::text from %s p where %s) parent on true',
+             own_key, p.attname, confrelid::regclass, condition) as lookup
+    from ${recordedColumn('via')} v
+      join pg_constraint k on conrelid = c.relation and contype = 'f' and conparentid = 0 and v.attnum = any(conkey)
+      cross join lateral coalesce(pg_partition_root(confrelid), confrelid) root
+      join pg_attribute p on p.attrelid = confrelid and p.attname = coalesce(
+        (select tenant_column from meridian.listed_table where relation = root), case root when c.parent then c.parent_column end)
+      cross join lateral (
+        select string_agg(format('($1).%I', mine), ', ') as own_key,
+               string_agg(format('p.%I %s ($1).%I', theirs, equals, mine), ' and ') as condition
+        from generate_subscripts(conkey, 1) n,
+          lateral (select (select attname from pg_attribute where attrelid = conrelid and attnum = conkey[n]) as mine,
+                          (select attname from pg_attribute where attrelid = confrelid and attnum = confkey[n]) as theirs,
+                          (select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
+                           from pg_operator where oid = conpfeqop[n]) as equals) pair) key
+    order by root = c.parent desc, cardinality(conkey), conname limit 1) link on true
+  where c.relation = coalesce(pg_partition_root(tg_relid), tg_relid);
+  if not found then return new; end if;
+  execute format('select ($1).%I::text, * from %s', child.tenant, coalesce(child.lookup, '(select true, false, null) loose'))
+    into own, is_loose, has_parent, wanted using new;
+
+  if wanted is not null and own is distinct from wanted and (own is not null or tg_when = 'AFTER') then
+    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = child.conname,
+      message = format('meridian: a row of %I and its parent belong to different tenants', tg_table_name),
+      hint = case when tg_when = 'AFTER' then 'Insert the parent first, or name its tenant with meridian.key.'
+        when tg_op = 'UPDATE' then 'Insert a new row, and delete the old one.'
+        else format('List the columns of the INSERT, and leave out %I.', child.tenant) end;
+  end if;
+  if tg_when = 'AFTER' then return null; end if;
+
+  if has_parent is not true then
+    -- The key may be deferred. The commit then compares the tenants.
+    if not is_loose then perform set_config('meridian.parent_due', 'on', true); end if;
+    if own is not null or tg_op = 'UPDATE' then return new; end if;
+    wanted := coalesce(nullif(current_setting('meridian.key', true), ''),
+      (select nullif(current_setting(name, true), '') from meridian.tenant_setting));
+    if wanted is null and child.is_required then
+      raise exception using errcode = case when is_loose then '23502' else '23503' end,
+        schema = tg_table_schema, table = tg_table_name, constraint = coalesce(child.conname, ''),
+        message = format('meridian: a row of %I has no parent by %I, so its tenant is unknown', tg_table_name, child.via),
+        hint = 'Insert the parent first, or name its tenant with meridian.key.';
+    end if;
+  end if;
+  if own is not null or wanted is null then return new; end if;
+  return jsonb_populate_record(new, jsonb_build_object(child.tenant, wanted));
+end $$;
+`

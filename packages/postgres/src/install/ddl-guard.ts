@@ -1,0 +1,93 @@
+import { value } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { ROW_TRIGGERS } from '../fence/fence-sql.ts'
+import { quoteText } from '../quoting.ts'
+import type { Step } from './steps.ts'
+
+/** PostgreSQL gives it to a new partition at once. */
+const FENCE = `'${ROW_TRIGGERS[0]}'`
+
+const HAS_STREAMS = `exists (
+  select from (select slot_name from pg_replication_slots where database = current_database()
+               union all select subname from pg_subscription join pg_database d on d.oid = subdbid where datname = current_database()) s
+  where slot_name ~ '^meridian_[0-9a-f]{12}_')`
+
+/**
+ * For each copied table and partition, a digest of what both ends of a stream must agree on: its name, place, columns,
+ * types and constraints. It locks no table.
+ */
+const SHAPES = `(
+  with recursive used (relation, type) as (
+    select attrelid, atttypid from pg_trigger join pg_attribute on attrelid = tgrelid and attnum > 0
+    where tgname = ${FENCE} and tgparentid = 0 and atttypid >= 16384
+    union select relation, inner_type from used join pg_type t on t.oid = type, lateral (
+      values (typelem), (typbasetype) union all select atttypid from pg_attribute where attrelid = typrelid) inside (inner_type)
+    where inner_type >= 16384
+  ), types as (
+    select relation, array_agg(row(typnotnull,
+      array(select enumlabel from pg_enum where enumtypid = type order by enumsortorder),
+      array(select atttypid from pg_attribute where attrelid = typrelid order by attnum),
+      array(select oid from pg_constraint where contypid = type order by 1)) order by type) as shape
+    from used join pg_type t on t.oid = type group by 1
+  )
+  select coalesce(jsonb_object_agg(c.oid::regclass::text, hashtextextended(row(relpartbound, types.shape,
+      array(select row(attname, atttypid, atttypmod, attnotnull, attgenerated) from pg_attribute
+            where attrelid = c.oid and attnum > 0 and not attisdropped order by attnum),
+      array(select oid from pg_constraint where conrelid = c.oid and contype in ('c', 'p', 'u', 'x') order by 1))::text, 0)), '{}')
+  from pg_trigger join pg_class c on c.oid = tgrelid left join types on relation = c.oid where tgname = ${FENCE})`
+
+/** These are compared before and after. Others are too frequent for that, as on temporary tables. */
+const ALTERS = `'ALTER TABLE', 'ALTER TYPE', 'ALTER DOMAIN', 'ALTER SCHEMA'`
+
+/** Superusers run it, so it belongs to one, and reads nothing that the agent's role could replace. */
+const guardSql = (keyspace: string): string => `
+create function meridian.guard_ddl() returns event_trigger language plpgsql
+  set search_path = pg_catalog, pg_temp set jit = off as $guard$
+declare
+  before jsonb := nullif(current_setting('meridian.shapes', true), '');
+  changed text;
+begin
+  if lower(current_setting('meridian.ddl', true)) in ('on', 'true', '1') then return; end if;
+  if tg_event = 'ddl_command_start' then
+    if ${HAS_STREAMS} then perform set_config('meridian.shapes', ${SHAPES}::text, true); end if;
+    return;
+  elsif tg_event = 'sql_drop' then
+    select address_names[1] || '.' || address_names[2] into changed from pg_event_trigger_dropped_objects()
+    where object_type = 'trigger' and address_names[3] = ${FENCE}
+       or object_type = 'table column' and exists (select from pg_trigger where tgrelid = objid and tgname = ${FENCE});
+  elsif tg_tag not in (${ALTERS}) then
+    select object_identity into changed from pg_event_trigger_ddl_commands()
+    where object_type = 'table' and exists (select from pg_trigger where tgrelid = objid and tgname = ${FENCE});
+  elsif before is not null then
+    perform set_config('meridian.shapes', '', true);
+    select min(key) into changed from jsonb_each(before) a full join jsonb_each(${SHAPES}) b using (key)
+    where a.value is distinct from b.value;
+  end if;
+  if changed is null or not ${HAS_STREAMS} then return; end if;
+  raise exception using errcode = '0A000',
+    message = format('meridian: this %s changes %s in one region only, and could stop its streams', tg_tag, changed),
+    hint = format('Run it in all regions at once: meridian schema run %s -- COMMAND. '
+      'To change each region by hand, first run: SET meridian.ddl = ''on''', ${quoteText(keyspace)});
+end $guard$;
+create event trigger meridian_ddl_start on ddl_command_start when tag in (${ALTERS})
+  execute function meridian.guard_ddl();
+create event trigger meridian_ddl_end on ddl_command_end when tag in (${ALTERS}, 'CREATE TABLE', 'CREATE SCHEMA')
+  execute function meridian.guard_ddl();
+create event trigger meridian_ddl_drop on sql_drop execute function meridian.guard_ddl();`
+
+/** The owner of the schema may run it, though a superuser owns the function and its event triggers. */
+export const DROP_DDL_GUARD = 'drop function if exists meridian.guard_ddl() cascade;'
+
+/** Makes the database refuse DDL that would stop a stream. Without the right to create event triggers, it changes nothing. */
+export const ddlGuardStep = (keyspace: string): Step => ({
+  title: 'guard against DDL by hand',
+  sql: `do $try$ begin
+${DROP_DDL_GUARD}${guardSql(keyspace)}
+exception when insufficient_privilege then null;
+end $try$;`,
+})
+
+export async function hasDdlGuard(db: Database): Promise<boolean> {
+  const sql = `select count(*) = 3 from pg_event_trigger where evtfoid = to_regproc('meridian.guard_ddl') and evtenabled <> 'D'`
+  return (await value(db, sql)) === true
+}
