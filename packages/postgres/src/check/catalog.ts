@@ -47,6 +47,8 @@ export interface ForeignKey {
   readonly targetColumns: readonly string[]
   /** Those of its columns that `SET NULL` empties. */
   readonly nulled: readonly string[]
+  /** A delete of the target changes or deletes the row. */
+  readonly hasDeleteAction: boolean
 }
 
 /** A table, partition or view of the application. */
@@ -72,8 +74,8 @@ export interface Relation extends QualifiedName {
   readonly columns: readonly Column[]
   readonly indexes: readonly UniqueIndex[]
   readonly foreignKeys: readonly ForeignKey[]
-  /** `enabled` is `tgenabled`. */
-  readonly triggers: readonly { readonly name: string; readonly enabled: string }[]
+  /** `enabled` is `tgenabled`. Ours have their function in the schema `meridian`. */
+  readonly triggers: readonly { readonly name: string; readonly enabled: string; readonly isOurs: boolean }[]
 }
 
 /** How a child table gets its tenant. */
@@ -151,8 +153,13 @@ const INDEXES = `
 const FOREIGN_KEYS = `
   select k.conname as name, ${columnsAt('k.conrelid', 'k.conkey')} as columns, ${named('k.confrelid')} as target,
          ${columnsAt('k.confrelid', 'k.confkey')} as "targetColumns",
-         ${columnsAt('k.conrelid', `case when confupdtype = 'n' then conkey when confdeltype = 'n' then coalesce(confdelsetcols, conkey) end`)} as nulled
+         ${columnsAt('k.conrelid', `case when confupdtype = 'n' then conkey when confdeltype = 'n' then coalesce(confdelsetcols, conkey) end`)} as nulled,
+         confdeltype not in ('a', 'r') as "hasDeleteAction"
   from pg_constraint k where k.conrelid = c.oid and k.contype = 'f' and k.conparentid = 0 order by 1`
+const TRIGGERS = `
+  select tgname as name, tgenabled as enabled, (select nspname = 'meridian' from pg_proc p
+           join pg_namespace home on home.oid = pronamespace where p.oid = tgfoid) as "isOurs"
+  from pg_trigger where tgrelid = c.oid and not tgisinternal`
 
 /** Everything outside the schemas of PostgreSQL and Meridian, by name. @param only these, with their partitions */
 export function readRelations(db: Database, only?: readonly QualifiedName[]): Promise<Relation[]> {
@@ -172,9 +179,10 @@ export function readRelations(db: Database, only?: readonly QualifiedName[]): Pr
                join pg_attribute a on a.attrelid = c.oid and d.refobjid = c.oid and a.attnum = d.refobjsubid and a.attnum > 0
              where t.tgrelid = c.oid and t.tgname = '${ROW_TRIGGERS[0]}' limit 1) as "fencedBy",
             ${list(COLUMNS)} as columns, ${list(INDEXES)} as indexes, ${list(FOREIGN_KEYS)} as "foreignKeys",
-            ${list('select tgname as name, tgenabled as enabled from pg_trigger where tgrelid = c.oid and not tgisinternal')} as triggers
+            ${list(TRIGGERS)} as triggers
      from pg_class c join pg_namespace n on n.oid = c.relnamespace join pg_roles r on r.oid = c.relowner
-     where c.relkind in ('r', 'p', 'v', 'm', 'f') and n.nspname !~ '^pg_' and n.nspname <> 'information_schema' and (n.nspname <> 'meridian' or $1::text[] is not null)
+     where c.relkind in ('r', 'p', 'v', 'm', 'f') and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'
+       and (n.nspname <> 'meridian' or $1::text[] is not null)
        and ($1::text[] is null or coalesce(pg_partition_root(c.oid), c.oid) in (select to_regclass(unnest($1::text[]))))
      order by 1, 2`,
     [only?.map(quoteTable)],

@@ -266,10 +266,13 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
       'warning global: to_local',
       'warning global: to_tenant',
       'refused global: to_unlisted',
-      'warning local: to_global',
       'warning local: to_tenant',
       'warning shared: to_global',
       'warning tenant: to_local',
+    ])
+    expect(said(findings, 'delete-action').map((each) => each.split(' has')[0])).toEqual([
+      'warning local: to_global',
+      'warning tenant: to_global',
     ])
     expect(said(findings, 'unique-across-tenants')).toEqual([])
     expect(said(findings, 'unlisted')).toEqual([expect.stringMatching(/^warning unlisted:/)])

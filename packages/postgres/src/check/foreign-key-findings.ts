@@ -12,7 +12,6 @@ import type { Finding } from './finding.ts'
 type Kind = 'tenant' | 'global' | 'local' | 'shared' | 'unlisted'
 
 const DANGLING = 'After a move, the reference points to nothing.'
-const NO_ACTION = 'A delete at the home runs its action only there, so other regions keep rows that point to nothing.'
 
 /**
  * By the kinds of a table and of its target. Streams check no foreign key, so none stops them. A key is refused if rows
@@ -34,8 +33,10 @@ const VERDICTS: Partial<Record<`${Kind} ${Kind}`, (table: string, target: string
     warning,
     `whose rows move away. The rows of ${table} stay, and may then point to nothing. If they must follow, list ${table} under "tables".`,
   ],
-  'local global': (table) => [warning, `which is global. ${NO_ACTION} If that matters, list ${table} under "global".`],
-  'shared global': (table) => [warning, `which is global. ${NO_ACTION} List ${table} under "global".`],
+  'shared global': (table) => [
+    warning,
+    `which is global. A delete there leaves the rows of other regions. List ${table} under "global".`,
+  ],
 }
 
 /** A tenant moves alone. So a foreign key should stay within one tenant, or point to a table that every region has. */
@@ -60,8 +61,13 @@ export async function foreignKeyFindings(
         const drop = `alter table ${quoteTable(table)} drop constraint ${quoteName(key.name)}`
         found.push(finding('foreign-key', subject, `${key.name} ${message} Or drop the constraint: ${drop}`))
       }
-      const verdict = VERDICTS[`${kindOf(table)} ${kindOf(key.target)}`]?.(subject, target)
+      const kinds = `${kindOf(table)} ${kindOf(key.target)}` as const
+      const verdict = VERDICTS[kinds]?.(subject, target)
       if (verdict !== undefined) report(verdict[0], `points to ${target}, ${verdict[1]}`)
+      if (['tenant global', 'local global'].includes(kinds) && !key.hasDeleteAction) {
+        const message = `${key.name} has no ON DELETE action. So a row of ${target} cannot be deleted in one transaction with the rows of other regions that refer to it. If you delete such rows, give it CASCADE or SET NULL, and let the application leave that work to the database.`
+        found.push(warning('delete-action', subject, message))
+      }
       const [from, to] = [among(sharded, table), among(sharded, key.target)]
       if (from === undefined || to === undefined) continue
       if (key.columns.some((column, at) => column === from.tenant.name && key.targetColumns[at] === to.tenant.name))

@@ -1,8 +1,6 @@
-import { CHILD_TRIGGERS } from '../children/child-sql.ts'
 import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { GUARD_TRIGGERS } from '../agent/sql/guard-sql.ts'
-import { ROW_TRIGGERS, TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import type { KeyType } from '../keys.ts'
 import { formatTable, quoteName, quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
@@ -22,11 +20,6 @@ const KEY_TYPES = new Map<string | null, KeyType>([
   ['uuid', 'uuid'],
   ['text', 'text'],
   ['varchar', 'text'],
-])
-/** How each of our triggers is enabled, as in `tgenabled`. */
-const OUR_TRIGGERS = new Map<string, string>([
-  ...[...ROW_TRIGGERS, TRUNCATE_TRIGGER, ...CHILD_TRIGGERS].map((name) => [name, 'O'] as const),
-  ...GUARD_TRIGGERS.map((name) => [name, 'R'] as const),
 ])
 
 /** The table of that name, or why there is none. */
@@ -113,9 +106,9 @@ async function partFindings(db: Database, part: Relation, role: string): Promise
   found.push(...(await accessFindings(db, part, role)))
   // A partitioned table has no rows of its own, and SET LOGGED does not change it.
   if (part.unlogged && part.kind === 'r') found.push(await unloggedFinding(db, part))
-  for (const { name, enabled } of part.triggers) {
+  for (const { name, enabled, isOurs } of part.triggers) {
     const fix = (verb: string): string => `${alter} ${verb} trigger ${quoteName(name)}`
-    const wanted = OUR_TRIGGERS.get(name)
+    const wanted = isOurs ? (GUARD_TRIGGERS.some((each) => each === name) ? 'R' : 'O') : undefined
     if (enabled === wanted) continue
     if (wanted !== undefined)
       found.push(
@@ -126,7 +119,7 @@ async function partFindings(db: Database, part: Relation, role: string): Promise
           fix(wanted === 'R' ? 'enable replica' : 'enable'),
         ),
       )
-    else if (!name.startsWith('meridian_') && (enabled === 'A' || enabled === 'R')) {
+    else if (enabled === 'A' || enabled === 'R') {
       const message = `the trigger ${name} runs for copied rows, so regions may differ.`
       // One that ran only for copied rows must not begin to run for the application.
       const verb = enabled === 'A' ? 'enable' : 'disable'

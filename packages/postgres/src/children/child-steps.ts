@@ -39,7 +39,7 @@ export async function childPlans(db: Database, listed: readonly ShardedTable[]):
         steps.push(...leaves.map((leaf) => fillStep(table, via, leaf)), ...(tenant.notNull ? notNullSteps(table) : []))
       steps.push(...(await identitySteps(db, table)))
     }
-    plans.push({ table: { schema, name, column: tenant.name }, steps, isNullable: !tenant.notNull })
+    plans.push({ table: { schema, name, column: tenant.name, via: via.column }, steps, isNullable: !tenant.notNull })
   }
   return plans
 }
