@@ -132,7 +132,9 @@ describe.each(findPostgres())('child tables on PostgreSQL $major', (programs) =>
     expect(await found(db, tables)).toEqual(['warning new-partitions parts'])
     expect(await value(db, `select bool_and(t = id % 10 and fired = n) from public."l""$$"`)).toBe(true)
     expect(await value(db, 'select bool_and(t = id % 10) from public.parts')).toBe(true)
-    expect(await value(db, `select bool_and(attnotnull) from pg_attribute where attname = 't'`)).toBe(true)
+    expect(
+      await value(db, `select array_agg(is_nullable::text) from information_schema.columns where column_name = 't'`),
+    ).toEqual(Array(5).fill('NO'))
 
     await db.query('create view public.seen as select t from public.parts')
     await uninstall(db)
