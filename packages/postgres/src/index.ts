@@ -26,6 +26,8 @@ export { overlapping } from './key-sets.ts'
 export type { FenceMirror, ShardRow } from './fence/mirror.ts'
 export { agentGrants } from './install/agent-role.ts'
 export { install, installSteps } from './install/install.ts'
+/** @internal */
+export { ddlGuardStep, hasDdlGuard } from './install/ddl-guard.ts'
 export { findInstallation, readInstallation } from './install/installation.ts'
 export type { Installation } from './install/installation.ts'
 export { keyOfTenant, rangeCondition, tenantsIn } from './keys.ts'

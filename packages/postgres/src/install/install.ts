@@ -1,6 +1,8 @@
 import { MeridianError } from '@meridian/topology'
 import { agentSql } from '../agent/agent-sql.ts'
 import { GUARD_TRIGGERS, guardTriggerSql } from '../agent/sql/guard-sql.ts'
+import { CHILD_SQL } from '../children/child-sql.ts'
+import { childPlans } from '../children/child-steps.ts'
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fenceSql, ROW_TRIGGERS, rowTriggerSql, TRUNCATE_TRIGGER, truncateTriggerSql } from '../fence/fence-sql.ts'
@@ -11,6 +13,7 @@ import { formatTable, quoteTable, quoteText } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import { copiedTables } from '../tables-file.ts'
 import type { ShardedTable, Tables } from '../tables-file.ts'
+import { ddlGuardStep } from './ddl-guard.ts'
 import { findInstallation, SCHEMA_VERSION } from './installation.ts'
 import { runSteps } from './steps.ts'
 import type { Step, StepOptions } from './steps.ts'
@@ -55,7 +58,14 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
     ? [step('upgrade the fence', fenceSql(keyType)), step('upgrade the schema meridian', agentSql(keyType))]
     : [step('create the schema meridian', fenceSql(keyType), agentSql(keyType), ...own)]
   const copied = copiedTables({ ...file, hasTombstones: await hasGlobalRows(db, file) })
-  for (const table of copied) steps.push(...(await fenceSteps(db, keyType, table)))
+  const children = await childPlans(db, file.tables)
+  for (const table of copied) {
+    if (!children.some((child) => quoteTable(child.table) === quoteTable(table)))
+      steps.push(...(await fenceSteps(db, keyType, table)))
+  }
+  if (children.length > 0) steps.push(step('prepare for child tables', CHILD_SQL))
+  for (const child of children) steps.push(...child.steps, ...(await fenceSteps(db, keyType, child.table, child)))
+  steps.push(ddlGuardStep(file.keyspace))
   const listed = [
     ...copied.map((table) => `(${quoteText(quoteTable(table))}, ${quoteText(table.column)})`),
     ...file.shared.map((table) => `(${quoteText(quoteTable(table))}, null)`),
@@ -74,13 +84,20 @@ update meridian.installation set complete = true, version = ${SCHEMA_VERSION};`,
   return steps
 }
 
-/** None if the table and its partitions have all their triggers. */
-export async function fenceSteps(db: Database, keyType: KeyType, table: ShardedTable): Promise<Step[]> {
-  const isNullable = await value<boolean>(
-    db,
-    'select not attnotnull from pg_attribute where attrelid = to_regclass($1) and attname = $2',
-    [quoteTable(table), table.column],
-  )
+/** None if the table and its partitions have all their triggers. @param planned its tenant column after earlier steps */
+export async function fenceSteps(
+  db: Database,
+  keyType: KeyType,
+  table: ShardedTable,
+  planned?: { readonly isNullable: boolean },
+): Promise<Step[]> {
+  const isNullable =
+    planned?.isNullable ??
+    (await value<boolean>(
+      db,
+      'select not attnotnull from pg_attribute where attrelid = to_regclass($1) and attname = $2',
+      [quoteTable(table), table.column],
+    ))
   const triggers = { ...rowTriggerSql(keyType, table, isNullable), ...guardTriggerSql(table) }
   const parts = await partsOf(db, table)
   const present = parts[0]?.triggers ?? []

@@ -2,6 +2,8 @@ import { counted, EVERY_KEY } from '@meridian/topology'
 import { agentSql } from '../agent/agent-sql.ts'
 import { removeStreams } from '../agent/remove-streams.ts'
 import { OLD_OBJECTS } from '../agent/upgrade/old-sql.ts'
+import { CHILD_SQL } from '../children/child-sql.ts'
+import { childRemovalSteps } from '../children/removal-steps.ts'
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fenceSql, openFenceSql } from '../fence/fence-sql.ts'
@@ -11,6 +13,7 @@ import { PARAMETERS_SQL } from '../parameters/held.ts'
 import { formatTable, quoteName, quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import { copiedTables } from '../tables-file.ts'
+import { DROP_DDL_GUARD } from './ddl-guard.ts'
 import { countStreams, findInstallation } from './installation.ts'
 import { runSteps } from './steps.ts'
 import type { Step, StepOptions } from './steps.ts'
@@ -60,16 +63,17 @@ export async function uninstallObjections(db: Database): Promise<string[]> {
 export async function uninstall(db: Database, options: StepOptions = {}): Promise<void> {
   const steps = await uninstallSteps(db)
   if (steps.length === 0) return
-  await runSteps(db, steps.slice(0, -1), options)
+  const children = await childRemovalSteps(db)
+  await runSteps(db, steps.slice(0, -1 - children.length), options)
   // The agent would make new streams. It cannot begin again, because the installation is incomplete.
   await db.query(`select pg_terminate_backend(pid, ${AGENT_END_MS}) from pg_stat_activity
     where datname = current_database() and application_name = 'meridian agent'`)
   await removeStreams(db)
   // The agent may have added a gate meanwhile.
-  await runSteps(db, [await dropSchema(db)], options)
+  await runSteps(db, [...children, await dropSchema(db)], options)
 }
 
-/** None if nothing is installed. Streams are removed before the last step. */
+/** None if nothing is installed. Streams are removed before the steps of child tables, and the last one. */
 export async function uninstallSteps(db: Database): Promise<Step[]> {
   if ((await value(db, `select to_regclass('meridian.installation')`)) === undefined) return []
   const keyType = (await findInstallation(db))?.keyType
@@ -78,7 +82,8 @@ export async function uninstallSteps(db: Database): Promise<Step[]> {
     `select n.nspname as schema, c.relname as name, array_agg(t.tgname::text order by t.tgname) as triggers
      from pg_trigger t join pg_proc p on p.oid = t.tgfoid join pg_class c on c.oid = t.tgrelid
        join pg_namespace n on n.oid = c.relnamespace
-     where p.pronamespace = 'meridian'::regnamespace and n.nspname <> 'meridian' and t.tgparentid = 0 group by 1, 2 order by 1, 2`,
+     where p.pronamespace = 'meridian'::regnamespace and n.nspname <> 'meridian' and t.tgparentid = 0
+       and p.proname <> 'follow_parent' group by 1, 2 order by 1, 2`,
   )
   return [
     {
@@ -90,6 +95,7 @@ export async function uninstallSteps(db: Database): Promise<Step[]> {
       sql: table.triggers.map((name) => `drop trigger ${quoteName(name)} on ${quoteTable(table)};`).join('\n'),
       locks: quoteTable(table),
     })),
+    ...(await childRemovalSteps(db)),
     await dropSchema(db),
   ]
 }
@@ -98,7 +104,7 @@ export async function uninstallSteps(db: Database): Promise<Step[]> {
 async function dropSchema(db: Database): Promise<Step> {
   const ours = new Set(
     [
-      ...(fenceSql('bigint') + PARAMETERS_SQL + agentSql('bigint')).matchAll(
+      ...(fenceSql('bigint') + PARAMETERS_SQL + CHILD_SQL + agentSql('bigint')).matchAll(
         / (?:not exists|function) meridian\.(\w+)/g,
       ),
     ].map(([, name]) => name),
@@ -127,5 +133,5 @@ async function dropSchema(db: Database): Promise<Step> {
     ...drop('function', (name) => !isFirst(name)),
     ...drop('sequence'),
   ]
-  return { title: 'drop the schema meridian', sql: [...drops, 'drop schema meridian;'].join('\n') }
+  return { title: 'drop the schema meridian', sql: [DROP_DDL_GUARD, ...drops, 'drop schema meridian;'].join('\n') }
 }
