@@ -1,3 +1,4 @@
+import { userInfo } from 'node:os'
 import { MeridianError } from '@meridian/topology'
 
 const SSL_MODES = ['disable', 'require', 'verify-ca', 'verify-full'] as const
@@ -69,6 +70,13 @@ export function parseAddress(url: string): DatabaseAddress {
     passwordFile: parameters.get('password_file'),
   }
 }
+
+/** As libpq does, it gives a URL without a user that of `PGUSER`, or else the name of the account. */
+export const withUser = (url: string): string =>
+  url.replace(
+    /^postgres(?:ql)?:\/\/(?=[^@]*$)/,
+    (scheme) => `${scheme}${encodeURIComponent(process.env['PGUSER'] ?? userInfo().username)}@`,
+  )
 
 /** `postgres://user@host:port/database`, without parameters. `psql` accepts it. */
 export function formatAddress({ hosts, user, database }: DatabaseAddress): string {

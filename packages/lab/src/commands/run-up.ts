@@ -4,9 +4,11 @@ import type { CommandContext } from '@meridian/cli'
 import { aborted } from '@meridian/loop'
 import { worldDefaults } from '@meridian/server'
 import { httpAddressOf, MeridianError } from '@meridian/topology'
-import type { WorldPostgres } from '../world/database-plan.ts'
+import type { LabPostgres } from '../world/database-plan.ts'
 import { startWorld } from '../world/start-world.ts'
 import type { World } from '../world/world.ts'
+import { ownDatabase } from './own-database.ts'
+import type { OwnOptions } from './own-database.ts'
 import { openPostgresKeyspace, postgresLines } from './postgres-keyspace.ts'
 import { sampleShop } from './sample-shop.ts'
 import { worldLines } from './world-report.ts'
@@ -15,12 +17,11 @@ const REGIONS_MAX = 5
 /** As the user types it: installed by npm, or in a checkout. */
 const COMMAND = process.env['MERIDIAN_LAUNCHER']?.includes('/node_modules/') === true ? 'meridian' : './meridian'
 
-export interface UpOptions {
+export interface UpOptions extends OwnOptions {
   readonly data?: string
   readonly json?: boolean
   readonly regions: string
   readonly etcdMembers: string
-  readonly fresh?: boolean
   readonly basePort?: string
   readonly insecure?: boolean
   readonly postgres?: boolean
@@ -35,7 +36,12 @@ export async function up(options: UpOptions, context: CommandContext): Promise<v
   const regions = wholeNumber('--regions', options.regions, 3, REGIONS_MAX)
   const print = (line: string) => process.stdout.write(`${line}\n`)
   const dataDir = options.data ?? process.env['MERIDIAN_DATA'] ?? WORLD_DATA
-  const postgres = options.postgres === true ? sampleShop() : undefined
+  if (options.from !== undefined && options.postgres !== true)
+    throw new MeridianError('INVALID_ARGUMENT', '--from needs --postgres')
+  if (options.from === undefined && (options.tenant ?? options.tables) !== undefined)
+    throw new MeridianError('INVALID_ARGUMENT', '--tenant and --tables need --from')
+  const postgres =
+    options.postgres === true ? ((await ownDatabase(options, dataDir, context)) ?? sampleShop()) : undefined
   await using world = await startWorld({
     ...worldDefaults(dataDir),
     regions,
@@ -50,7 +56,7 @@ export async function up(options: UpOptions, context: CommandContext): Promise<v
     },
   })
   if (postgres !== undefined) await openPostgresKeyspace(context, world, postgres)
-  for (const line of summary(world, options.data, postgres)) print(line)
+  for (const line of await summary(world, options.data, postgres)) print(line)
   await aborted(signal)
   print('stopping')
   await world.stop()
@@ -65,14 +71,14 @@ function curlLine({ regions: [first] }: World): string {
   return `curl --noproxy 127.0.0.1 --cacert ${folder}/ca.crt --cert ${folder}/tls.crt --key ${folder}/tls.key https://${url}`
 }
 
-function summary(world: World, data: string | undefined, postgres: WorldPostgres | undefined): readonly string[] {
+async function summary(world: World, data: string | undefined, postgres: LabPostgres | undefined): Promise<string[]> {
   return [
     '',
     `${world.regions.length} regions are running.`,
     withData(`See their state in another terminal: ${COMMAND} status`, data),
     ...(postgres === undefined
       ? [withData(`Create a keyspace: ${COMMAND} keyspace create demo --owner us-east`, data)]
-      : postgresLines(world, postgres, (purpose, args) => withData(`${purpose}: ${COMMAND} ${args}`, data))),
+      : await postgresLines(world, postgres, (purpose, args) => withData(`${purpose}: ${COMMAND} ${args}`, data))),
     withData(`Open the console in a browser: ${COMMAND} console`, data),
     `Call the admin API: ${curlLine(world)}`,
     withData(`Inject faults: ${COMMAND} lab --help`, data),

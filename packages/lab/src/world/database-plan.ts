@@ -2,7 +2,7 @@ import { join, resolve } from 'node:path'
 
 import { labPortBase, splitHostPort } from '@meridian/deploy'
 import type { PortUse, ProcessConfig, Topology, TopologyDatabase, TopologyRegion } from '@meridian/deploy'
-import type { Database, KeyType, PostgresPrograms, Tables } from '@meridian/postgres'
+import type { Database, DatabaseAddress, KeyType, PostgresPrograms, Tables } from '@meridian/postgres'
 import { parseAddress } from '@meridian/postgres'
 import { poolName } from '@meridian/topology'
 
@@ -26,6 +26,20 @@ export interface WorldPostgres {
   readonly settings?: Readonly<Record<string, string>>
 }
 
+/** The databases of a world that begins with a copy of another database. */
+export interface CopiedPostgres extends Pick<WorldPostgres, 'programs' | 'tables' | 'settings'> {
+  /** Records in the world's folder what it is a copy of. */
+  readonly begin: () => Promise<void>
+  /** Creates these databases on their running servers, with their tables and the fence. */
+  readonly fill: (
+    addresses: readonly DatabaseAddress[],
+    programs: PostgresPrograms,
+    note: (text: string) => void,
+  ) => Promise<void>
+}
+
+export type LabPostgres = WorldPostgres | CopiedPostgres
+
 const LOOPBACK = '127.0.0.1'
 /** From `labPortBase`: databases 680 to 695, and one forward for each ordered pair of slots from 700 to 955. */
 const OFFSET = { database: 680, forward: 700 } as const
@@ -35,6 +49,12 @@ const SLOTS = 16
 export const secretFiles = (dataDir: string): Record<'password' | 'users' | 'pgpass', string> => {
   const folder = resolve(dataDir, 'postgres')
   return { password: join(folder, 'password'), users: join(folder, 'users'), pgpass: join(folder, 'pgpass') }
+}
+
+/** Of a copy: the URL of its source, its tables file, and a mark that it is adopted. */
+export const copyFiles = (dataDir: string): Record<'source' | 'tables' | 'complete', string> => {
+  const folder = resolve(dataDir, 'postgres')
+  return { source: join(folder, 'source'), tables: join(folder, 'tables.yaml'), complete: join(folder, 'complete') }
 }
 
 export const databaseProcess = (region: string): string => `${region}/postgres`
@@ -49,7 +69,7 @@ const forwardPort = ({ basePort }: Topology, source: TopologyRegion, target: Top
 export function labDatabase(
   world: Topology,
   region: TopologyRegion,
-  { tables: { keyspace } }: WorldPostgres,
+  { tables: { keyspace } }: LabPostgres,
   dataDir: string,
 ): TopologyDatabase {
   const passwordFile = encodeURIComponent(secretFiles(dataDir).password)

@@ -1,4 +1,4 @@
-import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto'
+import { createHash, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -24,16 +24,17 @@ import {
   withDatabase,
 } from '@meridian/postgres'
 import type { Database, DatabaseAddress, PostgresPrograms } from '@meridian/postgres'
+import { scramSecret } from '@meridian/postgres/adopt'
 import { MeridianError } from '@meridian/topology'
 
 import { databasePort, databaseProcess, regionsWithDatabase, secretFiles } from './database-plan.ts'
-import type { WorldPostgres } from './database-plan.ts'
+import type { LabPostgres, WorldPostgres } from './database-plan.ts'
 import type { Steps } from './progress.ts'
 import { worldPaths } from './world-folder.ts'
 import type { WorldProcessSpec } from './world-processes.ts'
 
 export interface DatabasesOptions {
-  readonly postgres?: WorldPostgres | undefined
+  readonly postgres?: LabPostgres | undefined
   readonly dataDir: string
   readonly topology: Topology
   readonly supervisor: Supervisor
@@ -52,6 +53,8 @@ export async function startDatabases(options: DatabasesOptions): Promise<WorldPr
   const postgres = { ...options.postgres, programs: await programsFor(options, options.postgres.programs) }
   const { programs, settings } = postgres
   return steps.step('postgres', 'starting PostgreSQL', async () => {
+    await privateFolder(dirname(secretFiles(dataDir).password))
+    if ('begin' in postgres) await postgres.begin()
     const password = await worldPassword(dataDir)
     const starts = regionsWithDatabase(topology).map(async (region, position): Promise<WorldProcessSpec> => {
       const state = worldPaths(dataDir).state(region.id)
@@ -72,13 +75,18 @@ export async function startDatabases(options: DatabasesOptions): Promise<WorldPr
         stopSignal: 'SIGQUIT' as const,
       }
       await supervisor.start([spec], signal)
-      await createDatabase(postgres, superuser, password)
-      await withDatabase(address, (db) => createTables(db, postgres, position))
+      await withDatabase(superuser, (db) => createRoles(db, password))
+      if ('create' in postgres) {
+        await createDatabase(postgres, superuser)
+        await withDatabase(address, (db) => createTables(db, postgres, position))
+      }
       return { kind: 'postgres', region: region.id, stopRank: 1, spec }
     })
     // No start may go on after a failure: it would run a process that nobody stops.
     await Promise.allSettled(starts)
     const result = await Promise.all(starts)
+    const addresses = regionsWithDatabase(topology).map((region) => parseAddress(region.postgres?.[0]?.url ?? ''))
+    if ('fill' in postgres) await postgres.fill(addresses, programs, (line) => steps.note(line))
     return { result, text: `${result.length} databases of PostgreSQL ${programs.major} have the fence` }
   })
 }
@@ -103,43 +111,38 @@ async function programsFor(
 /** One for all roles of a world. It is random, because every user of the machine can reach the ports. */
 async function worldPassword(dataDir: string): Promise<string> {
   const files = secretFiles(dataDir)
-  await privateFolder(dirname(files.password))
   if (!existsSync(files.password)) await replaceFile(files.password, randomBytes(18).toString('hex'), PRIVATE_FILE)
   const password = await readFile(files.password, 'utf8')
-  await replaceFile(files.users, `"app" "${scramSecret(password)}"\n`, PRIVATE_FILE)
+  await replaceFile(files.users, `"app" "${worldSecret(password)}"\n`, PRIVATE_FILE)
   await replaceFile(files.pgpass, `127.0.0.1:*:*:*:${password}\n`, PRIVATE_FILE)
   return password
 }
 
 /** A proxy logs in with the client's proof, so all databases need the same secret, with the same salt. */
-function scramSecret(password: string): string {
-  const salt = createHash('sha256').update(`salt ${password}`).digest().subarray(0, 16)
-  const salted = pbkdf2Sync(password, salt, 4096, 32, 'sha256')
-  const key = (name: string): Buffer => createHmac('sha256', salted).update(name).digest()
-  const stored = createHash('sha256').update(key('Client Key')).digest('base64')
-  return `SCRAM-SHA-256$4096:${salt.toString('base64')}$${stored}:${key('Server Key').toString('base64')}`
+function worldSecret(password: string): string {
+  return scramSecret(password, createHash('sha256').update(`salt ${password}`).digest().subarray(0, 16))
 }
 
-async function createDatabase(postgres: WorldPostgres, superuser: DatabaseAddress, password: string): Promise<void> {
-  const database = postgres.tables.keyspace
+async function createRoles(db: Database, password: string): Promise<void> {
+  for (const role of ['meridian', 'app']) {
+    if (await value(db, 'select true from pg_roles where rolname = $1', [role])) continue
+    await db.query(`create role ${role} login password ${quoteText(worldSecret(password))}`)
+  }
+  // Otherwise the tables that this role creates would go to the schema of its name.
+  await db.query('alter role meridian set search_path = public')
+  const parameters = await value<string[]>(db, `select array_agg(name) from pg_settings where context <> 'internal'`)
+  await db.query(parameterGrants('meridian', parameters ?? []).join(';'))
+}
+
+async function createDatabase({ tables, programs }: WorldPostgres, superuser: DatabaseAddress): Promise<void> {
+  const database = tables.keyspace
   await withDatabase(superuser, async (db) => {
-    for (const role of ['meridian', 'app']) {
-      if (await value(db, 'select true from pg_roles where rolname = $1', [role])) continue
-      await db.query(`create role ${role} login password ${quoteText(scramSecret(password))}`)
-    }
-    // Otherwise the tables that this role creates would go to the schema of its name.
-    await db.query('alter role meridian set search_path = public')
     if (await value(db, 'select true from pg_database where datname = $1', [database])) return
     await db.query(`create database ${quoteName(database)} owner meridian`)
   })
-  await withDatabase({ ...superuser, database }, async (db) => {
-    const parameters = await value<string[]>(db, `select array_agg(name) from pg_settings where context <> 'internal'`)
-    const grants = [
-      ...agentGrants(postgres.programs.major, 'meridian', database),
-      ...parameterGrants('meridian', parameters ?? []),
-    ]
-    await db.query(grants.join(';'))
-  })
+  await withDatabase({ ...superuser, database }, (db) =>
+    db.query(agentGrants(programs.major, 'meridian', database).join(';')),
+  )
 }
 
 async function createTables(db: Database, { tables, keyType, create }: WorldPostgres, position: number): Promise<void> {

@@ -6,7 +6,7 @@ import { PortPlan } from '../lab-ports.ts'
 import type { LabPorts } from '../lab-ports.ts'
 import { wanHost } from '../wan-name.ts'
 import { databaseForwards, databasePortUses, labDatabase } from './database-plan.ts'
-import type { WorldPostgres } from './database-plan.ts'
+import type { LabPostgres } from './database-plan.ts'
 
 export interface WorldShape {
   /** Number of regions, taken from the start of the file. */
@@ -22,7 +22,7 @@ export interface WorldShape {
   /** Folder of the certificate of a process, as `tls.folder` of a topology. Undefined: plain text. */
   readonly certificates?: string | undefined
   /** Each region has a database with an agent and a proxy, and no reference nodes. */
-  readonly postgres?: WorldPostgres | undefined
+  readonly postgres?: LabPostgres | undefined
   /** The folder of the world. A world with databases needs it. */
   readonly dataDir?: string
 }

@@ -1,9 +1,11 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
-import { durationMs, parseShardId } from '@meridian/topology'
+import { durationMs, keyspaceName, parseShardId } from '@meridian/topology'
 import { withExamples } from '../../command-help.ts'
 import { contextOf } from '../../program.ts'
 import { wholeNumber } from '../../whole-number.ts'
+import type { AdoptOptions } from './adopt.ts'
+import type { InspectOptions } from './inspect.ts'
 import type { RecopyOptions, RejoinOptions } from './repair.ts'
 import type { SetupOptions } from './setup.ts'
 import type { VerifyOptions } from './verify.ts'
@@ -14,6 +16,8 @@ const DRY_RUN = ['--dry-run', 'only print the SQL'] as const
 
 const duration = (flags: string, description: string, initial: string): Option =>
   new Option(flags, description).argParser(durationMs).default(durationMs(initial), initial)
+const statementTimeout = (): Option =>
+  duration('--statement-timeout <duration>', 'how long one statement may run', '10m')
 const lockTimeout = (): Option => duration('--lock-timeout <duration>', 'how long it tries to lock one table', '60s')
 
 /** @returns the group, to which `server` adds the commands that run processes */
@@ -24,6 +28,7 @@ export function addPostgresCommands(program: Command): Command {
     .description(
       'Prepares the databases of a keyspace, and runs the processes beside them. docs/postgres/README.md has the steps.',
     )
+  addAdoptCommands(postgres)
   addSetupCommands(postgres)
   addVerifyCommand(postgres)
   addRepairCommands(postgres)
@@ -39,7 +44,52 @@ function onDatabases(postgres: Command, name: string, summary: string, descripti
     .description(description)
     .argument('<database...>', 'postgres://USER@HOST:PORT/DATABASE for each region, or the name of a pool')
     .option('--config <file>', 'for a pool: the meridian.yaml of one of its agents; default: one on this machine')
-    .addOption(duration('--statement-timeout <duration>', 'how long one statement may run', '10m'))
+    .addOption(statementTimeout())
+}
+
+function addAdoptCommands(postgres: Command): void {
+  const inspect = postgres
+    .command('inspect')
+    .summary('Write the tables file from the catalog.')
+    .description(
+      'Gives every table a kind, with the reason in a comment. Without --tenant, it lists what the tenant could be. It only ' +
+        'reads the catalog. Exits with 6 if a table cannot fit.',
+    )
+    .argument('<database>', 'postgres://USER@HOST:PORT/DATABASE')
+    .option('--tenant <name>', 'the table that has a row for each tenant, or the tenant column')
+    .option('--keyspace <name>', 'default: after the database', keyspaceName)
+    .option('--out <file>', 'write it there instead of printing it')
+    .option('--force', 'replace that file')
+    .addOption(statementTimeout())
+    .action(async (url: string, options: InspectOptions, self: Command) =>
+      (await import('./inspect.ts')).runInspect(contextOf(self), url, options),
+    )
+  withExamples(inspect, 'meridian postgres inspect postgres://me@db/shop --tenant organizations --out shop.yaml')
+
+  const adopt = onDatabases(
+    postgres,
+    'adopt',
+    'Take a database from its tables file to an open keyspace.',
+    'Shows its plan, and asks. It gives the other regions the roles, the database and its schema, runs the fixes of check, installs ' +
+      "the fence, and opens the keyspace. Writes go on. The URLs name the agents' role. It restarts no server. If it needs you, " +
+      'it exits with 6. Run it again after that, or after a kill: it goes on.',
+  )
+  adopt
+    .requiredOption('--tables <file>', 'the tables file, as inspect writes it')
+    .option('--admin <role>', "who creates roles and databases, and grants rights; default: the URL's role")
+    .option('--admin-password-file <file>', 'its password on all servers; default: PGPASSWORD')
+    .option(...NO_STREAMS)
+    .option('--yes', 'do not ask')
+    .option('--dry-run', 'only show the plan')
+    .addOption(lockTimeout())
+    .addOption(duration('--agent-timeout <duration>', 'how long it waits for the agents', '60s'))
+    .action(async (named: string[], options: AdoptOptions, self: Command) =>
+      (await import('./adopt.ts')).runAdopt(contextOf(self), named, options),
+    )
+  withExamples(
+    adopt,
+    'meridian postgres adopt postgres://agent@us/shop postgres://agent@eu/shop --tables shop.yaml --admin postgres',
+  )
 }
 
 function addSetupCommands(postgres: Command): void {
@@ -58,6 +108,7 @@ function addSetupCommands(postgres: Command): void {
   check
     .option(...TABLES)
     .option(...NO_STREAMS)
+    .option('--sql', 'print only the fixes, as a script for psql')
     .action(running('runCheck'))
   withExamples(check, 'meridian postgres check postgres://agent@db/shop --tables shop.yaml')
 

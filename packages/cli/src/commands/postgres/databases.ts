@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { loadProcessConfig, parseYaml, readConfig } from '@meridian/deploy'
 import { connect, formatAddress, parseAddress, tablesFile } from '@meridian/postgres'
 import type { Database, DatabaseAddress, Tables } from '@meridian/postgres'
+import { withUser } from '@meridian/postgres/adopt'
 import { codeOf, MeridianError, messageOf } from '@meridian/topology'
 import { REGIONS } from '../../paths.ts'
 import type { CommandContext } from '../../program.ts'
@@ -32,10 +33,7 @@ export async function withDatabases<T>(
   work: (databases: ReadonlyMap<string, Database>, addresses: readonly DatabaseAddress[]) => Promise<T>,
 ): Promise<T> {
   const { signal } = context
-  const [first = ''] = named
-  const isPool = named.length === 1 && POOL.test(first)
-  const urls = isPool ? await urlsOfPool(context, first, options.config) : named.map((url) => [undefined, url] as const)
-  const places = urls.map(([agent, url]) => ({ agent, address: parseAddress(url) }))
+  const places = await findDatabases(context, named, options)
   const databases = new Map<string, Database>()
   using open = new DisposableStack()
   const interrupt = (): void => open.dispose()
@@ -67,6 +65,18 @@ export async function withDatabases<T>(
   }
 }
 
+/** @param named URLs, or the name of one pool */
+export async function findDatabases(
+  context: CommandContext,
+  named: readonly string[],
+  options: DatabaseOptions,
+): Promise<{ agent: string | undefined; address: DatabaseAddress }[]> {
+  const [first = ''] = named
+  const isPool = named.length === 1 && POOL.test(first)
+  const urls = isPool ? await urlsOfPool(context, first, options.config) : named.map((url) => [undefined, url] as const)
+  return urls.map(([agent, url]) => ({ agent, address: parseAddress(withUser(url)) }))
+}
+
 /** As an agent on this machine reaches them. */
 async function urlsOfPool(
   context: CommandContext,
@@ -93,7 +103,7 @@ async function urlsOfPool(
 }
 
 /** What the database refuses is no bug of this program. */
-function explained(error: unknown): unknown {
+export function explained(error: unknown): unknown {
   if (error instanceof MeridianError || !(error instanceof Error)) return error
   const code = String(codeOf(error))
   if (code === '57014' || error.message === 'Query read timeout')

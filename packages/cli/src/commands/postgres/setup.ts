@@ -1,10 +1,12 @@
 import { check, installSteps, runSteps, uninstall, uninstallObjections, uninstallSteps } from '@meridian/postgres'
-import type { Checked, Database, DatabaseAddress, Step } from '@meridian/postgres'
+import type { Checked, Database, DatabaseAddress, Finding, Step } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
 import { counted, MeridianError } from '@meridian/topology'
 import { confirm } from '../../confirm.ts'
 import { printable } from '../../printable.ts'
 import type { CommandContext } from '../../program.ts'
+import type { Terminal } from '../../terminal.ts'
+import { showFixScript } from './fix-script.ts'
 import { loadTables, withDatabases } from './databases.ts'
 import type { DatabaseOptions } from './databases.ts'
 
@@ -12,6 +14,7 @@ export interface SetupOptions extends DatabaseOptions {
   readonly tables?: string
   readonly dryRun?: boolean
   readonly streams?: boolean
+  readonly sql?: boolean
   readonly adopt?: boolean
   readonly force?: boolean
   readonly yes?: boolean
@@ -34,7 +37,9 @@ export async function runCheck(
   const file = await loadTables(options.tables)
   await withDatabases(context, named, options, async (databases, addresses) => {
     const checked = await check([...databases.values()], file, trialOf(context, options, addresses))
-    showReports(context, reportsOf(databases, checked.databases), checked.streamsTried)
+    const reports = reportsOf(databases, checked.databases)
+    if (options.sql === true && !context.terminal.json) showFixScript(context, reports, addresses)
+    else showReports(context, reports, checked.streamsTried)
   })
 }
 
@@ -163,10 +168,7 @@ function showReports(context: CommandContext, reports: readonly Report[], stream
       ...reports.flatMap(({ database, findings }) => [
         printable(database),
         ...(findings.length === 0 ? ['  nothing found'] : []),
-        ...findings.flatMap(({ severity, code, subject, message, fix }) => [
-          `  ${terminal.layout.paint(severity === 'refused' ? 'bad' : 'faint', severity)}  ${printable(`${subject}: ${message}`)} [${code}]`,
-          ...fix.map((statement) => `             ${printable(statement)};`),
-        ]),
+        ...findings.flatMap((finding) => findingLines(terminal, finding)),
         '',
       ]),
       streamsTried
@@ -178,6 +180,11 @@ function showReports(context: CommandContext, reports: readonly Report[], stream
   )
   if (refused > 0) context.exitWith(EXIT_CODES.findings)
 }
+
+export const findingLines = (terminal: Terminal, { severity, code, subject, message, fix }: Finding): string[] => [
+  `  ${terminal.layout.paint(severity === 'refused' ? 'bad' : 'faint', severity)}  ${printable(`${subject}: ${message}`)} [${code}]`,
+  ...fix.map((statement) => `             ${printable(statement)};`),
+]
 
 function stepLines(plans: readonly Plan[]): string[] {
   const lines = plans.flatMap(({ database, steps }) =>

@@ -1,0 +1,4 @@
+/** @internal */
+export { explained } from './databases.ts'
+/** @internal */
+export { awaitsKeyspace, openKeyspace } from './open-keyspace.ts'

@@ -1,0 +1,73 @@
+import { writeFile } from 'node:fs/promises'
+import { inspect, proposeTenants, tablesFileText } from '@meridian/postgres/adopt'
+import { formatTable } from '@meridian/postgres'
+import type { Database } from '@meridian/postgres'
+import { EXIT_CODES } from '@meridian/protocol'
+import { codeOf, counted, MeridianError } from '@meridian/topology'
+import { shellWord } from '../../advice.ts'
+import { printable } from '../../printable.ts'
+import type { CommandContext } from '../../program.ts'
+import { withDatabases } from './databases.ts'
+import type { DatabaseOptions } from './databases.ts'
+
+export interface InspectOptions extends DatabaseOptions {
+  readonly tenant?: string
+  readonly keyspace?: string
+  readonly out?: string
+  readonly force?: boolean
+}
+
+export async function runInspect(context: CommandContext, url: string, options: InspectOptions): Promise<void> {
+  const { terminal } = context
+  const { tenant, keyspace, out } = options
+  await withDatabases(context, [url], options, async (databases) => {
+    const [db] = databases.values()
+    if (db === undefined) throw new Error('assertion: no database')
+    if (tenant === undefined) return showCandidates(context, db, out)
+    const found = await inspect(db, tenant, keyspace)
+    const text = tablesFileText(found)
+    if (out !== undefined) await save(out, text, options.force === true)
+    const unfit = found.tables.filter(({ problem }) => problem !== undefined)
+    terminal.show(
+      () => ({ ok: unfit.length === 0, ...found, text }),
+      () => (out === undefined ? text.trimEnd().split('\n') : []),
+    )
+    const kinds = [...Map.groupBy(found.tables, ({ kind }) => kind)].map(([kind, { length }]) => `${length} ${kind}`)
+    const doubts = found.tables.filter(({ doubt }) => doubt !== undefined).length
+    const marked = doubts === 0 ? '' : ` ${doubts} marked REVIEW.`
+    terminal.note(`${counted(found.tables.length, 'table')}: ${kinds.join(', ')}.${marked}`)
+    for (const table of unfit) terminal.note(`${formatTable(table)} cannot fit: ${table.problem}`)
+    if (unfit.length > 0) context.exitWith(EXIT_CODES.findings)
+    else if (out !== undefined)
+      terminal.note(`Read ${out}. Next: meridian postgres adopt URL URL... --tables ${shellWord(out)}`)
+  })
+}
+
+async function showCandidates(context: CommandContext, db: Database, out: string | undefined): Promise<void> {
+  const { candidates, isClear } = await proposeTenants(db)
+  const [first] = candidates
+  context.terminal.show(
+    () => ({ candidates, isClear }),
+    () =>
+      first === undefined
+        ? ['Nothing looks like a tenant. Name the table of your tenants, or their column, with --tenant.']
+        : [
+            'Run it again with one of these, the likeliest first:',
+            ...candidates.map(({ name, column, tables }) =>
+              printable(`  --tenant ${shellWord(name)}   (${column} in ${counted(tables, 'table')})`),
+            ),
+          ],
+  )
+  if (out !== undefined) context.terminal.note(`${out} was not written`)
+  if (first === undefined || out !== undefined) context.exitWith(EXIT_CODES.findings)
+}
+
+/** An existing file may have a person's decisions. */
+async function save(file: string, text: string, replaces: boolean): Promise<void> {
+  try {
+    await writeFile(file, text, { flag: replaces ? 'w' : 'wx' })
+  } catch (error) {
+    const why = codeOf(error) === 'EEXIST' ? 'it exists. Replace it with --force' : String(codeOf(error))
+    throw new MeridianError('INVALID_ARGUMENT', `cannot write ${file}: ${why}`, { cause: error })
+  }
+}

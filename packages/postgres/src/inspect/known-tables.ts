@@ -1,0 +1,41 @@
+import type { Relation } from '../check/catalog.ts'
+import { snakeCase } from './schema-graph.ts'
+
+/** What the names of tables tell. All are matched in lower case with underscores. */
+const HISTORY = new RegExp(
+  '^(_*(schema|data|django|prisma|drizzle|sqlx|diesel_schema|gorp|knex|kysely|mikro_orm|seaql)_migrations?(_lock)?|(pg)?migrations|' +
+    'ar_internal_metadata|alembic_version|goose_db_version|flyway_schema_history|databasechangelog(lock)?|schema_version|' +
+    'sequelize_meta|__efmigrations_history|typeorm_metadata|atlas_schema_revisions|doctrine_migration_versions)$',
+)
+const QUEUE_LIBRARY =
+  /^(solid_(queue|cache|cable)_|good_job|delayed_jobs$|que_|oban_|river_|procrastinate_|django_q_|celery_|qrtz_)/
+const QUEUE_SCHEMA = /^(pgboss|graphile_worker|pgmq|hangfire|procrastinate)$/
+const CACHE = /(^|_)(caches?(_(entries|items|locks|table))?|queues?(_(items|entries|jobs))?)$/
+const JOBS = /(^|_)(jobs?|tasks?|outbox|queue)$/
+const JOB_COLUMN = /^(attempts?|max_attempts|retries|retried|retry_count|queue|queue_name|run_at|locked_at|locked_by)$/
+const LOGIN = /(^|_)(users?|sessions?|tokens?|keys?|identities|credentials)$/
+const USERS = /(^|_)users?$/
+const TENANTS =
+  /(^|_)(tenant|organi[sz]ation|org|account|company|companie|team|workspace|project|(web)?site|shop|store)s?$/
+
+export const isHistory = ({ name }: Relation): boolean => HISTORY.test(snakeCase(name))
+
+/** Its library keeps it, so it stays whole even if it has a tenant column. */
+export const isOfQueueLibrary = ({ schema, name }: Relation): boolean =>
+  QUEUE_SCHEMA.test(schema) || QUEUE_LIBRARY.test(snakeCase(name))
+
+/** A table `jobs` may also list vacancies, so its columns count too. */
+export const isJobQueue = ({ name, columns }: Relation): boolean =>
+  JOBS.test(snakeCase(name)) && columns.some((column) => JOB_COLUMN.test(snakeCase(column.name)))
+
+export const isQueueOrCache = (table: Relation): boolean => CACHE.test(snakeCase(table.name)) || isJobQueue(table)
+
+/** Applications read such a table before they know the tenant. */
+export const isForLogins = ({ name }: Relation): boolean => LOGIN.test(snakeCase(name))
+
+/** `team_users` with a column `user_id` lists members. */
+export const isUsers = ({ name, columns }: Relation): boolean =>
+  USERS.test(snakeCase(name)) &&
+  (/^users?$/i.test(name) || !columns.some((column) => snakeCase(column.name) === 'user_id'))
+
+export const soundsLikeTenants = (name: string): boolean => TENANTS.test(snakeCase(name).replace(/_?id$/, ''))
