@@ -23,6 +23,8 @@ export interface ConnectOptions {
   readonly replication?: boolean
   /** Sets nothing but the role and the search path, so the session shows what the server gives to others. */
   readonly plain?: boolean
+  /** More settings of the login, or other values. */
+  readonly settings?: Readonly<Record<string, string>>
 }
 
 const CONNECT_TIMEOUT_MS = 10_000
@@ -54,7 +56,7 @@ export async function connect(address: DatabaseAddress, options: ConnectOptions 
       connectionTimeoutMillis: options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS,
       keepAlive: true,
       keepAliveInitialDelayMillis: KEEPALIVE_MS,
-      options: startupOptions(settings),
+      options: startupOptions({ ...settings, ...options.settings }),
       ...(options.statementTimeoutMs ? { query_timeout: options.statementTimeoutMs + ANSWER_GRACE_MS } : {}),
       ...(options.replication ? { replication: 'database' } : {}),
     })

@@ -14,7 +14,7 @@ const RETRY_MS = 1_000
 
 const hasTenant = (table: string): string => `(${table}.relreplident = 'f' or exists (
   select from pg_index join pg_attribute on attrelid = indrelid and attnum = any((indkey::int2[])[0:indnkeyatts - 1])
-  where indrelid = ${table}.oid and attname = tenant_column and indimmediate
+  where indrelid = ${table}.oid and tenant_column in (attname, '') and indimmediate
     and case ${table}.relreplident when 'd' then indisprimary when 'i' then indisreplident end))`
 
 /** Partitions whose replica identity lacks the tenant, with the clause that gives them that of their root. It locks no table. */

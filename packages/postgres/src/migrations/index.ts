@@ -11,3 +11,15 @@ export { definitionOf } from './schema.ts'
 export type { Schema } from './schema.ts'
 export { readPlans, readState, storedVersion } from './stored-version.ts'
 export type { SchemaState } from './stored-version.ts'
+/** @internal */
+export { splitStatements } from './login/classify.ts'
+/** @internal */
+export type { Parsed } from './login/classify.ts'
+/** @internal */
+export { MigrationLogin } from './login/login.ts'
+/** @internal */
+export type { ToolSession } from './login/tool-session.ts'
+/** @internal */
+export type { Wishes } from './login/kinds.ts'
+/** @internal */
+export type { Decision } from '../agent/migration/settle.ts'

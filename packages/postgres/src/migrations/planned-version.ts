@@ -54,6 +54,8 @@ export interface PlannedVersion {
   readonly files: readonly AppliedFile[]
   /** A baseline has no steps: it takes the tables as they are. This is the digest of their definitions. */
   readonly baseline?: string | undefined
+  /** Of a version that `schema run` has made: a database has it once it has come through so many freezes. */
+  readonly freezes?: number | undefined
   /** All of `expand`, then all of `contract`. Each is recorded by its position here. */
   readonly steps: readonly PlannedStep[]
 }
@@ -73,6 +75,7 @@ const plannedVersion: z.ZodType<PlannedVersion> = z.object({
   description: z.string(),
   files: z.array(z.object({ label: z.string(), name: z.string(), checksum: z.string() })),
   baseline: z.string().optional(),
+  freezes: z.number().optional(),
   steps: z.array(
     sqlStep.extend({ stage: z.enum(['expand', 'contract']), source: z.string(), undo: z.array(sqlStep).nullable() }),
   ),

@@ -45,7 +45,7 @@ export function storedVersion(
     facts: {
       ...author,
       description: version.description.slice(0, DESCRIPTION_CHARACTERS_MAX).toWellFormed(),
-      ...(baseline === undefined ? {} : { baseline: 'true' }),
+      ...(baseline === undefined || version.freezes !== undefined ? {} : { baseline: 'true' }),
     },
   })
 }

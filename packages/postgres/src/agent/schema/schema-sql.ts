@@ -1,3 +1,5 @@
+import { MIGRATION_SQL } from '../migration/migration-sql.ts'
+
 /** What a database knows of the versions of its schema. It can be applied again. */
 export const SCHEMA_SQL = `
 create table if not exists meridian.schema (
@@ -63,4 +65,4 @@ end $$;
 create or replace trigger at_freeze before insert or update on meridian.mark
   for each row execute function meridian.at_freeze();
 alter table meridian.mark enable replica trigger at_freeze;
-`
+${MIGRATION_SQL}`

@@ -7,6 +7,7 @@ import { GATE_LOCKS } from '../../fence/fence-sql.ts'
 import { parsePlannedVersion, PLAN_TEXT } from '../../migrations/planned-version.ts'
 import type { PostgresAgentConfig } from '../agent-config.ts'
 import { connectUntil } from '../connections.ts'
+import { awaitLogin } from '../migration/await-login.ts'
 import type { AgentLimits } from '../plan/step.ts'
 import type { Session } from '../session.ts'
 import type { Stalls } from '../stall/stalls.ts'
@@ -54,6 +55,7 @@ export class SchemaTarget implements SubjectHandler {
       if (order.version.number > order.active.number + 1)
         throw new MeridianError('INVALID_ARGUMENT', 'each version of a schema must pass its own gate')
       await this.#reach(context, { ...order, stage: 'check' })
+      await awaitLogin(context)
       const version = await planned(order, await order.versions.version(order.version.digest, signal), signal)
       if (version.number <= order.active.number) return
       const badRow = version.plan.steps.length > 0 ? this.#options.stalls?.badRows[0] : undefined

@@ -2,6 +2,7 @@ import { MeridianError } from '@meridian/topology'
 import { rows, value } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
 import { quoteTable } from '../../quoting.ts'
+import { assertHasRun } from '../migration/await-login.ts'
 import { readOverview } from '../observe.ts'
 import { durably } from '../steps/context.ts'
 import { applyStep } from './apply.ts'
@@ -23,6 +24,7 @@ export async function expand(context: SchemaContext, version: Version): Promise<
   const { db } = context
   const journal = await readJournal(db)
   if (journal.expanded >= version.number) return
+  await assertHasRun(context, version)
   await recordVersion(db, version)
   for (const step of stepsLeft(journal, version, 'expand')) await applyStep(context, step)
   await assertJoinable(db)

@@ -1,0 +1,160 @@
+import { MeridianError } from '@meridian/topology'
+import { readRelations } from '../../check/catalog.ts'
+import { identityFindings } from '../../check/identity-findings.ts'
+import { findCopied, findSharded } from '../../check/table-findings.ts'
+import { rows, value } from '../../connection.ts'
+import type { Database } from '../../connection.ts'
+import { hasGlobalRows } from '../../global/global-triggers.ts'
+import { fenceSteps } from '../../install/install.ts'
+import { readInstallation } from '../../install/installation.ts'
+import { NO_TENANT } from '../../keys.ts'
+import type { KeyType } from '../../keys.ts'
+import { formatTable, quoteTable, quoteText } from '../../quoting.ts'
+import type { QualifiedName } from '../../quoting.ts'
+import { SESSION_SETTINGS } from '../../session-settings.ts'
+import { TOMBSTONES } from '../../tables-file.ts'
+import type { ShardedTable } from '../../tables-file.ts'
+import { FORGET_DROPPED } from '../schema/hidden.ts'
+import type { Filter } from '../state.ts'
+import { publish } from '../steps/publications.ts'
+import { PUBLICATIONS } from './enter.ts'
+import type { Before } from './enter.ts'
+import { returnSequences } from './sequences.ts'
+
+/** The kind of a new table, or of one that has gained the tenant column. */
+export interface Decision extends QualifiedName {
+  readonly kind: 'tenant' | 'global' | 'local' | 'shared'
+  /** Of a tenant table. */
+  readonly column?: string
+  /** For people. */
+  readonly why: string
+}
+
+/** The tables that this transaction has locked in one of these modes. A partition stands for its root. */
+export const lockedSql = (
+  modes: string,
+): string => `select coalesce(pg_partition_root(relation), relation)::oid from pg_locks
+  where pid = pg_backend_pid() and relation > 16383 and mode ${modes}`
+
+const REDEFINED = lockedSql(`not in ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')`)
+
+/** From here on the transaction has only our statements. */
+export const OWN_SETTINGS: string = Object.entries({ ...SESSION_SETTINGS, lock_timeout: '3s' })
+  .map(([name, text]) => `select from pg_catalog.set_config('${name}', ${quoteText(text)}, true)`)
+  .join(';')
+
+/** Removes our triggers from a table, which depend on its tenant column. {@link settle} makes them again. */
+export const unfenceSql = (table: string): string =>
+  `do ${quoteText(`
+declare
+  relation regclass := ${table};
+  statement text;
+begin
+  for statement in
+    select format('drop trigger %I on %s', tgname, relation) from pg_trigger join pg_proc p on p.oid = tgfoid
+      where tgrelid = relation and pronamespace = 'meridian'::regnamespace
+    union all select format('alter publication %I drop table only %s', pubname, relation) from ${PUBLICATIONS}
+      and oid in (select prpubid from pg_publication_rel where prrelid = relation)
+  loop execute statement; end loop;
+end`)}`
+
+const refusal = (table: QualifiedName, message: string): MeridianError =>
+  new MeridianError('INVALID_ARGUMENT', `the table ${formatTable(table)}: ${message}`)
+
+/**
+ * Makes the list of tables, the fence, the publications and the sequences fit what the transaction has done.
+ *
+ * @throws MeridianError INVALID_ARGUMENT if a table could not be copied any more
+ */
+export async function settle(
+  db: Database,
+  before: Before,
+  decisions: readonly Decision[],
+  offset: number,
+): Promise<void> {
+  await db.query([OWN_SETTINGS, relistSql(before), ...decisions.map(listSql)].join(';'))
+  const installation = await readInstallation(db)
+  const { keyType } = installation
+  if (!installation.hasTombstones && (await hasGlobalRows(db, installation)))
+    await db.query(listSql({ ...TOMBSTONES, kind: 'global' }))
+  const tables = await rows<ShardedTable>(
+    db,
+    `select nspname as schema, relname as name, tenant_column as column
+     from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
+     where tenant_column is not null and c.oid in (${REDEFINED}) order by 1, 2`,
+  )
+  if (tables.length > 0) {
+    await db.query(enableTriggersSql(before))
+    await identify(db, keyType, tables)
+  }
+  for (const table of tables) for (const { sql } of await fenceSteps(db, keyType, table)) await db.query(sql)
+  await returnSequences(db, before, offset)
+  await republish(db, before)
+}
+
+/** A table may be gone, have become a partition, or have another name for its tenant column. */
+const relistSql = ({ tenants }: Before): string => `${FORGET_DROPPED};
+  delete from meridian.listed_table where (select relispartition from pg_class where oid = relation);
+  delete from meridian.local_table where (select not relispartition from pg_class where oid = relation) is not true;
+  delete from meridian.filled_table;
+  update meridian.listed_table set tenant_column = attname from pg_attribute
+  where attrelid = relation and attnum = (${quoteText(JSON.stringify(tenants))}::jsonb ->> attrelid::text)::int
+    and not attisdropped and attname <> tenant_column`
+
+function listSql({ kind, column, ...table }: Omit<Decision, 'why'>): string {
+  const relation = `${quoteText(quoteTable(table))}::regclass`
+  if (kind === 'local') return `insert into meridian.local_table values (${relation})`
+  if (kind === 'shared') return `insert into meridian.listed_table values (${relation}, null)`
+  return `${unfenceSql(relation)};
+    lock table ${quoteTable(table)} in share row exclusive mode;
+    insert into meridian.filled_table values (${relation});
+    insert into meridian.listed_table values (${relation}, ${quoteText(column ?? NO_TENANT)})
+      on conflict (relation) do update set tenant_column = excluded.tenant_column`
+}
+
+/** A migration may switch all triggers of a table off and on. */
+const enableTriggersSql = ({ replicaTriggers }: Before): string => `do $$
+declare
+  statement text;
+begin
+  for statement in
+    select format('alter table %s enable %s trigger %I', tgrelid::regclass, case when is_replica then 'replica' end, tgname)
+    from pg_trigger t join pg_proc p on p.oid = tgfoid, lateral (select t.oid = any('{${replicaTriggers.join()}}') as is_replica) was
+    where pronamespace = 'meridian'::regnamespace and case when is_replica then tgenabled <> 'R' else tgenabled = 'D' end
+  loop execute statement; end loop;
+end $$`
+
+/** Gives the tables the replica identity that `postgres check` would ask for. */
+async function identify(db: Database, keyType: KeyType, tables: readonly ShardedTable[]): Promise<void> {
+  const relations = await readRelations(db, tables)
+  for (const table of tables) {
+    const found = table.column === NO_TENANT ? findCopied(relations, table) : findSharded(relations, table)
+    if ('severity' in found) {
+      const isLost = found.message.startsWith('has no column')
+      throw refusal(table, isLost ? `it would lose its tenant column ${table.column}` : found.message)
+    }
+    if ('keyType' in found && found.keyType !== keyType)
+      throw refusal(table, `the type of ${table.column} does not fit the ${keyType} keys of the keyspace`)
+    if ([found, ...found.partitions].some(({ unlogged, kind }) => kind === 'f' || (unlogged && kind === 'r')))
+      throw refusal(table, 'an unlogged or foreign table cannot be copied')
+    for (const { severity, message, fix } of await identityFindings(db, found, [], true)) {
+      if (severity !== 'refused') continue
+      if (fix.length === 0) throw refusal(table, message)
+      await db.query(fix.map((sql) => sql.replace(/^((?:create unique|drop) index) concurrently/, '$1')).join(';'))
+    }
+  }
+}
+
+/** The publications publish again. Their stamps show no stranger's change, so no standby doubts its rows. */
+async function republish(db: Database, { untouched }: Before): Promise<void> {
+  const restamp = 'update meridian.stamp set own = meridian.stamp_of(name) where name = any($1)'
+  await db.query(restamp, [untouched])
+  const outdated = await rows<{ name: string; keys: Filter['keys'] | null }>(
+    db,
+    `select pubname as name, (select keys from meridian.filter where name = pubname) from ${PUBLICATIONS}
+       and array(select prrelid from pg_publication_rel where prpubid = pg_publication.oid order by 1)
+        <> array(select relation::oid from meridian.listed_table where tenant_column is not null order by 1)`,
+  )
+  for (const { name, keys } of outdated) await publish(db, name, keys ?? undefined)
+  await value(db, `select meridian.announce(pubname, meridian.stamp_of(pubname)) from ${PUBLICATIONS}`)
+}
