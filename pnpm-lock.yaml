@@ -453,6 +453,9 @@ importers:
       '@meridian/postgres':
         specifier: workspace:*
         version: link:../postgres
+      '@meridian/postgres-proxy':
+        specifier: workspace:*
+        version: link:../postgres-proxy
       '@meridian/protocol':
         specifier: workspace:*
         version: link:../protocol

@@ -19,6 +19,7 @@ import { Duties, ledPairs, pairOf } from './duties.ts'
 import { GateDuties } from './gate-duties.ts'
 import { stopWrites, WatchedLeases, writeMarks } from './heartbeat.ts'
 import { countLost } from './lost/quarantine.ts'
+import { MigrationRecovery } from './migration/recover.ts'
 import { newId } from './names.ts'
 import { watchPartitions } from './new-partitions.ts'
 import { needsPeers } from './plan/owner.ts'
@@ -57,6 +58,7 @@ export interface RunParts {
 export class AgentRun {
   readonly session: Session
   readonly reconciler: Reconciler
+  readonly migration: MigrationRecovery
   readonly schema: SchemaTarget
   readonly comparer: Comparer
   readonly stalls: Stalls
@@ -129,6 +131,7 @@ export class AgentRun {
       signal,
     })
     this.#membership = this.#join()
+    this.migration = new MigrationRecovery(config, session, () => this.reconciler.reassigned(false))
     this.schema = new SchemaTarget({
       config,
       limits,
@@ -172,6 +175,7 @@ export class AgentRun {
       membership: (signal) => this.#membership.run(signal),
       reconciler: (signal) => this.reconciler.run(signal),
       comparisons: (signal) => this.comparer.run(signal),
+      migration: (signal) => this.migration.run(signal),
       rollouts: (signal) => this.#target.run(signal),
       parameters: (signal) => this.#parameters.run((subject) => this.#target.changed(subject), signal),
       leases: async (signal) => {

@@ -60,6 +60,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     ...run.sweeper.notes,
     ...run.newTenants.notes,
     run.schema.note !== undefined && `the schema changes: it ${run.schema.note}`,
+    run.migration.note !== undefined && run.migration.note,
     slotBytes > limits.slotBytesMax / 2 &&
       `a replication slot holds ${slotBytes} bytes of WAL back. The agent drops its own at ${limits.slotBytesMax}`,
     synchronousStandby !== undefined &&

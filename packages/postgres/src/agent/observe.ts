@@ -6,6 +6,7 @@ import { readGates } from '../fence/fence.ts'
 import type { Gate } from '../fence/fence.ts'
 import { byStart, minus } from '../key-sets.ts'
 import { memo } from './memo.ts'
+import { MIGRATION_PAUSES } from './migration/migration-sql.ts'
 import { SPARE_SQL } from './names.ts'
 import { BOOT_ID_SQL } from './proof/proof-sql.ts'
 import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
@@ -49,7 +50,7 @@ select json_build_object(
               from listed join pg_attribute on attrelid = listed.oid and attnum > 0 and not attisdropped
               where (attrelid, attnum) not in (select relation::oid, number from meridian.hidden)) end,
   'schema', (select json_build_object('version', expanded, 'digest', coalesce(digest, ''), 'level', expanded + completed, 'freezes', freezes,
-               'isPaused', coalesce(pg_sequence_last_value('meridian.paused_until'), 0) > meridian.now_ms())
+               'isPaused', coalesce(pg_sequence_last_value('meridian.paused_until'), 0) > meridian.now_ms() or ${MIGRATION_PAUSES})
              from meridian.schema left join meridian.schema_version on version = expanded),
   'failoverSlots', coalesce(current_setting('synchronized_standby_slots', true), '') <> '',
   'synchronousNames', current_setting('synchronous_standby_names'),

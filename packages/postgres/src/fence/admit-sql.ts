@@ -1,5 +1,6 @@
 import type { KeyType } from '../keys.ts'
 import { FENCE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.ts'
+import { IS_MIGRATING } from './migrating.ts'
 
 /** A transaction locks this many tenants, then as many shards, and then the whole fence. */
 const LOCKS_MAX = 20
@@ -46,7 +47,7 @@ declare
   is_stale boolean := false;
   refusal text;
 begin
-  if strpos(held, tag) > 0 or current_setting('meridian.admitted', true) = tag then return false; end if;
+  if strpos(held, tag) > 0 or current_setting('meridian.admitted', true) = tag or ${IS_MIGRATING} then return false; end if;
   -- Lock, then make sure of the row. A freeze writes first, and then looks for locks.
   loop
     select *, (select version from meridian.fence) as seen into s

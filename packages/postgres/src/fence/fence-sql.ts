@@ -7,6 +7,7 @@ import { entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
 import { globalSql } from './global-sql.ts'
 import { LEASES } from './lease-groups.ts'
 import { CHANGE_LOCK } from './locks.ts'
+import { IS_MIGRATING } from './migrating.ts'
 import { CHANGES_SQL } from './mirror.ts'
 import { WATCH_SQL } from './read-lease.ts'
 
@@ -111,6 +112,7 @@ end $entrances$;
 
 create or replace function meridian.forbid() returns trigger language plpgsql as $$
 begin
+  if ${IS_MIGRATING} then return null; end if;
   raise exception using errcode = '0A000', hint = tg_argv[1],
     message = format('meridian: %s is not allowed on the sharded table %I', tg_argv[0], tg_table_name);
 end $$;

@@ -1,8 +1,10 @@
 import type { NodeId } from '@meridian/topology'
+import { value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
 import { keysOf, union } from '../../key-sets.ts'
 import { quoteName } from '../../quoting.ts'
+import { lacksFilledSql } from '../migration/migration-sql.ts'
 import { idOfStream, newId, publicationOf, streamName, temporaryPublication } from '../names.ts'
 import { observe } from '../observe.ts'
 import { copiesOn } from '../plan/copy-index.ts'
@@ -99,7 +101,8 @@ export async function refresh(context: StepContext, stream: Stream): Promise<voi
     await db.query('select meridian.next_version()')
     await storeStream(db, learning)
   })
-  await db.query(`alter subscription ${quoteName(stream.name)} refresh publication`)
+  const isFilled = await value<boolean>(db, `select ${lacksFilledSql('$1')}`, [stream.name])
+  await db.query(`alter subscription ${quoteName(stream.name)} refresh publication with (copy_data = ${!isFilled})`)
   await durably(db, () => storeStream(db, { ...learning, tables: local.tables }))
 }
 
