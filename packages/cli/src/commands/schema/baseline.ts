@@ -79,7 +79,7 @@ export async function runBaseline(
   else if (dryRun) terminal.note(DRY_RUN_NOTE)
 }
 
-function poolOf({ router }: MeridianClient, keyspace: KeyspaceName): string {
+export function poolOf({ router }: MeridianClient, keyspace: KeyspaceName): string {
   const [range] = router.map.global.ranges.list(keyspace)
   if (range === undefined) throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`)
   if (range.pool !== undefined) return range.pool

@@ -4,10 +4,11 @@ import { durationMs, keyspaceName, MeridianError, quoted } from '@meridian/topol
 import type { KeyspaceName } from '@meridian/topology'
 import { withExamples } from '../../command-help.ts'
 import { operationOption } from '../../mutation.ts'
-import { contextOf } from '../../program.ts'
+import { contextOf, programOf } from '../../program.ts'
 import { addPolicyOptions } from '../rollout-options.ts'
 import type { ApplyOptions, PlanOptions } from './apply.ts'
 import type { BaselineOptions } from './baseline.ts'
+import type { RunOptions } from './run.ts'
 
 // The commands load their code when they run: those that plan need PostgreSQL's parser.
 
@@ -19,10 +20,11 @@ export function addSchemaCommands(program: Command): void {
     .command('schema')
     .summary('Change the tables of a keyspace in all its databases.')
     .description(
-      'Rolls a folder of migrations out to the PostgreSQL databases of a keyspace, and shows the tables of each version. ' +
+      'Runs your migration tool in all PostgreSQL databases of a keyspace, or rolls a folder of migrations out, and shows the tables of each version. ' +
         '"rollout" pauses, retries and takes back. docs/postgres/schema.md has the steps.',
     )
-  withExamples(schema, 'meridian schema plan shop migrations', 'meridian schema apply shop migrations')
+  withExamples(schema, 'meridian schema run shop -- ./manage.py migrate', 'meridian schema apply shop migrations')
+  addRun(schema)
   addChanges(schema)
   addReads(schema)
 }
@@ -42,6 +44,38 @@ function placeholder(text: string, before: ReadonlyMap<string, string> = new Map
   throw new MeridianError('INVALID_ARGUMENT', `${quoted(text)} is no placeholder: write NAME=VALUE on one line`)
 }
 
+const withDatabases = (command: Command): Command =>
+  command
+    .option('--database <url>', 'of each region (repeat); default: as an agent on this machine has them', repeated)
+    .option('--config <file>', 'the meridian.yaml of one of the agents')
+
+function addRun(schema: Command): void {
+  const run = ofKeyspace(
+    schema,
+    'run',
+    "Run the application's own migration tool.",
+    'Runs the command with DATABASE_URL and the PG variables set to a login that runs each transaction in all databases. ' +
+      'Each transaction that changes something pauses all writes. On a terminal it asks first. Exits as the command does, ' +
+      'and with 6 if the changes could not be recorded as a version.',
+  ).argument('<command...>', 'after --: the program and its arguments')
+  withDatabases(run)
+    .option('--pause <duration>', 'the longest pause; default: meridian.pause_ms of the database, or 10s', durationMs)
+    .option('--tables <file>', 'a tables file that gives the kinds of new tables')
+    .option('--global <table>', 'make this new table global (repeat)', repeated)
+    .option('--local <table>', 'make this new table local (repeat)', repeated)
+    .option('--shared <table>', 'make this new table shared (repeat)', repeated)
+    .option('--dry-run', 'only check that the databases are ready')
+    .option('--yes', 'do not ask')
+    .action(async (keyspace: KeyspaceName, command: [string, ...string[]], options: RunOptions, self: Command) =>
+      (await import('./run.ts')).runMigrationTool(contextOf(self), programOf(self), keyspace, command, options),
+    )
+  withExamples(
+    run,
+    'meridian schema run shop -- ./manage.py migrate',
+    'meridian schema run shop --local jobs -- npx prisma migrate deploy',
+  )
+}
+
 function addChanges(schema: Command): void {
   const baseline = ofKeyspace(
     schema,
@@ -52,8 +86,7 @@ function addChanges(schema: Command): void {
   )
     .argument('[folder]', FOLDER)
     .option('--at <label>', 'the last migration of the folder that the databases have applied')
-    .option('--database <url>', 'of each region (repeat); default: as an agent on this machine has them', repeated)
-    .option('--config <file>', 'the meridian.yaml of one of the agents')
+  withDatabases(baseline)
     .addOption(
       new Option('--statement-timeout <duration>', 'how long one statement may run')
         .argParser(durationMs)

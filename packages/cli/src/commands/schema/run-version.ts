@@ -1,0 +1,103 @@
+import type { MeridianClient } from '@meridian/client'
+import { baselineOf } from '@meridian/postgres/migrations'
+import type { MigrationLogin, Plan } from '@meridian/postgres/migrations'
+import { isMeridianError, MeridianError, operationId } from '@meridian/topology'
+import type { KeyspaceName, Version } from '@meridian/topology'
+import { persistently } from '../../following.ts'
+import { isUnderWay } from '../../print/rollouts.ts'
+import type { CommandContext } from '../../program.ts'
+import { Terminal } from '../../terminal.ts'
+import { callOptions } from '../range-results.ts'
+import { policyOf } from '../rollout-options.ts'
+import { readPresent, rollOut } from './rollout.ts'
+import type { Present } from './rollout.ts'
+
+const LOOK_EVERY_MS = 100
+/** How long a transfer that runs is waited for, ms. */
+const BUSY_MS_MAX = 30_000
+
+/**
+ * Makes a run of a migration tool a version. Its tables are known only at its end. Until then, a check of the next
+ * version keeps transfers and other rollouts away. The agents end that check when the login is gone, however it went.
+ */
+export class RunVersion {
+  readonly #context: CommandContext
+  /** The tool's output must not be mixed with the stages of a rollout. */
+  readonly #quiet: CommandContext
+  #present: Present
+  /** The operation of that check. */
+  #check: string | undefined
+
+  private constructor(context: CommandContext, present: Present) {
+    const nowhere = { write: (): void => {} }
+    this.#context = context
+    this.#quiet = { ...context, terminal: new Terminal({ stdout: nowhere, stderr: nowhere }, context.options) }
+    this.#present = present
+  }
+
+  /** @throws MeridianError REGION_BUSY during a rollout */
+  static async open(context: CommandContext, client: MeridianClient, keyspace: KeyspaceName): Promise<RunVersion> {
+    const present = await readPresent(context, client, keyspace)
+    const { rollout } = present
+    if (rollout !== undefined && (isUnderWay(rollout) || rollout.stage === 'active'))
+      throw new MeridianError(
+        'REGION_BUSY',
+        `the schema of ${keyspace} is being changed by another \`schema run\` or a rollout. That must end first: meridian schema status ${keyspace}`,
+      )
+    return new RunVersion(context, present)
+  }
+
+  /** Before the first change. */
+  async begin(login: MigrationLogin, hold: () => Promise<void>): Promise<void> {
+    const { schema } = await login.read()
+    if ((await this.#refresh()).number === 0) {
+      await this.#rollOut({ version: baselineOf(schema, []), schema }, false)
+      await this.#refresh()
+    }
+    await hold()
+    const version = { ...baselineOf(schema, this.#present.state.files), label: this.#label, description: 'schema run' }
+    this.#check = (await this.#rollOut({ version, schema }, true))?.operation
+  }
+
+  /** Also records what an earlier run has committed before it died. @returns the new version, if there is one */
+  async end(login: MigrationLogin, program: string): Promise<Version | undefined> {
+    const context = this.#context
+    const { client } = this.#present
+    const isChecking = async (operation: string): Promise<boolean> =>
+      !(await persistently(context, () => client.operations.get(operationId(operation), callOptions(context)))).ended
+    while (this.#check !== undefined && (await isChecking(this.#check)))
+      await context.clock.sleep(LOOK_EVERY_MS, context.signal)
+    await this.#refresh()
+    if (!(await login.hasUnrecorded())) return undefined
+    const { schema, freezes } = await login.read()
+    const version = {
+      ...baselineOf(schema, this.#present.state.files),
+      label: this.#label,
+      description: `schema run: ${program}`,
+      freezes,
+    }
+    return (await this.#rollOut({ version, schema }, false))?.active
+  }
+
+  get #label(): string {
+    return `run-${this.#present.state.version.number + 1}`
+  }
+
+  async #refresh(): Promise<Version> {
+    this.#present = await readPresent(this.#context, this.#present.client, this.#present.keyspace)
+    return this.#present.state.version
+  }
+
+  async #rollOut(plan: Pick<Plan, 'version' | 'schema'>, checkOnly: boolean): ReturnType<typeof rollOut> {
+    const { clock, signal, terminal } = this.#context
+    const start = { policy: policyOf({ soak: '0' }), checkOnly, wait: !checkOnly }
+    for (const endMs = clock.nowMs() + BUSY_MS_MAX; ; await clock.sleep(5 * LOOK_EVERY_MS, signal)) {
+      try {
+        return await rollOut(this.#quiet, this.#present, [plan], start)
+      } catch (error) {
+        if (!isMeridianError(error, 'RANGE_BUSY') || clock.nowMs() > endMs) throw error
+        terminal.progress(`waits: ${error.message}`)
+      }
+    }
+  }
+}

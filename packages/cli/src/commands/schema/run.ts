@@ -1,0 +1,148 @@
+import { basename } from 'node:path'
+import { formatTable } from '@meridian/postgres'
+import type { QualifiedName } from '@meridian/postgres'
+import { MigrationListener } from '@meridian/postgres-proxy/migration'
+import { MigrationLogin } from '@meridian/postgres/migrations'
+import type { Decision, Wishes } from '@meridian/postgres/migrations'
+import { EXIT_CODES } from '@meridian/protocol'
+import { counted, formatMs, MeridianError, messageOf, versionText } from '@meridian/topology'
+import type { KeyspaceName, Version } from '@meridian/topology'
+import { confirm } from '../../confirm.ts'
+import { connect } from '../../connection.ts'
+import { DRY_RUN_NOTE } from '../../dry-run.ts'
+import { printable } from '../../printable.ts'
+import type { CommandContext, Program } from '../../program.ts'
+import { loadTables, withDatabases } from '../postgres/databases.ts'
+import { poolOf } from './baseline.ts'
+import { RunVersion } from './run-version.ts'
+import { environmentOf, runTool } from './tool.ts'
+
+const CONNECT_STATEMENT_MS = 10_000
+
+export interface RunOptions {
+  readonly database?: readonly string[]
+  readonly config?: string
+  readonly tables?: string
+  readonly global?: readonly string[]
+  readonly local?: readonly string[]
+  readonly shared?: readonly string[]
+  readonly pause?: number
+  readonly dryRun?: boolean
+  readonly yes?: boolean
+}
+
+export async function runMigrationTool(
+  context: CommandContext,
+  program: Pick<Program, 'sinks'>,
+  keyspace: KeyspaceName,
+  command: readonly [string, ...string[]],
+  options: RunOptions,
+): Promise<void> {
+  const { terminal, clock } = context
+  const wishes = await wishesOf(keyspace, options)
+  await using connection = await connect(context, { need: options.database === undefined ? 'map' : 'nothing' })
+  const version = await RunVersion.open(context, connection.client, keyspace)
+  const addresses = await withDatabases(
+    context,
+    options.database ?? [poolOf(connection.client, keyspace)],
+    { ...options, statementTimeout: CONNECT_STATEMENT_MS },
+    (_, found) => Promise.resolve(found),
+  )
+  using login: MigrationLogin = await MigrationLogin.open({
+    keyspace,
+    addresses,
+    wishes,
+    pauseMs: options.pause,
+    clock,
+    note: (text) => terminal.note(text),
+    beforeChanges: (hold) => version.begin(login, hold),
+  })
+  const { members, pauseMs, defaults } = login.databases
+  const databases = members.map(({ node }) => node)
+  const warning =
+    `Each transaction that changes something runs in ${databases.join(', ')}, ` +
+    `and pauses all writes to ${keyspace} for up to ${formatMs(pauseMs)}.`
+  const head = { keyspace, dryRun: options.dryRun === true, databases, role: defaults.role, pauseMsMax: pauseMs }
+  if (options.dryRun) {
+    await login.databases.awaitCalm()
+    terminal.show(
+      () => head,
+      () => [printable(`${warning} Statements run as ${defaults.role}. All databases are ready.`)],
+    )
+    return terminal.note(DRY_RUN_NOTE)
+  }
+  // A deployment has no terminal, and running this command is its consent.
+  if (!options.yes && context.stdin.isTTY === true && terminal.interactive)
+    await confirm(context, false, warning, keyspace)
+  else terminal.note(warning)
+
+  let exitCode: number
+  {
+    await using listener = await MigrationListener.start(login)
+    const { host, port, password } = listener
+    const environment = environmentOf({ host, port, password, user: defaults.role, database: keyspace })
+    exitCode = await runTool(context, program.sinks, command, environment)
+  }
+  await login.release()
+  let made: Version | undefined
+  let trouble: string | undefined
+  try {
+    made = await version.end(login, basename(command[0]))
+  } catch (error) {
+    trouble = messageOf(error)
+  }
+  const { pauses, decisions } = login
+  const pausedMs = pauses.reduce((sum, each) => sum + each.pauseMs, 0)
+  const longestPauseMs = pauses.reduce((most, each) => Math.max(most, each.pauseMs), 0)
+  const late = [...new Set(pauses.flatMap((each) => each.late))]
+  terminal.show(
+    () => ({
+      ...head,
+      ok: exitCode === 0 && trouble === undefined,
+      exitCode,
+      version: made ?? null,
+      versionError: trouble ?? null,
+      pausedMs,
+      longestPauseMs,
+      pauses: pauses.map(({ outcome, pauseMs: ms }) => ({ outcome, ms })),
+      late,
+      tables: decisions,
+    }),
+    () =>
+      [
+        ...decisions.map(decisionLine),
+        pauses.length === 0
+          ? 'Writes were not paused.'
+          : `Writes were paused ${counted(pauses.length, 'time')}, for ${formatMs(pausedMs)} in all, and ${formatMs(longestPauseMs)} at most.`,
+        ...late.map(
+          (node) => `${node} has not confirmed a commit. It takes no writes until its agent has made up for that.`,
+        ),
+        ...(made === undefined ? [] : [`${keyspace} has ${versionText(made)} now`]),
+        ...(trouble === undefined
+          ? []
+          : [`What was committed has no version yet: ${trouble}. Run this command again.`]),
+      ].map(printable),
+  )
+  context.signal.throwIfAborted()
+  context.exitWith(exitCode === 0 && trouble !== undefined ? EXIT_CODES.findings : exitCode)
+}
+
+const decisionLine = ({ kind, why, ...table }: Decision): string => `${formatTable(table)} is a ${kind} table: ${why}`
+
+async function wishesOf(keyspace: KeyspaceName, options: RunOptions): Promise<Wishes> {
+  const file = await loadTables(options.tables)
+  if (file !== undefined && file.keyspace !== keyspace)
+    throw new MeridianError(
+      'INVALID_ARGUMENT',
+      `${options.tables} is for the keyspace ${file.keyspace}, not ${keyspace}`,
+    )
+  const named = (text: string): QualifiedName => {
+    const dot = text.indexOf('.')
+    return { schema: dot < 0 ? 'public' : text.slice(0, dot), name: text.slice(dot + 1) }
+  }
+  const kind = (name: 'global' | 'local' | 'shared'): QualifiedName[] => [
+    ...(options[name] ?? []).map(named),
+    ...(file?.[name] ?? []),
+  ]
+  return { tables: file?.tables ?? [], global: kind('global'), local: kind('local'), shared: kind('shared') }
+}
