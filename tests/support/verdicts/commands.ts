@@ -28,6 +28,7 @@ export const COMMANDS: readonly Question[] = [
   ['postgres rejoin shop --dry-run', NO_DATABASE],
   ['postgres recopy shop --dry-run', NO_DATABASE],
   ['postgres check shop', NO_DATABASE],
+  ['postgres adopt shop --tables FILES/tables.yaml --dry-run', NO_DATABASE],
   ['postgres install shop --dry-run', NO_DATABASE],
   ['postgres uninstall shop --dry-run', NO_DATABASE],
   ['schema baseline shop --dry-run', NO_DATABASE],
@@ -140,5 +141,5 @@ export const UNASKED_COMMANDS: Unasked = {
     get, put, delete, tax plan, context add, context use, context unset, context list, context show, context remove,
     login, logout, errors, version, completion, complete, help, certs init, certs issue, certs rotate, certs root add,
     certs root switch, certs root retire, certs status, backup list, backup verify, backup prune, backup restore,
-    global recover, global seed, support-bundle, fence-check, node-check`,
+    global recover, global seed, support-bundle, fence-check, node-check, postgres inspect`,
 }

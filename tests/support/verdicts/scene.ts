@@ -45,6 +45,7 @@ export async function setScene(stack: AsyncDisposableStack): Promise<Scene> {
     for (const line of lines) await until(line, () => cluster.command(filled(line)))
   }
   await mkdir(join(files, 'migrations'))
+  await writeFile(join(files, 'tables.yaml'), 'keyspace: shop\ncolumn: tenant_id\ntables: [accounts]\n')
   await writeFile(join(files, 'migrations/1_note.sql'), 'alter table accounts add note text')
   for (const size of [8, 16])
     await writeFile(join(files, `${size}.yaml`), `pool: shop\nvalues: { work_mem: ${size}MB }\n`)
