@@ -318,14 +318,14 @@ export async function startPostgresRegions(options: RegionsOptions): Promise<Pos
     async differences() {
       const named = await Promise.all(sites.map(async ({ name, address }) => [name, await connect(address)] as const))
       await using _ = { [Symbol.asyncDispose]: async () => void (await Promise.all(named.map(([, db]) => db.end()))) }
-      const { comparisons, unchecked } = await until('verify compares', async () => {
+      const { comparisons, unchecked, orphans } = await until('verify compares', async () => {
         const verified = await verify(new Map(named), { lagMsMax: WAIT_MS })
         return verified.comparisons.length > 0 && verified.withoutStandby.length === 0 && verified
       })
       const rows = comparisons.flatMap(({ table, different }) =>
         different.map(({ kind, columns }) => [table, kind, ...columns].join(' ')),
       )
-      return [...rows, ...unchecked]
+      return [...rows, ...orphans.map(({ table, key }) => `${table} ${key} orphan`), ...unchecked]
     },
     async failOver(name) {
       await until(`${name} is failed over`, () => command(`region failover ${name} --powered-off --yes --reason test`))

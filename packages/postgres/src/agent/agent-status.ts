@@ -1,6 +1,7 @@
 import type { ShardPosition } from '@meridian/protocol'
 import { counted, formatKeyRange } from '@meridian/topology'
 import type { AgentRun } from './agent-run.ts'
+import { whyNoStandbyOfHome } from './home/home-copy.ts'
 import { isStreamName } from './names.ts'
 import { heldDuties } from './plan/restored.ts'
 import { canSynchronize, isSynchronous } from './plan/synchronous.ts'
@@ -55,6 +56,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     ...run.foreignKeyspaces.map(
       (name) => `the keyspace ${name} is not served: this database has the tables of ${local.keyspace}`,
     ),
+    ...[whyNoStandbyOfHome(reported) ?? []].flat(),
     ...obstacleNotes(reported, positions),
     ...run.applyLoad.notes,
     ...run.sweeper.notes,

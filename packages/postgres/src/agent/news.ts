@@ -3,7 +3,7 @@ import { holds, keysOf, minus } from '../key-sets.ts'
 import { steadyPublication } from './names.ts'
 import type { Duty } from './plan/step.ts'
 import { isTerm } from './state-queries.ts'
-import type { DatabaseState, History, Mark, Position, StillCopy, Term } from './state.ts'
+import type { DatabaseState, History, HomeProgress, Mark, Position, StillCopy, Term } from './state.ts'
 
 // How terms change at a mark, and what that mark tells the standbys. Pure.
 
@@ -64,6 +64,12 @@ export function led(at: Moment, duty: Duty, parts: readonly (Term | StillCopy)[]
 export function barred(at: Moment, term: Term, state: Term['state'], token: Token = term.position): TermChange {
   const position = { ...positionAt(at, term.position.term, token), barrier: term.position.barrier ?? at.id }
   return { term: { ...term, state, position, tables: at.tables }, from: barrierOf(term) }
+}
+
+/** The barrier of a transfer. */
+export function frozen(at: Moment, term: Term, duty: Duty, home: HomeProgress | undefined): TermChange {
+  const change = barred(at, term, 'leading', duty)
+  return home ? { ...change, term: { ...change.term, position: { ...change.term.position, home } } } : change
 }
 
 /** One term in place of those of a duty. No other database may need their histories any more. */

@@ -36,6 +36,7 @@ select json_build_object(
   'node', (select node from meridian.agent),
   'keyspace', keyspace,
   'keyType', key_type,
+  'hasGlobalRows', exists (select from listed left join pg_attribute on attrelid = listed.oid and attname = tenant_column where attnotnull is not true),
   'installed', complete,
   'major', current_setting('server_version_num')::int / 10000,
   'system', (select system_identifier::text from pg_control_system()),
@@ -77,15 +78,16 @@ select json_build_object(
   'spare', (select to_json(slots) from slots where name = ${SPARE_SQL}),
   'subscriptions', ${all(`
     select subname as name, s.oid::bigint, subenabled as enabled, subsynccommit <> 'off' as flushes,
-      exists (select from pg_stat_get_subscription(null) where subid = s.oid and relid is null) as running,
-      (select min(pid) from pg_stat_get_subscription(null) where subid = s.oid and relid is null) as worker,
+      w.pid is not null as running, w.pid as worker, w.received_lsn - '0/0' as "receivedLsn", w.latest_end_lsn - '0/0' as "passedLsn",
       (select count(*) from streamed where oid not in (select srrelid from pg_subscription_rel where srsubid = s.oid)) as missing,
       (select count(*) from pg_subscription_rel where srsubid = s.oid and srsubstate <> 'r') as unready,
       (select apply_error_count + sync_error_count from pg_stat_get_subscription_stats(s.oid)) as errors,
       (select json_object_agg(w.relid, p.bytes_processed)
        from pg_stat_get_subscription(null) w join pg_stat_progress_copy p using (pid)
        where w.subid = s.oid and w.relid is not null) as copying
-    from pg_subscription s where subdbid = (select oid from pg_database where datname = current_database())`)},
+    from pg_subscription s left join lateral (
+      select * from pg_stat_get_subscription(null) where subid = s.oid and relid is null order by pid limit 1) w on true
+    where subdbid = (select oid from pg_database where datname = current_database())`)},
   'publications', ${all(`
     select pubname as name, case own when found then other else found end as version,
       array(select prrelid from pg_publication_rel where prpubid = p.oid order by 1) = array(select oid from listed order by 1) as current

@@ -157,8 +157,8 @@ export class Reconciler {
     using done = new LinkedAbort(ended, peer?.silence)
     const { signal } = done
     const addressOf = (node: NodeId): DatabaseAddress => this.#peer(node).address
-    const connectTo: StepContext['connectTo'] = (node) =>
-      connectUntil(addressOf(node), { applicationName: 'meridian peer' }, signal)
+    const connectTo: StepContext['connectTo'] = (node, options) =>
+      connectUntil(addressOf(node), { applicationName: 'meridian peer', ...options }, signal)
     const fields = {
       step: step.kind,
       on: typeof step.on === 'string' ? step.on : formatKeyRange(step.on),

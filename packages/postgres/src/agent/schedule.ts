@@ -50,7 +50,9 @@ const idOf = ({ kind, on }: Step): string => JSON.stringify([kind, typeof on ===
 /** Steps with the same result may share a batch. */
 function groupOf(step: Step): string {
   if (step.kind === 'narrow') return `narrow ${step.reader}`
-  return typeof step.on === 'string' ? idOf(step) : `${step.kind} ${'peer' in step ? step.peer : ''}`
+  return typeof step.on === 'string' || 'isHome' in step
+    ? idOf(step)
+    : `${step.kind} ${'peer' in step ? step.peer : ''}`
 }
 
 /** One range can fail a whole batch. So batches shrink with each failure, unless another database is the likely cause. */

@@ -12,6 +12,8 @@ import { overlapping } from '../key-sets.ts'
 import type { AgentRun } from './agent-run.ts'
 import { dutiesByShard } from './duties.ts'
 import { holdingsOf } from './holdings.ts'
+import { withHomeLsns } from './home/applied-lsn.ts'
+import { heldForHome } from './home/home-progress.ts'
 import { dropQuarantine, listQuarantine } from './lost/quarantine.ts'
 import { isReadyToLead } from './plan/readiness.ts'
 import { peerState } from './plan/step.ts'
@@ -77,7 +79,12 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
           const patient = isLarge ? { ...position, obstacle: undefined } : position
           return run.comparer.forTransfer(patient, duty, operation, () => isReadyToLead(state, duty))
         }
-        const positions = compareFor ? told.map((each) => forTransfer(each, compareFor)) : told
+        const facts = compareFor || awaited ? await forHome(run) : undefined
+        const positions = told.map((position) => {
+          const duty = facts && dutiesByShard(facts.duties).get(parseShardId(position.shardId))
+          const waiting = facts && duty && heldForHome(facts, duty, position)
+          return waiting ?? (compareFor ? forTransfer(position, compareFor) : position)
+        })
         return {
           positions: asked === undefined ? positions : positions.map((each) => ({ ...each, losses: undefined })),
           withheld: [],
@@ -101,6 +108,12 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
     getLoad: () =>
       Promise.reject(new MeridianError('INVALID_ARGUMENT', 'an agent of PostgreSQL does not tell its load')),
   })
+}
+
+/** What tells whether a transfer has to wait for the global rows. Undefined: there are none. */
+async function forHome(run: AgentRun): Promise<Reported | undefined> {
+  const { connections, state } = run.session
+  return state.hasGlobalRows ? run.reported(await connections.use((db) => withHomeLsns(db, state))) : undefined
 }
 
 /** Whether the database that feeds these keys answers, and its agent writes marks. */

@@ -26,6 +26,19 @@ export interface Position {
   readonly doubted?: boolean | undefined
   /** Its rows were found to differ from the owner's. */
   readonly differs?: boolean | undefined
+  /** At the barrier of a transfer: the global rows that the owner had. */
+  readonly home?: HomeProgress | undefined
+}
+
+/** How far the global rows of a database have come, at most. */
+export interface HomeProgress {
+  /** The home that wrote them. */
+  readonly node: NodeId
+  readonly generation: number
+  /** Its first mark that follows them all. */
+  readonly n: number
+  /** None of their commits ends after it. With this, nobody has to wait for that mark. */
+  readonly lsn?: number | undefined
 }
 
 /** For each former owner, how much of its writes the rows contain. */
@@ -64,6 +77,8 @@ export interface VoidCopy extends Held {
   readonly was?: Position | undefined
   /** They may be the last copy of some writes, and stay until a person drops the quarantine of `shard`. */
   readonly isKept?: boolean
+  /** Only where the global rows belong: they are missing, or half deleted. Without this, tenants still read the old ones. */
+  readonly isEmpty?: true
 }
 
 interface Filled extends Held {
@@ -134,6 +149,8 @@ export interface Stream {
   readonly failover: boolean
   /** Set if 0.4.0 has made it. */
   readonly oldPublication?: string
+  /** The agent still copies the global rows. So there is a slot, but no subscription yet. */
+  readonly isFilling?: true
 }
 
 /** What a database sends in all its streams, several times a second and with each change of a term. */
@@ -205,6 +222,9 @@ export interface Subscription {
   readonly running: boolean
   /** The process that applies its changes. */
   readonly worker?: number | null
+  /** LSNs of the source, while it has a worker. It has applied no commit after the first, and all up to the second. */
+  readonly receivedLsn?: number | null
+  readonly passedLsn?: number | null
   /** It flushes each commit at once. */
   readonly flushes: boolean
   /** Tables that it does not know, and those whose first copy has not ended. */
@@ -253,6 +273,8 @@ export interface Overview {
   readonly node: NodeId | null
   readonly keyspace: string
   readonly keyType: KeyType
+  /** It has a global table, or a tenant column that may be NULL. */
+  readonly hasGlobalRows?: boolean
   /** False while `install` or `uninstall` runs. */
   readonly installed: boolean
   readonly major: number

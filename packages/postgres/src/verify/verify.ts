@@ -1,7 +1,9 @@
 import { isMeridianError, MeridianError } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
+import { atHome } from '../agent/home/home-copy.ts'
 import { tablesWith } from '../agent/home/home-keys.ts'
 import { observe } from '../agent/observe.ts'
+import { hasStream } from '../agent/state-queries.ts'
 import { readOldState } from '../agent/upgrade/old-state.ts'
 import { isSame, readRelations } from '../check/catalog.ts'
 import type { Relation } from '../check/catalog.ts'
@@ -11,15 +13,18 @@ import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fencedShards } from '../fence/fence.ts'
 import { readInstallation } from '../install/installation.ts'
+import { unlistedTables } from '../install/unlisted.ts'
 import { holds, union } from '../key-sets.ts'
 import { rangeIndexSql, rangesCondition } from '../keys.ts'
 import { formatTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
-import { copiedTables, TOMBSTONES } from '../tables-file.ts'
+import { copiedTables } from '../tables-file.ts'
 import { compare } from './compare.ts'
 import type { Compared } from './compare.ts'
 import { coverageOf, shardsText } from './coverage.ts'
 import type { Followed, Holdings, OwnedShard } from './coverage.ts'
+import { findOrphans } from './orphans.ts'
+import type { Orphan } from './orphans.ts'
 import { reachMark } from './reach-mark.ts'
 import { SAME_TEXT, TableRows } from './table-rows.ts'
 
@@ -50,6 +55,10 @@ export interface Verified {
   readonly unchecked: readonly string[]
   /** Rows of one database that break a deferrable constraint. All databases may have them, and so be equal. */
   readonly duplicates: readonly (Duplicate & { readonly database: string; readonly table: string })[]
+  /** Rows that refer to a global row which is gone, such as one that a takeover of the home has lost. Named by their owner. */
+  readonly orphans: readonly (Orphan & { readonly database: string })[]
+  /** Tables of no kind. Their rows stay behind when a tenant moves. */
+  readonly unlisted: readonly { readonly database: string; readonly table: string }[]
 }
 
 interface Member {
@@ -80,18 +89,27 @@ async function holdingsOf({ db }: Member): Promise<Holdings> {
 export async function verify(databases: ReadonlyMap<string, Database>, options: VerifyOptions = {}): Promise<Verified> {
   const { lagMsMax = 30_000, differentMax = 10, onProgress = () => {} } = options
   const members: Member[] = []
+  const unlisted: Verified['unlisted'][number][] = []
   for (const [name, db] of databases) {
     await db.query(SAME_TEXT)
-    await readInstallation(db)
-    members.push({ name, db, relations: [...(await readRelations(db)), ...(await readRelations(db, [TOMBSTONES]))] })
+    const installation = await readInstallation(db)
+    members.push({
+      name,
+      db,
+      relations: await readRelations(db, [...copiedTables(installation), ...installation.shared]),
+    })
+    for (const table of await unlistedTables(db, installation))
+      unlisted.push({ database: name, table: formatTable(table) })
   }
   const [comparisons, unchecked, owned]: [Comparison[], string[], OwnedShard[]] = [[], [], []]
   const followed = new Set<ShardId>()
+  const orphans: Verified['orphans'][number][] = []
   for (const owner of members) {
     const shards = (await fencedShards(owner.db)).flatMap(({ id, range, state, leaseLeftMs }) =>
       state === 'closed' || leaseLeftMs === 0 ? [] : [{ id, ...range }],
     )
     owned.push(...shards)
+    orphans.push(...(await orphansIn(owner, members, shards, { lagMsMax, differentMax })))
     for (const standby of members.filter((each) => each !== owner)) {
       const task = { owner, standby, comparisons, unchecked, lagMsMax, differentMax, onProgress }
       const coverage = coverageOf(shards, await holdingsOf(owner), await holdingsOf(standby))
@@ -113,7 +131,25 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
     duplicates.push(...(await duplicatesIn(member, differentMax)))
   }
   const withoutStandby = owned.map(({ id }) => id).filter((id) => !followed.has(id))
-  return { comparisons, withoutStandby, unchecked, duplicates }
+  return { comparisons, withoutStandby, unchecked, duplicates, orphans, unlisted }
+}
+
+/** After a takeover, a global row may still be on its way from the home. So they count only when that stream has caught up. */
+async function orphansIn(
+  { name, db, relations }: Member,
+  members: readonly Member[],
+  shards: readonly OwnedShard[],
+  { lagMsMax, differentMax }: Pick<Task, 'lagMsMax' | 'differentMax'>,
+): Promise<Verified['orphans']> {
+  const installation = await readInstallation(db)
+  const find = (): Promise<Orphan[]> => findOrphans(db, installation, relations, shards, Math.max(1, differentMax))
+  if ((await find()).length === 0) return []
+  const state = await observe(db)
+  const copy = atHome(state, state.copies)
+  for (const home of members)
+    if (copy && hasStream(copy) && copy.source === (await holdingsOf(home)).node)
+      await reachMark(home.db, db, copy.stream, lagMsMax)
+  return (await find()).map((orphan) => ({ database: name, ...orphan }))
 }
 
 /** All shards of a stream share one pass over each table. */

@@ -1,3 +1,4 @@
+import { GLOBAL } from './database.ts'
 import type { Database, Row, Transaction } from './database.ts'
 import { TENANTS } from './ranges.ts'
 import type { World } from './world.ts'
@@ -23,6 +24,7 @@ export class Applications {
 
   act(): void {
     const { random, databases, clock } = this.#world
+    if (this.isBusy && databases.some(({ hasGlobalRows }) => hasGlobalRows)) this.write(GLOBAL, random.int(4) === 0)
     if (this.isBusy) this.write(random.pick(TENANTS), random.int(4) === 0)
     // All end in one second of four.
     const isDue = clock.nowMs % 4_000 < 1_000

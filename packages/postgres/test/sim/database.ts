@@ -11,7 +11,10 @@ import type { CopyRow } from './copies.ts'
 
 /** The letter of its tenant, and a number. Applications only insert. */
 export type Row = string
-export const isIn = (keys: KeyRange, row: Row): boolean => rangeContains(keys, keyOfText(row.charAt(0)))
+/** In place of that letter, for a global row. */
+export const GLOBAL = '*'
+export const isIn = (keys: KeyRange, row: Row): boolean =>
+  rangeContains(keys, keyOfText(row.startsWith(GLOBAL) ? '' : row.charAt(0)))
 
 export type MarkRow = Mark & { readonly priorBoot: string }
 
@@ -76,6 +79,10 @@ const emptyDisk = () => ({
   /** With their confirmed LSN. */
   slots: new Map<string, number>(),
   subscriptions: new Map<string, Subscription>(),
+  /** Streams that have no subscription yet. */
+  filling: [] as Stream[],
+  /** For `HomeLedger` alone. A restore takes it back with the rows. */
+  isHomeWhole: false,
   gates: [] as Gate[],
   synchronousNames: '',
   boot: { id: '', standing: 'resumed' as Standing },
@@ -96,6 +103,7 @@ export class Database {
   readonly major: number
   readonly clock: { nowMs: number }
   disk = emptyDisk()
+  hasGlobalRows = false
   isUp = true
   /** From the global tier. */
   isCut = false
@@ -219,6 +227,7 @@ export class Database {
       node: this.node,
       keyspace: 'shop',
       keyType: 'text',
+      hasGlobalRows: this.hasGlobalRows,
       installed: true,
       major: this.major,
       system: this.node,
@@ -237,15 +246,16 @@ export class Database {
       version: disk.version,
       copies: this.copies,
       filters: disk.filters,
-      streams: subscriptions.map(({ stream }) => stream),
+      streams: [...subscriptions.map(({ stream }) => stream), ...disk.filling],
       marks: [disk.mark, ...subscriptions.map(({ mark }) => mark).filter((mark) => mark !== undefined)],
       slots: slots.filter(({ name }) => name !== SPARE),
       spare: slots.find(({ name }) => name === SPARE) ?? null,
-      subscriptions: subscriptions.map(({ stream: { name }, enabled, flushes, isCopied, errors }) => ({
+      subscriptions: subscriptions.map(({ stream: { name }, enabled, flushes, isCopied, errors, origin }) => ({
         name,
         oid: 0,
         enabled,
         running: this.workers.has(name),
+        ...(origin !== undefined && { receivedLsn: origin, passedLsn: origin }),
         flushes,
         missing: 0,
         unready: isCopied ? 0 : 1,

@@ -1,8 +1,10 @@
 import { parseShardId } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
+import { whyNoStandbyOfHome } from '../../src/agent/home/home-copy.ts'
 import { hasStream, positionOf } from '../../src/agent/state-queries.ts'
 import { detached } from '../../src/agent/steps/detach.ts'
 import type { Copy, Position } from '../../src/agent/state.ts'
-import { isIn } from './database.ts'
+import { GLOBAL, isIn } from './database.ts'
 import { replicate } from './replication.ts'
 import { reached } from './steps/streams.ts'
 import { abort } from './transfer.ts'
@@ -80,6 +82,11 @@ function excuseUnmarked({ databases, ledger }: World, db: Database): void {
       for (const row of rows) if (isLater(row) && !db.disk.rows.has(row)) ledger.unnoticed.get(standby)?.add(row)
     }
   }
+}
+
+function needsHome({ agents, ranges }: World, node: NodeId): boolean {
+  const facts = agents.get(node)?.facts()
+  return facts !== undefined && whyNoStandbyOfHome(facts) !== undefined && !ranges.of(GLOBAL).standbys.includes(node)
 }
 
 /** Each happens to one region. The last word is a tenant, which stands for its range, or as the name says. */
@@ -195,6 +202,7 @@ const EVENTS = {
       if (kept) play(world, `drop ${node} ${kept}`)
       else if (obstacle.includes('postgres recopy')) play(world, `recopy ${node} ${range.shard}`)
       else if (world.transfers.size > 0) continue
+      else if (needsHome(world, node)) play(world, `standby ${node} ${GLOBAL}`)
       else if (ahead) play(world, `transfer ${ahead} ${range.start || 'a'}`)
       else if (obstacle.includes('--accept-loss')) play(world, `accept-loss ${node}`)
     }

@@ -15,6 +15,8 @@ export type Rule =
   | 'residency'
   | 'no needless stream'
   | 'synchronous'
+  | 'global rows are there'
+  | 'home before tenant'
 
 export class Violation extends Error {
   readonly rule: Rule
@@ -71,6 +73,12 @@ export class Ledger {
 
   begun(db: Database, duty: Duty): void {
     this.#beginnings.push({ node: db.node, duty, rows: new Set(db.rowsOf(duty)) })
+  }
+
+  /** Whether a later owner has begun without this row. */
+  wasTakenOver(row: Row): boolean {
+    const { generation = 0 } = this.commits.get(row) ?? {}
+    return this.#beginnings.some(({ duty, rows }) => duty.generation > generation && isIn(duty, row) && !rows.has(row))
   }
 
   /** @returns whether the rows are equal. Only damage from outside may make them differ. */

@@ -5,7 +5,14 @@ import type { DatabaseState } from '../../src/agent/state.ts'
 import type { Rule } from './ledger.ts'
 
 /** A safeguard that the model leaves out. */
-export type Flaw = 'no guard' | 'no outwait' | 'no patience' | 'no stop' | 'no versions' | 'endless leases'
+export type Flaw =
+  | 'no guard'
+  | 'no outwait'
+  | 'no patience'
+  | 'no stop'
+  | 'no versions'
+  | 'endless leases'
+  | 'no home at the barrier'
 
 export interface Mutant {
   readonly plan?: (facts: Facts) => Planned[]
@@ -49,6 +56,36 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
     ),
   ],
   ['sends all keys', 'residency', doing((step) => (step.kind === 'publish' ? { ...step, added: [EVERY_KEY] } : step))],
+  ['moves a tenant ahead of the global rows', 'home before tenant', { flaw: 'no home at the barrier' }],
+  [
+    'deletes the global rows before it copies them again',
+    'global rows are there',
+    doing((step) => {
+      if (step.kind !== 'copy') return step
+      const { isHome: _isHome, ...plain } = step
+      return plain
+    }),
+  ],
+  [
+    'opens tenants without the global rows',
+    'global rows are there',
+    {
+      plan: (facts) => [
+        ...plan({ ...facts, local: { ...facts.local, hasGlobalRows: false } }).filter(({ kind }) => kind === 'begin'),
+        ...plan(facts),
+      ],
+    },
+  ],
+  [
+    'deletes the global rows when it is no standby of the home',
+    'global rows are there',
+    {
+      plan: (facts) => [
+        ...plan({ ...facts, local: { ...facts.local, hasGlobalRows: false } }).filter(({ kind }) => kind === 'forget'),
+        ...plan(facts),
+      ],
+    },
+  ],
   ['drops no slot', 'planning ends', doing((step) => (step.kind === 'drop-slot' ? [] : step))],
   [
     'opens after a restore',

@@ -1,3 +1,4 @@
+import { whyNoStandbyOfHome } from '../../src/agent/home/home-copy.ts'
 import { isTerm } from '../../src/agent/state-queries.ts'
 import { overlapping } from '../../src/key-sets.ts'
 import { play } from './events.ts'
@@ -15,6 +16,8 @@ function unrestOf(world: World): string | undefined {
     // These two are always planned, and wait for a delay.
     const step = planned.find((it) => it.kind !== 'advance-spare' && !(it.kind === 'synchronize' && it.afterMs))
     if (step) return `${node} plans ${step.kind} ${'obstacle' in step ? step.obstacle : ''}`
+    const facts = world.agents.get(node)?.facts()
+    if (facts && whyNoStandbyOfHome(facts)) return `${node} is no standby of the home`
     const { disk, transactions } = world.database(node)
     if (transactions.size > 0) return `a commit of ${node} waits`
     if (disk.slots.size > world.databases.length)

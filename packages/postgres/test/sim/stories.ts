@@ -1,3 +1,4 @@
+import { nodeId } from '@meridian/topology'
 import { isKept } from '../../src/agent/state-queries.ts'
 import type { DatabaseState } from '../../src/agent/state.ts'
 import type { Entry, Row } from './database.ts'
@@ -91,6 +92,14 @@ export const STORIES: Readonly<Record<string, readonly Event[]>> = {
 /** The agents come to rest after each event. */
 export const REST: Event = 'wait us 60'
 
+/** `us` is the home, and `eu` has the tenants from `b` on. `ap` has nothing yet. */
+const HOME_STORIES: readonly (readonly Event[])[] = [
+  ['standby ap a', 'standby ap b', REST, 'transfer ap b', 'wait us 1', 'lag ap a'],
+  ['standby ap b', REST, 'takeover ap b'],
+  ['standby eu a'],
+  ['lose-slots us'],
+]
+
 /** With those whose timing only the model can play. */
 export const STORY_TRACES: readonly Trace[] = [
   ...Object.values(STORIES).map((events) => ({
@@ -99,6 +108,13 @@ export const STORY_TRACES: readonly Trace[] = [
     events: events.flatMap((event) => [REST, event]),
   })),
   { seed: 0, majors: [17, 17, 17], events: [REST, REST, 'calm us', 'outrun eu'] },
+  ...HOME_STORIES.map((events): Trace => ({
+    seed: 0,
+    majors: [17, 17, 17],
+    standbys: [nodeId('eu')],
+    hasGlobalRows: true,
+    events: [REST, 'split us b', REST, 'transfer eu b', REST, ...events, REST],
+  })),
   ...[0, 1, 2].map((seed): Trace => ({
     seed,
     majors: [17, 17],

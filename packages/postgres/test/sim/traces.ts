@@ -45,3 +45,6 @@ export function traceOf(seed: number): Trace {
     events: [...first, ...(isDamaging ? all('back-up') : []), wait(), ...Array.from({ length: 24 }, next).flat()],
   }
 }
+
+/** The same faults, with global rows. */
+export const globalTraceOf = (seed: number): Trace => ({ ...traceOf(seed), hasGlobalRows: true })

@@ -1,7 +1,8 @@
 import { fromWireToken } from '@meridian/protocol'
-import type { Barrier } from '@meridian/protocol'
+import type { Barrier, ShardPosition } from '@meridian/protocol'
 import { compareTokens } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
+import { heldForHome } from '../../src/agent/home/home-progress.ts'
 import { isReadyToLead } from '../../src/agent/plan/readiness.ts'
 import { barriersOf } from '../../src/agent/positions.ts'
 import { hasStream, isAheadOf } from '../../src/agent/state-queries.ts'
@@ -49,12 +50,19 @@ function hasPassed(world: World, target: Database, range: Range): boolean {
   return world.position(target.node, range)?.installing === false
 }
 
+function isHeldForHome({ agents }: World, target: Database, range: Range, position: ShardPosition): boolean {
+  const facts = agents.get(target.node)?.facts()
+  const duty = facts?.duties.find(({ shard }) => shard === range.shard)
+  return facts !== undefined && duty !== undefined && heldForHome(facts, duty, position) !== undefined
+}
+
 /** As the driver of transfers does: compare, freeze, wait for the barrier, commit. */
 export function drive(world: World, range: Range, transfer: Transfer): void {
   if (world.clock.nowMs - transfer.sinceMs > TRANSFER_MS_MAX) return abort(world, range)
   const [source, target] = [world.database(range.owner), world.database(transfer.to)]
   const [position, leader] = [world.position(target.node, range), world.agents.get(source.node)]
   if (position === undefined || position.installing || position.obstacle !== undefined) return
+  if (isHeldForHome(world, target, range, position)) return
   if (!range.isFrozen)
     return world.ranges.freeze(range, !!world.position(source.node, range) && hasPassed(world, target, range))
   if (leader && !source.isCut && leader.duties?.some((it) => it.shard === range.shard && it.epoch === range.epoch))
@@ -63,6 +71,7 @@ export function drive(world: World, range: Range, transfer: Transfer): void {
   if (barrier === undefined || position.lastIndex < barrier.index) return
   if (compareTokens(fromWireToken(position.lastToken), fromWireToken(barrier.token)) < 0) return
   if (source.observe().standing === 'resumed') world.ledger.checkHas(target, source.rowsOf(range), 'after a transfer')
+  if (!transfer.isReached && world.ledger.isIntact) world.home.checkReached(target, range, world.ledger)
   transfer.isReached = true
   if (!transfer.isHeld) world.move(range, target.node)
 }

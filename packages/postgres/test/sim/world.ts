@@ -7,8 +7,9 @@ import { overlapping } from '../../src/key-sets.ts'
 import { Agent } from './agent.ts'
 import { Applications } from './applications.ts'
 import { compareUnasked } from './comparer.ts'
-import { Database } from './database.ts'
+import { Database, GLOBAL } from './database.ts'
 import type { Disk } from './database.ts'
+import { HomeLedger } from './home-ledger.ts'
 import { Ledger, Violation } from './ledger.ts'
 import type { Mutant } from './mutants.ts'
 import { Ranges, TENANTS } from './ranges.ts'
@@ -31,6 +32,8 @@ export interface Setup {
   readonly majors: readonly number[]
   /** The commits of `eu` wait for `us`, and those of the others for `eu`. */
   readonly isSynchronous?: boolean
+  /** Applications also write global rows. */
+  readonly hasGlobalRows?: boolean
   /** At first `us` owns everything. Default: all others. */
   readonly standbys?: readonly NodeId[]
 }
@@ -48,17 +51,19 @@ export class World {
   readonly applications = new Applications(this)
   readonly ranges: Ranges
   readonly ledger: Ledger
+  readonly home = new HomeLedger()
   readonly random: SeededRandom
   readonly mutant: Mutant
   readonly #isSynchronous: boolean
   readonly #leasedUntilMs = new Map<NodeId, number>()
   #ticks = 0
 
-  constructor({ seed, majors, standbys, isSynchronous = false }: Setup, mutant: Mutant = {}) {
+  constructor({ seed, majors, standbys, isSynchronous = false, hasGlobalRows = false }: Setup, mutant: Mutant = {}) {
     this.random = seededRandom(seed)
     this.mutant = mutant
     this.#isSynchronous = isSynchronous
     this.databases = NODES.flatMap((node, at) => (majors[at] ? new Database(node, majors[at], this.clock) : []))
+    for (const db of this.databases) db.hasGlobalRows = hasGlobalRows
     this.ranges = new Ranges(NODES[0], standbys ?? NODES.slice(1, majors.length))
     this.ledger = new Ledger(this.databases)
     for (const db of this.databases) this.startAgent(db)
@@ -123,8 +128,11 @@ export class World {
         () => this.#replicate(),
         () => this.applications.act(),
       ]
-      for (; acts.length > 0; this.clock.nowMs++) acts.splice(this.random.int(acts.length), 1)[0]?.()
-      const shared = TENANTS.find((tenant) => this.databases.filter((db) => db.admits(tenant)).length > 1)
+      for (; acts.length > 0; this.clock.nowMs++) {
+        acts.splice(this.random.int(acts.length), 1)[0]?.()
+        for (const db of this.databases) this.home.checkServed(db)
+      }
+      const shared = [GLOBAL, ...TENANTS].find((tenant) => this.databases.filter((db) => db.admits(tenant)).length > 1)
       if (shared) throw new Violation('one fence', `two databases take writes of ${shared}`)
     }
   }

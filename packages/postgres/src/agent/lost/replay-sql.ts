@@ -65,10 +65,10 @@ declare
   is_broken boolean;
 begin
   for k in select c.*, conrelid = any(parts) and new.kind <> 'delete' as has_new, confrelid = any(parts) and new.kind <> 'insert' as has_gone,
-        -- Any tenant may refer to a global row that is deleted.
+        -- Any tenant may refer to a global row that is deleted. Other actions than these follow from its tombstone.
         coalesce((select format('(c.%1$I = any(%2$L) or %3$L and c.%1$I is null)', tenant_column, new.keys, is_global) from meridian.listed_table
           where relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column <> '${NO_TENANT}'
-            and not (is_global and new.kind = 'delete')), 'true') as of_tenants,
+            and not (is_global and new.kind = 'delete' and confdeltype in ('a', 'r'))), 'true') as of_tenants,
         array(select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
           from unnest(coalesce(conpfeqop, conexclop)) with ordinality u (id, n) join pg_operator o on o.oid = id order by n) as operators
       from pg_constraint c where (conrelid = any(parts) or confrelid = any(parts)) and conparentid = 0 and convalidated

@@ -1,4 +1,5 @@
 import { clip, holds, within } from '../../key-sets.ts'
+import { streamsFor } from '../home/home-copy.ts'
 import { isAtRest, isBefore, isSamePosition, standsStill } from '../state-queries.ts'
 import type { DatabaseState, FilledCopy, Position, StreamCopy, VoidCopy } from '../state.ts'
 import { isKnownToWriter } from './last-copy.ts'
@@ -32,7 +33,8 @@ export function planFetch(facts: Facts, duty: Duty, own: VoidCopy): Planned[] {
     return [{ kind: 'save', on: copy, copy, term: undefined, peer: best.node, at: own.was }]
   if (local.streams.some(({ kind, source }) => kind === 'fetch' && source === best.node))
     return [{ kind: 'wait', on: own }]
-  return [{ kind: 'fetch', on: copy, peer: best.node, from: { ...best.copy, shard: duty.shard } }]
+  const from = { ...best.copy, shard: duty.shard }
+  return streamsFor(local, copy).map((part) => ({ kind: 'fetch', ...part, peer: best.node, from: clip(from, part.on) }))
 }
 
 /** Whether the rows at the source are still those that are fetched. */

@@ -1,5 +1,7 @@
 import type { KeyRange } from '@meridian/topology'
 import { holds, keysOf, minus, overlapping, within } from '../../key-sets.ts'
+import { lacksGlobalRows, whyNoStandbyOfHome } from '../home/home-copy.ts'
+import { hasHome } from '../home/home-keys.ts'
 import { hasStream, isAtRest, isKept, isTerm } from '../state-queries.ts'
 import type { Copy, DatabaseState, StillCopy, Term } from '../state.ts'
 import { planFetch } from './fetch.ts'
@@ -64,6 +66,15 @@ function planBegin(facts: Facts, duty: Duty, opens: boolean): Planned[] {
   ]
   if (first.length > 0) return first
   const parts: (Term | StillCopy)[] = copies.filter(isAtRest)
+  // Tenants that it serves already stay open through a split.
+  const isServed = holds(
+    parts.filter(({ state }) => state === 'leading'),
+    duty,
+  )
+  if (lacksGlobalRows(facts.local) && !hasHome(facts.local.keyType, duty) && !isServed) {
+    const why = whyNoStandbyOfHome(facts) ?? 'it opens when the home has sent them'
+    return [{ kind: 'wait', on: duty, obstacle: `the range stays closed without the global rows: ${why}` }]
+  }
   // A standby whose filter is not ready misses the term, and copies everything again.
   const isEarly = parts.some((part) => !isTerm(part) && !isSent(facts, part))
   return [{ kind: 'begin', on: duty, duty, parts, opens, ...(isEarly && { afterMs: facts.limits.settleMs }) }]

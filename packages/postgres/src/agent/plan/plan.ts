@@ -1,5 +1,6 @@
 import type { Gate } from '../../fence/fence.ts'
 import { common, covers, minus, overlapping, union, within } from '../../key-sets.ts'
+import { needsGlobalRows, splitAtHome } from '../home/home-copy.ts'
 import { memo } from '../memo.ts'
 import { hasStream, isKept, isTerm, ownMark } from '../state-queries.ts'
 import type { Copy, DatabaseState } from '../state.ts'
@@ -95,7 +96,10 @@ function planLeftover(facts: Facts, copy: Copy): Planned[] {
     if (copy.was && isUnowned && reachable(facts).length < facts.peers.size)
       return [waitForPeers(facts, copy, 'the rows stay until their owner is seen')]
     const first = [...terms, ...(isUnowned ? [undefined] : [])].flatMap((term) => planLastCopy(facts, copy, term))
-    return first.length > 0 ? first : [{ kind: 'forget', on: copy, copy }]
+    if (first.length > 0) return first
+    const { home, rest } = splitAtHome(facts.local, copy)
+    const needless = home === undefined || needsGlobalRows(facts) ? rest : [home, ...rest]
+    return needless.map((part) => ({ kind: 'forget', on: part, copy: part }))
   }
   const forbidden = common([copy], facts.forbidden ?? []).map(({ start, end }) => ({ ...copy, start, end }))
   if (forbidden.length === 0) return planRelease(copy, idleMs, deleteAfterMs)

@@ -2,19 +2,28 @@ import { expect, it } from 'vitest'
 import { MUTANTS } from '../../../test/sim/mutants.ts'
 import { shrink, simulate } from '../../../test/sim/simulate.ts'
 import { STORY_TRACES } from '../../../test/sim/stories.ts'
-import { traceOf } from '../../../test/sim/traces.ts'
+import { globalTraceOf, traceOf } from '../../../test/sim/traces.ts'
 
 const COUNT = Number(process.env['MERIDIAN_AGENT_SEEDS'] ?? 60)
 /** Most mutants are caught by a story, or by one of the first seeds. */
 const MUTANT_SEEDS_MAX = 500
 
-const traces = (seeds: number) => [...STORY_TRACES, ...Array(seeds).keys().map(traceOf)]
+const traces = (seeds: number) => [
+  ...STORY_TRACES,
+  ...Array(seeds)
+    .keys()
+    .flatMap((seed) => [traceOf(seed), ...(seed % 3 === 0 ? [globalTraceOf(seed)] : [])]),
+]
 
 it('keeps every rule in each story, and under random faults', { timeout: 0 }, () => {
   for (const trace of traces(COUNT)) {
     if (simulate(trace).violation === undefined) continue
     const { world, violation } = simulate(shrink(trace))
-    expect.fail([`seed ${trace.seed}: ${violation?.message}`, ...world.log].join('\n'))
+    expect.fail(
+      [`seed ${trace.seed}${trace.hasGlobalRows ? ' with global rows' : ''}: ${violation?.message}`, ...world.log].join(
+        '\n',
+      ),
+    )
   }
 })
 

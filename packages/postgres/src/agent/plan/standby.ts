@@ -1,4 +1,5 @@
 import { clip, holds, keysOf, minus, overlapping, union, within } from '../../key-sets.ts'
+import { streamsFor } from '../home/home-copy.ts'
 import { temporaryPublication } from '../names.ts'
 import {
   filterFor,
@@ -127,5 +128,6 @@ function planCopy(facts: Facts, copy: VoidCopy, { state, term }: Owner): Planned
     overlapping(state.unclaimed, copy).length === 0 &&
     holds(filterFor(state, self)?.keys ?? [], copy) &&
     local.streams.filter(({ kind, source }) => kind === 'temporary' && source === peer).length < COPIES_MAX
-  return [isReady ? { kind: 'copy', on: copy, peer, term: clip(term, copy) } : { kind: 'wait', on: copy }]
+  if (!isReady) return [{ kind: 'wait', on: copy }]
+  return streamsFor(local, copy).map((part) => ({ kind: 'copy', ...part, peer, term: clip(term, part.on) }))
 }

@@ -88,11 +88,12 @@ export type Action =
   | { readonly kind: 'freeze' | 'merge'; readonly duty: Duty; readonly parts: readonly Term[] }
   | { readonly kind: 'retire'; readonly copy: Term }
   | { readonly kind: 'close' | 'remove-gate'; readonly shard: ShardId }
-  | { readonly kind: 'fetch'; readonly peer: NodeId; readonly from: StillCopy | Term }
+  | { readonly kind: 'fetch'; readonly peer: NodeId; readonly from: StillCopy | Term; readonly isHome?: true }
   | { readonly kind: 'hand-over'; readonly stream: string; readonly parts: readonly Term[] }
   // A standby
   | { readonly kind: 'claim'; readonly shard: ShardId; readonly keys: KeyRange }
-  | { readonly kind: 'copy'; readonly peer: NodeId; readonly term: Term }
+  // The global rows have a stream of their own: `isHome`.
+  | { readonly kind: 'copy'; readonly peer: NodeId; readonly term: Term; readonly isHome?: true }
   | { readonly kind: 'seal' | 'unfollow'; readonly copy: StreamCopy }
   | { readonly kind: 'abandon'; readonly copy: Copy; readonly why: string }
   | { readonly kind: 'release' | 'forget'; readonly copy: Copy }

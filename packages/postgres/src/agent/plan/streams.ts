@@ -1,5 +1,6 @@
 import type { NodeId } from '@meridian/topology'
 import { overlapping, union } from '../../key-sets.ts'
+import { homeKeys } from '../home/home-keys.ts'
 import { memo } from '../memo.ts'
 import { publicationOf, steadyPublication, temporaryPublication } from '../names.ts'
 import {
@@ -66,6 +67,9 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
   const { name: on, kind } = stream
   const [subscription, mark, source] = [subscriptionOf(local, on), markOf(local, on), resumed(facts, stream.source)]
   const isEmpty = copiesOn(local, on).length === 0
+  // On these keys, it waits for the step that copies them. If that ends and this is still planned, the snapshot is gone.
+  if (stream.isFilling)
+    return [{ ...end(stream, 'the copy of the global rows was cut short'), on: homeKeys(local.keyType) }]
   if (subscription === undefined) return [end(stream, 'its subscription is gone')]
   if (isEmpty && (kind !== 'steady' || !facts.peers.has(stream.source))) return [end(stream, 'it has done its work')]
   if (source !== undefined && hasLostPublication(stream, source))

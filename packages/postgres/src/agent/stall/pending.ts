@@ -2,7 +2,7 @@ import { MeridianError } from '@meridian/topology'
 import { textsSql } from '../../check/unique-rules.ts'
 import { rows, value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
-import { quoteTable } from '../../quoting.ts'
+import { quoteTable, quoteText } from '../../quoting.ts'
 import type { QualifiedName } from '../../quoting.ts'
 import { parseMessage } from '../lost/pgoutput.ts'
 import type { Relation, RowMessage, Tuple } from '../lost/pgoutput.ts'
@@ -62,7 +62,7 @@ export async function* pendingChanges(
         if (message.kind === 'relation') relations.set(message.relation.oid, message.relation)
         if (!('oid' in message)) continue
         const table = relations.get(message.oid)
-        if (table === undefined || table.schema === 'meridian') return yield batch
+        if (table === undefined || (table.schema === 'meridian' && table.name !== 'tombstone')) return yield batch
         const { kind, before, after = [] } = message
         const names = table.columns.map(({ name }) => name)
         const key = (before?.values ?? after).map((text, at) => (table.columns[at]?.isKey ? text : undefined))
@@ -74,12 +74,13 @@ export async function* pendingChanges(
   await owner.query('select pg_drop_replication_slot($1)', [copy])
 }
 
-/** The rows that a first copy of the table would bring, as far as they meet the condition. */
+/** The rows that a first copy of the table would bring, as far as they meet the condition. @param snapshot an exported one */
 export async function* pendingRows(
   owner: Database,
   publication: string,
   table: QualifiedName,
   condition = 'true',
+  snapshot?: string,
 ): AsyncGenerator<Pending[]> {
   const [published] = await rows<{ names: string[]; filter: string }>(
     owner,
@@ -92,7 +93,7 @@ export async function* pendingRows(
   if (published === undefined) throw new MeridianError('UNAVAILABLE', 'the owner does not publish the table')
   const { names, filter } = published
   const select = `select to_json(${textsSql(names)})::text as data from ${quoteTable(table)} where (${filter}) and ${condition}`
-  for await (const tuples of inBatches<string>(owner, select))
+  for await (const tuples of inBatches<string>(owner, select, undefined, snapshot))
     yield tuples.map((tuple) => ({
       kind: 'insert',
       table,
@@ -109,9 +110,11 @@ async function* inBatches<T extends Buffer | string>(
   db: Database,
   select: string,
   values?: unknown[],
+  snapshot?: string,
 ): AsyncGenerator<T[]> {
-  await db.query('begin')
+  await db.query(snapshot === undefined ? 'begin' : 'begin isolation level repeatable read')
   try {
+    if (snapshot !== undefined) await db.query(`set transaction snapshot ${quoteText(snapshot)}`)
     await db.query(`declare pending no scroll cursor for ${select}`, values)
     for (let size = FETCH.rowsFirst; ;) {
       const fetched = (await rows<{ data: T }>(db, `fetch ${size} from pending`)).map(({ data }) => data)

@@ -2,7 +2,7 @@ import type { Clock, Logger } from '@meridian/loop'
 import type { NodeId } from '@meridian/topology'
 import type { DatabaseAddress } from '../../address.ts'
 import { transaction } from '../../connection.ts'
-import type { Database } from '../../connection.ts'
+import type { ConnectOptions, Database } from '../../connection.ts'
 import type { Duty } from '../plan/step.ts'
 import type { Copy, DatabaseState } from '../state.ts'
 
@@ -19,7 +19,7 @@ export interface StepContext {
   /** For a freeze: aborts when one of its shards is to take writes again. */
   readonly thawed?: AbortSignal
   /** A new connection, which ends with the step. */
-  readonly connectTo: (peer: NodeId) => Promise<Database>
+  readonly connectTo: (peer: NodeId, options?: Pick<ConnectOptions, 'replication'>) => Promise<Database>
   readonly addressOf: (peer: NodeId) => DatabaseAddress
   /** Set if another database may have the same system identifier: this one's place among all of the pool. */
   readonly twin: { readonly place: number; readonly count: number } | undefined

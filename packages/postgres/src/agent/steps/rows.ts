@@ -1,5 +1,6 @@
 import { MeridianError } from '@meridian/topology'
 import { keysOf } from '../../key-sets.ts'
+import { emptied, stillWhole } from '../home/home-copy.ts'
 import type { ActionOf } from '../plan/step.ts'
 import type { Copy } from '../state.ts'
 import { durably } from './context.ts'
@@ -11,7 +12,7 @@ import { purge, tableWithRows } from './purge.ts'
 
 /** Rows that Meridian did not bring here may be the only ones. They are never deleted. */
 export async function claim({ db, local }: StepContext, steps: readonly ActionOf<'claim'>[]): Promise<void> {
-  const claimed = steps.map(({ keys, shard }) => voided({ ...keys, shard }))
+  const claimed = steps.map(({ keys, shard }) => emptied(local, voided({ ...keys, shard })))
   const table = await tableWithRows(db, claimed)
   if (table !== undefined) {
     throw new MeridianError(
@@ -31,6 +32,9 @@ export async function released<C extends Copy>({ isReleased }: StepContext, copi
 }
 
 export async function forget({ db, local }: StepContext, copies: readonly Copy[]): Promise<void> {
+  // Before the first global row goes, it must be known that no tenant may open here. The next plan comes back.
+  const home = stillWhole(local, copies)
+  if (home !== undefined) return durably(db, () => storeCopies(db, local, [emptied(local, home)]))
   await purge(db, copies)
   await durably(db, () => storeCopies(db, local, copies.map(keysOf)))
 }

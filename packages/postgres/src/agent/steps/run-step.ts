@@ -30,12 +30,22 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   close: ({ db }, steps) => closeShards(db, each(steps, 'shard')),
   'remove-gate': ({ db }, steps) => removeShards(db, each(steps, 'shard')),
   fetch: (context, steps) =>
-    makeStream(context, { kind: 'fetch', source: steps[0].peer, failover: false }, each(steps, 'from')),
+    makeStream(
+      context,
+      { kind: 'fetch', source: steps[0].peer, failover: false },
+      each(steps, 'from'),
+      steps[0].isHome,
+    ),
   'hand-over': (context, [step]) => handOver(context, step),
 
   claim,
   copy: (context, steps) =>
-    makeStream(context, { kind: 'temporary', source: steps[0].peer, failover: false }, each(steps, 'term')),
+    makeStream(
+      context,
+      { kind: 'temporary', source: steps[0].peer, failover: false },
+      each(steps, 'term'),
+      steps[0].isHome,
+    ),
   seal: ({ db, local }, steps) => seal(db, local, each(steps, 'copy')),
   abandon: ({ db, local }, steps) => abandon(db, local, each(steps, 'copy')),
   unfollow: async (context, steps) => detach(context.db, context.local, await released(context, each(steps, 'copy'))),

@@ -5,6 +5,7 @@ import { readInstallation } from '../../install/installation.ts'
 import { keysOf, union } from '../../key-sets.ts'
 import { quoteName } from '../../quoting.ts'
 import { lacksFilledSql } from '../migration/migration-sql.ts'
+import { createSlotWithSnapshot, replaceRows, stageRows } from '../home/copy-home.ts'
 import { idOfStream, newId, publicationOf, streamName, temporaryPublication } from '../names.ts'
 import { observe } from '../observe.ts'
 import { copiesOn } from '../plan/copy-index.ts'
@@ -16,7 +17,7 @@ import { durably } from './context.ts'
 import type { StepContext } from './context.ts'
 import { changeCopies, storeCopies, voided } from './copies.ts'
 import { appliedLsn, detached, reachedBy, sealed } from './detach.ts'
-import { publishAt } from './publications.ts'
+import { narrow, publishAt } from './publications.ts'
 import { purge } from './purge.ts'
 import { createSlot, dropSlot } from './slots.ts'
 import { dropSubscription, reconnect, stopSubscription, subscribe } from './subscriptions.ts'
@@ -38,17 +39,19 @@ export async function storeStream(db: Database, stream: Stream): Promise<void> {
  * Makes a stream, stopped. All but a steady one begin with a first copy.
  *
  * @param originals the source's copies of the keys to bring
+ * @param isHome these are the global rows. The old ones stay until the new ones replace them
  */
 export async function makeStream(
   context: StepContext,
   wanted: Pick<Stream, 'kind' | 'source' | 'failover'>,
   originals: readonly FilledCopy[] = [],
+  isHome = false,
 ): Promise<void> {
   const { db, self, local, twin } = context
   const { kind, source } = wanted
   const { tables, timeline, schema } = local
   const [name, keys, copies] = [streamName(newId(), self), union(originals), kind !== 'steady']
-  if (copies) await purge(db, keys)
+  if (copies) await (isHome ? narrow : purge)(db, keys)
   const other = await context.connectTo(source)
   for (const end of [db, other]) await pinStreamSettings(end)
   if (copies)
@@ -59,27 +62,39 @@ export async function makeStream(
       keys,
       kind === 'fetch' ? undefined : self,
     )
-  const stream = { ...wanted, name, tables, timeline, freezes: schema.freezes, madeMs: await createSlot(other, name) }
+  const snapshot = isHome
+    ? await createSlotWithSnapshot(await context.connectTo(source, { replication: true }), other, name)
+    : undefined
+  const madeMs = snapshot?.nowMs ?? (await createSlot(other, name))
+  const stream = { ...wanted, name, tables, timeline, freezes: schema.freezes, madeMs }
+  const publication = publicationOf(stream, self)
   const copyOf = ({ shard, history, position, ...range }: FilledCopy): StreamCopy => ({
     ...keysOf(range),
     ...(kind === 'fetch'
       ? { state: 'fetching', position }
-      : { state: 'copying', position: { ...position, barrier: undefined } }),
+      : { state: 'copying', position: { ...position, ...snapshot?.at, barrier: undefined } }),
     shard,
     history,
     tables,
     stream: name,
     source,
   })
-  await durably(db, async () => {
-    await subscribe(db, name, sourceOf(context, source), { publication: publicationOf(stream, self), copies, twin })
-    await storeStream(db, stream)
-    await storeCopies(db, local, originals.map(copyOf))
-  }).catch(async (error: unknown) => {
+  try {
+    // The source keeps a slot only for a stream that it sees.
+    if (snapshot) await storeStream(db, { ...stream, isFilling: true })
+    const staged = snapshot ? await stageRows({ db, owner: other }, publication, keys, snapshot) : []
+    const begin = async (): Promise<void> => {
+      await subscribe(db, name, sourceOf(context, source), { publication, copies: copies && !isHome, twin })
+      await replaceRows(db, staged)
+      await storeStream(db, stream)
+      await storeCopies(db, local, originals.map(copyOf))
+    }
+    await durably(db, begin, isHome ? { session_replication_role: 'replica' } : {})
+  } catch (error) {
     // The source would drop it only after a while, and the next attempt makes another.
     await dropSlot(other, name).catch(() => {})
     throw error
-  })
+  }
 }
 
 export async function start(context: StepContext, { name, source, failover }: Stream): Promise<void> {

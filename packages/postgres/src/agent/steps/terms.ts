@@ -2,9 +2,12 @@ import { token } from '@meridian/topology'
 import type { KeyRange, ShardId } from '@meridian/topology'
 import { freezeShards, openShards, readGates, removeShards } from '../../fence/fence.ts'
 import { holds, keysOf, overlapping } from '../../key-sets.ts'
+import { withHomeLsns } from '../home/applied-lsn.ts'
+import { homeProgressOf } from '../home/home-progress.ts'
 import { newId } from '../names.ts'
-import { barred, itemOf, led, merged } from '../news.ts'
+import { barred, frozen, itemOf, led, merged } from '../news.ts'
 import type { Moment, TermChange } from '../news.ts'
+import { observe } from '../observe.ts'
 import { isRunningFor } from '../plan/owner.ts'
 import type { ActionOf } from '../plan/step.ts'
 import { newPauseBarrier } from '../schema/pause.ts'
@@ -86,9 +89,13 @@ export async function freeze(context: StepContext, steps: readonly ActionOf<'fre
       steps.map(({ duty }) => duty),
     ),
   )
-  await announce(context, (at) =>
-    steps.flatMap(({ duty, parts }) => parts.map((part) => barred(at, part, 'leading', duty))),
-  )
+  // The tenants' last transactions may have seen global rows that came after the plan.
+  const { db, local } = context
+  const drained = local.hasGlobalRows ? await withHomeLsns(db, await observe(db)) : local
+  await announce(context, (at) => {
+    const home = homeProgressOf(drained, at.n)
+    return steps.flatMap(({ duty, parts }) => parts.map((part) => frozen(at, part, duty, home)))
+  })
 }
 
 /** Ends terms. Their barrier seals the standbys, so nothing that happens to their keys from now on reaches one. */

@@ -4,6 +4,7 @@ import type { ActionOf } from '../../../src/agent/plan/step.ts'
 import { filterOf } from '../../../src/agent/state-queries.ts'
 import type { Filter } from '../../../src/agent/state.ts'
 import { common, minus, union } from '../../../src/key-sets.ts'
+import { GLOBAL, isIn } from '../database.ts'
 import type { Database } from '../database.ts'
 import { assertFilters, outlast } from './context.ts'
 import type { Context, Work } from './context.ts'
@@ -54,6 +55,7 @@ export function* purge({ world, db }: Context, ranges: readonly KeyRange[]): Wor
   narrow(db, ranges)
   const deleted = ranges.flatMap((keys) => db.rowsOf(keys))
   db.commit({ deleted })
+  if (ranges.some((keys) => isIn(keys, GLOBAL))) world.home.emptied(db)
   world.ledger.checkDeleted(db, deleted)
   yield
 }

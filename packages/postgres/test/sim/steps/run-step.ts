@@ -1,3 +1,4 @@
+import { emptied, stillWhole } from '../../../src/agent/home/home-copy.ts'
 import { merged } from '../../../src/agent/news.ts'
 import type { Action, ActionOf } from '../../../src/agent/plan/step.ts'
 import type { Batch } from '../../../src/agent/schedule.ts'
@@ -39,6 +40,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
       'fetch',
       steps[0].peer,
       steps.map(({ from }) => from),
+      steps[0].isHome,
     ),
   'hand-over': (context, [{ parts, stream }]) => announce(context, () => parts.map((term) => ({ term })), stream),
 
@@ -46,7 +48,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
     if (steps.some(({ keys }) => context.db.rowsOf(keys).length > 0)) throw new StepFailure('it has stray rows')
     storeCopies(
       context,
-      steps.map(({ keys, shard }) => voided({ ...keys, shard })),
+      steps.map(({ keys, shard }) => emptied(context.local, voided({ ...keys, shard }))),
     )
   },
   copy: (context, steps) =>
@@ -55,12 +57,15 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
       'temporary',
       steps[0].peer,
       steps.map(({ term }) => term),
+      steps[0].isHome,
     ),
   seal: (context, steps) => seal(context, copies(steps)),
   abandon: (context, steps) => abandon(context, copies(steps)),
   unfollow: (context, steps) => detach(context, released(context, steps)),
   release: (context, steps) => abandon(context, released(context, steps)),
   *forget(context, steps) {
+    const home = stillWhole(context.local, copies(steps))
+    if (home !== undefined) return storeCopies(context, [emptied(context.local, home)])
     yield* purge(context, copies(steps))
     storeCopies(context, copies(steps).map(keysOf))
   },

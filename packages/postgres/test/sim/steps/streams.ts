@@ -10,13 +10,20 @@ import { union } from '../../../src/key-sets.ts'
 import type { Database } from '../database.ts'
 import { connectTo, newId, outlast, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
-import { publish, purge, storeFilter } from './publications.ts'
+import { narrow, publish, purge, storeFilter } from './publications.ts'
 
-export function* makeStream(context: Context, kind: Stream['kind'], source: NodeId, originals: FilledCopy[]): Work {
+export function* makeStream(
+  context: Context,
+  kind: Stream['kind'],
+  source: NodeId,
+  originals: FilledCopy[],
+  isHome = false,
+): Work {
   const { world, db, local } = context
   const [name, keys] = [streamName(newId(db), db.node), union(originals)]
   world.ledger.checkNeeded(db, `a ${kind} stream from ${source}`)
-  if (kind !== 'steady') yield* purge(context, keys)
+  if (isHome) narrow(db, keys)
+  else if (kind !== 'steady') yield* purge(context, keys)
   const [other, publication] = [connectTo(context, source), temporaryPublication(name)]
   if (kind === 'fetch') publish(other, publication, keys)
   if (kind === 'temporary') storeFilter(other, { name: publication, reader: db.node, keys, settled: [] })
@@ -26,15 +33,40 @@ export function* makeStream(context: Context, kind: Stream['kind'], source: Node
   connectTo(context, source).disk.slots.set(name, other.disk.wal.length)
   const { tables, timeline } = local
   const stream = { name, source, kind, tables, timeline, freezes: 0, madeMs: db.clock.nowMs, failover: false }
+  const { n, wallMs, boot } = other.disk.mark
+  const at = isHome ? { n, wallMs, boot, lsn: other.disk.wal.length } : undefined
+  const staged = keys.flatMap((each) => other.rowsOf(each))
+  if (isHome) {
+    yield
+    db.disk.filling = [...db.disk.filling, { ...stream, isFilling: true }]
+  }
   yield
   connectTo(context, source)
   const copyOf = ({ start, end, shard, history, position }: FilledCopy): StreamCopy => {
     const copy = { start, end, shard, history, tables, stream: name, source }
     if (kind === 'fetch') return { ...copy, state: 'fetching', position }
-    return { ...copy, state: 'copying', position: { ...position, barrier: undefined } }
+    return { ...copy, state: 'copying', position: { ...position, ...at, barrier: undefined } }
   }
   storeCopies(context, originals.map(copyOf))
-  db.disk.subscriptions.set(name, { stream, enabled: false, flushes: false, isCopied: kind === 'steady', errors: 0 })
+  db.disk.subscriptions.set(name, {
+    stream,
+    enabled: false,
+    flushes: false,
+    isCopied: kind === 'steady' || isHome,
+    errors: 0,
+  })
+  if (!isHome) return
+  forgetFilling(db, name)
+  const old = keys.flatMap((each) => db.rowsOf(each))
+  const [inserted, deleted] = [staged.filter((row) => !old.includes(row)), old.filter((row) => !staged.includes(row))]
+  for (const row of inserted) world.ranges.checkGiven(db.node, row)
+  db.commit({ inserted, deleted })
+  world.ledger.checkDeleted(db, deleted)
+  world.home.filled(db)
+}
+
+function forgetFilling({ disk }: Database, name: string): void {
+  disk.filling = disk.filling.filter((stream) => stream.name !== name)
 }
 
 export const reached = (db: Database, copy: StreamCopy): Position =>
@@ -71,6 +103,7 @@ export function* unsubscribe(db: Database, { name }: Stream, next = detached): W
   yield
   db.put(copiesOn(db.observe(), name).map((copy) => next(copy, reached(db, copy))))
   db.disk.subscriptions.delete(name)
+  forgetFilling(db, name)
 }
 
 export function fetched(context: Context, stream: Stream): Work {

@@ -1,11 +1,12 @@
 import type { KeyRange } from '@meridian/topology'
-import { barred, itemOf, led } from '../../../src/agent/news.ts'
+import { homeProgressOf } from '../../../src/agent/home/home-progress.ts'
+import { barred, frozen, itemOf, led } from '../../../src/agent/news.ts'
 import type { Moment, TermChange } from '../../../src/agent/news.ts'
 import { isRunningFor } from '../../../src/agent/plan/owner.ts'
 import type { ActionOf } from '../../../src/agent/plan/step.ts'
 import type { Gate } from '../../../src/fence/fence.ts'
 import { byStart, holds, keysOf, overlapping } from '../../../src/key-sets.ts'
-import { isIn } from '../database.ts'
+import { GLOBAL, isIn } from '../database.ts'
 import type { Database } from '../database.ts'
 import { assertFilters, newId, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
@@ -53,6 +54,7 @@ export function* lead(context: Context, steps: readonly ActionOf<'begin' | 'open
   )
   if (changing.length > 0) announce(context, (at) => changing.flatMap(({ duty, parts }) => led(at, duty, parts)))
   for (const { duty } of changing) world.ledger.begun(db, duty)
+  if (changing.some(({ duty }) => isIn(duty, GLOBAL))) world.home.filled(db)
   yield
   for (const { duty } of steps.filter(({ opens }) => opens)) {
     removeGates(db, over(db.disk.gates, [duty]))
@@ -71,7 +73,12 @@ export function* freeze(context: Context, steps: readonly ActionOf<'freeze'>[]):
     ),
   )
   yield
-  announce(context, (at) => steps.flatMap(({ duty, parts }) => parts.map((part) => barred(at, part, 'leading', duty))))
+  const { world, db } = context
+  announce(context, (at) => {
+    const home = world.mutant.flaw === 'no home at the barrier' ? undefined : homeProgressOf(db.observe(), at.n)
+    return steps.flatMap(({ duty, parts }) => parts.map((part) => frozen(at, part, duty, home)))
+  })
+  for (const { duty } of steps) world.home.frozen(db, duty)
 }
 
 export function* retire(context: Context, steps: readonly ActionOf<'retire'>[]): Work {

@@ -1,0 +1,79 @@
+import type { KeyRange } from '@meridian/topology'
+import { isSame } from '../check/catalog.ts'
+import type { Relation } from '../check/catalog.ts'
+import { formatRow, namingColumns, textsSql } from '../check/unique-rules.ts'
+import { rows, value } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import type { Installation } from '../install/installation.ts'
+import { NO_TENANT, rangesCondition } from '../keys.ts'
+import { formatTable, quoteTable } from '../quoting.ts'
+
+/** A tenant's row that refers to a global row which its database lacks. */
+export interface Orphan {
+  readonly table: string
+  readonly constraint: string
+  /** Such as `(tenant, id)=(7, 12)`. */
+  readonly key: string
+  /** The table that lacks the row. */
+  readonly parent: string
+}
+
+interface Reference {
+  readonly name: string
+  readonly schema: string
+  readonly parent: string
+  /** SQL about the referring row `c`, and the row `p` of the parent. */
+  readonly columns: string
+  readonly joined: string
+  /** Finds the tombstone of the parent's row, if that makes the owner delete or change the referring one. */
+  readonly buried: string | null
+}
+
+/** The foreign keys of the table `$1` to tables that can have global rows. Old rows may break one that is not validated. */
+const REFERENCES = `
+select conname as name, nspname as schema, relname as parent, string_agg(format('c.%I', c.attname), ', ') as columns,
+  string_agg(format('p.%I operator(%s.%s) c.%I', p.attname, oprnamespace::regnamespace, oprname, c.attname), ' and ') as joined,
+  case when confdeltype not in ('a', 'r') then format('g.relation = %L and lower(g.key::text) = lower(jsonb_build_object(%s)::text)',
+    confrelid::regclass, string_agg(format('%L, c.%I', p.attname, c.attname), ', ')) end as buried
+from pg_constraint k join pg_class r on r.oid = confrelid join pg_namespace n on n.oid = relnamespace
+  join meridian.listed_table on relation = coalesce(pg_partition_root(confrelid), confrelid) and tenant_column is not null
+  cross join unnest(conkey, confkey, conpfeqop) u (own, other, equals) join pg_operator o on o.oid = equals
+  join pg_attribute c on c.attrelid = conrelid and c.attnum = own join pg_attribute p on p.attrelid = confrelid and p.attnum = other
+where conrelid = $1::regclass and contype = 'f' and conparentid = 0 and convalidated
+  and (tenant_column = '${NO_TENANT}' or exists (select from pg_attribute where attrelid = confrelid and attname = tenant_column and not attnotnull))
+group by conname, nspname, relname, confrelid, confdeltype order by 1`
+
+/** Among the rows of these keys. Those that the cascade of a deleted global row is about to reach do not count. @param limit for each constraint */
+export async function findOrphans(
+  db: Database,
+  { tables, keyType }: Installation,
+  relations: readonly Relation[],
+  keys: readonly KeyRange[],
+  limit: number,
+): Promise<Orphan[]> {
+  const hasTombstones = (await value(db, `select to_regclass('meridian.tombstone')`)) !== undefined
+  const found: Orphan[] = []
+  for (const listed of tables) {
+    const table = relations.find((each) => isSame(each, listed))
+    if (table === undefined) continue
+    const naming = namingColumns(table, listed.column)
+    for (const { name, schema, columns, joined, buried, ...reference } of await rows<Reference>(db, REFERENCES, [
+      quoteTable(table),
+    ])) {
+      const parent = { schema, name: reference.parent }
+      const sql = `select ${textsSql(naming)} as texts from ${quoteTable(table)} c
+        where ${rangesCondition(keyType, listed.column, keys)} and num_nulls(${columns}) = 0
+          and not exists (select from ${quoteTable(parent)} p where ${joined})
+          ${hasTombstones && buried !== null ? `and not exists (select from meridian.tombstone g where ${buried})` : ''}
+        order by 1 limit ${limit}`
+      for (const { texts } of await rows<{ texts: (string | null)[] }>(db, sql))
+        found.push({
+          table: formatTable(table),
+          constraint: name,
+          key: formatRow(naming, texts),
+          parent: formatTable(parent),
+        })
+    }
+  }
+  return found
+}
