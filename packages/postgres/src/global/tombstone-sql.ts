@@ -2,7 +2,8 @@ import { NO_TENANT } from '../keys.ts'
 
 /** The triggers run as the agent's role. A key must have the same JSON whatever the session has set. */
 const AS_AGENT = `security definer set search_path = pg_catalog, pg_temp set timezone = 'UTC' set intervalstyle = postgres
-  set extra_float_digits = 3 set bytea_output = hex set quote_all_identifiers = off set row_security = off set jit = off`
+  set extra_float_digits = 3 set bytea_output = hex set quote_all_identifiers = off set row_security = off set jit = off
+  set plan_cache_mode = force_generic_plan`
 
 /** Anybody can put our triggers on a table of their own, and must not get the agent's rights by that. */
 const IS_EXEMPT = `current_setting('meridian.rows', true) = 'unfenced'
@@ -62,6 +63,7 @@ begin
     stand_in := meridian.unseen(format('insert into %s (%s) overriding system value select %2$s from (select ($1).*) r', tg_relid::regclass,
       (select string_agg(quote_ident(attname), ', ') from pg_attribute where attrelid = tg_relid and attnum > 0 and not attisdropped and attgenerated = '')), old);
   end if;
+  perform meridian.mark_cascade(true);
   perform set_config('meridian.rows', concat('cascade ', pg_trigger_depth(), ' ', stand_in, ' ', current_setting('meridian.rows', true)), true);
   return null;
 end $$;
@@ -71,7 +73,7 @@ declare
   said text[] := regexp_match(current_setting('meridian.rows', true), '^cascade (\\d+) (\\S+) (.*)$');
 begin
   if said[1] is distinct from pg_trigger_depth()::text or ${IS_EXEMPT} then return null; end if;
-  perform set_config('meridian.rows', said[3], true);
+  perform meridian.mark_cascade(false), set_config('meridian.rows', said[3], true);
   if said[2] <> '-' then
     perform meridian.unseen(format('delete from only %s s where ctid = %L and s *= $1', tg_relid::regclass, said[2]), old);
   end if;
@@ -104,6 +106,11 @@ declare
   r record;
 begin
   if ${IS_EXEMPT} then return new; end if;
+  -- Most updates change no column of a unique index.
+  if tg_op = 'UPDATE' and not exists (select from pg_index join pg_attribute on attrelid = indrelid and attnum = any(indkey)
+      where indrelid = tg_relid and indisunique and to_jsonb(old) -> attname <> to_jsonb(new) -> attname) then
+    return new;
+  end if;
   if tg_op = 'UPDATE' and exists (select relation, key from meridian.referable_keys(tg_relid, to_jsonb(old))
       except select relation, key from meridian.referable_keys(tg_relid, to_jsonb(new))) then
     raise exception using errcode = '0A000', schema = tg_table_schema, table = tg_table_name,

@@ -1,0 +1,189 @@
+import { EMPTY_KEY, parseShardId, token } from '@meridian/topology'
+import type { Client } from 'pg'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { rows, value } from '../connection.ts'
+import { endLeases, freezeShard, openShard } from '../fence/fence.ts'
+import { install } from '../install/install.ts'
+import { uninstall } from '../install/uninstall.ts'
+import { keyOfTenant } from '../keys.ts'
+import { findPostgres } from '../local/programs.ts'
+import { tablesFile } from '../tables-file.ts'
+import { outcome } from '../testing/fenced-notes.ts'
+import { startPostgres } from '../testing/index.ts'
+import type { PostgresServer, TestDatabase } from '../testing/index.ts'
+import { raiseSequences } from './new-tenants.ts'
+
+const TEN = keyOfTenant('bigint', '10')
+const HOME = { id: parseShardId('1.0'), range: { start: EMPTY_KEY, end: TEN }, token: token(1, 1) }
+const AWAY = { id: parseShardId('2.0'), range: { start: TEN, end: EMPTY_KEY }, token: token(1, 1) }
+const HOUR = (): number => 3_600_000
+
+// Tenant 1 lives at the home, and tenant 20 away.
+const SCHEMA = `
+create table users (id int primary key, mail text unique, visits int not null default 0);
+create table keys (realm text, n int, user_id int references users on delete cascade, primary key (realm, n)) partition by list (realm);
+create table keys_a partition of keys for values in ('a');
+create table keys_b partition of keys default;
+create table members (tenant int, user_id int references users on delete cascade, n int default 0, primary key (tenant, user_id));
+create table badges (tenant int, user_id int, primary key (tenant, user_id), foreign key (tenant, user_id) references members on delete cascade);
+create table debts (tenant int primary key, user_id int, foreign key (tenant, user_id) references members deferrable initially deferred);
+create table bills (tenant int primary key, payer int references users);
+create table calls (tenant int primary key, realm text, n int, foreign key (realm, n) references keys on delete set null (n)) partition by hash (tenant);
+create table calls_0 partition of calls for values with (modulus 1, remainder 0);
+create table tickets (tenant int primary key, author int not null default 0 references users on delete set default);
+create table models (id int primary key, tenant int);
+create table uses (tenant int primary key, model int references models on delete cascade);
+create table jobs (user_id int references users on delete cascade);
+insert into users (id) values (0), (1), (2);
+insert into keys values ('a', 5, 1);
+insert into models values (7, null);
+insert into jobs values (1);
+insert into members values (1, 1), (20, 1), (1, 2), (20, 2);
+insert into badges values (1, 1), (20, 1);
+insert into calls values (1, 'a', 5), (20, 'a', 5);
+insert into tickets values (1, 1), (20, 1);
+insert into uses values (1, 7), (20, 7);`
+const FILE = {
+  tables: ['members', 'badges', 'debts', 'bills', 'calls', 'tickets', 'models', 'uses'],
+  global: ['users', 'keys'],
+  local: ['jobs'],
+}
+
+const rowsOf = async (db: Client, tenant: number): Promise<string | undefined> =>
+  value(
+    db,
+    `select string_agg(it, ' ' order by it) from (${['members', 'badges', 'calls', 'tickets', 'uses']
+      .map((table) => `select '${table}' || t::text as it from public.${table} t where tenant = ${tenant}`)
+      .join(' union all ')}) found`,
+  )
+const before = (t: number): string =>
+  `badges(${t},1) calls(${t},a,5) members(${t},1,0) members(${t},2,0) tickets(${t},1) uses(${t},7)`
+const after = (t: number): string => `calls(${t},a,) members(${t},2,0) tickets(${t},0)`
+const GRAVES = '(select jsonb_agg(t) from meridian.tombstone t)'
+
+describe.each(findPostgres())('global rows on PostgreSQL $major', (programs) => {
+  let server: PostgresServer
+  let count = 0
+  beforeAll(async () => void (server = await startPostgres({ programs })))
+  afterAll(() => server[Symbol.asyncDispose]())
+
+  async function owning(
+    shard: typeof HOME,
+    schema = SCHEMA,
+    file: object = FILE,
+  ): Promise<{ database: TestDatabase; agent: Client; app: Client }> {
+    const database = await server.createDatabase(`global_${++count}`, schema)
+    const agent = await database.connect()
+    await install(agent, tablesFile.parse({ keyspace: 'shop', column: 'tenant', ...file }), { keyType: 'bigint' })
+    await openShard(agent, shard, HOUR)
+    return { database, agent, app: await database.session() }
+  }
+
+  it('cascades into own tenants, and leaves the others to a sweep by their owner', async () => {
+    const { agent, app } = await owning(HOME)
+    await app.query('begin; delete from users where id = 1; delete from models; commit')
+    expect([await rowsOf(app, 1), await rowsOf(app, 20)]).toEqual([after(1), before(20)])
+    expect(await value(app, 'select array_agg(id order by id) from users')).toEqual([0, 2])
+    expect(await rows(agent, 'select * from meridian.tombstone order by 1')).toEqual([
+      { relation: 'public.keys', key: { realm: 'a', n: 5 } },
+      { relation: 'public.models', key: { id: 7 } },
+      { relation: 'public.users', key: { id: 1 } },
+    ])
+    expect(await value(agent, `select meridian.swept(${GRAVES})`)).toEqual([])
+    expect(await outcome(agent, `select meridian.sweep(${GRAVES}, 20)`)).toBe('NOT_LEADER')
+    await openShard(agent, AWAY, HOUR)
+    // A row whose user is merely late.
+    await agent.query(
+      'begin; set local session_replication_role = replica; insert into public.members values (21, 9); commit',
+    )
+    for (const tenant of [20, 21]) await agent.query(`select meridian.sweep(${GRAVES}, ${tenant})`)
+    expect([await rowsOf(app, 20), await rowsOf(app, 21)]).toEqual([after(20), 'members(21,9,0)'])
+    expect(await value(agent, `select meridian.swept(${GRAVES})`)).toHaveLength(3)
+    await uninstall(agent)
+    expect(await value(agent, `select to_regnamespace('meridian')`)).toBeUndefined()
+  })
+
+  it('refuses what PostgreSQL would refuse, and writes that no cascade covers', async () => {
+    const { agent, app } = await owning(HOME)
+    const withRow = async (row: string, sql: string): Promise<string> => {
+      await agent.query(`set session_replication_role = replica; insert into public.${row}`)
+      const result = await outcome(app, sql)
+      await agent.query('delete from public.bills; delete from public.debts; reset session_replication_role')
+      return result
+    }
+    const remove = 'delete from users where id = 1'
+    expect(await withRow('bills values (20, 1)', remove)).toBe('23503')
+    expect(await withRow('bills values (1, 1)', remove)).toBe('23503')
+    expect(await withRow('debts values (20, 1)', remove)).toBe('23503')
+    expect(await withRow('tickets values (21, 0)', 'delete from users where id = 0')).toBe('23503')
+    expect(await outcome(app, `${remove}; update members set n = 1 where tenant = 20 and user_id = 1`)).toBe('0A000')
+    expect(await outcome(app, `${remove}; delete from members where tenant = 20 and user_id = 1`)).toBe('0A000')
+    // As Django does it.
+    expect(await outcome(app, `delete from members where tenant = 20 and user_id = 1; ${remove}`)).toBe('NOT_LEADER')
+    expect([await rowsOf(app, 1), await rowsOf(app, 20)]).toEqual([before(1), before(20)])
+    expect(await outcome(app, `update keys set realm = 'b'`)).toBe('0A000')
+    expect(await value(agent, `select ${GRAVES}`)).toBeUndefined()
+  })
+
+  it('refuses a deleted key, also to a snapshot from before the delete', async () => {
+    const { database, app } = await owning(HOME)
+    const early = await database.session()
+    await early.query('begin isolation level repeatable read; select from bills')
+    await app.query('delete from users where id = 1')
+    await expect(early.query('insert into users (id) values (1)')).rejects.toMatchObject({ code: '40001' })
+    await early.query('rollback')
+    expect(
+      await outcome(early, 'begin isolation level repeatable read; insert into users (id) values (3); commit'),
+    ).toBe('ok')
+    expect(await outcome(app, 'insert into users (id) values (1)')).toBe('55000')
+    expect(await outcome(app, 'update users set id = 4 where id = 3')).toBe('0A000')
+    expect(await outcome(app, `insert into keys values ('a', 5, 2)`)).toBe('55000')
+    expect(
+      await outcome(
+        app,
+        `insert into keys values ('a', 6, 2); update keys set user_id = 3; update users set mail = id`,
+      ),
+    ).toBe('ok')
+  })
+
+  it('lets a job touch only owned rows, and hides no refusal', async () => {
+    const { database, agent, app: other } = await owning(AWAY)
+    await (
+      await database.connect('postgres')
+    ).query(`alter role app in database ${database.name} set meridian.rows = 'owned'`)
+    const job = await database.session()
+    const touched = async (sql: string): Promise<number | null> => (await job.query(sql)).rowCount
+    expect(await outcome(other, 'update members set n = 1')).toBe('NOT_LEADER')
+    expect(await touched('update members set n = 1')).toBe(2)
+    expect(await touched('delete from calls')).toBe(1)
+    expect(await touched('delete from users')).toBe(0)
+    expect(await touched('delete from models')).toBe(0)
+    expect(await value(other, 'select array_agg(tenant) from members where meridian.owns(tenant)')).toEqual([20, 20])
+    expect(await outcome(job, 'insert into members values (1, 0)')).toBe('NOT_LEADER')
+    expect(await outcome(other, `set meridian.rows = 'own'; delete from uses`)).toBe('22023')
+    await agent.query(`create function public.visit() returns trigger language plpgsql as
+        'begin update users set visits = visits + 1; return null; end';
+      create trigger visit after delete on public.uses for each row execute function public.visit()`)
+    expect(await outcome(job, 'delete from uses')).toBe('0A000')
+    await endLeases(agent)
+    expect(await outcome(job, 'update members set n = 2')).toBe('NO_REGION_LEASE')
+    await openShard(agent, AWAY, HOUR)
+    await freezeShard(agent, AWAY.id)
+    expect(await outcome(job, 'update members set n = 2')).toBe('RANGE_FROZEN')
+  })
+
+  it('raises the sequences of tenant columns, with their offsets and within their types', async () => {
+    const schema = `create table orgs (tenant int generated by default as identity (increment 16 start 3) primary key, n serial);
+      create table teams (tenant serial primary key); alter sequence teams_tenant_seq as bigint increment 16 cache 10`
+    const { agent, app } = await owning(AWAY, schema, { tables: ['orgs', 'teams'] })
+    const draw = (): Promise<unknown> =>
+      value(app, `select array[nextval('orgs_tenant_seq'), nextval('teams_tenant_seq'), nextval('orgs_n_seq')]::int[]`)
+    expect(await draw()).toEqual([3, 1, 1])
+    expect(await raiseSequences(agent, 995n)).toEqual([])
+    expect(await draw()).toEqual([995, 1009, 2])
+    expect(await raiseSequences(agent, 500n)).toEqual([])
+    expect(await raiseSequences(agent, 2n ** 31n - 2n)).toHaveLength(2)
+    expect(await raiseSequences(agent, 2n ** 63n - 1n)).toHaveLength(2)
+    expect(await draw()).toEqual([1011, 1025, 3])
+  })
+})

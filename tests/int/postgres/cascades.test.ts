@@ -1,0 +1,25 @@
+import { describe, expect, it } from 'vitest'
+import { AWAY, startPeople } from '../../support/postgres-people.ts'
+import { sharedServers } from '../../support/postgres-regions.ts'
+
+describe('regions with global rows', () => {
+  const servers = sharedServers(2)
+
+  it('cascade a delete, keep a job to its own rows, and draw new tenants in the last range', async () => {
+    await using people = await startPeople(servers)
+    const { regions } = people
+    const { us, eu } = regions
+    const app = await us.database.session()
+    await app.query('delete from users where id = 1')
+    await people.swept([2, 3, 4, 5])
+    await app.query('insert into users values (1)')
+
+    await app.query(`set meridian.rows = 'owned'`)
+    expect((await app.query('delete from badges returning tenant')).rows).toEqual(Array(4).fill({ tenant: '5' }))
+
+    await regions.until('a tenant is born', () => eu.sql('insert into orgs default values'))
+    expect(Number((await eu.sql('select tenant from orgs'))[0]?.['tenant'])).toBeGreaterThanOrEqual(AWAY)
+    expect(await us.sql('insert into orgs default values returning tenant')).toEqual([{ tenant: '1' }])
+    expect(await regions.differences()).toEqual([])
+  })
+})

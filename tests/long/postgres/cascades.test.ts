@@ -1,0 +1,129 @@
+import { describe, expect, it } from 'vitest'
+import { at } from '../../support/postgres-bank.ts'
+import { AWAY, startPeople } from '../../support/postgres-people.ts'
+import { dropSlots, sharedServers } from '../../support/postgres-regions.ts'
+import type { PostgresRegions, Site } from '../../support/postgres-regions.ts'
+
+const REUSE = 'its cascade has not ended'
+
+/** Makes the sweeps of this database fail, as a trigger of the application can. @returns undoes that */
+async function obstruct(site: Site): Promise<() => Promise<unknown>> {
+  await site.sql(`create function refuse() returns trigger language plpgsql as $$ begin raise 'not now'; end $$;
+    create trigger refuse before delete on badges for each row execute function refuse()`)
+  return () => site.sql('drop function refuse cascade')
+}
+
+const remove = ({ until }: PostgresRegions, home: Site, user: number): Promise<unknown> =>
+  until('the user is deleted', () => home.sql(`delete from users where id = ${user}`))
+
+describe('the cascade of a deleted global row', () => {
+  const servers = sharedServers(3)
+
+  it('survives kills of the agents before, in and after the sweep', async () => {
+    await using people = await startPeople(servers.slice(0, 2))
+    const { regions } = people
+    const { us, eu } = regions
+    await eu.stopAgent()
+    await remove(regions, us, 1)
+    await people.arrived(eu, 1)
+    await expect(us.sql('insert into users values (1)')).rejects.toThrow(REUSE)
+
+    const holder = await eu.database.session('meridian')
+    await holder.query('begin; select from tickets where author = 1 for update')
+    const startUntilHalfSwept = async (): Promise<void> => {
+      await eu.startAgent()
+      await regions.settled()
+      const [since] = await eu.sql('select now()::text')
+      const waiting = `select from pg_stat_activity where wait_event_type = 'Lock' and query ~ 'meridian.sweep' and query_start > $1`
+      await regions.until('the sweep is half done', async () => (await eu.sql(waiting, [since?.['now']])).length > 0)
+    }
+    await startUntilHalfSwept()
+    await eu.stopAgent()
+    await startUntilHalfSwept()
+    await us.stopAgent()
+    await holder.query('rollback')
+    await people.swept([2, 3, 4, 5], regions.sites, 1)
+    await us.startAgent()
+    await people.swept([2, 3, 4, 5])
+    expect(await regions.differences()).toEqual([])
+  })
+
+  it('is finished by the next owner of the tenant, and by the next home', async () => {
+    await using people = await startPeople(servers)
+    const { regions } = people
+    const { us, eu } = regions
+    await obstruct(eu)
+    await remove(regions, us, 1)
+    await regions.noted(eu, new RegExp(`tenant ${AWAY}: the cascade .* not now`))
+    await regions.until('the home moves', () => regions.command('range transfer shop/ --to eu'))
+    await regions.settled()
+    await expect(eu.sql('insert into users values (1)')).rejects.toThrow(REUSE)
+    await regions.until('the tenant moves', () => regions.command(`range transfer ${at(AWAY)} --to ap`))
+    await people.swept([2, 3, 4, 5])
+    expect(await regions.differences()).toEqual([])
+  })
+
+  it('is run again after a takeover that lost the sweep, and waits for the region that is down', async () => {
+    await using people = await startPeople(servers.slice(0, 2))
+    const { regions } = people
+    const { us, eu } = regions
+    const allow = await obstruct(eu)
+    await remove(regions, us, 1)
+    await regions.noted(eu, /not now/)
+    regions.cutStreams('eu', true)
+    await allow()
+    await people.swept([2, 3, 4, 5], [eu], 1)
+    regions.cutOff('eu', true)
+    await regions.failOver('eu')
+    await people.swept([2, 3, 4, 5], [us], 1)
+    await regions.noted(us, /cannot be used again until eu-pg answers/)
+    regions.cutOff('eu', false)
+    await people.swept([2, 3, 4, 5])
+    await regions.settled()
+    expect(await regions.differences()).toEqual([])
+  })
+
+  it('goes on after a takeover of the home, and a lost delete sweeps nothing', async () => {
+    await using people = await startPeople(servers.slice(0, 2))
+    const { regions } = people
+    const { us, eu } = regions
+    const allow = await obstruct(eu)
+    await remove(regions, us, 1)
+    await people.arrived(eu, 1)
+    regions.cutStreams('us', true)
+    await remove(regions, us, 2)
+    regions.cutOff('us', true)
+    await regions.failOver('us')
+    await allow()
+    await people.swept([2, 3, 4, 5], [eu], 1)
+    regions.cutOff('us', false)
+    await people.swept([2, 3, 4, 5])
+    await regions.settled()
+    expect(await regions.differences()).toEqual([])
+  })
+
+  it('reaches a tenant that the home lacks, through a new copy of the home', async () => {
+    await using people = await startPeople(servers.slice(0, 2))
+    const { regions } = people
+    const { us, eu } = regions
+    await regions.command(`replication set ${at(AWAY)} --standbys none`)
+    await regions.until('the home lacks the tenant', async () => {
+      return (
+        (await us.sql(`select from members where tenant = ${AWAY} union select from tickets where tenant = ${AWAY}`))
+          .length === 0
+      )
+    })
+    await eu.sql(`insert into bills values (${AWAY}, 2)`)
+    regions.cutStreams('us', true)
+    await remove(regions, us, 1)
+    await dropSlots(us, `slot_name !~ 'spare'`)
+    regions.cutStreams('us', false)
+    await people.swept([2, 3, 4, 5])
+
+    await remove(regions, us, 2)
+    await regions.noted(eu, /rows of public.bills refer to a deleted row of public.users/)
+    await people.swept([3, 4, 5], regions.sites, 1)
+    await eu.sql('delete from bills')
+    await people.swept([3, 4, 5])
+  })
+})
