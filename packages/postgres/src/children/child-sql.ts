@@ -37,28 +37,39 @@ create table if not exists meridian.child_table (
   via_column name not null,
   via_number smallint not null,
   parent regclass not null,
-  parent_column name not null
+  parent_column name not null,
+  -- The foreign key has more columns than via.
+  is_composite boolean not null
 );
 delete from meridian.child_table where not exists (select from pg_class where oid = relation);
 
 create or replace function meridian.follow_parent() returns trigger language plpgsql
-  security definer set search_path = pg_catalog, pg_temp set plan_cache_mode = force_generic_plan as $$
+  security definer set search_path = pg_catalog, pg_temp set plan_cache_mode = force_generic_plan set enable_seqscan = off set jit = off as $$
 declare
   child record;
+  link record;
+  is_kept boolean;
   own text;
   wanted text;
   is_loose boolean;
   has_parent boolean;
 begin
-  select t.attname as tenant, t.attnotnull as is_required, c.via_column as via, link.* into child
-  from meridian.child_table c cross join lateral ${recordedColumn('tenant')} t left join lateral (
-    select conname, format('(select num_nulls(%s) > 0) loose left join (select true, p.%I::text from %s p where %s) parent on true',
-             own_key, p.attname, confrelid::regclass, condition) as lookup
-    from ${recordedColumn('via')} v
-      join pg_constraint k on conrelid = c.relation and contype = 'f' and conparentid = 0 and v.attnum = any(conkey)
+  select c.*, t.attname as tenant, t.attnotnull as is_required, v.attname as via, v.attnum into child
+  from meridian.child_table c cross join lateral ${recordedColumn('tenant')} t left join lateral ${recordedColumn('via')} v on true
+  where c.relation = coalesce(pg_partition_root(tg_relid), tg_relid);
+  if not found then return new; end if;
+  if tg_op = 'UPDATE' and child.via is not null and not child.is_composite then
+    execute format('select ($1).%1$I = ($2).%1$I and ($1).%2$I::text = ($2).%2$I::text collate "C"', child.tenant, child.via)
+      into is_kept using new, old;
+    if is_kept then return new; end if;
+  end if;
+
+  select conname, format('(select num_nulls(%s) > 0) loose left join (select true, p.%I::text from %s p where %s) parent on true',
+             own_key, p.attname, confrelid::regclass, condition) as lookup into link
+    from pg_constraint k
       cross join lateral coalesce(pg_partition_root(confrelid), confrelid) root
       join pg_attribute p on p.attrelid = confrelid and p.attname = coalesce(
-        (select tenant_column from meridian.listed_table where relation = root), case root when c.parent then c.parent_column end)
+        (select tenant_column from meridian.listed_table where relation = root), case root when child.parent then child.parent_column end)
       cross join lateral (
         select string_agg(format('($1).%I', mine), ', ') as own_key,
                string_agg(format('p.%I %s ($1).%I', theirs, equals, mine), ' and ') as condition
@@ -67,14 +78,13 @@ begin
                           (select attname from pg_attribute where attrelid = confrelid and attnum = confkey[n]) as theirs,
                           (select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
                            from pg_operator where oid = conpfeqop[n]) as equals) pair) key
-    order by root = c.parent desc, cardinality(conkey), conname limit 1) link on true
-  where c.relation = coalesce(pg_partition_root(tg_relid), tg_relid);
-  if not found then return new; end if;
-  execute format('select ($1).%I::text, * from %s', child.tenant, coalesce(child.lookup, '(select true, false, null) loose'))
+    where conrelid = child.relation and contype = 'f' and conparentid = 0 and child.attnum = any(conkey)
+    order by root = child.parent desc, cardinality(conkey), conname limit 1;
+  execute format('select ($1).%I::text, * from %s', child.tenant, coalesce(link.lookup, '(select true, false, null) loose'))
     into own, is_loose, has_parent, wanted using new;
 
   if wanted is not null and own is distinct from wanted and (own is not null or tg_when = 'AFTER') then
-    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = child.conname,
+    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = link.conname,
       message = format('meridian: a row of %I and its parent belong to different tenants', tg_table_name),
       hint = case when tg_when = 'AFTER' then 'Insert the parent first, or name its tenant with meridian.key.'
         when tg_op = 'UPDATE' then 'Insert a new row, and delete the old one.'
@@ -90,8 +100,8 @@ begin
       (select nullif(current_setting(name, true), '') from meridian.tenant_setting));
     if wanted is null and child.is_required then
       raise exception using errcode = case when is_loose then '23502' else '23503' end,
-        schema = tg_table_schema, table = tg_table_name, constraint = coalesce(child.conname, ''),
-        message = format('meridian: a row of %I has no parent by %I, so its tenant is unknown', tg_table_name, child.via),
+        schema = tg_table_schema, table = tg_table_name, constraint = coalesce(link.conname, ''),
+        message = format('meridian: a row of %I has no parent by %I, so its tenant is unknown', tg_table_name, coalesce(child.via, child.via_column)),
         hint = 'Insert the parent first, or name its tenant with meridian.key.';
     end if;
   end if;

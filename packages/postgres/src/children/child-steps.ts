@@ -60,7 +60,8 @@ function linkStep(table: Sharded, via: Via): Step {
   ]
   const record = `delete from meridian.child_table where relation = ${quoteText(name)}::regclass;
 insert into meridian.child_table
-  select attrelid, t.attname, t.attnum, v.attname, v.attnum, ${quoteText(quoteTable(parent))}, ${quoteText(parent.tenant.name)}
+  select attrelid, t.attname, t.attnum, v.attname, v.attnum, ${quoteText(quoteTable(parent))}, ${quoteText(parent.tenant.name)},
+    ${via.key.columns.length > 1}
   from pg_attribute t join pg_attribute v using (attrelid)
   where attrelid = ${quoteText(name)}::regclass and t.attname = ${quoteText(tenant.name)} and v.attname = ${quoteText(via.column)};`
   return {

@@ -71,6 +71,21 @@ describe.each(findPostgres())('child tables on PostgreSQL $major', (programs) =>
     expect(await tenantsOf(db, 'notes')).toBe('1:2 2: 3:1 4: 5:2')
   })
 
+  it('follow a key of several columns to a partitioned parent', async () => {
+    const database = await server.createDatabase(
+      'composite',
+      `create table runs (id int, day int, t text not null, primary key (id, day)) partition by list (day);
+       create table runs1 partition of runs default; insert into runs values (1, 1, 'a'), (1, 2, 'b'), (1, 3, 'a');
+       create table steps (id int primary key, run int not null, day int not null, foreign key (run, day) references runs);
+       insert into steps values (1, 1, 1)`,
+    )
+    const [db, app] = [await database.connect(), await database.session()]
+    await install(db, file(['runs', { name: 'steps', via: 'run' }]), { keyType: 'text', adopt: true })
+    await app.query('insert into steps values (2, 1, 2); update steps set day = 3 where id = 1')
+    await expect(app.query('update steps set day = 2')).rejects.toThrow('different tenants')
+    expect(await tenantsOf(db, 'steps')).toBe('1:a 2:b')
+  })
+
   it('follow renamings, and let migrations drop the key, the parent and the child', async () => {
     const database = await server.createDatabase('migrated', SHOP)
     const [db, app] = [await database.connect(), await database.session('meridian')]
