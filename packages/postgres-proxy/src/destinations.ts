@@ -4,8 +4,11 @@ import { compareEnds, compareTokens, messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { FenceWatch, isValid } from './fence-watch.ts'
 import type { ReadLease } from './fence-watch.ts'
+import { keyNamesOf } from './login/key-names.ts'
+import type { KeyNames } from './login/key-names.ts'
 import type { Routes, ServedKeyspace } from './routes.ts'
 import type { ServerConnection, ServerLogin } from './server-connection.ts'
+import { TypeLists } from './session/type-lists.ts'
 import { SqlError, SQLSTATE } from './wire/sql-error.ts'
 
 const WHY: Readonly<Record<NoRouteReason, string>> = {
@@ -32,6 +35,9 @@ export class Destinations implements Disposable {
   version = 0
   /** Statements that wait in a database for its fence. */
   ahead = 0
+  /** The settings that name the tenant. */
+  keyNames: KeyNames
+  readonly typeLists = new TypeLists()
   readonly running = new Set<Running>()
   readonly #routes: Routes
   readonly #unsubscribe: () => void
@@ -43,6 +49,7 @@ export class Destinations implements Disposable {
 
   constructor(keyspace: ServedKeyspace, routes: Routes, onMapChange: () => void) {
     this.keyspace = keyspace
+    this.keyNames = keyNamesOf(keyspace.setting)
     this.#routes = routes
     this.#unsubscribe = routes.subscribe((starts) => {
       this.version++
@@ -100,6 +107,7 @@ export class Destinations implements Disposable {
     if (known?.isSpent === false) return known
     const watch = new FenceWatch(address, login, this.keyspace, {
       onChange: () => this.#wake(),
+      onSetting: (name) => void (this.keyNames = keyNamesOf(name)),
       onAbort: (processId) =>
         this.running
           .values()

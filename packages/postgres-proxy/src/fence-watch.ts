@@ -91,6 +91,8 @@ const leaseFor = (shard: ShardRow, state: ReadLease['state']): ReadLease => ({
 })
 
 export interface FenceEvents {
+  /** The fence has told the application's own name for `meridian.key`. */
+  onSetting(name: string | undefined): void
   onChange(): void
   /** The transaction of this process of the database holds up a freeze. */
   onAbort(processId: number): void
@@ -287,6 +289,7 @@ export class FenceWatch {
     const nowMs = systemClock.nowMs()
     const isUsable = (lease?: ReadLease): boolean => lease?.state === 'held' && lease.isOpen && nowMs < lease.untilMs
     let hasChanged = fence.shards !== this.#fence?.shards
+    if (fence.setting !== this.#fence?.setting) this.#events.onSetting(fence.setting ?? undefined)
     this.#fence = fence
     this.#sentAtMs = sentAtMs
     this.#isBehind = false

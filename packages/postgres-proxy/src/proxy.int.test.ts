@@ -101,7 +101,8 @@ describe('routing', () => {
 
   it.each([
     ['begin', 'set meridian.key = 100', '25001'],
-    ['begin', 'set local meridian.key = 100', '0A000'],
+    ['begin; set local meridian.key = 2', 'set local meridian.key = 100', '25001'],
+    [`begin; insert into notes values (1)`, 'set local meridian.key = 100', '25001'],
     ['select 1', 'select 1; set meridian.key = 100', '0A000'],
     ['select 1', `set meridian.key = 'abc'`, '22023'],
   ])('after "%s", "%s" ends the session, so nothing runs for the wrong tenant', async (first, second, code) => {

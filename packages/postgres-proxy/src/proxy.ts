@@ -4,13 +4,14 @@ import { TLSSocket } from 'node:tls'
 import type { SecureContext } from 'node:tls'
 import { LinkedAbort, systemClock, withTimeLimit } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
+import { GLOBAL_WRITES } from '@meridian/postgres'
 import { formatMs, quoted } from '@meridian/topology'
 import { Cancels } from './cancels.ts'
 import { Destinations } from './destinations.ts'
 import type { Way } from './dial.ts'
 import { checkLogin } from './login/client-login.ts'
 import type { KeysFor } from './login/client-login.ts'
-import { KEY_SETTING, readOpening } from './login/opening.ts'
+import { readOpening } from './login/opening.ts'
 import type { Startup } from './login/opening.ts'
 import type { Users } from './login/users.ts'
 import type { Routes, ServedKeyspace } from './routes.ts'
@@ -149,7 +150,7 @@ export class PostgresProxy implements AsyncDisposable {
     const plain = client.socket
     const greet = async (signal: AbortSignal) => {
       try {
-        const opening = await readOpening(client, clientTls?.context(), signal)
+        const opening = await readOpening(client, clientTls?.context(), signal, this.#destinations.keyNames.all)
         if (opening.kind === 'cancel') {
           await this.#cancels.carryOut(opening, signal)
           return undefined
@@ -186,8 +187,8 @@ export class PostgresProxy implements AsyncDisposable {
     if (this.#sessions.size + this.#opening >= connections)
       throw new SqlError(SQLSTATE.tooManyConnections, `the proxy has its limit of ${connections} connections`)
     const key = tenant === undefined ? undefined : destinations.keyOf(tenant)
-    const parameters = new Map(startup.parameters).set('database', asBytes(database))
-    if (tenant !== undefined) parameters.set(KEY_SETTING, asBytes(tenant))
+    const parameters = new Map(startup.parameters).set('database', asBytes(database)).set(GLOBAL_WRITES.watched, 'on')
+    if (tenant !== undefined) for (const setting of destinations.keyNames.all) parameters.set(setting, asBytes(tenant))
     const login = { parameters, keysFor, wayTo }
     // Pools give up and connect again. Their earlier logins must not keep the places, nor reach the database.
     using wanted = new LinkedAbort(this.#stopping.signal)

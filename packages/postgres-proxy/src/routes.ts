@@ -8,6 +8,8 @@ export interface ServedKeyspace {
   /** The name of its database, in every region. */
   readonly database: string
   readonly keyType: KeyType
+  /** The application's own name for `meridian.key`, until a fence tells another. */
+  readonly setting?: string | undefined
 }
 
 /** What the proxy needs of the map. */

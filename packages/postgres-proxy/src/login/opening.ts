@@ -3,14 +3,14 @@ import type { SecureContext } from 'node:tls'
 import { asText, Fields, message, OPENING, SERVER } from '../wire/messages.ts'
 import type { Peer } from '../wire/peer.ts'
 import { SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
+import { KEY_SETTING } from './key-names.ts'
 
 /** As in PostgreSQL. */
 export const OPENING_BYTES_MAX = 10_000
-export const KEY_SETTING = 'meridian.key'
 export const ALPN = ['postgresql']
 /** The first byte of a TLS handshake. No length of an opening packet begins with it. */
 const TLS_HANDSHAKE = 0x16
-const KEY_OPTION = /(?:^|\s)(?:-c\s*|--)meridian\.key=((?:\\.|[^\s\\])*)/gis
+const OPTION = /(?:^|\s)(?:-c\s*|--)([\w.]+)=((?:\\.|[^\s\\])*)/gs
 
 export interface CancelRequest {
   readonly kind: 'cancel'
@@ -38,6 +38,7 @@ export async function readOpening(
   client: Peer,
   tls: SecureContext | undefined,
   signal: AbortSignal,
+  keyNames: readonly string[] = [KEY_SETTING],
 ): Promise<CancelRequest | Startup> {
   const { reader } = client
   const secure = (secureContext: SecureContext, read?: Buffer): void =>
@@ -61,7 +62,7 @@ export async function readOpening(
     const code = fields.int32()
     if (code === OPENING.cancel || code === OPENING.passedCancel)
       return { kind: 'cancel', key: fields.bytes(8), isPassed: code === OPENING.passedCancel }
-    if (code !== OPENING.tls && code !== OPENING.gss) return startupOf(code, fields, client)
+    if (code !== OPENING.tls && code !== OPENING.gss) return startupOf(code, fields, client, keyNames)
     if (asked.has(code)) throw violation('encryption was asked for twice')
     asked.add(code)
     if (code === OPENING.tls && tls !== undefined) {
@@ -71,7 +72,7 @@ export async function readOpening(
   }
 }
 
-function startupOf(version: number, fields: Fields, client: Peer): Startup {
+function startupOf(version: number, fields: Fields, client: Peer, keyNames: readonly string[]): Startup {
   if (version >>> 16 !== 3)
     throw new SqlError(
       SQLSTATE.notSupported,
@@ -83,28 +84,33 @@ function startupOf(version: number, fields: Fields, client: Peer): Startup {
   for (const name of extensions) parameters.delete(name)
   if (version !== OPENING.version3 || extensions.length > 0)
     client.socket.write(message(SERVER.negotiate, OPENING.version3, extensions.length, ...extensions))
-  return { kind: 'startup', ...whoAndWhere(parameters), parameters }
+  return { kind: 'startup', ...whoAndWhere(parameters, keyNames), parameters }
 }
 
 /** Takes the name of the database and the tenant out of `parameters`. @throws SqlError */
-export function whoAndWhere(parameters: Map<string, string>): Pick<Startup, 'user' | 'keyspace' | 'tenant'> {
+export function whoAndWhere(
+  parameters: Map<string, string>,
+  keyNames: readonly string[] = [KEY_SETTING],
+): Pick<Startup, 'user' | 'keyspace' | 'tenant'> {
   const user = asText(parameters.get('user') ?? '', 'the user')
   if (user === '') throw new SqlError(SQLSTATE.loginRefused, 'the startup packet names no user')
   if (!/^(false|off|no|0)$/i.test(parameters.get('replication') ?? 'off'))
     throw new SqlError(SQLSTATE.notSupported, 'the proxy takes no replication connection', 'Connect to the database.')
   const [keyspace = '', ...afterSlash] = (parameters.get('database') ?? '').split('/')
-  const options = [...(parameters.get('options') ?? '').matchAll(KEY_OPTION)]
+  const options = [...(parameters.get('options') ?? '').matchAll(OPTION)]
   const [tenant, other] = new Set(
     [
       afterSlash.length === 0 ? undefined : afterSlash.join('/'),
-      parameters.get(KEY_SETTING),
-      options.at(-1)?.[1]?.replace(/\\(.)/gs, '$1'),
+      ...keyNames.flatMap((name) => [
+        parameters.get(name),
+        options.findLast((option) => option[1]?.toLowerCase() === name)?.[2]?.replace(/\\(.)/gs, '$1'),
+      ]),
     ].filter((each) => each !== undefined),
   )
   if (other !== undefined)
     throw new SqlError(SQLSTATE.invalidValue, `the name of the database and ${KEY_SETTING} name different tenants`)
   parameters.delete('database')
-  parameters.delete(KEY_SETTING)
+  for (const name of keyNames) parameters.delete(name)
   return {
     user,
     keyspace: asText(keyspace, 'the name of the database') || user,

@@ -10,12 +10,12 @@ import type { Ending } from './sql-effects.ts'
 const CANCEL_EVERY_MS = 200
 const LOOK_EVERY_MS = 5
 const FAIL = statement(`select meridian.refuse('NOT_LEADER', 'The proxy aborts this transaction.')`, [])
-const ROLLBACK = statement('rollback', [])
+export const ROLLBACK = statement('rollback', [])
 /** Leaves a database in an aborted transaction. */
 export const BEGIN_AND_FAIL: readonly Buffer[] = [statement('begin', []), FAIL]
 
 /** Answers that tell nothing about rows. */
-const HARMLESS = new Set<number | string | undefined>([
+export const HARMLESS = new Set<number | string | undefined>([
   SERVER.parseComplete,
   SERVER.bindComplete,
   SERVER.closeComplete,
@@ -25,6 +25,7 @@ const HARMLESS = new Set<number | string | undefined>([
   SERVER.copyIn,
   SERVER.ready,
   'BEGIN',
+  'START TRANSACTION',
   'ROLLBACK',
 ])
 

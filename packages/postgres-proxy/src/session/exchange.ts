@@ -7,7 +7,7 @@ const OPEN_MAX = 16_384
 const DETAIL_BYTES_MAX = 64 * 1024
 
 /**
- * Of the current message of a database: the status of ReadyForQuery, the tag of CommandComplete, or the code of an error.
+ * Of the current message of a database: the status of ReadyForQuery, the tag of CommandComplete, or the code of an error or notice.
  * Undefined until it is here.
  */
 export function detailOf(reader: MessageReader): string | undefined {
@@ -16,12 +16,13 @@ export function detailOf(reader: MessageReader): string | undefined {
     const status = reader.firstByte()
     return status === undefined ? undefined : String.fromCharCode(status)
   }
-  if ((type !== SERVER.commandComplete && type !== SERVER.error) || size > DETAIL_BYTES_MAX) return ''
+  const hasCode = type === SERVER.error || type === SERVER.notice
+  if ((type !== SERVER.commandComplete && !hasCode) || size > DETAIL_BYTES_MAX) return ''
   const whole = reader.peek(size)
-  return whole && (type === SERVER.error ? errorOf(whole).code : new Fields(whole).string())
+  return whole && (hasCode ? errorOf(whole).code : new Fields(whole).string())
 }
 
-const endsBatch = (type: number | undefined): boolean =>
+export const endsBatch = (type: number | undefined): boolean =>
   type === CLIENT.sync || type === CLIENT.query || type === CLIENT.functionCall
 
 /**

@@ -1,33 +1,14 @@
 import type { MessageReader } from '../wire/message-reader.ts'
-import { CLIENT, errorOf, Fields, HEADER_BYTES } from '../wire/messages.ts'
+import { CLIENT, Fields, messagesOf } from '../wire/messages.ts'
 import { Outbox } from '../wire/outbox.ts'
 
 const BATCH_BYTES_MAX = 64 * 1024
-const ERROR_BYTES_MAX = 8192
 const NAMES_MAX = 4096
 /** PostgreSQL ignores the rest of a name. */
 export const NAME_BYTES = 63
 /** One statement that cannot commit a part of its work, as CALL and DO can. */
 const ATOMIC = /^\s*(?:insert|update|delete|merge|with|select)\b[^;]*(?:;\s*)?$/i
 const BEGIN = /^\s*(?:begin|start)\b[^;]*(?:;\s*)?$/i
-
-/** Whether the current message of a database, an error, comes from the fence. */
-export function isFenceRefusal(reader: MessageReader): boolean {
-  const whole = reader.size <= ERROR_BYTES_MAX ? reader.peek(reader.size) : undefined
-  const error = whole && errorOf(whole)
-  return error?.code === '40001' && error.message.startsWith('meridian: ')
-}
-
-/** None unless all are whole. */
-function messagesOf(batch: Buffer): Buffer[] {
-  const messages: Buffer[] = []
-  for (let at = 0; at < batch.length;) {
-    const size = at + HEADER_BYTES <= batch.length ? 1 + batch.readInt32BE(at + 1) : 0
-    if (size < HEADER_BYTES || at + size > batch.length) return []
-    messages.push(batch.subarray(at, (at += size)))
-  }
-  return messages
-}
 
 /**
  * The last batch, while it is a whole transaction of which the client has seen nothing. If the fence refuses it, it can be
@@ -57,6 +38,11 @@ export class LoneStatement {
   /** Of each Parse of a named statement. It may fail, so a name stays suspect. */
   prepared(name: string, sql: string): void {
     if (!ATOMIC.test(sql) && (this.#others?.add(name).size ?? 0) > NAMES_MAX) this.#others = undefined
+  }
+
+  /** Whether a named statement cannot commit a part of its work. */
+  isAtomic(name: string): boolean {
+    return this.#others?.has(name.slice(0, NAME_BYTES)) === false
   }
 
   forget(): void {
@@ -90,7 +76,7 @@ export class LoneStatement {
     const bind = fieldsOf(CLIENT.bind)
     bind.string()
     const name = bind.string().slice(0, NAME_BYTES)
-    if (!types.startsWith('P')) return name !== '' && this.#others?.has(name) === false
+    if (!types.startsWith('P')) return name !== '' && this.isAtomic(name)
     // A named statement exists now, and cannot be prepared again.
     const parse = fieldsOf(CLIENT.parse)
     return name === '' && parse.string() === '' && ATOMIC.test(parse.string())

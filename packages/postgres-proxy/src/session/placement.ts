@@ -69,7 +69,8 @@ export class Placement {
   }
 
   set key(key: Key | undefined) {
-    this.#hasChangedTenant ||= key !== this.#key
+    if (key === this.#key) return
+    this.#hasChangedTenant = true
     this.#key = key
     this.#settledAt = -1
   }
@@ -179,7 +180,7 @@ export class Placement {
           throw error
         }
         const left = { server: this.server, had: state }
-        this.server = await restored(await opening, state, watch, step)
+        this.server = await this.#restored(await opening, state, watch, step)
         onMove()
         if (mayReturn && !signal.aborted) this.#keep(left)
         else left.server.close()
@@ -211,7 +212,9 @@ export class Placement {
   }
 
   async #readState(watch: StatementWatch, step: Step): Promise<SessionState> {
-    const state = await step((limited) => readState(this.server, watch, limited)).catch((error: unknown) => {
+    const state = await step((limited) =>
+      readState(this.server, watch, this.#options.destinations.typeLists, limited),
+    ).catch((error: unknown) => {
       throw cannotMove(`its database did not tell its state: ${messageOf(error)}`)
     })
     if (state.obstacles.length > 0) throw cannotMove(`it has ${state.obstacles.join(' and ')}`)
@@ -232,7 +235,25 @@ export class Placement {
   ): Promise<Spare> {
     const spare = await this.#take(address, step)
     const had = await reading
-    return had === undefined ? spare : { server: await restored(spare, had, watch, step), had }
+    return had === undefined ? spare : { server: await this.#restored(spare, had, watch, step), had }
+  }
+
+  async #restored(
+    { server, had }: Spare,
+    state: SessionState,
+    watch: StatementWatch,
+    step: Step,
+  ): Promise<ServerConnection> {
+    if (had === state) return server
+    try {
+      await step((limited) =>
+        restoreState(server, state, had, watch.unnamed, this.#options.destinations.typeLists, limited),
+      )
+      return server
+    } catch (error) {
+      server.close()
+      throw error instanceof SqlError ? cannotMove(`the other database refuses its state: ${error.message}`) : error
+    }
   }
 
   async #take(address: string, step: Step): Promise<Spare> {
@@ -302,22 +323,6 @@ async function hold(
       )
     if (version === destinations.version) await destinations.changed(Math.min(notYet.pauseMs, leftMs), signal)
     signal.throwIfAborted()
-  }
-}
-
-async function restored(
-  { server, had }: Spare,
-  state: SessionState,
-  watch: StatementWatch,
-  step: Step,
-): Promise<ServerConnection> {
-  if (had === state) return server
-  try {
-    await step((limited) => restoreState(server, state, had, watch.unnamed, limited))
-    return server
-  } catch (error) {
-    server.close()
-    throw error instanceof SqlError ? cannotMove(`the other database refuses its state: ${error.message}`) : error
   }
 }
 

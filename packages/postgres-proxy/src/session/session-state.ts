@@ -1,10 +1,9 @@
-import { KEY_SETTING } from '../login/opening.ts'
+import { isDeepStrictEqual } from 'node:util'
 import { closeStatement, OWN_STATEMENT, parseStatement, statement } from '../server-connection.ts'
 import type { ServerConnection } from '../server-connection.ts'
 import type { StatementWatch } from './statement-watch.ts'
-
-/** Types from this OID on were made by users, and have another OID in each database. */
-const FIRST_USER_OID = 16_384
+import { FIRST_USER_OID } from './type-lists.ts'
+import type { TypeLists } from './type-lists.ts'
 
 /** Values travel as hex of UTF-8, because they can change `client_encoding` on the way. */
 const hex = (sql: string): string => `pg_catalog.encode(pg_catalog.convert_to(${sql}, 'UTF8'), 'hex')`
@@ -41,16 +40,21 @@ export interface SessionState {
 export async function readState(
   server: ServerConnection,
   watch: StatementWatch,
+  typeLists: TypeLists,
   signal: AbortSignal,
 ): Promise<SessionState> {
   const names = [...watch.settings, ...IDENTITY].map((name) => [name])
-  const rows = await server.ask([statement(READ, []), statement(READ_ONE, ...names)], signal)
+  const rows = await server.ask(
+    [statement(READ, []), statement(READ_ONE, ...names), typeLists.question(server.address)],
+    signal,
+  )
+  typeLists.note(server.address, rows)
   const settings: string[][] = []
   const prepared = new Map<string, Buffer>()
   const obstacles = watch.hasUnknownSetting ? ['settings whose names the proxy could not read'] : []
   for (const [kind, name = '', value, oids = ''] of rows) {
     if (kind === 'obstacle') obstacles.push(name)
-    else if (value === undefined) continue
+    else if (value === undefined || kind === 'types') continue
     else if (kind === 'setting') settings.push([name, value])
     else {
       // With 0, the database infers the type.
@@ -62,8 +66,8 @@ export async function readState(
 }
 
 /** The tenant that the session has set; empty if none. @throws as `ask` */
-export async function readTenant(server: ServerConnection, signal: AbortSignal): Promise<string> {
-  const [row] = await server.ask([statement(READ_ONE, [KEY_SETTING])], signal)
+export async function readTenant(server: ServerConnection, setting: string, signal: AbortSignal): Promise<string> {
+  const [row] = await server.ask([statement(READ_ONE, [setting])], signal)
   return Buffer.from(row?.[2] ?? '', 'hex').toString()
 }
 
@@ -78,18 +82,21 @@ export async function restoreState(
   state: SessionState,
   had: SessionState | undefined,
   unnamed: Buffer | undefined,
+  typeLists: TypeLists,
   signal: AbortSignal,
 ): Promise<void> {
   const differing = (from: SessionState | undefined, to: SessionState | undefined): [string, Buffer][] =>
     [...(from?.prepared ?? [])].filter(([name, parse]) => to?.prepared.get(name)?.equals(parse) !== true)
+  if (unnamed === undefined && isDeepStrictEqual(had, state)) return
   const resets = had === undefined ? [] : ['reset session authorization', 'reset role', 'reset all']
   const messages = [
     ...resets.map((text) => statement(text, [])),
+    typeLists.question(server.address),
     statement(SET_ONE, ...state.settings),
     closeStatement(''),
     ...differing(had, state).map(([name]) => closeStatement(name)),
     ...differing(state, had).map(([, parse]) => parse),
   ]
   // The unnamed statement is most often used up, and may be one that cannot be parsed again.
-  await server.ask(messages, signal, unnamed)
+  typeLists.note(server.address, await server.ask(messages, signal, unnamed))
 }

@@ -1,26 +1,39 @@
 import { systemClock } from '@meridian/loop'
-import { messageOf } from '@meridian/topology'
+import { GLOBAL_WRITES } from '@meridian/postgres'
+import { keyBytes, messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
-import { KEY_SETTING } from '../login/opening.ts'
+import { KEY_SETTING } from '../login/key-names.ts'
+import { closeStatement } from '../server-connection.ts'
 import type { ServerConnection } from '../server-connection.ts'
 import { CLIENT, FAILED, fatal, FLUSH, IDLE, message, ready, SERVER } from '../wire/messages.ts'
 import { Outbox } from '../wire/outbox.ts'
 import { READ_AHEAD_BYTES } from '../wire/peer.ts'
 import type { Peer } from '../wire/peer.ts'
 import { SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
-import { AbortedTransaction, BEGIN_AND_FAIL, unlessRefused } from './aborted-transaction.ts'
+import { AbortedTransaction, BEGIN_AND_FAIL, HARMLESS, ROLLBACK, unlessRefused } from './aborted-transaction.ts'
+import { awaitReaders, NOT_EVERYWHERE } from './await-readers.ts'
 import { detailOf, Exchange } from './exchange.ts'
-import { isFenceRefusal } from './lone-statement.ts'
+import { fenceRefusal, writtenGlobalTable } from './fence-words.ts'
+import type { Refusal } from './fence-words.ts'
 import type { Permit, PermitEvents } from './permit.ts'
 import type { Ahead, Placement } from './placement.ts'
+import { failedReplay, plainBegin, Replay, withSetting } from './replay.ts'
 import { AHEAD_MAX, lostAhead, sendAhead } from './send-ahead.ts'
 import { readTenant } from './session-state.ts'
 import { KEY_HINT, StatementWatch } from './statement-watch.ts'
+import type { Meaning, Naming } from './statement-watch.ts'
+import { Tenancy } from './tenancy.ts'
+import { needsUnnamed, preparedBy, Transcript } from './transcript.ts'
+import type { Recording } from './transcript.ts'
+import { Translation } from './translation.ts'
+import { TypeOids } from './type-oids.ts'
 
 const PARAMETER_BYTES_MAX = 1024 * 1024
 /** Limit for the messages that wait for a statement that may set the tenant, bytes. */
 const PRELUDE_BYTES_MAX = 64 * 1024
+/** How often one transaction is led elsewhere. A database that draws a random key may draw one of another owner again. */
+const DETOURS_MAX = 8
 
 /** For each type of message of a client: 1 if it needs the right database, 0 if any does. */
 const NEEDS_OWNER = new Int8Array(256).fill(-1)
@@ -42,9 +55,14 @@ export class Session {
   readonly #destinations: Destinations
   readonly #placement: Placement
   readonly #events: SessionEvents
-  readonly #loginKey: Key | undefined
+  readonly #tenancy: Tenancy
+  readonly #loginAddress: string
   readonly #exchange = new Exchange()
-  readonly #watch = new StatementWatch(() => this.#server.parameters.get('standard_conforming_strings') === 'off')
+  readonly #watch = new StatementWatch(
+    () => this.#destinations.keyNames,
+    () => this.#server.parameters.get('standard_conforming_strings') === 'off',
+  )
+  readonly #transcript = new Transcript()
   readonly #toServer = new Outbox()
   readonly #toClient = new Outbox()
   readonly #ended = new AbortController()
@@ -71,8 +89,19 @@ export class Session {
   /** While a batch waits in the database for its fence. */
   #ahead: Promise<boolean> | undefined
   #aborted: AbortedTransaction | undefined
-  /** What the running transaction has done to the tenant. `undone`: a rollback may have taken that back. */
-  #tenantChange: 'set' | 'reset' | 'undone' | undefined
+  /** A BEGIN that the proxy has answered, and not sent: the next statement may name the tenant. */
+  #begun: Recording | undefined
+  /** The fence has refused the transaction's first write. Its answers are kept back, to play it again at that owner. */
+  #detour: { readonly key: Key; readonly isGlobal: boolean } | undefined
+  #detours = 0
+  #replay: Replay | undefined
+  /** A message has gone to the database since the last transaction ended. */
+  #hasSent = false
+  /** The global table that the transaction has written. */
+  #globalTable: string | undefined
+  /** The answer to a commit is kept back until the other regions have its global rows. */
+  #isAwaitingReaders = false
+  #translation: Translation | undefined
   /** Ends the session after its transaction. */
   #stop: SqlError | undefined
 
@@ -81,8 +110,9 @@ export class Session {
     this.#destinations = destinations
     this.#placement = placement
     this.#events = events
-    this.#loginKey = placement.key
+    this.#tenancy = new Tenancy(placement, destinations)
     this.#server = placement.server
+    this.#loginAddress = placement.server.address
   }
 
   /** Ends the login. @param cancelKey process id and secret for the client */
@@ -129,7 +159,7 @@ export class Session {
   /** Ends the session as soon as it is outside a transaction. */
   stop(reason: SqlError): void {
     this.#stop = reason
-    if (this.#isIdle) this.end(reason)
+    if (this.#isBetweenTransactions) this.end(reason)
   }
 
   end(error?: unknown): void {
@@ -151,6 +181,11 @@ export class Session {
   get #isIdle(): boolean {
     if (this.#ahead !== undefined) return false
     return this.#exchange.isIdle && !this.#client.reader.isInMessage && !this.#server.peer.reader.isInMessage
+  }
+
+  /** As the client sees it. */
+  get #isBetweenTransactions(): boolean {
+    return this.#isIdle && (this.#begun ?? this.#replay) === undefined && !this.#isAwaitingReaders
   }
 
   #listen(): void {
@@ -191,7 +226,8 @@ export class Session {
       return false
     }
     if (NEEDS_OWNER[type] === -1) throw violation(`a client may not send a message of type ${type}`)
-    if (this.#isSettling || exchange.isFull) return this.#block()
+    if (this.#isSettling || exchange.isFull || this.#detour !== undefined || this.#replay?.isWaiting === true)
+      return this.#block()
     const meaning = this.#watch.read(reader)
     if (meaning === 'incomplete') return false
     if (this.#aborted !== undefined) return this.#answerAborted(this.#aborted)
@@ -199,30 +235,138 @@ export class Session {
       this.#placement.prepare(this.#ended.signal)
       return this.#block()
     }
-    if (typeof meaning === 'object' && !this.#setTenant(meaning.tenant)) return this.#block()
+    if (this.#begun !== undefined) return this.#sendBegun(this.#begun, meaning)
+    const begun = this.#mayKeepBegin ? plainBegin(reader) : undefined
+    if (begun !== undefined) return this.#keepBegin(begun)
+    if (typeof meaning === 'object' && !(meaning.isLocal ? this.#nameTenant(meaning) : this.#setTenant(meaning)))
+      return this.#block()
     if ((!exchange.isInBatch || this.#permit === undefined) && (NEEDS_OWNER[type] === 1 || this.#preludeBytes > 0)) {
       if (meaning === 'prelude' && this.#preludeBytes < PRELUDE_BYTES_MAX) return this.#postpone()
       if (!this.#mayBegin(meaning === 'none')) return this.#block()
       this.#permit ??= this.#placement.permit(this.#permitEvents)
-      if (this.#preludeBytes === 0 && exchange.isIdle) this.#watch.lone.begin()
+      if (exchange.isIdle && this.#replay === undefined) this.#begin()
     }
     // Also inside a batch: an error can show that the last one has not ended.
     if (this.#preludeBytes > 0) this.#sendPrelude()
-    if (typeof meaning === 'object') this.#tenantChange ??= 'set'
-    else if (meaning === 'reset' && this.#placement.key !== this.#loginKey) {
-      this.#placement.key = this.#loginKey
-      if (this.#tenantChange !== 'undone') this.#tenantChange = 'reset'
-    }
+    if (typeof meaning === 'object' && !meaning.isLocal) this.#tenancy.change ??= 'set'
+    else if (meaning === 'reset') this.#tenancy.reset()
+    if (this.#translation !== undefined) return this.#translate(this.#translation)
     this.#pass(this.#toServer)
     return true
+  }
+
+  /** A transaction begins with the prelude, or with the current message of the client. */
+  #begin(): void {
+    if (this.#preludeBytes === 0) this.#watch.lone.begin()
+    this.#transcript.begin(this.#watch.unnamed)
+    this.#detours = 0
   }
 
   /** @param out undefined: the database has the current message of the client already */
   #pass(out: Outbox | undefined): void {
     const { reader } = this.#client
     this.#watch.lone.sent(reader)
+    this.#transcript.sending(reader)
+    this.#replay?.sent(reader.type)
     this.#exchange.sent(reader.type)
+    this.#hasSent = true
     reader.pass(out)
+  }
+
+  /** As `#pass`. False if the message has to wait. */
+  #translate(translation: Translation): boolean {
+    const { reader } = this.#client
+    const query = this.#watch.typeQuery(reader)
+    if (query === 'incomplete') return false
+    if (query !== undefined && !this.#isAnswered()) return this.#block()
+    const translated = translation.request(reader, query)
+    if (translated === 'incomplete') return false
+    if (translated !== undefined) this.#toServer.add(translated)
+    this.#pass(translated === undefined ? this.#toServer : undefined)
+    return true
+  }
+
+  /** If not, it asks for the answers. */
+  #isAnswered(): boolean {
+    if (!this.#exchange.isAnswered && this.#exchange.isInBatch) this.#toServer.add(FLUSH)
+    return this.#exchange.isAnswered
+  }
+
+  get #mayKeepBegin(): boolean {
+    if (!this.#tenancy.namesTransactions || this.#stop !== undefined || this.#replay !== undefined) return false
+    return this.#isIdle && !this.#exchange.isInBatch && this.#preludeBytes === 0
+  }
+
+  #keepBegin(begun: Recording): true {
+    this.#begun = begun
+    this.#client.reader.pass(undefined)
+    this.#client.socket.write(Buffer.concat(begun.told))
+    return true
+  }
+
+  #sendBegun(begun: Recording, meaning: Meaning): boolean {
+    if (meaning === 'prelude' && this.#preludeBytes < PRELUDE_BYTES_MAX) return this.#postpone()
+    const key = typeof meaning === 'object' && meaning.isLocal ? this.#tenancy.keyOf(meaning) : undefined
+    if (key !== undefined) this.#tenancy.name(key)
+    this.#begun = undefined
+    this.#detours = 0
+    this.#watch.unnamed = undefined
+    this.#play(begun, Replay.of(begun))
+    return true
+  }
+
+  /** Takes the messages as if the client had only just sent them. */
+  #play({ sent, told }: Recording, replay: Replay | undefined): void {
+    this.#replay = replay
+    this.#hasSent = false
+    this.#transcript.begin(this.#watch.unnamed, told)
+    this.#watch.lone.forget()
+    this.#client.reader.unshift(Buffer.concat([...sent, ...this.#prelude]))
+    this.#prelude = []
+    this.#preludeBytes = 0
+  }
+
+  /**
+   * Rolls the transaction back, to play it again at the owner of `key`. All must be answered. False if that cannot be done.
+   *
+   * @param visitor the tenant of a transaction that goes to the home
+   */
+  #relocate(key: Key, visitor?: Key): boolean {
+    const { unnamed } = this.#transcript
+    const isPlain = this.#tenancy.change === undefined && !this.#client.reader.isInMessage
+    const taken = isPlain ? this.#transcript.take((name) => this.#watch.lone.isAtomic(name)) : undefined
+    const hex = visitor === undefined ? undefined : `x${Buffer.from(keyBytes(visitor)).toString('hex')}`
+    const recording = taken && hex !== undefined ? withSetting(taken, GLOBAL_WRITES.visitor, hex) : taken
+    const replay = recording && Replay.of(recording)
+    if (recording === undefined || replay === undefined) return false
+    const server = this.#server
+    const before = new Map(server.parameters)
+    this.#toClient.clear()
+    this.#permit?.end()
+    this.#permit = this.#globalTable = undefined
+    this.#tenancy.divert(key)
+    this.#watch.unnamed = needsUnnamed(recording.sent) ? unnamed : undefined
+    this.#play(recording, replay)
+    void this.#aside(async () => {
+      const undo = [ROLLBACK, ...preparedBy(recording.sent).map(closeStatement)]
+      // A Sync would commit an open batch, unless that has failed.
+      const [first, second] = this.#exchange.isSkipping ? [[], Buffer.concat(undo)] : [undo, undefined]
+      await this.#step((signal) => server.ask(first, signal, second))
+      this.#exchange.restart(IDLE)
+      this.#tellParameters(before)
+      // It may read its tenant there.
+      if (visitor !== undefined) await this.#step((signal) => awaitReaders(server, signal))
+      await this.#settle()
+    })
+    return true
+  }
+
+  /** The answers of a replay differ from those that the client has. */
+  #giveUp(replay: Replay, wasChecking: boolean): void {
+    const why = 'the transaction had to go to another database, and got other answers there'
+    this.#replay = undefined
+    if (wasChecking && !replay.hasPrepared) this.#permit?.lose(why)
+    else this.end(failedReplay(why, wasChecking))
   }
 
   /** Whether the current message is a plain ROLLBACK, which needs no owner. */
@@ -255,7 +399,9 @@ export class Session {
   }
 
   async #abort(why: string): Promise<void> {
+    if (this.#replay?.isHeard === false) throw failedReplay(why, this.#replay.isChecking)
     const aborted = (this.#aborted = new AbortedTransaction(why))
+    this.#replay = this.#detour = undefined
     const server = this.#server
     const before = new Map(server.parameters)
     this.#sendPrelude()
@@ -267,7 +413,7 @@ export class Session {
     this.#isRefused = false
     this.#tellParameters(before)
     for (const whole of owed) this.#toClient.add(whole)
-    this.#tenantChange &&= 'undone'
+    this.#tenancy.change &&= 'undone'
     if (aborted.isOver) this.#aborted = undefined
   }
 
@@ -281,30 +427,71 @@ export class Session {
     this.#permit = this.#placement.permit(this.#permitEvents)
   }
 
-  /** False until it is known whether a transaction runs. */
-  #setTenant(tenant: string): boolean {
-    const key = this.#destinations.keyOf(tenant)
-    if (key === this.#placement.key) return true
-    if (!this.#exchange.isRunningBatch && !this.#exchange.isAnswered) {
-      if (this.#exchange.isInBatch) this.#toServer.add(FLUSH)
-      return false
-    }
+  /** For the session. False until it is known whether a transaction runs. */
+  #setTenant(naming: Naming): boolean {
+    const tenancy = this.#tenancy
+    const key = tenancy.keyOf(naming)
+    tenancy.setting = naming.setting
+    if (key === undefined) tenancy.reset()
+    if (key === undefined || key === tenancy.key) return true
+    if (!this.#exchange.isRunningBatch && !this.#isAnswered()) return false
     if (!this.#exchange.isIdle)
       throw new SqlError(SQLSTATE.inTransaction, `${KEY_SETTING} cannot change inside a transaction`, KEY_HINT)
-    this.#placement.key = key
+    tenancy.set(key)
     return true
+  }
+
+  /** For the transaction. False if the message has to wait. */
+  #nameTenant(naming: Naming): boolean {
+    const [tenancy, exchange, placement] = [this.#tenancy, this.#exchange, this.#placement]
+    const key = tenancy.keyOf(naming)
+    if (key === undefined || key === tenancy.named) return true
+    const found = this.#destinations.find(key)
+    const isHere = typeof found !== 'string' && found.clientAddress === this.#server.address
+    if (!(isHere && tenancy.named === undefined && exchange.isRunningBatch) && !this.#isAnswered()) return false
+    if (exchange.status === FAILED || exchange.isSkipping) return true
+    if (tenancy.named !== undefined && !exchange.isIdle)
+      throw new SqlError(SQLSTATE.inTransaction, 'a transaction cannot name a second tenant', KEY_HINT)
+    tenancy.name(key)
+    if (this.#permit === undefined) return true
+    if (placement.isSettled || exchange.isIdle) {
+      this.#permit.end()
+      this.#permit = placement.isSettled ? placement.permit(this.#permitEvents) : undefined
+      return true
+    }
+    if (!this.#isAnswered()) {
+      tenancy.named = undefined
+      return false
+    }
+    if (!isHere && (this.#transcript.hasWritten || this.#globalTable !== undefined))
+      throw namedTooLate(this.#globalTable)
+    if (!this.#relocate(key)) {
+      if (!isHere) throw namedTooLate(undefined)
+      this.#permit.lose('its tenant is not open')
+    }
+    return false
   }
 
   /** Whether a batch may go to the present database. If not, it starts what will let it go. @param keepsTenant by its first message */
   #mayBegin(keepsTenant: boolean): boolean {
-    const isTenantKnown = this.#tenantChange === undefined || this.#tenantChange === 'set'
-    if (this.#stop === undefined && isTenantKnown && this.#placement.isSettled) return true
+    const tenancy = this.#tenancy
+    const isReplayed = this.#replay?.hasMore === true
+    // It may belong to the next transaction, which has another place.
+    const mayBeNext =
+      tenancy.isDiverted &&
+      this.#hasSent &&
+      !isReplayed &&
+      (tenancy.key !== undefined || plainBegin(this.#client.reader) !== undefined)
+    const isTenantKnown = (tenancy.change === undefined || tenancy.change === 'set') && !mayBeNext
+    const isStopped = this.#stop !== undefined && !isReplayed
+    if (!isStopped && isTenantKnown && this.#placement.isSettled) return true
     if (!this.#exchange.isAnswered) return false
     if (this.#exchange.status !== IDLE) return true
-    if (this.#stop !== undefined) throw this.#stop
+    if (isStopped) throw this.#stop
     if (this.#isIdle) {
       const startMs = systemClock.nowMs()
-      const ahead = keepsTenant && this.#preludeBytes === 0 && !this.#exchange.isInBatch ? this.#sendAhead : undefined
+      const isAlone = keepsTenant && this.#preludeBytes === 0 && !this.#exchange.isInBatch && this.#replay === undefined
+      const ahead = isAlone ? this.#sendAhead : undefined
       void this.#aside(() => this.#settle(ahead)).then(() => this.#events.onHeld(systemClock.nowMs() - startMs))
     }
     return false
@@ -324,7 +511,8 @@ export class Session {
   #sendPrelude(): void {
     for (const whole of this.#prelude) {
       this.#exchange.sent(whole.readUInt8())
-      this.#toServer.add(whole)
+      this.#transcript.sent(whole)
+      this.#toServer.add(whole[0] === CLIENT.parse ? (this.#translation?.oids.request(whole) ?? whole) : whole)
     }
     this.#prelude = []
     this.#preludeBytes = 0
@@ -361,10 +549,11 @@ export class Session {
     const [{ reader }, destinations] = [this.#client, this.#destinations]
     const batch = this.#watch.lone.waiting(reader)
     if (batch === undefined || this.#hasEnded || destinations.ahead >= AHEAD_MAX) return false
+    if (this.#translation?.changes(batch) === true) return false
     const onPassed = (): void => {
       this.#ended.signal.throwIfAborted()
       this.#permit = permit(this.#permitEvents)
-      this.#watch.lone.begin()
+      this.#begin()
       for (let left = batch.length; left > 0 && reader.advance(); left -= reader.size) this.#pass(undefined)
     }
     destinations.ahead++
@@ -384,15 +573,30 @@ export class Session {
   #finish(): void {
     this.#permit?.end()
     this.#permit = undefined
-    if (this.#tenantChange === 'undone') void this.#aside(() => this.#readTenant())
-    this.#tenantChange = undefined
+    if (this.#hasSent) this.#tenancy.endTransaction()
+    this.#hasSent = false
+    if (this.#tenancy.change === 'undone') void this.#aside(() => this.#readTenant())
+    this.#tenancy.change = undefined
   }
 
   async #readTenant(): Promise<void> {
-    const tenant = await this.#step((signal) => readTenant(this.#server, signal)).catch((error: unknown) => {
+    const { setting } = this.#tenancy
+    const tenant = await this.#step((signal) => readTenant(this.#server, setting, signal)).catch((error: unknown) => {
       throw new SqlError(SQLSTATE.connectionFailure, `the database did not tell the tenant: ${messageOf(error)}`)
     })
-    this.#placement.key = tenant === '' ? this.#loginKey : this.#destinations.keyOf(tenant)
+    this.#tenancy.set(tenant === '' ? undefined : this.#destinations.keyOf(tenant))
+  }
+
+  /** The application then reads its own write in every region. */
+  #awaitReaders(): void {
+    this.#globalTable = undefined
+    this.#isAwaitingReaders = true
+    this.#permit?.end()
+    this.#permit = undefined
+    void this.#aside(async () => {
+      if (!(await this.#step((signal) => awaitReaders(this.#server, signal)))) this.#toClient.add(NOT_EVERYWHERE)
+      this.#isAwaitingReaders = false
+    })
   }
 
   #tellParameters(told: ReadonlyMap<string, string>): void {
@@ -406,6 +610,9 @@ export class Session {
     this.#server = this.#placement.server
     if (this.#hasEnded) return this.#server.close()
     this.#tellParameters(left.parameters)
+    const { typeLists } = this.#destinations
+    const oids = TypeOids.between(typeLists.of(this.#loginAddress), typeLists.of(this.#server.address))
+    this.#translation = oids && new Translation(oids)
     this.#events.onMove(left.address, this.#server.address)
     this.#listen()
   }
@@ -413,46 +620,84 @@ export class Session {
   #fromServer(): void {
     if (this.#hasEnded) return
     const server = this.#server
-    const { reader } = server.peer
     const aborting = this.#aborted?.isRolledBack === false ? this.#aborted : undefined
     // All that is here has arrived before this look at the clock.
     const isCovered = this.#permit?.mayAnswer() !== false
     this.#isWithheld = !isCovered && aborting === undefined
+    const mayRead = (): boolean => !server.isAsking && !this.#isWithheld && !this.#hasEnded
     try {
-      while (reader.advance(this.#toClient) && !server.isAsking && !this.#isWithheld) {
-        const { type } = reader
-        const detail = detailOf(reader)
-        if (detail === undefined) break
-        if (type === SERVER.parameter) {
-          const whole = reader.whole(PARAMETER_BYTES_MAX)
-          if (whole === undefined) break
-          server.noteParameter(whole)
-        }
-        this.#hasError = type === SERVER.error
-        if (this.#hasError || detail === 'ROLLBACK') this.#tenantChange &&= 'undone'
-        const passes = aborting?.passes(type, detail, isCovered) !== false
-        if (!passes) this.#watch.lone.forget()
-        if (this.#hasError && isFenceRefusal(reader)) {
-          this.#isRefused = true
-          this.#placement.doubt()
-        } else if (type === SERVER.notification) this.#watch.lone.forget()
-        this.#exchange.received(type, detail)
-        reader.pass(passes ? this.#toClient : undefined)
-        if (type === SERVER.ready && this.#isRefused) this.#repeat()
-      }
+      while (server.peer.reader.advance(this.#toClient) && mayRead() && this.#answer(aborting, isCovered));
+      if (this.#detour !== undefined && !this.#isSettling && this.#isAnswered()) this.#takeDetour(this.#detour)
     } catch (error) {
       return this.end(error)
     }
+    if (this.#hasEnded) return
+    if (this.#detour !== undefined) this.#toServer.flush(server.peer.socket)
     // Without a Sync on its way, the client waits for the error.
     this.#isRefused &&= !this.#exchange.isInBatch
-    if (!this.#isRefused && !this.#toClient.isEmpty) {
+    if (this.#globalTable !== undefined && !this.#isSettling && this.#isIdle) this.#awaitReaders()
+    if (!this.#isRefused && this.#detour === undefined && !this.#isAwaitingReaders && !this.#toClient.isEmpty) {
+      const bytes = this.#toClient.take()
       this.#watch.lone.forget()
-      this.#toClient.flush(this.#client.socket)
+      this.#transcript.told(bytes)
+      this.#client.socket.write(bytes)
     }
-    if (!this.#isSettling && this.#isIdle) this.#finish()
-    if (this.#stop !== undefined && this.#isIdle) this.end(this.#stop)
+    if (!this.#isSettling && this.#isIdle && this.#replay === undefined) this.#finish()
+    if (this.#stop !== undefined && this.#isBetweenTransactions) this.end(this.#stop)
     else if (this.#isBlocked && !this.#isSettling) this.#fromClient()
     else this.#regulate()
+  }
+
+  /** Takes the current message of the database. False until enough of it is here. */
+  #answer(aborting: AbortedTransaction | undefined, isCovered: boolean): boolean {
+    const { reader } = this.#server.peer
+    const { type } = reader
+    const detail = detailOf(reader)
+    const translated = this.#translation?.answer(reader)
+    if (detail === undefined || translated === 'incomplete') return false
+    if (type === SERVER.parameter) {
+      const whole = reader.whole(PARAMETER_BYTES_MAX)
+      if (whole === undefined) return false
+      this.#server.noteParameter(whole)
+    }
+    const replay = this.#replay
+    const wasChecking = replay?.isChecking === true
+    const isTold = replay?.isHeard === false ? replay.hear(reader, translated) : false
+    if (isTold === undefined) return false
+    const globalTable =
+      type === SERVER.notice && detail === GLOBAL_WRITES.written ? writtenGlobalTable(reader) : undefined
+    this.#globalTable ??= globalTable
+    this.#hasError = type === SERVER.error
+    if (this.#hasError || detail === 'ROLLBACK') this.#tenancy.change &&= 'undone'
+    const passes = !isTold && globalTable === undefined && aborting?.passes(type, detail, isCovered) !== false
+    if (!passes || type === SERVER.notification) this.#watch.lone.forget()
+    if (this.#detour !== undefined && !isAftermath(type, detail)) this.#detour = undefined
+    const refusal = this.#hasError ? fenceRefusal(reader) : undefined
+    if (refusal !== undefined) this.#refused(refusal, passes && aborting === undefined)
+    this.#transcript.heard(type, detail, this.#detour !== undefined)
+    this.#exchange.received(type, detail)
+    if (passes && translated !== undefined) this.#toClient.add(translated)
+    reader.pass(passes && translated === undefined ? this.#toClient : undefined)
+    if (replay?.differs === true && !replay.isChecking) this.#giveUp(replay, wasChecking)
+    else if (replay?.isHeard === true && this.#hasSent) this.#replay = undefined
+    if (type === SERVER.ready && this.#isRefused) this.#repeat()
+    return true
+  }
+
+  /** A global write goes to the home. A session without a tenant goes to the owner of the tenant that it writes first. */
+  #refused({ tenant, isGlobal }: Refusal, mayGoOn: boolean): void {
+    const isFree = isGlobal || (this.#tenancy.named ?? this.#tenancy.key) === undefined
+    const key = tenant !== undefined && isFree ? this.#destinations.keyOf(tenant) : undefined
+    if (key === undefined || key === this.#placement.key) this.#placement.doubt()
+    if (key === undefined || !mayGoOn || !this.#transcript.isKept || this.#detours >= DETOURS_MAX)
+      this.#isRefused = true
+    else this.#detour = { key, isGlobal }
+  }
+
+  #takeDetour({ key, isGlobal }: { key: Key; isGlobal: boolean }): void {
+    this.#detour = undefined
+    this.#detours++
+    this.#relocate(key, isGlobal ? (this.#tenancy.named ?? this.#tenancy.key) : undefined)
   }
 
   /** Takes a refused statement as if the client had only just sent it. */
@@ -477,3 +722,16 @@ export class Session {
     client.flow(!taker.socket.writableNeedDrain && !(this.#isBlocked && client.reader.unread > READ_AHEAD_BYTES))
   }
 }
+
+/** Whether this answer may follow a refusal without showing that a later statement has run. */
+const isAftermath = (type: number, detail: string): boolean =>
+  HARMLESS.has(type) || type === SERVER.parameter || detail === 'ROLLBACK' || detail === SQLSTATE.inFailedTransaction
+
+const namedTooLate = (globalTable: string | undefined): SqlError =>
+  globalTable === undefined
+    ? new SqlError(SQLSTATE.inTransaction, 'the transaction has named its tenant too late', KEY_HINT)
+    : new SqlError(
+        GLOBAL_WRITES.mixed,
+        `meridian: this transaction writes global rows of ${globalTable}, and names a tenant that is not at the home`,
+        'Use two transactions, or move the tenant to the home.',
+      )

@@ -1,10 +1,40 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { keyNamesOf } from '../login/key-names.ts'
+import { MessageReader } from '../wire/message-reader.ts'
+import { CLIENT, int16, message } from '../wire/messages.ts'
 import { sqlEffects } from './sql-effects.ts'
+import { StatementWatch } from './statement-watch.ts'
 
-const effects = (sql: string, backslashes = false) => sqlEffects(sql, () => backslashes)
-const value = (bytes: string) => ({ kind: 'value', bytes })
-const [RESET, REFUSED] = [{ kind: 'reset' }, { kind: 'refused' }]
+const NAMES = keyNamesOf('app.tenant_id')
+const effects = (sql: string, backslashes = false) => sqlEffects(sql, NAMES, () => backslashes)
+const value = (tenant: string | undefined) => ({ tenant, isLocal: false })
+const local = (tenant: string | undefined) => ({ tenant, isLocal: true })
+const [RESET, REFUSED, NONE] = ['reset', 'refused', 'none']
+
+/** What the last of the messages means. */
+function meaning(messages: Buffer[], backslashes = false) {
+  const watch = new StatementWatch(
+    () => NAMES,
+    () => backslashes,
+  )
+  try {
+    const found = messages
+      .map((whole) => {
+        const reader = new MessageReader()
+        reader.push(whole)
+        reader.advance()
+        return watch.read(reader)
+      })
+      .at(-1)
+    return typeof found === 'object' ? { tenant: found.tenant, isLocal: found.isLocal } : found
+  } catch (error) {
+    expect(error).toMatchObject({ code: '0A000' })
+    return REFUSED
+  }
+}
+const ofQuery = (sql: string, backslashes = false) =>
+  meaning([message(CLIENT.query, Buffer.from(`${sql}\0`))], backslashes)
 
 test.each([
   [`SET meridian.key = '42'`, value('42')],
@@ -13,25 +43,66 @@ test.each([
   [`;set meridian.key=$x$it's$x$`, value(`it's`)],
   [`set meridian.key = E'it''s'`, value(`it's`)],
   [`select pg_catalog.set_config('Meridian.Key', '7', FALSE) as key;`, value('7')],
-  [`select set_config('meridian.key', $2, false)`, { kind: 'parameter', number: 2 }],
-  ['set meridian.key to default', RESET],
+  ['set meridian.key to default', value(undefined)],
   ['reset meridian.key', RESET],
+  ['RESET app.tenant_id', RESET],
   ['DISCARD ALL', RESET],
   ['close all; unlisten *; reset all;', RESET],
-  ['set local meridian.key = 1', REFUSED],
+  ['set local meridian.key = 1', local('1')],
+  [`begin; set local role app; SET LOCAL App.Tenant_Id TO '1'; select 1; commit`, local('1')],
+  [`select set_config('meridian.key', '1', true)`, local('1')],
+  [`select set_config('app.user', 'x', true), set_config('app.tenant_id'::text, CAST(7 AS text), 't')`, local('7')],
+  [`select set_config('app.tenant_id', ('7')::text, true)`, local('7')],
+  [`select set_config('app.tenant_id', null, true)`, local(undefined)],
+  [`/* meridian.key='42' */ select 1`, local('42')],
+  [`select 1 /*action='a,b',app.tenant_id='caf%C3%A9',db:main*/;`, local('café')],
+  [`select 1 /*application:Shop,app.tenant_id:7*/`, local('7')],
+  [`/* meridian.key=1 */ set local app.tenant_id = 1`, local('1')],
+  [`/* meridian.key=1 */ set local app.tenant_id = 2`, REFUSED],
+  ['commit; set local meridian.key = 1', REFUSED],
   ['set meridian.key = acme', REFUSED],
   [`set meridian.key = E'\\x41'`, REFUSED],
   [`set meridian.key = 1; reset all`, REFUSED],
   [`begin; set meridian.key = 1`, REFUSED],
-  [`select set_config('meridian.key', '1', true)`, REFUSED],
   [`select set_config('meridian.key', '1', false), * from notes`, REFUSED],
+  [`select set_config('app.tenant_id', id::text, true) from firms`, REFUSED],
+  [`select set_config('app.tenant_id', "?3", true)`, REFUSED],
   [`do $$ begin set meridian.key = 1; end $$`, REFUSED],
-  [`alter role app set meridian.key = 1`, undefined],
-  [`select current_setting('meridian.key')`, undefined],
-  [`select 1 -- ; set meridian.key = 1`, undefined],
-  [`select E'\\'; set meridian.key = 1'`, undefined],
-  [`update t set reset = 1`, undefined],
-])('the tenant after %s', (sql, key) => expect(effects(sql)?.key).toEqual(key))
+  [`alter role app set meridian.key = 1`, NONE],
+  [`select current_setting('meridian.key')`, NONE],
+  [`select 1 -- ; set meridian.key = 1`, NONE],
+  [`select 1 /* set meridian.key = 1 */`, NONE],
+  [`select '/* meridian.key=1 */'`, NONE],
+  [`select E'\\'; set meridian.key = 1'`, NONE],
+  [`update t set reset = 1`, NONE],
+])('the tenant after %s', (sql, key) => expect(ofQuery(sql)).toEqual(key))
+
+const UUID = '0b9e6c1e-5f6d-4d3a-9c1b-2f1f6a7e8d90'
+const binary = (hex: string) => Buffer.from(hex.replaceAll('-', ''), 'hex')
+test.each([
+  [`select set_config('meridian.key', $2, false)`, [], ['x', '7'], value('7')],
+  ['select set_config($1, $2, $3)', [], ['app.tenant_id', '7', binary('01')], local('7')],
+  ['select set_config($1, $2, true)', [], ['app.user', '7'], NONE],
+  [`select set_config('app.tenant_id', $1::text, true)`, [21], [binary('3132')], local('12594')],
+  [`select set_config('app.tenant_id', $1::text, true)`, [], [binary('3132')], local('12')],
+  [`select set_config('app.tenant_id', $1::uuid::text, true)`, [], [binary(UUID)], local(UUID)],
+  [`select $1 /* app.tenant_id='7' */`, [], ['8'], local('7')],
+])('the tenant after %s with types %j', (sql, types, values, key) => {
+  const formats = values.map((each) => int16(typeof each === 'string' ? 0 : 1))
+  const fields = values.flatMap((each) => [each.length, Buffer.from(each)])
+  const parse = message(CLIENT.parse, 's', sql, int16(types.length), ...types)
+  const bind = message(
+    CLIENT.bind,
+    '',
+    's',
+    int16(values.length),
+    ...formats,
+    int16(values.length),
+    ...fields,
+    int16(0),
+  )
+  expect(meaning([parse, bind])).toEqual(key)
+})
 
 test.each([
   [`set App.Name = 1; set session a.b.c to 2; set work_mem = 1`, ['app.name', 'a.b.c'], false],
@@ -59,7 +130,7 @@ test("a user's text in a string has no effect, and as a tenant it is read exactl
       const found = effects(`insert into t values (${literal})`, backslashes)
       expect([found?.key, found?.settings.size ?? 0]).toEqual([undefined, 0])
       const wanted = backslashes && text.includes('\\') ? REFUSED : value(text)
-      expect(effects(`set meridian.key = ${literal}`, backslashes)?.key).toEqual(wanted)
+      expect(ofQuery(`set meridian.key = ${literal}`, backslashes)).toEqual(wanted)
     }),
     { numRuns: 300 },
   )
@@ -68,7 +139,7 @@ test("a user's text in a string has no effect, and as a tenant it is read exactl
 test('any text is read to its end, and sets a tenant only if it names the setting', () => {
   fc.assert(
     fc.property(noise, (text) => {
-      if (effects(text)?.key?.kind === 'value') expect(text).toContain('meridian.key')
+      if (typeof ofQuery(text) === 'object') expect(text).toContain('meridian.key')
     }),
     { numRuns: 3000 },
   )
@@ -76,4 +147,5 @@ test('any text is read to its end, and sets a tenant only if it names the settin
 
 test.each(['/*', 'set ', ' ', '$a', '$a$', "''", 'a.', 'set_config('])('a long run of %j takes linear time', (part) => {
   expect(effects(`set ${part.repeat(50_000)} meridian.`)?.key).toBeUndefined()
+  expect(effects(`/* a='${part.repeat(50_000)} meridian. */`)?.key).toBeUndefined()
 })

@@ -1,11 +1,15 @@
-import { KEY_SETTING } from '../login/opening.ts'
+import type { KeyNames } from '../login/key-names.ts'
+import { assignmentsOf, assignmentsOfComment, formOf, isTrue } from './key-forms.ts'
+import type { Assignment } from './key-forms.ts'
 import { sqlTokens } from './sql-tokens.ts'
 import type { SqlToken } from './sql-tokens.ts'
 
-/** How a statement sets the tenant. `refused`: in a way that the proxy cannot follow. */
+/**
+ * How a statement sets the tenant. `assignments`: those that set it, or whose name is a parameter. `refused`: in a way that
+ * the proxy cannot follow.
+ */
 export type KeyEffect =
-  | { readonly kind: 'value'; readonly bytes: string }
-  | { readonly kind: 'parameter'; readonly number: number }
+  | { readonly kind: 'assignments'; readonly assignments: readonly Assignment[] }
   | { readonly kind: 'reset' }
   | { readonly kind: 'refused' }
 
@@ -19,16 +23,14 @@ export interface SqlEffects {
 
 /** Nearly all statements fail this test, and are not read further. */
 const MAY_MATTER =
-  /meridian"?\s*\.|set_config|\b(?:discard|reset)\s*(?:all|\/\*|--)|\bset\s*(?:session\s*)?(?:\/\*|--|"[^".]*(?:"\s*)?\.|[\w$\x80-\xff]{1,63}\s*\.)/i
-/** Tokens that are kept of the start of a statement; more than any form of SET that is understood. */
-const HEAD_TOKENS = 24
+  /set_config|\b(?:discard|reset)\s*(?:all|\/\*|--)|\bset\s*(?:session\s*)?(?:\/\*|--|"[^".]*(?:"\s*)?\.|[\w$\x80-\xff]{1,63}\s*\.)/i
+/** Tokens that are kept of the start of a statement. A longer one cannot set the tenant. */
+const HEAD_TOKENS = 256
 export const SETTINGS_MAX = 256
 /** PostgreSQL takes longer names, but they would fill the memory of the proxy. */
-const NAME_BYTES_MAX = 256
+export const SETTING_BYTES_MAX = 256
 
-const SET_KEY = /^set (?:session )?meridian\.key (?:to|=) (?:\?|default)$/
-const SELECT_KEY = /^select (?:pg_catalog\.)?set_config \( \? , \? , false \)(?: as \S+)?$/
-const RESET_KEY = /^(?:reset (?:all|meridian\.key)|discard all)$/
+const REFUSED: KeyEffect = { kind: 'refused' }
 
 const isSetConfig = (token: SqlToken | undefined): boolean =>
   token?.kind === 'name' && (token.text === 'set_config' || token.text === 'pg_catalog.set_config')
@@ -40,34 +42,62 @@ const is = (token: SqlToken | undefined, text: string): boolean =>
  *
  * @param hasBackslashes see `sqlTokens`
  */
-export function sqlEffects(sql: string, hasBackslashes: () => boolean): SqlEffects | undefined {
-  if (!MAY_MATTER.test(sql)) return undefined
+export function sqlEffects(sql: string, names: KeyNames, hasBackslashes: () => boolean): SqlEffects | undefined {
+  if (!names.mentioned.test(sql) && !MAY_MATTER.test(sql)) return undefined
   const backslashes = hasBackslashes()
   const effects: SqlEffects = { key: undefined, settings: new Set(), hasUnknownSetting: false }
   let isFirst = true
+  let hasEnded = false
   let head: SqlToken[] = []
-  let calls = new SettingCalls(effects)
+  let calls = new SettingCalls(effects, names)
+  const add = (key: KeyEffect | undefined): void => {
+    if (key === undefined) return
+    // The whole text goes to one database, so only its first transaction can choose that.
+    const fits = key.kind === 'assignments' && key.assignments.every(isForTransaction) ? !hasEnded : isFirst
+    const before = effects.key
+    if (before === undefined) effects.key = fits || key.kind === 'reset' ? key : REFUSED
+    else if (fits && before.kind === 'assignments' && key.kind === 'assignments')
+      effects.key = { kind: key.kind, assignments: [...before.assignments, ...key.assignments].slice(0, SETTINGS_MAX) }
+    else effects.key = REFUSED
+  }
   const endStatement = (): void => {
     if (head.length === 0) return
-    const key = keyEffect(head, calls.setsKey)
-    if (key !== undefined && effects.key?.kind !== 'refused')
-      effects.key = isFirst || (key.kind === 'reset' && effects.key === undefined) ? key : { kind: 'refused' }
+    const form = formOf(head)
+    const assignments = head.length < HEAD_TOKENS ? assignmentsOf(head, form) : undefined
+    add(keyEffect(form, assignments, calls.setsKey, names))
+    // The name of such an assignment is read when it is bound.
+    effects.hasUnknownSetting ||= calls.hasUnnamed && assignments === undefined
+    hasEnded ||= /^(?:commit|end|rollback|abort)\b/.test(form)
     isFirst = false
     head = []
-    calls = new SettingCalls(effects)
+    calls = new SettingCalls(effects, names)
   }
-  for (const token of sqlTokens(sql, backslashes)) {
-    if (is(token, ';')) {
-      endStatement()
-      continue
+  for (const token of sqlTokens(sql, backslashes, true)) {
+    if (token.kind === 'comment') {
+      const assignments = assignmentsOfComment(token.text, names)
+      if (assignments.length > 0) add({ kind: 'assignments', assignments })
+    } else if (is(token, ';')) endStatement()
+    else {
+      if (head.length < HEAD_TOKENS) head.push(token)
+      calls.read(token)
+      if (is(head[0], 'do') && token.kind === 'string')
+        for (const inner of sqlTokens(token.text, backslashes)) calls.read(inner)
     }
-    if (head.length < HEAD_TOKENS) head.push(token)
-    calls.read(token)
-    if (is(head[0], 'do') && token.kind === 'string')
-      for (const inner of sqlTokens(token.text, backslashes)) calls.read(inner)
   }
   endStatement()
   return effects
+}
+
+const isForTransaction = ({ isLocal }: Assignment): boolean => 'bytes' in isLocal && isTrue(isLocal.bytes)
+
+/** Whether a statement of this text is `CALL` or `DO`, which may commit a part of their work. */
+export function hasProcedure(sql: string): boolean {
+  let isStart = true
+  for (const token of sqlTokens(sql, false)) {
+    if (isStart && (is(token, 'call') || is(token, 'do'))) return true
+    isStart = is(token, ';')
+  }
+  return false
 }
 
 /** How the first statement ends a transaction. `rollback and more`: another statement or a chained transaction follows. */
@@ -83,31 +113,35 @@ export function endingOf(sql: string): Ending | undefined {
   return next === undefined ? 'rollback' : 'rollback and more'
 }
 
-function keyEffect(head: readonly SqlToken[], setsKey: boolean): KeyEffect | undefined {
-  const form = head
-    .map(({ kind, text }) => (kind === 'name' || kind === 'sign' ? text : kind === 'opaque' ? "'" : '?'))
-    .join(' ')
-  if (RESET_KEY.test(form)) return { kind: 'reset' }
-  if (!setsKey) return undefined
-  const value = SET_KEY.test(form) ? head.at(-1) : SELECT_KEY.test(form) ? head[5] : undefined
-  if (value === undefined) return /^(?:alter|create) /.test(form) ? undefined : { kind: 'refused' }
-  if (value.kind === 'name') return { kind: 'reset' }
-  return value.kind === 'parameter'
-    ? { kind: 'parameter', number: Number(value.text) }
-    : { kind: 'value', bytes: value.text }
+function keyEffect(
+  form: string,
+  all: readonly Assignment[] | undefined,
+  setsKey: boolean,
+  names: KeyNames,
+): KeyEffect | undefined {
+  if (['reset all', 'discard all', ...names.all.map((name) => `reset ${name}`)].includes(form)) return { kind: 'reset' }
+  if (all === undefined) return setsKey && !/^(?:alter|create) /.test(form) ? REFUSED : undefined
+  const assignments = all.filter(
+    ({ name }) => !('bytes' in name) || names.all.includes(name.bytes?.toLowerCase() ?? ''),
+  )
+  return assignments.length === 0 ? undefined : { kind: 'assignments', assignments }
 }
 
 /** Finds `SET a.b` and `set_config(...)` in the tokens of one statement. Too many names do no harm. */
 class SettingCalls {
   setsKey = false
+  /** A call for the session has a name that is no literal. */
+  hasUnnamed = false
   readonly #effects: SqlEffects
+  readonly #names: KeyNames
   #last: SqlToken | undefined
   #beforeLast: SqlToken | undefined
   #depth = 0
   /** Calls of set_config that have not ended. */
   readonly #calls: { readonly depth: number; isNamed: boolean }[] = []
 
-  constructor(effects: SqlEffects) {
+  constructor(effects: SqlEffects, names: KeyNames) {
+    this.#names = names
     this.#effects = effects
   }
 
@@ -123,7 +157,7 @@ class SettingCalls {
       if (call?.depth === this.#depth--) {
         this.#calls.pop()
         const isLocal = is(beforeLast, ',') && is(last, 'true')
-        if (!call.isNamed && !isLocal) this.#effects.hasUnknownSetting = true
+        this.hasUnnamed ||= !call.isNamed && !isLocal
       }
     } else if (call?.depth === this.#depth && is(beforeLast, '(') && last?.kind === 'string') {
       call.isNamed = is(token, ',') || is(token, ':')
@@ -135,9 +169,9 @@ class SettingCalls {
 
   #note(name: string): void {
     const { settings } = this.#effects
-    if (name === KEY_SETTING) this.setsKey = true
+    if (this.#names.all.includes(name)) this.setsKey = true
     if (!name.includes('.')) return
-    if (settings.size > SETTINGS_MAX || name.length > NAME_BYTES_MAX) this.#effects.hasUnknownSetting = true
+    if (settings.size > SETTINGS_MAX || name.length > SETTING_BYTES_MAX) this.#effects.hasUnknownSetting = true
     else settings.add(name)
   }
 }

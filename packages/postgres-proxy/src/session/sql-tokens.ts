@@ -1,6 +1,6 @@
 export interface SqlToken {
-  /** `name`: in lower case, with its dots and without quotes. `opaque`: a string with backslash escapes. */
-  readonly kind: 'name' | 'string' | 'opaque' | 'number' | 'parameter' | 'sign'
+  /** `name`: in lower case, with its dots and without quotes. `opaque`: a string with backslash escapes. `comment`: the inside of a block comment. */
+  readonly kind: 'name' | 'string' | 'opaque' | 'number' | 'parameter' | 'sign' | 'comment'
   readonly text: string
 }
 
@@ -15,8 +15,9 @@ const DOLLAR_QUOTE = /\$(?:[a-z_\x80-\xff][\w\x80-\xff]*)?\$/iy
  * The tokens of SQL, as far as needed to tell statements from strings and comments. Takes any text, in linear time.
  *
  * @param backslashes they escape in every string: `standard_conforming_strings` is off
+ * @param withComments else they are left out
  */
-export function* sqlTokens(sql: string, backslashes: boolean): Generator<SqlToken, undefined> {
+export function* sqlTokens(sql: string, backslashes: boolean, withComments = false): Generator<SqlToken, undefined> {
   let at = 0
   const take = (pattern: RegExp): string | undefined => {
     pattern.lastIndex = at
@@ -48,8 +49,11 @@ export function* sqlTokens(sql: string, backslashes: boolean): Generator<SqlToke
   while (at < sql.length) {
     let text: string | undefined
     if (take(SPACE) !== undefined) continue
-    if (sql.startsWith('/*', at)) skipComment()
-    else if (sql[at] === "'") yield string(backslashes)
+    if (sql.startsWith('/*', at)) {
+      const start = at + 2
+      skipComment()
+      if (withComments) yield { kind: 'comment', text: sql.slice(start, at - 2) }
+    } else if (sql[at] === "'") yield string(backslashes)
     else if ((text = namePart()) !== undefined) {
       while (take(DOT) !== undefined) text += `.${namePart() ?? ''}`
       if ((text === 'e' || text === 'E') && sql[at] === "'") yield string(true)

@@ -31,9 +31,13 @@ import type { Routes } from '../routes.ts'
 
 const SHOP = keyspaceName('shop')
 const HUNDRED = keyOfTenant('bigint', '100')
+/** Each has the OIDs that the other has in the other region. */
+const ENUMS = [`create type mood as enum ('sad', 'glad');`, `create type size as enum ('s', 'm');`]
 const schemaOf = (name: string): string => `
   create table notes (tenant bigint not null, id bigserial, body text, primary key (tenant, id));
   create table scratch (n integer);
+  create table people (id int primary key, name text);
+  ${(name === 'east' ? ENUMS : ENUMS.toReversed()).join('\n')}
   create function here() returns text language sql return '${name}';`
 
 export type RegionName = 'east' | 'west'
@@ -52,7 +56,7 @@ export interface RunningProxy extends AsyncDisposable {
 }
 
 /**
- * Two databases with the real fence, and a map that the test changes. Tenants below 100 can move; the others stay in
+ * Two databases with the real fence, and a map that the test changes. Tenants below 100 can move, and the home with them; the others stay in
  * `west`. Rows are not copied. `here()` names the region.
  */
 export class TwoRegions implements Routes, AsyncDisposable {
@@ -94,7 +98,13 @@ export class TwoRegions implements Routes, AsyncDisposable {
       )
       const database = await server.createDatabase('store', schemaOf(name))
       const agent = await database.connect()
-      const tables = tablesFile.parse({ keyspace: SHOP, column: 'tenant', tables: ['notes'] })
+      const tables = tablesFile.parse({
+        keyspace: SHOP,
+        column: 'tenant',
+        tables: ['notes'],
+        global: ['people'],
+        setting: 'app.tenant_id',
+      })
       await install(agent, tables, { keyType: 'bigint', adopt: false })
       return { server, database, agent }
     }

@@ -42,6 +42,12 @@ export class MessageReader {
     this.#end += chunk.copy(this.#buffer, this.#end)
   }
 
+  /** Puts whole messages before the current one. */
+  unshift(messages: Buffer): void {
+    const joined = Buffer.concat([messages, this.#buffer.subarray(this.#at, this.#end)])
+    this.#use(joined, joined.length)
+  }
+
   /**
    * Passes what has arrived of the last message. True if the header of the next one is here.
    *

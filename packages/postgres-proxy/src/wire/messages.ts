@@ -61,6 +61,7 @@ export const OPENING = {
 
 /** The status of ReadyForQuery outside a transaction. */
 export const IDLE = byte('I')
+export const IN_TRANSACTION = byte('T')
 /** The status in an aborted transaction. */
 export const FAILED = byte('E')
 
@@ -107,18 +108,39 @@ export const ready = (status: number): Buffer => message(SERVER.ready, Buffer.of
 /** The ErrorResponse that ends a session. */
 export const fatal = (error: SqlError): Buffer => errorResponse('FATAL', error)
 
-export function errorResponse(severity: 'ERROR' | 'FATAL', { code, message: text, hint }: SqlError): Buffer {
+export function errorResponse(
+  severity: 'ERROR' | 'FATAL' | 'WARNING',
+  { code, message: text, hint }: SqlError,
+): Buffer {
   const fields = [`S${severity}`, `V${severity}`, `C${code}`, `M${text}`, ...(hint === undefined ? [] : [`H${hint}`])]
-  return message(SERVER.error, ...fields.map((field) => asBytes(field.replaceAll('\0', ''))), '')
+  const type = severity === 'WARNING' ? SERVER.notice : SERVER.error
+  return message(type, ...fields.map((field) => asBytes(field.replaceAll('\0', ''))), '')
 }
 
-/** Of a whole ErrorResponse. */
-export function errorOf(whole: Buffer): SqlError {
+/** Of a whole ErrorResponse or NoticeResponse, by their letters. */
+export function errorFields(whole: Buffer): Map<string | undefined, string> {
   const fields = new Fields(whole)
   const found = new Map<string | undefined, string>()
   for (let field = fields.string(); field !== ''; field = fields.string())
     found.set(field[0], Buffer.from(field.slice(1), 'latin1').toString())
+  return found
+}
+
+/** Of a whole ErrorResponse. */
+export function errorOf(whole: Buffer): SqlError {
+  const found = errorFields(whole)
   return new SqlError(found.get('C') ?? SQLSTATE.internal, found.get('M') ?? 'no message', found.get('H'))
+}
+
+/** None unless all are whole. */
+export function messagesOf(bytes: Buffer): Buffer[] {
+  const messages: Buffer[] = []
+  for (let at = 0; at < bytes.length;) {
+    const size = at + HEADER_BYTES <= bytes.length ? 1 + bytes.readInt32BE(at + 1) : 0
+    if (size < HEADER_BYTES || at + size > bytes.length) return []
+    messages.push(bytes.subarray(at, (at += size)))
+  }
+  return messages
 }
 
 /** Reads the fields of one message in order. Each method throws SqlError if the message ends too early. */

@@ -1,11 +1,13 @@
 /** The SQLSTATE codes of the proxy's own errors. */
 export const SQLSTATE = {
+  warning: '01000',
   notSupported: '0A000',
   connectionFailure: '08006',
   outcomeUnknown: '08007',
   protocolViolation: '08P01',
   invalidValue: '22023',
   inTransaction: '25001',
+  inFailedTransaction: '25P02',
   loginRefused: '28000',
   wrongPassword: '28P01',
   unknownDatabase: '3D000',

@@ -93,12 +93,7 @@ begin
   elsif strpos(held, concat(' ', s.opening, '/')) = 0 then
     refusal := 'RANGE_FROZEN';
   end if;
-  if refusal = 'NOT_LEADER' then
-    perform meridian.refuse_stranger(tenant::text, held <> '');
-  elsif refusal is not null then
-    perform meridian.refuse(refusal, format(case refusal when 'RANGE_FROZEN' then 'The range of tenant %s is frozen.'
-      else 'The lease for tenant %s has ended.' end, tenant));
-  end if;
+  if refusal is not null then perform meridian.refuse_tenant(refusal, tenant::text, held <> ''); end if;
 
   if entry is null then return set_config('meridian.admitted', tag, true) is null; end if;
   return set_config('meridian.gates', held || entry, true) = entry;

@@ -7,6 +7,8 @@ export const GLOBAL_WRITES = {
   /** A setting of the login. Such a session gets a notice with {@link GLOBAL_WRITES.written} at its first global write. */
   watched: 'meridian.watched',
   written: 'MD002',
+  /** In a transaction that a proxy has led to the home: the key of its tenant, in hex after an x. */
+  visitor: 'meridian.visitor',
   /** Of the refusal of a transaction that writes global rows and a tenant that is not at the home. */
   mixed: '0A000',
 } as const
@@ -32,25 +34,30 @@ create unlogged table if not exists meridian.mixed_count (
 -- It has a row while this database is the home. A crash empties it, together with the counts.
 create unlogged table if not exists meridian.mixed_since (single boolean primary key default true check (single), since_ms bigint not null);
 
--- For a tenant that this database does not own. The error's field "column" has that tenant, and "table" the global table.
-create or replace function meridian.refuse_stranger(tenant text, has_written boolean) returns void language plpgsql as $$
+-- If the transaction has written no other tenant, the error's field "column" names this one: it could run at that owner.
+create or replace function meridian.refuse_tenant(code text, tenant text, has_written boolean) returns void language plpgsql as $$
 declare
   relation text := coalesce(current_setting('meridian.global', true), '');
+  detail text := format(case code when 'RANGE_FROZEN' then 'The range of tenant %s is frozen.'
+    when 'NOT_LEADER' then 'This database does not own tenant %s.' else 'The lease for tenant %s has ended.' end, tenant);
   deleting constant text := ' To delete a global row, delete only that, and give the foreign keys to it an ON DELETE action (Django: with on_delete=DO_NOTHING).';
 begin
-  if relation = '' then
-    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', column = tenant,
-      detail = format('This database does not own tenant %s.', tenant),
-      hint = 'Run the transaction again, in the region that owns the tenant.' ||
-        case when has_written and exists (select from meridian.listed_table t where t.tenant_column = '' and t.relation::text !~ '^meridian[.]') then deleting else '' end;
-  elsif not has_written then
+  if has_written and code = 'NOT_LEADER' and relation <> '' then
+    raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = relation,
+      message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
+      hint = 'Write them in two transactions, or move the tenant to the home.' || deleting;
+  elsif has_written and code = 'NOT_LEADER' and exists (select from meridian.listed_table where tenant_column = '') then
+    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail,
+      hint = 'Run the transaction again, in the region that owns the tenant.' || deleting;
+  elsif has_written then
+    perform meridian.refuse(code, detail);
+  elsif code = 'NOT_LEADER' and relation <> '' then
     raise exception using errcode = '40001', message = 'meridian: NOT_HOME', column = tenant, table = relation,
       detail = format('Only the home writes the global rows of %s.', relation),
       hint = 'Run the transaction again, at the home or through the proxy.';
   end if;
-  raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = relation,
-    message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
-    hint = 'Write them in two transactions, or move the tenant to the home.' || deleting;
+  raise exception using errcode = '40001', message = 'meridian: ' || code, column = tenant, table = relation, detail = detail,
+    hint = 'Run the transaction again, in the region that owns the tenant.';
 end $$;
 
 -- Returns whether it is the first global write of the transaction.
@@ -64,7 +71,8 @@ begin
   perform set_config('meridian.global', coalesce(pg_partition_root(relation), relation)::text, true);
   perform meridian.admit(${quoteText(homeTenant(type))}::${type});
   if current_setting('${GLOBAL_WRITES.watched}', true) = 'on' then
-    raise info using errcode = '${GLOBAL_WRITES.written}', message = 'meridian: this transaction writes global rows';
+    raise info using errcode = '${GLOBAL_WRITES.written}', message = 'meridian: this transaction writes global rows',
+      table = current_setting('meridian.global');
   end if;
   return true;
 end $$;
@@ -85,8 +93,9 @@ begin
     insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
       coalesce(current_setting('meridian.cascaded', true), ''));
   end if;
+  if current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then perform meridian.check_visit(); end if;
   if held <> '' then perform meridian.check_gates(); end if;
   return null;
 end $$;
-grant execute on function meridian.refuse_stranger, meridian.admit_global to public;
+grant execute on function meridian.refuse_tenant, meridian.admit_global to public;
 `

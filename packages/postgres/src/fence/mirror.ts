@@ -27,6 +27,8 @@ interface Head {
   readonly isOld: boolean
   readonly isCompiled: boolean
   readonly isPaused: boolean
+  /** See `Tables.setting`. */
+  readonly setting?: string | null
   /** These three are by the database's clock. A lease is 0 if it was given up, and null after a crash. */
   readonly nowMs: number
   readonly changedMs: number
@@ -56,7 +58,7 @@ declare
   ends bigint[] := meridian.lease_ends();
 begin
   return (select jsonb_build_object('version', f.version, 'keyType', key_type, 'layout', i.layout, 'isOld', is_old,
-      'isCompiled', is_compiled, 'changedMs', changed_ms, 'isWhole', since = 0,
+      'isCompiled', is_compiled, 'changedMs', changed_ms, 'isWhole', since = 0, 'setting', (select name from meridian.tenant_setting),
       'removed', array(select unnest(openings) from meridian.removed_shards where since > 0 and version > since and version <= f.version),
       'rows', array(select jsonb_build_array(${ROW_FIELDS}, case when ends[lease] is null then 'closed' else state end, lease, shut)
                     from meridian.shard where since < f.version and version > since and version <= f.version),

@@ -18,7 +18,11 @@ const RETRY_MS = 500
 const ASK_MS_MAX = 5000
 const USERS_BYTES_MAX = 16 * 1024 * 1024
 const KEYSPACE_FILE = 'keyspace.json'
-const stored = z.object({ keyspace: z.string(), keyType: z.enum(['bigint', 'uuid', 'text']) })
+const stored = z.object({
+  keyspace: z.string(),
+  keyType: z.enum(['bigint', 'uuid', 'text']),
+  setting: z.string().optional(),
+})
 
 /** What is made of files that may be replaced while the proxy runs. If they cannot be used, the last value stays. */
 class Reread<T> {
@@ -103,7 +107,12 @@ export async function learnKeyspace(
       const found = await unlessAborted(ask(), signal)
       // It is only a copy, so a full disk does not stop the start.
       await replaceFile(file, JSON.stringify(found)).catch(() => {})
-      return { name: keyspaceName(found.keyspace), keyType: found.keyType, database: address.database }
+      return {
+        name: keyspaceName(found.keyspace),
+        keyType: found.keyType,
+        database: address.database,
+        setting: found.setting,
+      }
     } catch (error) {
       report.failed(error)
     }

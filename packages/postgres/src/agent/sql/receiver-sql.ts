@@ -143,6 +143,11 @@ declare
   has_news boolean := new.news is not null and stream ->> 'kind' = 'steady';
 begin
   if stream is null then return null; end if;
+  -- See ask_readers. Only a transaction that writes WAL waits for the disk, and a lock on a row does.
+  if new.mark = '{}' then
+    perform meridian.durable() from meridian.stream where name = own for key share skip locked;
+    return null;
+  end if;
   m.term := split_part(own, '_', 2);
   if has_news then perform meridian.await_news(own, m, new.news); end if;
   if exists (select from meridian.mark where shard = '' and term = m.term) then

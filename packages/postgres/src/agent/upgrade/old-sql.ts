@@ -55,7 +55,7 @@ begin
   where m.term = t.id and not m.ended;
   return null;
 end $$;
-create trigger mirror_mark after insert on meridian.signal for each row execute function meridian.mirror_mark();
+create trigger mirror_mark after insert on meridian.signal for each row when (new.mark <> '{}') execute function meridian.mirror_mark();
 
 -- Triggers run in the order of their names. This one must come before at_barrier and at_handover.
 create function meridian.as_mirrored() returns trigger language plpgsql as $$

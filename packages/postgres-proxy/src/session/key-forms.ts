@@ -1,0 +1,102 @@
+import { Fields } from '../wire/messages.ts'
+import type { KeyNames } from '../login/key-names.ts'
+import type { SqlToken } from './sql-tokens.ts'
+
+// The forms in which applications name a tenant.
+
+/** A literal, which is undefined for NULL, or a parameter with the type of its first cast. */
+export type Argument = { readonly bytes: string | undefined } | { readonly number: number; readonly cast?: string }
+
+/** `SET`, a call of `set_config`, or a comment. */
+export interface Assignment {
+  readonly name: Argument
+  readonly value: Argument
+  readonly isLocal: Argument
+}
+
+const literal = (bytes: string | undefined): Argument => ({ bytes })
+const assignment = (name: string, value: Argument, isLocal: boolean): Assignment => ({
+  name: literal(name),
+  value,
+  isLocal: literal(String(isLocal)),
+})
+
+const SET = /^set (?:(session|local) )?(\S+\.\S+) (?:to|=) (\?\d+|default)$/
+const VALUE = String.raw`(?:\?\d+|true|false|null)(?::[\w.]+)*`
+const CALL = String.raw`(?:pg_catalog\.)?set_config \( (${VALUE}) , (${VALUE}) , (${VALUE}) \)(?: as \S+)?`
+const ONLY_CALLS = new RegExp(`^select ${CALL}(?: , ${CALL})*$`)
+
+/** The tokens in one line. A literal or a parameter is `?` and its index, with `:type` for each cast. */
+export function formOf(tokens: readonly SqlToken[]): string {
+  const words = tokens.map(({ kind, text }, at) => {
+    if (kind === 'name') return /^[\w.]+$/.test(text) ? text : '_'
+    return kind === 'sign' ? text : kind === 'opaque' ? "'" : `?${at}`
+  })
+  return words
+    .join(' ')
+    .replaceAll(' : : ', ':')
+    .replaceAll(/cast \( (\?\S+) as ([\w.]+) \)/g, '$1:$2')
+    .replaceAll(/(?<=[(,] )\( (\?\S+) \)/g, '$1')
+}
+
+/** Of a statement that is `SET` of a custom setting, or selects only calls of `set_config`. Else undefined. */
+export function assignmentsOf(tokens: readonly SqlToken[], form: string): Assignment[] | undefined {
+  const argument = (text = ''): Argument => {
+    const [word = '', cast] = text.split(':')
+    const token = word.startsWith('?') ? tokens[Number(word.slice(1))] : undefined
+    if (token === undefined) return literal(word === 'null' || word === 'default' ? undefined : word)
+    if (token.kind !== 'parameter') return literal(token.text)
+    return { number: Number(token.text), ...(cast !== undefined && { cast }) }
+  }
+  const [, scope, name, value] = SET.exec(form) ?? []
+  if (name !== undefined) return [assignment(name, argument(value), scope === 'local')]
+  if (!ONLY_CALLS.test(form)) return undefined
+  return Array.from(form.matchAll(new RegExp(CALL, 'g')), (call) => ({
+    name: argument(call[1]),
+    value: argument(call[2]),
+    isLocal: argument(call[3]),
+  }))
+}
+
+/** Of a comment that is a list of pairs, as sqlcommenter and Rails write them: `a='b',c:d`. Values are percent-encoded. */
+export function assignmentsOfComment(text: string, names: KeyNames): Assignment[] {
+  const pairs = [...text.matchAll(/\s*([\w.%-]+)\s*[=:]\s*(?:'((?:\\'|[^'])*)'\s*|([^\s,']+)\s*)(?:,|$)/gy)]
+  if (pairs.reduce((sum, [all]) => sum + all.length, 0) !== text.length) return []
+  return pairs.flatMap(([, name = '', quoted, bare]) => {
+    if (!names.all.includes(name.toLowerCase())) return []
+    const bytes = (quoted ?? bare ?? '')
+      .replaceAll("\\'", "'")
+      .replaceAll(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
+    return [assignment(name, literal(bytes), true)]
+  })
+}
+
+/** Types whose binary form is not their text, by OID and by name. */
+const INTEGERS = new Set<number | string | undefined>([20, 21, 23, 'int', 'integer', 'bigint', 'int2', 'int4', 'int8'])
+const UUIDS = new Set<number | string | undefined>([2950, 'uuid'])
+
+/**
+ * The text of each argument.
+ *
+ * @param bind a whole Bind
+ * @param types as its Parse has declared them
+ */
+export function boundValues(bind: Buffer, types: readonly number[]): (argument: Argument) => string | undefined {
+  const fields = new Fields(bind)
+  fields.string()
+  fields.string()
+  const formats = Array.from({ length: fields.int16() }, () => fields.int16())
+  const values = Array.from({ length: fields.int16() }, () => fields.value())
+  return (argument) => {
+    if ('bytes' in argument) return argument.bytes
+    const at = argument.number - 1
+    const value = values[at]
+    if (value === undefined || (formats.length === 1 ? formats[0] : formats[at]) !== 1) return value
+    const [type, hex] = [types[at] || argument.cast, Buffer.from(value, 'latin1').toString('hex')]
+    if (INTEGERS.has(type)) return String(BigInt.asIntN(8 * value.length, BigInt(`0x0${hex}`)))
+    return UUIDS.has(type) ? hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-') : value
+  }
+}
+
+/** Of a boolean as text or in binary. */
+export const isTrue = (value: string | undefined): boolean => value === '\x01' || /^\s*(?:[ty1]|on)/i.test(value ?? '')

@@ -1,0 +1,128 @@
+import { statement } from '../server-connection.ts'
+import type { MessageReader } from '../wire/message-reader.ts'
+import { CLIENT, errorOf, Fields, IN_TRANSACTION, message, ready, SERVER } from '../wire/messages.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { HARMLESS } from './aborted-transaction.ts'
+import { endsBatch } from './exchange.ts'
+import { preparedBy, TRANSCRIPT_BYTES_MAX } from './transcript.ts'
+import type { Recording } from './transcript.ts'
+
+const MODE = String.raw`isolation\s+level\s+(?:serializable|repeatable\s+read|read\s+(?:un)?committed)|read\s+(?:only|write)|(?:not\s+)?deferrable`
+/** Only what no database refuses. */
+const BEGIN = new RegExp(
+  String.raw`^\s*(?:(start\s+transaction)|begin(?:\s+(?:work|transaction))?)(?:\s+(?:${MODE})(?:(?:\s*,\s*|\s+)(?:${MODE}))*)?\s*(?:;\s*)?$`,
+  'i',
+)
+const BEGIN_BYTES_MAX = 128
+
+/** If the current message of a client is a plain BEGIN: that, with its answer. */
+export function plainBegin(reader: MessageReader): Recording | undefined {
+  const whole = reader.type === CLIENT.query && reader.size <= BEGIN_BYTES_MAX ? reader.peek(reader.size) : undefined
+  const found = whole && BEGIN.exec(new Fields(whole).string())
+  if (!whole || !found) return undefined
+  const tag = found[1] === undefined ? 'BEGIN' : 'START TRANSACTION'
+  return { sent: [Buffer.from(whole)], told: [message(SERVER.commandComplete, tag), ready(IN_TRANSACTION)] }
+}
+
+/** Puts a `SET LOCAL` before the transaction. It takes no snapshot, so `BEGIN` can still choose the isolation level. */
+export function withSetting({ sent, told }: Recording, name: string, value: string): Recording {
+  const closed = message(SERVER.closeComplete)
+  const done = [message(SERVER.parseComplete), message(SERVER.bindComplete), message(SERVER.commandComplete, 'SET')]
+  return { sent: [statement(`set local ${name} = '${value}'`, []), ...sent], told: [closed, ...done, closed, ...told] }
+}
+
+/** Ends a session whose replay cannot go on. @param wasChecking see `Replay.isChecking` */
+export const failedReplay = (why: string, wasChecking: boolean): SqlError =>
+  wasChecking
+    ? new SqlError(SQLSTATE.tryAgain, `meridian: ${why}`, 'Connect again, and run the transaction again.')
+    : new SqlError(SQLSTATE.outcomeUnknown, `meridian: ${why}`, 'Connect again, and find out before you repeat it.')
+
+/** These come at any time, or not at all. */
+const isAside = (type: number | undefined): boolean =>
+  type === SERVER.notice || type === SERVER.notification || type === SERVER.parameter
+
+/** What must be equal of an answer. Descriptions have OIDs, and errors have details, that differ between databases. */
+function essenceOf(whole: Buffer): string {
+  const [type] = whole
+  if (type === SERVER.rowDescription || type === SERVER.parameterDescription) return whole.toString('latin1', 0, 1)
+  return type === SERVER.error ? `E${errorOf(whole).code}` : whole.toString('latin1')
+}
+
+function tellsRows(whole: Buffer): boolean {
+  if (whole[0] !== SERVER.commandComplete) return !HARMLESS.has(whole[0])
+  const tag = new Fields(whole).string()
+  return !HARMLESS.has(tag) && !['SET', 'SAVEPOINT', 'RELEASE'].includes(tag)
+}
+
+const isReady = ([type]: Buffer): boolean => type === SERVER.ready
+
+/**
+ * A transaction that is played again. Its client has acted on the answers that it got, so the new ones must be equal. Until that
+ * is known of all that tell about rows, the rest of the transaction waits: it may commit.
+ */
+export class Replay {
+  /** An answer has differed. */
+  differs = false
+  readonly #wanted: string[]
+  #heard = 0
+  /** Batches that are compared before the rest is sent. */
+  readonly #checked: number
+  readonly #batches: number
+  /** The client knows of statements that a failed replay may not prepare. */
+  readonly hasPrepared: boolean
+  #sent = 0
+  #readies = 0
+
+  private constructor({ sent, told }: Recording, checked: number) {
+    this.#wanted = told.filter(([type]) => !isAside(type)).map(essenceOf)
+    this.#checked = checked
+    this.#batches = sent.filter(([type]) => endsBatch(type)).length
+    this.hasPrepared = preparedBy(sent).length > 0
+  }
+
+  /** Undefined if the client has rows of a batch that has not ended. */
+  static of(recording: Recording): Replay | undefined {
+    const { told } = recording
+    const last = told.findLastIndex((whole) => !isAside(whole[0]) && tellsRows(whole))
+    if (last < 0) return new Replay(recording, 0)
+    return told.slice(last).some(isReady)
+      ? new Replay(recording, 1 + told.slice(0, last).filter(isReady).length)
+      : undefined
+  }
+
+  /** No further message may be sent yet. */
+  get isWaiting(): boolean {
+    return this.isChecking && this.#sent >= this.#checked
+  }
+
+  /** Nothing has been sent that could commit. */
+  get isChecking(): boolean {
+    return this.#readies < this.#checked
+  }
+
+  /** The next batch belongs to this transaction for certain. */
+  get hasMore(): boolean {
+    return this.#sent <= this.#batches
+  }
+
+  /** The client has not got the next answer. */
+  get isHeard(): boolean {
+    return !this.isChecking && this.#heard >= this.#wanted.length
+  }
+
+  sent(type: number): void {
+    if (endsBatch(type)) this.#sent++
+  }
+
+  /** Compares the current message of the database. @returns whether the client has it; undefined until it is here */
+  hear(reader: MessageReader, translated: Buffer | undefined): boolean | undefined {
+    const { type, size } = reader
+    if (isAside(type)) return type === SERVER.notice
+    const whole = translated ?? reader.peek(size)
+    if (whole === undefined && size <= TRANSCRIPT_BYTES_MAX) return undefined
+    this.differs ||= whole === undefined || essenceOf(whole) !== this.#wanted[this.#heard]
+    this.#heard++
+    if (type === SERVER.ready) this.#readies++
+    return true
+  }
+}

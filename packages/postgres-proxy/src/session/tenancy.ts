@@ -1,0 +1,67 @@
+import type { Key } from '@meridian/topology'
+import type { Destinations } from '../destinations.ts'
+import { KEY_SETTING } from '../login/key-names.ts'
+import type { Placement } from './placement.ts'
+import type { Naming } from './statement-watch.ts'
+
+/** The tenants of a session and of its transaction. They give the key by which it is placed. */
+export class Tenancy {
+  /** Of the session. */
+  key: Key | undefined
+  /** That the transaction has named. */
+  named: Key | undefined
+  /** The session has named a tenant for a transaction before. */
+  namesTransactions = false
+  /** What the running transaction has done to the session's tenant. `undone`: a rollback may have taken that back. */
+  change: 'set' | 'reset' | 'undone' | undefined
+  /** By which the session has set its tenant last. */
+  setting: string = KEY_SETTING
+  /** The transaction is placed by this key, and not by that of the session. */
+  #route: Key | undefined
+  readonly #loginKey: Key | undefined
+  readonly #placement: Placement
+  readonly #destinations: Destinations
+
+  constructor(placement: Placement, destinations: Destinations) {
+    this.#placement = placement
+    this.#destinations = destinations
+    this.key = this.#loginKey = placement.key
+  }
+
+  get isDiverted(): boolean {
+    return this.#route !== undefined
+  }
+
+  /** Undefined if it names none. Applications clear a setting with the empty text. @throws SqlError */
+  keyOf({ tenant, setting }: Pick<Naming, 'tenant' | 'setting'>): Key | undefined {
+    const isTenant = tenant !== '' || (setting === KEY_SETTING && this.#destinations.keyspace.keyType === 'text')
+    return tenant !== undefined && isTenant ? this.#destinations.keyOf(tenant) : undefined
+  }
+
+  /** @param key undefined: that of the login */
+  set(key: Key | undefined): void {
+    this.key = key ?? this.#loginKey
+    this.#placement.key = this.#route ?? this.key
+  }
+
+  reset(): void {
+    if (this.key === this.#loginKey) return
+    this.set(undefined)
+    if (this.change !== 'undone') this.change = 'reset'
+  }
+
+  name(key: Key): void {
+    this.named = key
+    this.namesTransactions = true
+    this.divert(key)
+  }
+
+  divert(key: Key): void {
+    this.#placement.key = this.#route = key
+  }
+
+  endTransaction(): void {
+    this.#route = this.named = undefined
+    this.#placement.key = this.key
+  }
+}

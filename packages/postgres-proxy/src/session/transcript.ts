@@ -1,0 +1,127 @@
+import type { MessageReader } from '../wire/message-reader.ts'
+import { CLIENT, Fields, IDLE, messagesOf, SERVER } from '../wire/messages.ts'
+import { Outbox } from '../wire/outbox.ts'
+import { endsBatch } from './exchange.ts'
+import { hasProcedure } from './sql-effects.ts'
+
+/** Limit for the messages of a transaction in both directions, bytes. */
+export const TRANSCRIPT_BYTES_MAX = 1024 * 1024
+const WRITE_TAG = /^(?:INSERT|UPDATE|DELETE|MERGE|COPY) /
+
+/** What a transaction has sent, and what its client was told. */
+export interface Recording {
+  readonly sent: readonly Buffer[]
+  readonly told: readonly Buffer[]
+}
+
+/** Records the running transaction, so that it can be played again in another database. It copies nothing until then. */
+export class Transcript {
+  /** The Parse of the unnamed statement at its beginning. */
+  unnamed: Buffer | undefined
+  /** The database has answered a statement that changes rows. */
+  hasWritten = false
+  readonly #sent = new Outbox()
+  readonly #told = new Outbox()
+  /** How much more it may have, bytes. 0: it is not kept. */
+  #room = 0
+  #readies = 0
+  #firstTag: string | undefined
+
+  get isKept(): boolean {
+    return this.#room > 0
+  }
+
+  /** @param told what the client has got already, if this is a replay */
+  begin(unnamed: Buffer | undefined, told: readonly Buffer[] = []): void {
+    this.forget()
+    this.unnamed = unnamed
+    this.hasWritten = false
+    this.#room = TRANSCRIPT_BYTES_MAX
+    this.#readies = 0
+    this.#firstTag = undefined
+    for (const whole of told) this.told(whole)
+  }
+
+  forget(): void {
+    this.#sent.clear()
+    this.#told.clear()
+    this.#room = 0
+  }
+
+  /** The current message of the client goes to the database. */
+  sending(reader: MessageReader): void {
+    if (!this.#takes(reader.size) || !reader.share(this.#sent)) this.forget()
+  }
+
+  sent(whole: Buffer): void {
+    if (this.#takes(whole.length)) this.#sent.add(whole)
+  }
+
+  told(bytes: Buffer): void {
+    if (this.#takes(bytes.length)) this.#told.add(bytes)
+  }
+
+  /** Of each answer, also one that the client has not got. @param isRefused the fence has ended the transaction */
+  heard(type: number, detail: string, isRefused: boolean): void {
+    if (type === SERVER.commandComplete) {
+      this.#firstTag ??= detail
+      this.hasWritten ||= WRITE_TAG.test(detail)
+      if (detail === 'COMMIT' || detail === 'PREPARE TRANSACTION' || (detail === 'ROLLBACK' && !this.#isBlock))
+        this.forget()
+    } else if (type === SERVER.ready) {
+      this.#readies++
+      if (detail.charCodeAt(0) === IDLE && !isRefused) this.forget()
+    } else if (type === SERVER.copyIn) this.forget()
+  }
+
+  /**
+   * Once all is answered. Undefined if a part of it may have committed, or it was too long.
+   *
+   * @param isAtomic of a named statement
+   */
+  take(isAtomic: (name: string) => boolean): Recording | undefined {
+    if (!this.isKept || this.#sent.isEmpty) return undefined
+    const sent = messagesOf(this.#sent.take())
+    const isSilent = this.#told.isEmpty
+    const told = isSilent ? [] : messagesOf(this.#told.take())
+    this.forget()
+    // A Query that the database has skipped would shift the batches.
+    if (sent.filter(([type]) => endsBatch(type)).length !== this.#readies) return undefined
+    if (told.length === 0 && !isSilent) return undefined
+    return this.#isBlock || !sent.some((whole) => mayCommit(whole, isAtomic)) ? { sent, told } : undefined
+  }
+
+  get #isBlock(): boolean {
+    return this.#firstTag === 'BEGIN' || this.#firstTag === 'START TRANSACTION'
+  }
+
+  #takes(bytes: number): boolean {
+    if (bytes < this.#room) this.#room -= bytes
+    else this.forget()
+    return this.isKept
+  }
+}
+
+function mayCommit(whole: Buffer, isAtomic: (name: string) => boolean): boolean {
+  const [[type], fields] = [whole, new Fields(whole)]
+  if (type === CLIENT.query) return hasProcedure(fields.string())
+  if (type !== CLIENT.parse && type !== CLIENT.bind) return false
+  fields.string()
+  const second = fields.string()
+  return type === CLIENT.parse ? hasProcedure(second) : second !== '' && !isAtomic(second)
+}
+
+/** The names of the statements that these messages prepare. */
+export const preparedBy = (sent: readonly Buffer[]): string[] =>
+  sent.flatMap((whole) => (whole[0] === CLIENT.parse && new Fields(whole).string()) || [])
+
+/** Whether these messages may use an unnamed statement that was prepared before them. */
+export function needsUnnamed(sent: readonly Buffer[]): boolean {
+  for (const whole of sent) {
+    const [[type], fields] = [whole, new Fields(whole)]
+    if (type === CLIENT.query || (type === CLIENT.parse && fields.string() === '')) return false
+    if (type === CLIENT.bind && [fields.string(), fields.string()][1] === '') return true
+    if (type === CLIENT.describe && fields.string() === 'S') return true
+  }
+  return true
+}
