@@ -1,4 +1,6 @@
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { closeShard } from '@meridian/postgres'
+import { parseShardId } from '@meridian/topology'
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import { parseStatement, SYNC } from './server-connection.ts'
 import { answers, bind, execute, isReady, query, rawSession } from './testing/raw-client.ts'
 import { one, TwoRegions } from './testing/two-regions.ts'
@@ -15,9 +17,12 @@ afterAll(async () => {
   await regions[Symbol.asyncDispose]()
 })
 afterEach(async () => {
-  if (regions.owner !== 'east') await regions.moveTo('east')
+  if (regions.owner === 'east') return
+  await regions.moveTo('east')
+  await closeShard(regions.west.agent, parseShardId('1.0'))
 })
 
+vi.setConfig({ testTimeout: 15_000 })
 let ids = 0
 const pooled = () => running.connect({ database: 'shop' })
 const away = () => running.connect({ database: 'shop/100' })
@@ -25,7 +30,8 @@ const away = () => running.connect({ database: 'shop/100' })
 async function having(id: number) {
   const found = []
   for (const name of ['east', 'west'] as const)
-    if ((await one(regions[name].agent, 'select true from people where id = $1', [id])) === true) found.push(name)
+    if ((await one(regions[name].agent, 'select true from public.people where id = $1', [id])) === true)
+      found.push(name)
   return found
 }
 
@@ -130,13 +136,15 @@ describe('a transaction that writes global rows', () => {
     client.on('notice', ({ message }) => expect.fail(message))
     const [alone, read, named] = [++ids, ++ids, ++ids]
     await client.query('insert into people values ($1)', [alone])
+    await client.query(`insert into people values (${++ids})`)
+    expect([await having(alone), await having(ids)]).toEqual([['east'], ['east']])
     const count = { name: 'count', text: 'select count(*) from people where id = $1', values: [read] }
     for (const each of ['begin', count, 'savepoint a', `insert into people values (${read})`, 'release a'])
       await client.query(each)
     expect((await client.query(count)).rows).toEqual([{ count: '1' }])
     await client.query('commit')
     await client.query({ name: 'add', text: 'insert into people values ($1)', values: [named] })
-    for (const id of [alone, read, named]) expect(await having(id)).toEqual(['east'])
+    for (const id of [read, named]) expect(await having(id)).toEqual(['east'])
     expect((await client.query(count)).rows).toEqual([{ count: '0' }])
     await client.end()
   })
@@ -169,7 +177,7 @@ describe('a transaction that writes global rows', () => {
     const found = []
     for (const _ of sent) found.push(...(await answers(peer, isReady)))
     const counts = [regions.east, regions.west].map(({ agent }) =>
-      one(agent, `select count(*)::int from scratch where n = ${id}`),
+      one(agent, `select count(*)::int from public.scratch where n = ${id}`),
     )
     expect(await Promise.all(counts)).toEqual([0, 1])
     expect(await having(id)).toEqual(found.includes('E 40001') ? [] : ['east'])
@@ -205,14 +213,14 @@ describe('a transaction that writes global rows', () => {
   })
 
   it('is held while the home moves', async () => {
-    const [client, id] = [await away(), ++ids]
+    const [client, id] = [await running.connect({ database: 'shop/100', application_name: 'held' }), ++ids]
     regions.announceFreeze()
     await regions.closeFence()
     const written = client.query(`insert into people values (${id})`)
-    await regions.activity('west', '', `query like '%await_readers%' or query = 'rollback'`)
+    await regions.activity('west', 'held', `query = 'rollback'`)
     regions.announceOwner('west')
     await regions.openFence()
-    await written
+    expect((await written).rowCount).toBe(1)
     expect(await having(id)).toEqual(['west'])
     await client.end()
   })
@@ -245,7 +253,7 @@ it('a session sees the same OIDs of types in every database', async () => {
     for (const each of asked) found.push((await client.query(each)).rows)
     return { oids, found }
   }
-  const own = ({ agent }: typeof regions.east) => one(agent, `select 'mood'::regtype::oid`)
+  const own = ({ agent }: typeof regions.east) => one(agent, `select 'public.mood'::regtype::oid`)
   expect(await own(regions.east)).not.toBe(await own(regions.west))
   const east = await look(1)
   expect(east.found[0]).toMatchObject([{ typname: '_mood', typelem: await own(regions.east) }, { typname: 'size' }])

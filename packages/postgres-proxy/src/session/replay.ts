@@ -24,11 +24,17 @@ export function plainBegin(reader: MessageReader): Recording | undefined {
   return { sent: [Buffer.from(whole)], told: [message(SERVER.commandComplete, tag), ready(IN_TRANSACTION)] }
 }
 
-/** Puts a `SET LOCAL` before the transaction. It takes no snapshot, so `BEGIN` can still choose the isolation level. */
-export function withSetting({ sent, told }: Recording, name: string, value: string): Recording {
+/** Puts a `SET LOCAL` before the transaction, if it can. That takes no snapshot, so `BEGIN` can still choose the isolation level. */
+export function withSetting({ sent, told }: Recording, name: string, value: string): Recording | undefined {
+  const [set, done] = [`set local ${name} = '${value}'`, message(SERVER.commandComplete, 'SET')]
+  const [first] = sent
+  if (first?.[0] === CLIENT.query)
+    return { sent: sent.with(0, message(CLIENT.query, `${set}; ${new Fields(first).string()}`)), told: [done, ...told] }
+  // PostgreSQL 18 does not commit a Query that follows an Execute without a Sync.
+  if ((sent.find(([type]) => endsBatch(type))?.[0] ?? CLIENT.sync) !== CLIENT.sync) return undefined
   const closed = message(SERVER.closeComplete)
-  const done = [message(SERVER.parseComplete), message(SERVER.bindComplete), message(SERVER.commandComplete, 'SET')]
-  return { sent: [statement(`set local ${name} = '${value}'`, []), ...sent], told: [closed, ...done, closed, ...told] }
+  const answers = [closed, message(SERVER.parseComplete), message(SERVER.bindComplete), done, closed]
+  return { sent: [statement(set, []), ...sent], told: [...answers, ...told] }
 }
 
 /** Ends a session whose replay cannot go on. @param wasChecking see `Replay.isChecking` */

@@ -236,8 +236,10 @@ export class Session {
       return this.#block()
     }
     if (this.#begun !== undefined) return this.#sendBegun(this.#begun, meaning)
-    const begun = this.#mayKeepBegin ? plainBegin(reader) : undefined
-    if (begun !== undefined) return this.#keepBegin(begun)
+    const begun = this.#mayNameTenant ? plainBegin(reader) : undefined
+    // Its transaction may have to go elsewhere, so it must not share the database with the one before.
+    if (begun !== undefined && !exchange.isAnswered) return this.#block()
+    if (begun !== undefined && this.#tenancy.namesTransactions && this.#isIdle) return this.#keepBegin(begun)
     if (typeof meaning === 'object' && !(meaning.isLocal ? this.#nameTenant(meaning) : this.#setTenant(meaning)))
       return this.#block()
     if ((!exchange.isInBatch || this.#permit === undefined) && (NEEDS_OWNER[type] === 1 || this.#preludeBytes > 0)) {
@@ -292,9 +294,10 @@ export class Session {
     return this.#exchange.isAnswered
   }
 
-  get #mayKeepBegin(): boolean {
-    if (!this.#tenancy.namesTransactions || this.#stop !== undefined || this.#replay !== undefined) return false
-    return this.#isIdle && !this.#exchange.isInBatch && this.#preludeBytes === 0
+  /** Whether a transaction that begins now is likely to. */
+  get #mayNameTenant(): boolean {
+    if (!this.#tenancy.namesTransactions && this.#tenancy.key !== undefined) return false
+    return (this.#stop ?? this.#replay) === undefined && !this.#exchange.isInBatch && this.#preludeBytes === 0
   }
 
   #keepBegin(begun: Recording): true {
@@ -477,11 +480,7 @@ export class Session {
     const tenancy = this.#tenancy
     const isReplayed = this.#replay?.hasMore === true
     // It may belong to the next transaction, which has another place.
-    const mayBeNext =
-      tenancy.isDiverted &&
-      this.#hasSent &&
-      !isReplayed &&
-      (tenancy.key !== undefined || plainBegin(this.#client.reader) !== undefined)
+    const mayBeNext = tenancy.isDiverted && this.#hasSent && !isReplayed && tenancy.key !== undefined
     const isTenantKnown = (tenancy.change === undefined || tenancy.change === 'set') && !mayBeNext
     const isStopped = this.#stop !== undefined && !isReplayed
     if (!isStopped && isTenantKnown && this.#placement.isSettled) return true

@@ -113,7 +113,7 @@ const digits = (text: string, map: OidMap): string =>
 function values(fields: Fields, count: number, map: OidMap): (number | Buffer)[] {
   const mapped = Array.from({ length: count }, () => fields.value()).flatMap((value) => {
     if (value === undefined) return [-1]
-    const bytes = Buffer.from(/^\{?[\d,]+\}?$/.test(value) ? digits(value, map) : value, 'latin1')
+    const bytes = Buffer.from(/^(?:\d+|\{[\d," ]+\})$/.test(value) ? digits(value, map) : value, 'latin1')
     if (bytes.length === 4 || (bytes.length === 8 && bytes.readUInt32BE() === 0)) swap(bytes, bytes.length - 4, map)
     // One dimension without NULL: a head of 20 bytes, and then a length before each element.
     else if (
