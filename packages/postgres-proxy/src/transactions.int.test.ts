@@ -1,5 +1,6 @@
 import { closeShard } from '@meridian/postgres'
 import { parseShardId } from '@meridian/topology'
+import type { QueryConfig } from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import { parseStatement, SYNC } from './server-connection.ts'
 import { answers, bind, execute, isReady, query, rawSession } from './testing/raw-client.ts'
@@ -250,7 +251,7 @@ it('a session sees the same OIDs of types in every database', async () => {
       { text: `${names} oid in (${oids.join(', ')}) order by 1 ${comment}` },
     ]
     const found = []
-    for (const each of asked) found.push((await client.query(each)).rows)
+    for (const each of asked) found.push((await client.query(each as QueryConfig)).rows)
     return { oids, found }
   }
   const own = ({ agent }: typeof regions.east) => one(agent, `select 'public.mood'::regtype::oid`)

@@ -21,7 +21,7 @@ const assignment = (name: string, value: Argument, isLocal: boolean): Assignment
   isLocal: literal(String(isLocal)),
 })
 
-const SET = /^set (?:(session|local) )?(\S+\.\S+) (?:to|=) (\?\d+|default)$/
+const SET = /^set (?:(session|local) )?(\w+\.\S+) (?:to|=) (\?\d+|default)$/
 const VALUE = String.raw`(?:\?\d+|true|false|null)(?::[\w.]+)*`
 const CALL = String.raw`(?:pg_catalog\.)?set_config \( (${VALUE}) , (${VALUE}) , (${VALUE}) \)(?: as \S+)?`
 const ONLY_CALLS = new RegExp(`^select ${CALL}(?: , ${CALL})*$`)
