@@ -1,4 +1,12 @@
-import { check, installSteps, runSteps, uninstall, uninstallObjections, uninstallSteps } from '@meridian/postgres'
+import {
+  check,
+  hasDdlGuard,
+  installSteps,
+  runSteps,
+  uninstall,
+  uninstallObjections,
+  uninstallSteps,
+} from '@meridian/postgres'
 import type { Checked, Database, DatabaseAddress, Finding, Step } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
 import { counted, MeridianError } from '@meridian/topology'
@@ -67,6 +75,12 @@ export async function runInstall(
       const steps = await installSteps(db, tables, { keyType: report.keyType, adopt: adopted })
       const onStep = ({ title }: Step): void => terminal.progress(`${database}: ${title}`)
       if (!dryRun) await runSteps(db, steps, { timeoutMs: options.lockTimeout, onStep })
+      if (!dryRun && !(await hasDdlGuard(db)))
+        terminal.note(
+          printable(
+            `${database} takes DDL by hand that stops streams. To refuse that, run install again with the URL of a superuser`,
+          ),
+        )
       plans.push({ ...report, adopted, steps })
     }
     const warnings = countOf(reports, 'warning')
