@@ -41,7 +41,7 @@ export async function ownDatabase(
       : await withDatabase(source, async (db) => ({
           text: file === undefined ? await inspected(db, tenant, context) : await readConfig(file),
           programs: programsFor(await majorOf(db)),
-        }))
+        })).catch(throwExplained)
   const tables = parseYaml(tablesFile, text, file ?? files.tables)
   if (source !== undefined && isKept && existsSync(files.complete))
     context.terminal.note(`${dataDir} keeps its copy and its tables file. For new ones, use --fresh`)
@@ -53,12 +53,12 @@ export async function ownDatabase(
       if (source !== undefined) await replaceFile(files.source, formatAddress(source), PRIVATE_FILE)
     },
     fill: (addresses: readonly DatabaseAddress[], { bin }, note) =>
-      fillFromSource({ source, tables, addresses, bin, files, note, signal: context.signal }).catch(
-        (error: unknown) => {
-          throw explained(error)
-        },
-      ),
+      fillFromSource({ source, tables, addresses, bin, files, note, signal: context.signal }).catch(throwExplained),
   }
+}
+
+function throwExplained(error: unknown): never {
+  throw explained(error)
 }
 
 /** The text of a tables file. */

@@ -3,7 +3,9 @@ import type { Checked } from '../check/check.ts'
 import { streamFindings } from '../check/stream-findings.ts'
 import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { ddlGuardStep, hasDdlGuard } from '../install/ddl-guard.ts'
 import { install } from '../install/install.ts'
+import { runSteps } from '../install/steps.ts'
 import { quoteName } from '../quoting.ts'
 import { needsRestart, runFix, sortFindings } from './fixes.ts'
 import { Connections, findMembers } from './members.ts'
@@ -108,7 +110,7 @@ async function installAll(
   report: Report,
 ): Promise<void> {
   const isEmpty = checked.every(({ hasRows, installed }) => !hasRows && !installed)
-  for (const [at, { name, own }] of members.entries()) {
+  for (const [at, { name, own, db }] of members.entries()) {
     const { keyType, hasRows } = checked[at] ?? {}
     if (keyType === undefined) throw new Error(`assertion: ${name} passed without a key type`)
     await install(own, tables, {
@@ -117,5 +119,7 @@ async function installAll(
       ...(lockTimeoutMs !== undefined && { timeoutMs: lockTimeoutMs }),
       onStep: ({ title }) => report(name, title),
     })
+    // Only a superuser can make it.
+    if (!(await hasDdlGuard(db))) await runSteps(db, [ddlGuardStep(tables.keyspace)])
   }
 }

@@ -22,7 +22,7 @@ export interface CopyOptions {
 
 const ERROR_CHARS_MAX = 2_000
 /** Lines of an archive's list: `install` makes these itself. */
-const OURS = /^\d+; \d+ \d+ (EVENT TRIGGER -|TRIGGER .*|COMMENT - EVENT TRIGGER) meridian_\w+ /
+const OURS = /^\d+; \d+ \d+ (EVENT TRIGGER -|TRIGGER .*|COMMENT - EVENT TRIGGER) (zz_)?meridian_\w+ /
 
 /** A copy holds it, also one that outlives a command that was killed. */
 export const COPY_LOCK = `pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended('meridian adopt', 0))`

@@ -22,8 +22,10 @@ export function sortFindings(
   const refused = findings.filter(({ severity }) => severity === 'refused')
   // One restart should do, so the advised settings come along.
   const restarts = refused.some(needsRestart)
+  const fixes = findings.filter((each) => mayRun(each) && (refused.includes(each) || (restarts && needsRestart(each))))
   return {
-    fixes: findings.filter((each) => mayRun(each) && (refused.includes(each) || (restarts && needsRestart(each)))),
+    // One grant may fix many tables.
+    fixes: [...Map.groupBy(fixes, ({ fix }) => fix.join()).values()].flatMap((same) => same.slice(0, 1)),
     obstacles: refused.filter((each) => !mayRun(each)),
   }
 }

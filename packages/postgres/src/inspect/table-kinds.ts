@@ -1,5 +1,6 @@
 import type { Relation } from '../check/catalog.ts'
 import { findSharded } from '../check/table-findings.ts'
+import { CHILD_TRIGGERS } from '../children/child-sql.ts'
 import type { KeyType } from '../keys.ts'
 import { formatTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
@@ -64,6 +65,8 @@ function ownKind(table: Relation, links: readonly Link[], tenant: Tenant): Kind 
   if (isOfQueueLibrary(table)) return { kind: 'local', reason: 'belongs to a library for queues or caches' }
   if (table.unlogged) return { kind: 'local', reason: 'is unlogged' }
   if (isJobQueue(table) && links.length === 0) return { kind: 'local', reason: 'a queue, by its name and columns' }
+  // `install` has given it the column.
+  if (table.triggers.some(({ name }) => name === CHILD_TRIGGERS[0])) return undefined
   const [column, ...others] = tenantColumns(table, links, tenant)
   if (column === undefined) return isUsers(table) ? { kind: 'global', reason: 'users belong to no tenant' } : undefined
   const isRequired = columnOf(table, column)?.notNull === true

@@ -59,7 +59,7 @@ export async function runAdopt(
   }
   try {
     terminal.progress('checking the databases')
-    const plan = await planAdoption(adoption)
+    const plan = await planAdoption(adoption).catch((error: unknown) => withAdvice(adoption, error))
     const { lines, ...outcome } = await carryOut(context, adoption, plan, options)
     const ok = outcome.state === 'done' || outcome.state === 'planned'
     const { source, databases, warnings } = plan
@@ -71,11 +71,16 @@ export async function runAdopt(
     if (!ok) context.exitWith(EXIT_CODES.findings)
   } catch (error) {
     signal.throwIfAborted()
-    const told = explained(error)
-    if (options.admin !== undefined || !isMeridianError(told, 'FORBIDDEN')) throw told
-    const advice = 'To create roles, databases and rights, name an administrator with --admin'
-    throw new MeridianError('FORBIDDEN', `${told.message}\n${advice}`, { cause: told })
+    throw explained(error)
   }
+}
+
+/** For the steps that work on databases. */
+function withAdvice({ admin }: Adoption, error: unknown): never {
+  const told = explained(error)
+  if (admin !== undefined || !isMeridianError(told, 'FORBIDDEN')) throw told
+  const advice = 'To create roles, databases and rights, name an administrator with --admin'
+  throw new MeridianError('FORBIDDEN', `${told.message}\n${advice}`, { cause: told })
 }
 
 async function carryOut(
@@ -90,7 +95,9 @@ async function carryOut(
   if (options.dryRun === true) return { state: 'planned', lines: [DRY_RUN_NOTE] }
   await confirm(context, options.yes === true, 'This changes the databases. Their writes go on.', 'adopt')
   const report = (database: string, done: string): void => terminal.note(`${database}: ${done}`)
-  const { obstacles, restarts } = await adoptDatabases(adoption, plan, report)
+  const { obstacles, restarts } = await adoptDatabases(adoption, plan, report).catch((error: unknown) =>
+    withAdvice(adoption, error),
+  )
   if (obstacles.length > 0) return refusal(context, obstacles, 'The steps so far stay.')
   if (restarts.length === 0) return createKeyspace(context, adoption, options.agentTimeout)
   const lines = restarts.map(
@@ -110,7 +117,7 @@ function planLines({ source, databases, warnings }: AdoptionPlan, { tables }: Ad
     ]),
     'the cluster',
     '  with mTLS, give the proxies the role router',
-    `  create and open the keyspace ${tables.keyspace}: the region of ${source} owns it, and the others are standbys`,
+    `  open the keyspace ${tables.keyspace}, unless it is open: the region of ${source} owns it, and the others are standbys`,
     '  from then on, writes need the agent of their owner',
     ...(warnings === 0 ? [] : [`${counted(warnings, 'warning')}: see meridian postgres check`]),
     '',
@@ -179,7 +186,7 @@ async function createKeyspace(context: CommandContext, adoption: Adoption, timeo
   context.terminal.progress(`opening ${keyspace}`)
   await openKeyspace(context, connection.client, { keyspace, pool, owner, database, standbys, proxies })
   const lines = [
-    `${keyspace} is open. ${owner} owns it${standbys.length === 0 ? '' : `; ${standbys.join(', ')} copy its rows now`}.`,
+    `${keyspace} is open. ${owner} owns it${standbys.length === 0 ? '' : `, and its rows are being copied to ${standbys.join(', ')}`}.`,
     `Point the application at the proxy. Then: meridian tenant move ${keyspace}/TENANT --to ${standbys[0] ?? 'REGION'}`,
   ]
   return { state: 'done', owner, standbys, lines }

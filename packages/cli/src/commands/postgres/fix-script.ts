@@ -26,7 +26,7 @@ export function showFixScript(
       .replace(/(?<=\/\/)[^@]*@/, '')
       .replaceAll("'", '%27')
     const connect = reports.length === 1 ? [] : [`\\connect -reuse-previous=on '${url}'`]
-    return ['', comment(database), ...connect, ...lines]
+    return ['', comment(database), ...connect, `set meridian.ddl = 'on';`, ...lines]
   })
   context.terminal.printAll(['\\set ON_ERROR_STOP on', ...sections])
   if (reports.some(({ findings }) => findings.some(({ severity }) => severity === 'refused')))

@@ -44,7 +44,13 @@ export async function openKeyspace(
       )
     if (present !== undefined) return true
     for (const proxy of proxies)
-      await calls.of(AccessServiceDefinition, call).grantRoles({ subject: `client:${proxy}`, roles: ['router'] })
+      await calls
+        .of(AccessServiceDefinition, call)
+        .grantRoles({ subject: `client:${proxy}`, roles: ['router'] })
+        .catch((error: unknown) => {
+          if (!isMeridianError(error, 'FORBIDDEN')) throw error
+          context.terminal.note(`you may not grant roles. Have this run: meridian access grant client:${proxy} router`)
+        })
     await control.createKeyspace(operation('create'), keyspace, owner, standbys, { ...call, pool })
     return true
   })
