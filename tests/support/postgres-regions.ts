@@ -46,6 +46,8 @@ export interface RegionsOptions {
   readonly setting?: string
   readonly keyType?: KeyType
   readonly adopt?: Name
+  /** One name for all databases, as a proxy needs. It must be new to the servers. */
+  readonly database?: string
   /** Gives the empty databases their tables and the fence, in place of the options from `schema` on. */
   readonly prepare?: (databases: readonly TestDatabase[]) => Promise<void>
   /** Starts the first agent of each site, such as one of another release. */
@@ -151,7 +153,7 @@ export async function startPostgresRegions(options: RegionsOptions): Promise<Pos
   const broken: string[] = []
   const [control, made] = await Promise.all([
     startControlPlane(stack, logger, broken, options.release),
-    Promise.all(servers.map((server) => server.createDatabase(`shop_${++databases}`, schema))),
+    Promise.all(servers.map((server) => server.createDatabase(options.database ?? `shop_${++databases}`, schema))),
   ])
   const cut = { streams: new Set<Name>(), regions: new Set<Name>() }
   const membersOf = (name: Name): Pick<PostgresServer, 'port'>[] =>
