@@ -1,3 +1,4 @@
+import { waitFor } from '@meridian/testkit'
 import { EMPTY_KEY, parseShardId, token } from '@meridian/topology'
 import type { Client } from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -123,6 +124,42 @@ describe.each(findPostgres())('global rows on PostgreSQL $major', (programs) => 
     expect([await rowsOf(app, 1), await rowsOf(app, 20)]).toEqual([before(1), before(20)])
     expect(await outcome(app, `update keys set realm = 'b'`)).toBe('0A000')
     expect(await value(agent, `select ${GRAVES}`)).toBeUndefined()
+  })
+
+  it('does not commit if the lease ends while it tries the cascade', async () => {
+    const { database, agent, app } = await owning(HOME)
+    await agent.query(`create function public.wait() returns trigger language plpgsql as
+        'begin perform pg_advisory_xact_lock(1); return old; end';
+      create trigger wait before delete on public.badges for each row when (old.tenant = 20) execute function public.wait();
+      select pg_advisory_lock(1)`)
+    const deleted = outcome(app, 'delete from users where id = 1')
+    const observer = await database.connect()
+    await waitFor('it waits', () => value(observer, 'select true from pg_locks where not granted'))
+    await observer.query(`select setval('meridian.lease_' || lease, 1) from meridian.shard`)
+    await agent.query('select pg_advisory_unlock(1)')
+    expect(await deleted).toBe('NO_REGION_LEASE')
+  })
+
+  it.each([
+    ['text', 'a', 'x'],
+    ['uuid', '10000000-0000-0000-0000-000000000000', 'f0000000-0000-0000-0000-000000000000'],
+  ] as const)('takes %s tenants, odd names, and keys that no JavaScript number holds', async (keyType, near, far) => {
+    const database = await server.createDatabase(
+      `global_${++count}`,
+      `create table "U %s'" ("I d" bigint primary key);
+       create table "M %I" (tenant ${keyType} primary key, "U""" bigint references "U %s'" on delete cascade);
+       insert into "U %s'" values (9007199254740993); insert into "M %I" select unnest('{${near},${far}}'::${keyType}[]), 9007199254740993`,
+    )
+    const [agent, app] = [await database.connect(), await database.session()]
+    const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['M %I'], global: [`U %s'`] })
+    await install(agent, file, { keyType })
+    const bound = keyOfTenant(keyType, far)
+    await openShard(agent, { ...HOME, range: { start: EMPTY_KEY, end: bound } }, HOUR)
+    await app.query(`set quote_all_identifiers = on; delete from "U %s'"`)
+    expect(await rows(app, 'select tenant from "M %I"')).toEqual([{ tenant: far }])
+    await openShard(agent, { ...AWAY, range: { start: bound, end: EMPTY_KEY } }, HOUR)
+    await agent.query(`select meridian.sweep(${GRAVES}, $1)`, [far])
+    expect(await rows(app, 'select tenant from "M %I"')).toEqual([])
   })
 
   it('refuses a deleted key, also to a snapshot from before the delete', async () => {

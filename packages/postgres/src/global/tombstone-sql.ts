@@ -1,3 +1,4 @@
+import { BY_INDEX } from '../agent/sql/copy-sql.ts'
 import { NO_TENANT } from '../keys.ts'
 
 /** The triggers run as the agent's role. A key must have the same JSON whatever the session has set. */
@@ -20,7 +21,7 @@ create table if not exists meridian.burial (graves jsonb not null);
 
 -- The keys of a row that tables other than global ones can refer to.
 create or replace function meridian.referable_keys(part regclass, image jsonb) returns table (relation text, key jsonb, action "char")
-  language plpgsql stable as $$
+  language plpgsql stable ${BY_INDEX} set enable_hashjoin = off set enable_mergejoin = off as $$
 begin
   return query select confrelid::regclass::text, k.key, confdeltype from pg_trigger join pg_constraint c on c.oid = tgconstraint,
       lateral (select jsonb_object_agg(attname, case typname when 'citext' then to_jsonb(lower(image ->> attname)) else image -> attname end) as key
@@ -91,6 +92,8 @@ begin
   with taken as (delete from meridian.burial returning graves)
   select jsonb_agg(grave) into all_graves from taken, jsonb_array_elements(graves) grave;
   perform meridian.try_cascade(all_graves);
+  -- That may have taken long, and the fence has checked the lease before it.
+  if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
   return null;
 end $$;
 do $$ begin
