@@ -40,6 +40,7 @@ export const PERMISSIONS = [
   'rollout:run',
   'rollout:follow',
   'parameters:change',
+  'usage:report',
 ] as const
 
 export type Permission = (typeof PERMISSIONS)[number]
@@ -336,6 +337,18 @@ export const ACCESS: AccessTable = {
     explainLeader: { permission: 'status:read', processes: servers },
     preferLeader: { permission: 'leader:place' },
   },
+  TenantTaxService: {
+    listTenantTax: { permission: 'status:read' },
+    getTenantTax: { permission: 'status:read' },
+    getTraffic: { permission: 'status:read' },
+  },
+  UsageService: {
+    reportUsage: inOwnRegion('usage:report'),
+    readUsage: { processes: servers },
+  },
+  CommitModeService: {
+    getCommitMode: { processes: servers },
+  },
   RouteService: {
     lookUpKey: { permission: 'map:read' },
   },
@@ -401,6 +414,7 @@ const SERVED_BY: Partial<Record<string, readonly Role[]>> = {
   ReplicaService: ['node'],
   ShardService: ['node'],
   TenantRowsService: ['node'],
+  CommitModeService: ['node'],
   ProcessService: ['server', 'node'],
   RefusalService: ['server', 'node'],
   FaultTargetService: ['server', 'node'],

@@ -74,7 +74,7 @@ export function withLimits(authorize: Authorize, nowMs: () => number, only?: Kin
 function kindOf(permission: Permission): Kind {
   // A second person approves a failover with `identity:read`.
   if (permission === 'region:failover' || permission === 'identity:read') return 'calls for a failover'
-  if (permission === 'map:read') return 'calls about the map'
+  if (permission === 'map:read' || permission === 'usage:report') return 'calls about the map'
   // A backup reads and writes data too.
   if (/^(data|backup):/.test(permission)) return 'reads and writes of data'
   return permission.endsWith(':read') ? 'reads of state' : 'changes'

@@ -8,6 +8,7 @@ const SILENT = '"silent_regions":["ap-southeast"]'
 const UNREACHABLE = ['"unreachable":["ap-southeast"]']
 const NO_MAP = ['status 503', 'the map of ap-southeast has not arrived']
 const NO_NODES = ['ap-southeast has not told which nodes it has']
+const NO_COUNTS = /"unknown":\[.*\{"region":"ap-southeast"[^}]*"ongoing":true/
 const ONE_REPLICA = ['status 400', 'keep one replica']
 const STOPPED = ['"obstacles":["the copy in eu-west has stopped', /"lagMs":\d{4}/]
 /** Without a lag. */
@@ -33,6 +34,9 @@ export const ROUTES: readonly Question[] = [
   ],
   ['GET /v1/keyspaces/shop/tenants', ['"state":"stopped"', '"unasked":[{"region":"ap-southeast"']],
   ['GET /v1/keyspaces/shop/tenants/20', [/^(?!.*"size").*"unasked":\[\{"region":"ap-southeast"/]],
+  ['GET /v1/keyspaces/shop/tax', [NO_COUNTS]],
+  ['GET /v1/keyspaces/shop/tenants/20/tax', [NO_COUNTS]],
+  ['GET /v1/keyspaces/shop/traffic', [NO_COUNTS]],
   always('GET /v1/keyspaces/shop/home', '"state":"stopped"', '"problems":["the copy in eu-west is stopped'),
   always(dry('POST /v1/keyspaces/shop/home:move', { to: 'eu-west' }), THE_ROW),
   always(dry('POST /v1/keyspaces/shop/tenants:place', { tenants: [{ tenant: '1', owner: 'eu-west' }] }), THE_ROW),

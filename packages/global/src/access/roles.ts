@@ -12,7 +12,7 @@ const VIEWS: readonly Permission[] = ['status:read', 'map:read']
 export const BUILT_IN_ROLES: readonly WorldRole[] = [
   { name: 'viewer', permissions: VIEWS },
   { name: 'application', permissions: ['map:read', 'data:read', 'data:write', 'rollout:follow'] },
-  { name: 'router', permissions: ['map:read', 'access:read'] },
+  { name: 'router', permissions: ['map:read', 'access:read', 'usage:report'] },
   { name: 'shard-operator', permissions: [...VIEWS, 'shard:*'] },
   {
     name: 'region-operator',

@@ -1,0 +1,84 @@
+import { sumOfFlows } from './usage.ts'
+import type { Flow, Usage } from './usage.ts'
+
+/**
+ * As the message `TaxWorld`.
+ *
+ * @internal
+ */
+export interface CostWorld {
+  readonly home: string
+  readonly databases: readonly {
+    readonly region: string
+    readonly standbyMs?: number | undefined
+    readonly readersMs?: number | undefined
+  }[]
+  readonly distances: readonly { readonly source: string; readonly target: string; readonly rttMs: number }[]
+}
+
+/** @internal */
+export interface TenantCost {
+  readonly distanceMs: number
+  readonly standbyMs: number
+  readonly globalMs: number
+  readonly totalMs: number
+}
+
+/** What the transactions of one tenant would lose with this owner. Undefined if that needs a figure that is not known. */
+type Predict = (flows: readonly Flow[], owner: string) => TenantCost | undefined
+
+/** Round trips that a global write adds away from the home. */
+const DETOUR = {
+  /** The rollback, the wait for the home's copy, and the session's state: read, and repeated when it returns. */
+  toOwner: 4,
+  /** The session's state: repeated, and read when it returns. And the replay. */
+  toHome: 3,
+}
+
+/**
+ * @param traffic of all tenants. It tells how often a session of a pool would have to change its database
+ * @internal
+ */
+export function costModel({ home, databases, distances }: CostWorld, traffic: readonly Flow[] = []): Predict {
+  const rtts = new Map(distances.map(({ source, target, rttMs }) => [`${source} ${target}`, rttMs]))
+  const byRegion = new Map(databases.map((database) => [database.region, database]))
+  // NaN stands for what is not known. It spreads to the total, unless nothing pays it.
+  const rtt = (from: string, to: string): number => (from === to ? 0 : (rtts.get(`${from} ${to}`) ?? NaN))
+  const standby = (region: string): number => byRegion.get(region)?.standbyMs ?? NaN
+  const readers = (region: string): number => byRegion.get(region)?.readersMs ?? NaN
+  const pools = Map.groupBy(traffic, ({ clientRegion }) => clientRegion)
+
+  function globalMsOf(usage: Usage, client: string, owner: string): number {
+    const { globalWrites, globalRoundTrips, globalEarlyRoundTrips: early } = usage
+    if (globalWrites === 0) return 0
+    const [toOwner, toHome] = [rtt(client, owner), rtt(client, home)]
+    const commitsMs = globalWrites * (standby(home) + toHome + readers(home))
+    if (owner === home) return commitsMs + globalRoundTrips * toHome
+    const detoursMs = globalWrites * (DETOUR.toOwner * toOwner + readers(owner) + DETOUR.toHome * toHome)
+    return commitsMs + detoursMs + early * toOwner + (globalRoundTrips - early) * toHome
+  }
+
+  return (flows, owner) => {
+    let [distanceMs, standbyMs, globalMs] = [0, 0, 0]
+    for (const [client, own] of Map.groupBy(flows, ({ clientRegion }) => clientRegion)) {
+      const usage = (own.length === 1 ? own[0]?.usage : undefined) ?? sumOfFlows(own)
+      // One round trip to come, and one to leave.
+      const switches = 2 * usage.tenantChanges * shareElsewhere(pools.get(client) ?? [], own, owner)
+      distanceMs += times(usage.roundTrips - usage.switchRoundTrips + switches, rtt(client, owner))
+      standbyMs += times(usage.commits, standby(owner))
+      globalMs += globalMsOf(usage, client, owner)
+    }
+    const totalMs = distanceMs + standbyMs + globalMs
+    return Number.isNaN(totalMs) ? undefined : { distanceMs, standbyMs, globalMs, totalMs }
+  }
+}
+
+const times = (count: number, ms: number): number => (count > 0 ? count * ms : 0)
+
+/** Of the other tenants that share pools with this one: the share that `owner` does not own, 0 to 1. */
+function shareElsewhere(all: readonly Flow[], own: readonly Flow[], owner: string): number {
+  const changes = (flows: readonly Flow[], isElsewhere: boolean): number =>
+    flows.reduce((sum, flow) => sum + (isElsewhere && flow.owner === owner ? 0 : (flow.usage?.tenantChanges ?? 0)), 0)
+  const others = changes(all, false) - changes(own, false)
+  return others > 0 ? Math.min(1, Math.max(0, changes(all, true) - changes(own, true)) / others) : 0
+}
