@@ -1,0 +1,89 @@
+import type { CountLostRequest, CountLostResponse } from '@meridian/protocol'
+import { isMeridianError, keyOfBytes, lastAtOrBelow, rangeContains } from '@meridian/topology'
+import type { Key, ShardId } from '@meridian/topology'
+import { UNLISTED } from '../agent/lost/list-lost.ts'
+import { ownTerms } from '../agent/plan/copy-index.ts'
+import { stillKnows } from '../agent/state-queries.ts'
+import type { DatabaseState } from '../agent/state.ts'
+import { rows, transaction } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { overlapping } from '../key-sets.ts'
+import { homeTenant, keyOfTenant } from '../keys.ts'
+import type { KeyType } from '../keys.ts'
+import { keysOf } from '../tenants/measure-tenants.ts'
+import { KEPT_SINCE_MS, LOST_TENANTS } from './outage-sql.ts'
+
+const COLUMNS = 'generation, superseded_by, id, committed_ms, tenant'
+const INCOMPLETE = 'its list is not complete: see meridian quarantine list'
+
+/** Call it before the quarantine of a shard is deleted, so that a report still tells who lost how much. */
+export async function keepLostCounts(db: Database, shard: ShardId): Promise<void> {
+  await db.query(`delete from meridian.lost_dropped where committed_ms < ${KEPT_SINCE_MS}`)
+  await db.query(
+    `insert into meridian.lost_dropped (${COLUMNS}) select ${COLUMNS} from (${LOST_TENANTS}) lost where shard = $1`,
+    [shard],
+  )
+}
+
+/** What the takeovers of these keys have lost. @param local read before the call, so that the tables have each list that it calls stored */
+export async function countLost(
+  db: Database,
+  local: DatabaseState,
+  request: CountLostRequest,
+): Promise<CountLostResponse> {
+  const none = { transactions: 0, ofHome: 0, tenants: [] }
+  const taken = request.taken.flatMap(({ keys, generation, boot, markWallMs: wallMs }) =>
+    keys ? [{ ...keysOf(keys), generation: Number(generation), boot, wallMs }] : [],
+  )
+  if (taken.some((mark) => stillKnows(local, mark) !== true))
+    return { ...none, unknown: 'its database may have been restored or replaced since' }
+  const terms = ownTerms(local.copies)
+  if (taken.some((keys) => overlapping(terms, keys).some(({ since }) => since.generation < keys.generation)))
+    return { ...none, unknown: 'it has not listed them yet' }
+
+  const found = await transaction(
+    db,
+    () =>
+      rows<{ before: number; after: number; tenant: string | null; ids: string[] }>(
+        db,
+        `select generation::float8 as before, superseded_by::float8 as after, tenant, array_agg(id) as ids
+         from (select ${COLUMNS} from (${LOST_TENANTS}) lost union select ${COLUMNS} from meridian.lost_dropped) every
+         group by 1, 2, 3`,
+      ),
+    { statement_timeout: '5s' },
+  )
+  const all = new Set<string>()
+  const byKey = new Map<Key, { readonly tenant: string; readonly transactions: number }>()
+  for (const { before, after, tenant, ids } of found) {
+    const isOfIt = ({ generation }: { generation: number }): boolean => before < generation && generation <= after
+    const key = keyOrNone(local.keyType, tenant)
+    if (tenant === null || key === undefined) {
+      if (ids.includes(UNLISTED) && taken.some(({ generation }) => before < generation && generation <= after + 1))
+        return { ...none, unknown: INCOMPLETE }
+      if (taken.some(isOfIt))
+        return { ...none, unknown: 'it cannot tell the tenant of each: see meridian quarantine list' }
+      continue
+    }
+    const keys = taken[lastAtOrBelow(taken, key)]
+    if (keys === undefined || !rangeContains(keys, key) || !isOfIt(keys)) continue
+    for (const id of ids) all.add(id)
+    byKey.set(key, { tenant, transactions: (byKey.get(key)?.transactions ?? 0) + ids.length })
+  }
+  const from = keyOfBytes(request.from)
+  const page = [...byKey].filter(([key]) => key >= from).toSorted(([a], [b]) => (a < b ? -1 : 1))
+  return {
+    unknown: '',
+    transactions: all.size,
+    ofHome: byKey.get(keyOfTenant(local.keyType, homeTenant(local.keyType)))?.transactions ?? 0,
+    tenants: page.slice(0, request.limit).map(([, count]) => count),
+  }
+}
+
+function keyOrNone(type: KeyType, tenant: string | null): Key | undefined {
+  try {
+    return tenant === null ? undefined : keyOfTenant(type, tenant)
+  } catch (error) {
+    if (isMeridianError(error)) return undefined
+    throw error
+  }
+}

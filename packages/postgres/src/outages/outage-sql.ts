@@ -1,0 +1,34 @@
+/** As long as the journal of the global tier keeps a takeover. */
+const KEPT_DAYS = 30
+
+export const NOW_MS = 'extract(epoch from clock_timestamp()) * 1000'
+export const KEPT_SINCE_MS = `${NOW_MS} - ${KEPT_DAYS} * 86400000.0`
+
+/** A row for each lost transaction and tenant. The tenant is null if it is not known, also in an entry that says that the list is incomplete. */
+export const LOST_TENANTS = `
+  select distinct shard, generation, superseded_by, id, committed_ms, change ->> 'tenant' as tenant
+  from meridian.lost left join json_array_elements(document::json -> 'changes') change on true`
+
+export const OUTAGE_SQL = `
+-- Keys that this database opened after a takeover.
+create table if not exists meridian.taken (
+  generation bigint,
+  start_key bytea,
+  end_key bytea not null,
+  node text not null,
+  boot text not null,
+  mark_ms double precision not null,
+  opened_ms double precision not null,
+  primary key (generation, start_key)
+);
+
+-- Whose transactions a dropped quarantine had, without their rows.
+create table if not exists meridian.lost_dropped (
+  n bigint generated always as identity primary key,
+  generation bigint not null,
+  superseded_by bigint not null,
+  id text not null,
+  committed_ms double precision not null,
+  tenant text
+);
+`
