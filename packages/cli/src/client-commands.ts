@@ -17,6 +17,7 @@ import { addLeader } from './commands/leader.ts'
 import { addLogin } from './commands/login.ts'
 import { addNode } from './commands/node.ts'
 import { addOps } from './commands/ops.ts'
+import { addOutage } from './commands/outage.ts'
 import { addParameters } from './commands/parameters.ts'
 import { addPlacement } from './commands/placement.ts'
 import { addQuarantine } from './commands/quarantine.ts'
@@ -57,6 +58,7 @@ export function addClientCommands(program: Command, openBucket?: OpenBucket): vo
   addParameters(program)
   addShard(program)
   addOps(program)
+  addOutage(program)
   addRollout(program)
   addRegion(program)
   addTakeovers(program)

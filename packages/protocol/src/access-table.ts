@@ -128,6 +128,14 @@ export const ACCESS: AccessTable = {
     describeTables: { processes: servers },
     countMixedWrites: { processes: servers },
   },
+  OutageService: {
+    listOutages: { permission: 'status:read' },
+    getOutage: { permission: 'status:read' },
+  },
+  TakeoverRecordService: {
+    listTakenKeys: { processes: servers },
+    countLost: { processes: servers },
+  },
   HoldingService: {
     findCopies: { processes: servers },
   },
@@ -413,6 +421,7 @@ const SERVED_BY: Partial<Record<string, readonly Role[]>> = {
   DataService: ['node'],
   ReplicaService: ['node'],
   ShardService: ['node'],
+  TakeoverRecordService: ['node'],
   TenantRowsService: ['node'],
   CommitModeService: ['node'],
   ProcessService: ['server', 'node'],

@@ -46,6 +46,12 @@ export const COMMANDS: readonly Question[] = [
   ['tenant show shop/20', [...NOT_REACHED, 'rows unknown'], { stopped: ['exit 0', 'rows 0'] }],
   ['tenant move shop/1 --to eu-west --dry-run', ['exit 6', THE_ROW], { stopped: ['exit 6', THE_ROW] }],
   ['tenant restrict shop/20 --to us-east --dry-run', ['exit 6', 'prevented: shop/20: ap-southeast']],
+  ['outage list', ['exit 6', 'shop ap-southeast', '1 range not taken over'], { stopped: ['exit 0', 'no outage'] }],
+  [
+    'outage show',
+    ['exit 6', 'Lost transactions: unknown', '1 not.'],
+    { stopped: ['exit 0', 'no such outage'], dead: ['exit 6', 'Lost transactions: unknown', '1 not.'] },
+  ],
   always('home show shop', 'exit 6', 'eu-west, stopped', THE_ROW),
   ['home move shop --to eu-west --dry-run', ['exit 6', THE_ROW], { stopped: ['exit 6', THE_ROW] }],
   ['shard list', ['the shards of 1 open range are not known'], { dead: [SILENT] }],

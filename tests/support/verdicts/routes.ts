@@ -37,6 +37,8 @@ export const ROUTES: readonly Question[] = [
   ['GET /v1/keyspaces/shop/tax', [NO_COUNTS]],
   ['GET /v1/keyspaces/shop/tenants/20/tax', [NO_COUNTS]],
   ['GET /v1/keyspaces/shop/traffic', [NO_COUNTS]],
+  ['GET /v1/outages', [/"region":"ap-southeast"[^}]*"ongoing":true[^}]*"rangesStopped":1/]],
+  ['GET /v1/keyspaces/shop/outages/ap-southeast', ['"rangesStayed":1', 'it is not back']],
   always('GET /v1/keyspaces/shop/home', '"state":"stopped"', '"problems":["the copy in eu-west is stopped'),
   always(dry('POST /v1/keyspaces/shop/home:move', { to: 'eu-west' }), THE_ROW),
   always(dry('POST /v1/keyspaces/shop/tenants:place', { tenants: [{ tenant: '1', owner: 'eu-west' }] }), THE_ROW),

@@ -1,5 +1,6 @@
 import { deletesSql } from '../global/global-triggers.ts'
 import type { KeyType } from '../keys.ts'
+import { OUTAGE_SQL } from '../outages/outage-sql.ts'
 import { REPLAY_SQL } from './lost/replay-sql.ts'
 import { PROOF_SQL } from './proof/proof-sql.ts'
 import { SCHEMA_SQL } from './schema/schema-sql.ts'
@@ -56,7 +57,7 @@ exception when others or query_canceled then
   raise exception using errcode = sqlstate, message = sqlerrm;
 end $$;
 revoke all on function meridian.secretly from public;
-${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${RECEIVER_SQL}${PROXY_SQL}${deletesSql(type)}${PIN_OLD_MARKS}`
+${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${RECEIVER_SQL}${PROXY_SQL}${deletesSql(type)}${PIN_OLD_MARKS}`
 
 /**
  * Makes the fence's unlogged sequences again if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was

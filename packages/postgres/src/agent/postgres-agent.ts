@@ -14,6 +14,7 @@ import { newId } from './names.ts'
 import { AGENT_LIMITS } from './plan/step.ts'
 import { Session } from './session.ts'
 import { keepCounting } from '../tenants/mixed-writes.ts'
+import { takeoverRecordService } from '../outages/record-service.ts'
 import { tenantService } from '../tenants/tenant-service.ts'
 import { shardService } from './shard-service.ts'
 
@@ -115,7 +116,12 @@ export class PostgresAgent implements AsyncDisposable {
     const { listen, clock, log, protoDir, authorize, services = [] } = this.#config
     this.#server = await this.#transport.serve({
       listen,
-      services: [...services, shardService(() => this.#current(), clock), tenantService(() => this.#current())],
+      services: [
+        ...services,
+        shardService(() => this.#current(), clock),
+        tenantService(() => this.#current()),
+        takeoverRecordService(() => this.#current()),
+      ],
       log,
       hlc: this.#hlc,
       drainMs: DRAIN_MS,

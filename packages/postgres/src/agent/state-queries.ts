@@ -89,7 +89,10 @@ export function positionOf(state: Overview, copy: FilledCopy): Position {
 }
 
 /** Whether a position is in the past of the database that wrote it. False after a restore. Undefined: this state cannot tell. */
-export function stillKnows(writer: Overview, { boot, wallMs, lsn = 0 }: Position | Mark): boolean | undefined {
+export function stillKnows(
+  writer: Overview,
+  { boot, wallMs, lsn = 0 }: Pick<Position, 'boot' | 'wallMs' | 'lsn'>,
+): boolean | undefined {
   if (!boot) return true
   const known = writer.boots.find(({ id }) => id === boot)
   if (writer.standing === 'unrecorded' || (known === undefined && writer.nowMs < wallMs)) return undefined

@@ -7,7 +7,7 @@ import { describeTables } from './describe-tables.ts'
 import { keysOf, measureTenants } from './measure-tenants.ts'
 import { foldMixedWrites, isHome, readMixedWrites } from './mixed-writes.ts'
 
-function failed(error: unknown): never {
+export function failed(error: unknown): never {
   throw isMeridianError(error) ? error : new MeridianError('UNAVAILABLE', `the database failed: ${messageOf(error)}`)
 }
 

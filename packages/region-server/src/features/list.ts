@@ -4,6 +4,7 @@ import { events } from './events.ts'
 import type { Feature } from './feature.ts'
 import { maintenance } from './maintenance.ts'
 import { nodes } from './nodes.ts'
+import { outages } from './outages.ts'
 import { previews } from './previews.ts'
 import { ranges } from './ranges.ts'
 import { regions } from './regions.ts'
@@ -20,6 +21,7 @@ export const FEATURES: readonly Feature[] = [
   nodes,
   previews,
   takeoverPause,
+  outages,
   access,
   residency,
   tenants,

@@ -3,6 +3,7 @@ import { parseShardId } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import { rows } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
+import { keepLostCounts } from '../../outages/count-lost.ts'
 import { isKept } from '../state-queries.ts'
 import { durably } from '../steps/context.ts'
 import { changeCopies, voided } from '../steps/copies.ts'
@@ -65,6 +66,7 @@ export async function listQuarantine(db: Database, request: ListQuarantineReques
 /** Also gives up the rows that were kept because their list is not complete. */
 export function dropQuarantine(db: Database, shard: ShardId): Promise<number> {
   return durably(db, async () => {
+    await keepLostCounts(db, shard)
     const { rowCount } = await db.query('delete from meridian.lost where shard = $1', [shard])
     await releaseKept(db, shard)
     return rowCount ?? 0

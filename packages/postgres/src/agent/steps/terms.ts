@@ -2,6 +2,7 @@ import { token } from '@meridian/topology'
 import type { KeyRange, ShardId } from '@meridian/topology'
 import { freezeShards, openShards, readGates, removeShards } from '../../fence/fence.ts'
 import { holds, keysOf, overlapping } from '../../key-sets.ts'
+import { noteTaken } from '../../outages/taken-keys.ts'
 import { withHomeLsns } from '../home/applied-lsn.ts'
 import { homeProgressOf } from '../home/home-progress.ts'
 import { newId } from '../names.ts'
@@ -66,6 +67,7 @@ export async function lead(context: StepContext, steps: readonly ActionOf<'begin
     return duty === undefined ? 0 : leaseLeft(duty)
   }
   await openShards(db, shards, leaseOf, { resumes: true })
+  await noteTaken(context, steps)
 }
 
 const gatesOver = ({ local }: StepContext, ranges: readonly KeyRange[]): ShardId[] => [
