@@ -31,11 +31,11 @@ export async function runVerify(
       onProgress: (text) => terminal.progress(text),
     }),
   )
-  const { comparisons, unchecked, duplicates } = verified
+  const { comparisons, unchecked, duplicates, orphans, unlisted } = verified
   const ok =
     comparisons.some(({ shard }) => shard !== undefined) &&
     unchecked.length === 0 &&
-    duplicates.length === 0 &&
+    [duplicates, orphans, unlisted].every(({ length }) => length === 0) &&
     comparisons.every(({ different, hasMore }) => different.length === 0 && !hasMore)
   terminal.show(
     () => ({ ok, ...verified }),
@@ -63,7 +63,8 @@ function pairLines(all: Verified['comparisons']): string[] {
   return [`${pair}: ${verdict}, ${counted(count, 'row')} in ${counted(tables.size, 'table')}`, ...rows]
 }
 
-function verifiedLines({ comparisons, withoutStandby, unchecked, duplicates }: Verified): string[] {
+function verifiedLines(verified: Verified): string[] {
+  const { comparisons, withoutStandby, unchecked, duplicates, orphans, unlisted } = verified
   const pairs = Map.groupBy(comparisons, ({ shard, owner, standby }) =>
     JSON.stringify([shard === undefined, owner, standby]),
   )
@@ -72,6 +73,16 @@ function verifiedLines({ comparisons, withoutStandby, unchecked, duplicates }: V
     ...duplicates.map(
       ({ database, table, constraint, keys }) =>
         `${database}: the rows ${keys.join(' and ')} of ${table} break ${constraint}. Change or delete one, at its owner`,
+    ),
+    ...orphans.map(
+      ({ database, table, key, parent, constraint }) =>
+        `${database}: the row ${key} of ${table} refers to a row of ${parent} that is gone (${constraint}). ` +
+        'Insert that at the home, or delete this one. After a takeover, `meridian quarantine list` may have it',
+    ),
+    ...unlisted.map(
+      ({ database, table }) =>
+        `${database}: the table ${table} is of no kind, so its rows stay behind in a move. ` +
+        'List it in the tables file, as `local` if it needs no copy, and run `meridian postgres install`',
     ),
     ...(withoutStandby.length > 0
       ? [`${shardsText(withoutStandby)} ${withoutStandby.length > 1 ? 'have' : 'has'} no standby among these databases`]
