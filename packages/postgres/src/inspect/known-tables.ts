@@ -18,7 +18,7 @@ const USERS = /(^|_)users?$/
 const TENANTS =
   /(^|_)(tenant|organi[sz]ation|org|account|company|companie|team|workspace|project|(web)?site|shop|store)s?$/
 
-export const isHistory = ({ name }: Relation): boolean => HISTORY.test(snakeCase(name))
+export const isHistory = ({ name }: Pick<Relation, 'name'>): boolean => HISTORY.test(snakeCase(name))
 
 /** Its library keeps it, so it stays whole even if it has a tenant column. */
 export const isOfQueueLibrary = ({ schema, name }: Relation): boolean =>
