@@ -76,11 +76,19 @@ describe('tables that change their kind', () => {
     await regions.settled()
     expect(await regions.differences()).toEqual([])
 
+    const local = { ...AFTER, global: [], local: AFTER.global ?? [] }
+    const codes = async (): Promise<string[]> =>
+      (await check([home], local)).databases.flatMap(({ findings }) =>
+        findings.flatMap(({ severity, code }) => (severity === 'refused' ? code : [])),
+      )
+    expect(await codes()).toEqual(['installed', 'installed'])
     await us.stopAgent()
     await uninstall(home)
     await hand.query('insert into lines values (62, 60, 1); update lines set n = 2')
     expect((await hand.query('select * from lines where id = 60')).rows).toEqual([{ id: 60, order_id: 60, n: 2 }])
-    await install(home, AFTER, { keyType: 'bigint' })
+    expect(await codes()).toEqual([])
+    await install(home, local, { keyType: 'bigint' })
+    await hand.query(`insert into sessions values ('local')`)
     expect((await hand.query('select tenant::int from lines where id = 62')).rows).toEqual([{ tenant: 60 }])
   })
 })

@@ -298,7 +298,10 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
       message: expect.stringContaining('1 row that the home lacks') as unknown,
     })
     await other.query(notes?.message.split('run here: ')[1] ?? 'no advice')
-    await home.query('insert into public.people values (2), (3)')
+    await other.query(people?.message.split('give them up, run: ')[1] ?? 'no advice')
+    expect(await refusals()).toEqual([])
+    for (const db of [home, other]) await db.query(`insert into public.people values (2, '2026-01-02', '[]')`)
+    await home.query('insert into public.people values (3)')
 
     const finding = (await check([home, other], tables)).databases[1]?.findings.find(({ fix }) => fix.length > 0)
     expect(finding).toMatchObject({ subject: 'people', fixNeeds: ['review'] })
