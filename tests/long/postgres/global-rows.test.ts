@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { homeTenant } from '@meridian/postgres'
+import { homeTenant, install, tablesFile, withDatabase } from '@meridian/postgres'
 import { codeOf, messageOf } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import { at, reconnecting } from '../../support/postgres-bank.ts'
@@ -37,17 +37,17 @@ const watch = (site: Site) =>
   })
 
 /** `us` is the home, with a thousand users. This region gets the tenants from 50 on. */
-async function spread(regions: PostgresRegions, to: Name, standbys?: readonly Name[]): Promise<void> {
-  await regions.open(standbys)
+async function spread(regions: PostgresRegions, to: Name): Promise<void> {
+  await regions.open()
   await regions.until('the users', () =>
     regions.us.sql(
       `insert into users select n, n from generate_series(1, 1000) n; insert into tags values (1, null, 'a')`,
     ),
   )
-  await regions.settled(standbys?.length)
+  await regions.settled()
   await regions.command(`shard split ${at(50)}`)
   await move(regions, at(50), to)
-  await regions.settled(standbys?.length)
+  await regions.settled()
 }
 
 const move = ({ until, command }: PostgresRegions, range: string, to: Name): Promise<string> =>
@@ -230,6 +230,11 @@ describe('the home', () => {
     regions.cutOff('us', false)
     await regions.settled()
     expect(await regions.differences()).toEqual(['members (tenant, user_id)=(61, 2000) orphan'])
+    await ap.sql('create table stray ()')
+    const urls = regions.sites.map(({ database }) => database.url()).join(' ')
+    expect(await regions.command(`postgres verify ${urls} --timeout 60s`, [6])).toMatch(
+      /\(61, 2000\) of members refers to a row of users that is gone.*the table stray is of no kind/s,
+    )
     await until('the list is exact', async () => (await regions.lost()).length === 1)
     const [lost] = await regions.lost()
     await eu.sql(await regions.command(`quarantine list --shard ${lost?.shardId} --sql`))
@@ -237,36 +242,42 @@ describe('the home', () => {
     expect(await watcher.stop()).toEqual([])
   })
 
-  it('must be followed by a database before that gets tenants, and stays there while it has some', async () => {
+  it('is missing in a database that had tenants before the first global table: they stay closed there until it has a copy', async () => {
     const agent = () => ({ limits: { idleMs: 1_000, deleteAfterMs: 1_500 } })
-    await using regions = await startPostgresRegions({ servers, ...usersSchema(), agent })
-    const [{ eu, until, command }, ap] = [regions, third(regions)]
-    await spread(regions, 'eu', ['eu'])
-    await command(`range standbys ${at(50)} --set ap,us`)
-    const remedy = /no standby of the home.*meridian replication set shop\/ --standbys/
-    await regions.noted(ap, remedy)
-    expect(await command(`range transfer ${at(50)} --to ap`, [1, 4, 5])).toMatch(remedy)
-
-    await using watcher = watch(eu)
-    await until('a tenant of the first range', () => regions.us.sql('insert into members values (1, 1)'))
-    await arrived(regions, eu, 'members where tenant = 1')
-    await command('range standbys shop/ --set none')
-    await regions.noted(eu, remedy)
-    await until(
-      'the other tenants are deleted',
-      async () => (await eu.sql('select from members where tenant = 1')).length === 0,
+    const schema = `create table users (id int primary key); create table notes (tenant bigint primary key)`
+    await using regions = await startPostgresRegions({ servers, schema, tables: ['notes'], agent })
+    const [{ us, eu, until, command }, ap] = [regions, third(regions)]
+    await regions.open(['eu'])
+    await regions.settled(1)
+    await command(`shard split ${at(50)}`)
+    await move(regions, at(50), 'eu')
+    await command(`range standbys ${at(50)} --set ap`)
+    await arrived(regions, ap, `meridian.copy where document ->> 'state' = 'following'`)
+    await us.sql('insert into users values (1)')
+    const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['notes'], global: ['users'] })
+    for (const { address } of regions.sites)
+      await withDatabase(address, (db) => install(db, file, { keyType: 'bigint' }))
+    await arrived(regions, eu, 'users')
+    await regions.noted(ap, /no standby of the home.*meridian replication set shop\/ --standbys/)
+    expect(await command(`range transfer ${at(50)} --to ap`, [1, 2, 4])).toMatch(
+      /no standby of the home|no copy of the global rows/,
     )
-    expect(await watcher.stop()).toEqual([])
-    expect(await eu.sql('select from users')).toHaveLength(1000)
 
+    await until('ap could take over', () =>
+      ap.positions().every(({ installing, obstacle }) => !installing && !obstacle),
+    )
     regions.cutOff('eu', true)
     await regions.failOver('eu')
     await regions.noted(ap, /stays closed without the global rows/)
-    await expect(ap.sql('insert into tags values (5, 60)')).rejects.toThrow('NOT_LEADER')
-    await command('replication set shop/ --standbys ap')
-    await until('the tenant is served', () => ap.sql('insert into members values (60, 2)'))
+    await expect(ap.sql('insert into notes values (60)')).rejects.toThrow('NOT_LEADER')
+    await command('replication set shop/ --standbys eu,ap')
+    expect(await until('the tenant is served', () => ap.sql('insert into notes values (60); table users'))).toEqual([
+      { id: 1 },
+    ])
+
     regions.cutOff('eu', false)
-    await until('eu leaves', () => command(`range standbys ${at(50)} --set us`))
+    await until('eu leaves the tenants', () => command(`range standbys ${at(50)} --set us`))
+    await until('eu leaves the home', () => command('range standbys shop/ --set ap'))
     await until('its global rows are deleted', async () => (await eu.sql('select from users')).length === 0)
   })
 
