@@ -48,6 +48,8 @@ export async function ownDatabase(
   return {
     programs,
     tables,
+    // The first copy of each table takes about twenty round trips, and real schemas have many tables.
+    settings: { max_sync_workers_per_subscription: '6' },
     async begin() {
       await replaceFile(files.tables, text, PRIVATE_FILE)
       if (source !== undefined) await replaceFile(files.source, formatAddress(source), PRIVATE_FILE)
