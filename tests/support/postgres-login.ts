@@ -27,13 +27,15 @@ export async function startLoginRegions(options: RegionsOptions, standbys?: read
   )
   const { us, eu, sites, until } = regions
   const folder = stack.use(await tempDir('schema-run-')).path
+  for (const [place, site] of sites.entries())
+    await site.sql(`alter sequence users_id_seq increment by 16 restart with ${16 + place}`)
   await regions.open(standbys)
   const bank = stack.use(await startBank(regions, [1, 11]))
-  await regions.settled()
+  await regions.settled(standbys?.length)
   await regions.command(`shard split ${at(10)}`)
-  await regions.settled()
+  await regions.settled(standbys?.length)
   await until('the transfer', () => regions.command(`range transfer ${at(10)} --to eu`))
-  await regions.settled()
+  await regions.settled(standbys?.length)
 
   const databases = sites.map(({ database }) => `--database ${database.url()}`).join(' ')
   const command = async (line: string, flags = ''): Promise<Report> => {
@@ -73,7 +75,7 @@ export async function startLoginRegions(options: RegionsOptions, standbys?: read
     async sound(): Promise<void> {
       await bank.wrote(us, 2, [1])
       await bank.wrote(eu, 2, [11])
-      await regions.settled()
+      await regions.settled(standbys?.length)
       expect(await regions.differences()).toEqual([])
     },
     [Symbol.asyncDispose]: () => owned.disposeAsync(),

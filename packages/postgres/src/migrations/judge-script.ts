@@ -5,8 +5,8 @@ import { noting, Refusal } from './problem.ts'
 import type { Problem } from './problem.ts'
 import { commandsOf } from './rules/alter-table.ts'
 import { judge } from './rules/judge.ts'
-import type { Verdict } from './rules/verdict.ts'
-import { identityOf, isSharded } from './schema.ts'
+import type { Context, Verdict } from './rules/verdict.ts'
+import { identityOf, isCopied } from './schema.ts'
 import type { Change, Schema, Table } from './schema.ts'
 import { all, as, statementsIn } from './statement.ts'
 import type { Located, Statement } from './statement.ts'
@@ -53,17 +53,17 @@ export function judgeScript(script: Script, options: ScriptOptions): Judged[] {
   let block: number | undefined
 
   const judgeOne = (statement: Statement, { line, directives }: Located): void => {
-    const { tenantColumn, freeze } = readDirectives(directives)
+    const { kind, freeze } = readDirectives(directives)
     // Those of a statement that was refused.
     schema.takeChanges()
-    const given = judge({ schema, statement, tenantColumn, running })
+    const given = judge({ schema, statement, kind, running })
     const changes = schema.takeChanges()
     const gone = changes.find(({ after }) => after === undefined)?.before
     for (const { before: old, after } of changes)
       if (old === undefined && after !== undefined) origins.set(formatTable(after), gone && running(gone))
     const movesIdentity = changes.some(
       ({ before: old, after }) =>
-        old && after && isSharded(after) && running(after) && identityOf(old).join() !== identityOf(after).join(),
+        old && after && isCopied(after) && running(after) && identityOf(old).join() !== identityOf(after).join(),
     )
     const why = freeze ? 'a comment asks for a freeze' : movesIdentity ? 'it changes the replica identity' : undefined
     const verdict = why === undefined ? given : { ...given, contract: given.contract ?? why, freeze: true }
@@ -113,14 +113,18 @@ function isOwnSetting({ node }: Statement): boolean {
   throw new Refusal('setting', `Steps run one by one, so ${name} would not hold for the next. ${instead}`)
 }
 
-function readDirectives(directives: readonly string[]): { tenantColumn: string | undefined; freeze: boolean } {
-  const columns = directives
+function readDirectives(directives: readonly string[]): { kind: Context['kind']; freeze: boolean } {
+  const kinds = directives
     .filter((each) => each.toLowerCase() !== 'freeze')
-    .map((each) => {
+    .map((each): Context['kind'] => {
+      if (each.toLowerCase() === 'global') return { tenantColumn: '', isGlobal: true }
       const [whole, quoted, bare] = /^(?:shared|tenant\s*=\s*(?:"(.+)"|(\S+)))$/i.exec(each) ?? []
-      if (whole !== undefined) return quoted?.replaceAll('""', '"') ?? bare ?? ''
-      throw new Refusal('directive', `After \`-- meridian:\` write shared, tenant=COLUMN or freeze, not "${each}".`)
+      if (whole !== undefined) return { tenantColumn: quoted?.replaceAll('""', '"') ?? bare ?? '' }
+      throw new Refusal(
+        'directive',
+        `After \`-- meridian:\` write shared, global, tenant=COLUMN or freeze, not "${each}".`,
+      )
     })
-  if (columns.length > 1) throw new Refusal('directive', 'Two comments say whether it is sharded or shared. Keep one.')
-  return { tenantColumn: columns[0], freeze: columns.length < directives.length }
+  if (kinds.length > 1) throw new Refusal('directive', 'Two comments say whether it is sharded or shared. Keep one.')
+  return { kind: kinds[0], freeze: kinds.length < directives.length }
 }

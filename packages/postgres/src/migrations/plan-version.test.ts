@@ -267,3 +267,21 @@ describe('the down file', () => {
     })
   })
 })
+
+it('takes the care of a sharded table with a global one', () => {
+  const create = '-- meridian: global\ncreate table users (id int primary key, mail text);'
+  const made = plan(create)
+  expect(made.version.steps.flatMap(({ creates }) => creates)).toEqual([
+    { schema: 'public', name: 'users', column: '' },
+  ])
+  const next = (up: string) => planVersion(made.schema, migrationOf(up), new Map())
+  for (const up of ['alter table users drop mail', 'alter table users rename to people', 'drop table users'])
+    expect(next(up).statements, up).toMatchObject([{ freeze: true }])
+  const refusals = (up: string) =>
+    next(up).problems.flatMap(({ severity, code }) => (severity === 'refused' ? code : []))
+  expect(refusals(`insert into users values (1, 'ann')`)).toEqual(['sharded-data'])
+  expect(refusals('alter table users drop constraint users_pkey')).toEqual(['replica-identity'])
+  expect(refusals('alter table users rename to people; alter table people drop constraint users_pkey')).toEqual([
+    'replica-identity',
+  ])
+})

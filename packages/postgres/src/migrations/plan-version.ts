@@ -9,7 +9,7 @@ import { isRefused } from './problem.ts'
 import type { Problem } from './problem.ts'
 import { keyTypeOfTable, replicationFindings } from './rules/replication.ts'
 import type { Lock } from './rules/verdict.ts'
-import { definitionOf, isSharded, Schema } from './schema.ts'
+import { definitionOf, isCopied, isSharded, Schema } from './schema.ts'
 import type { Table } from './schema.ts'
 import { staged, withFreezes } from './stages.ts'
 import type { Staged } from './stages.ts'
@@ -128,7 +128,13 @@ function turnover(group: readonly Judged[]): Pick<SqlStep, 'creates' | 'drops'> 
     drops.push(...old.map(bare))
     for (const table of come) creates.set(formatTable(table), table)
   }
-  return { creates: [...creates.values()].map((each) => ({ ...bare(each), column: each.tenantColumn || null })), drops }
+  return {
+    creates: [...creates.values()].map((each) => ({
+      ...bare(each),
+      column: isCopied(each) ? each.tenantColumn : null,
+    })),
+    drops,
+  }
 }
 
 function stepOf(group: readonly Run[]): SqlStep {

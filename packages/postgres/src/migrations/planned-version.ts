@@ -7,7 +7,7 @@ export const PLAN_TEXT = 'plan'
 
 /** A table that a step creates, and what it is to Meridian. */
 export interface NewTable extends QualifiedName {
-  /** The tenant column. Null for a shared table. */
+  /** The tenant column. Empty for a global table, and null for a shared one. */
   readonly column: string | null
 }
 

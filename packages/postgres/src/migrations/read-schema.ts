@@ -9,6 +9,7 @@ import { readIndex, readTable } from './table-parts.ts'
 
 interface Found extends QualifiedName, Pick<Table, 'replicaIdentity' | 'identityIndex' | 'partitions'> {
   readonly tenantColumn: string
+  readonly isGlobal: boolean
   readonly create: string
   readonly indexes: readonly string[]
 }
@@ -23,7 +24,7 @@ const COLUMN = `format('%I %s', a.attname, format_type(a.atttypid, a.atttypmod))
   || case when a.attnotnull then ' NOT NULL' else '' end`
 
 const TABLES = `
-  select n.nspname as schema, c.relname as name, coalesce(t.tenant_column, '') as "tenantColumn",
+  select n.nspname as schema, c.relname as name, coalesce(t.tenant_column, '') as "tenantColumn", (t.tenant_column = '') is true as "isGlobal",
          format('CREATE TABLE %I.%I (%s)%s', n.nspname, c.relname, array_to_string(
            array(select ${COLUMN} from pg_attribute a where a.attrelid = c.oid and a.attnum > 0 and not a.attisdropped order by a.attnum)
            || array(select format('CONSTRAINT %I %s', conname, pg_get_constraintdef(oid)) from pg_constraint
@@ -67,13 +68,14 @@ export async function readSchema(db: Database): Promise<{ keyspace: string; sche
   const objects = await rows<QualifiedName & { kind: ObjectKind }>(db, OBJECTS)
   await db.query(`select set_config('search_path', $1, false)`, [path?.search_path])
   const empty = new Schema()
-  const tables = found.map(({ create, indexes, ...facts }): Table => {
+  const tables = found.map(({ create, indexes, isGlobal, ...facts }): Table => {
     const statement = new Statement(create)
     const table = readTable(empty, statement, as(statement.node, 'CreateStmt') ?? {})
     const statements = indexes.map((sql) => new Statement(sql))
     return {
       ...table,
       ...facts,
+      ...(isGlobal && { isGlobal }),
       indexes: statements.map((each) => readIndex(empty, each, table, as(each.node, 'IndexStmt') ?? {})),
     }
   })

@@ -98,6 +98,9 @@ export class Schema {
 
 export const isSharded = (table: Table): boolean => table.tenantColumn !== ''
 
+/** Whether streams carry its rows. */
+export const isCopied = (table: Table): boolean => isSharded(table) || table.isGlobal === true
+
 /** The columns by which a standby finds a row. */
 export function identityOf(table: Table): readonly string[] {
   const { replicaIdentity, identityIndex, constraints, indexes, columns } = table
@@ -137,7 +140,7 @@ export function definitionOf(table: Table): TableDefinition {
       ? `USING INDEX ${ident(table.identityIndex)}`
       : table.replicaIdentity.toUpperCase()
   const sql = [
-    `-- meridian: ${isSharded(table) ? `tenant=${ident(table.tenantColumn)}` : 'shared'}`,
+    `-- meridian: ${isSharded(table) ? `tenant=${ident(table.tenantColumn)}` : table.isGlobal ? 'global' : 'shared'}`,
     `CREATE TABLE ${name} (\n  ${elements.join(',\n  ')}\n)${table.partitionBy && ` PARTITION BY ${table.partitionBy}`};`,
     ...indexes.map(
       (each) => `CREATE ${each.unique ? 'UNIQUE ' : ''}INDEX ${ident(each.name)} ON ${name} ${each.definition};`,

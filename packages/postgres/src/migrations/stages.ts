@@ -1,6 +1,6 @@
 import { tableKey } from '@meridian/topology'
 import type { Judged } from './judge-script.ts'
-import { isSharded } from './schema.ts'
+import { isCopied } from './schema.ts'
 import type { Change } from './schema.ts'
 import { all, as, Statement } from './statement.ts'
 
@@ -50,7 +50,7 @@ export function withFreezes(statements: readonly Staged[]): Staged[] {
       for (const { before, after } of changes)
         if (after && !before) joinsAtGate.set(tableKey(after), contract === undefined)
     const isHarmful = ({ before, after }: Change): boolean => {
-      if (!before || !after || !isSharded(after)) return false
+      if (!before || !after || !isCopied(after)) return false
       const joins = joinsAtGate.get(tableKey(after))
       const isReshaped = JSON.stringify(before.columns) !== JSON.stringify(after.columns)
       return joins !== false && (verdict.tightens === true || (joins === true && isReshaped))

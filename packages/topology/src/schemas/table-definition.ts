@@ -39,8 +39,10 @@ export interface IndexDefinition {
 
 /** A table in one version of a schema. */
 export interface TableDefinition extends TableName {
-  /** Empty for a shared table. */
+  /** Empty for a shared or global table. */
   readonly tenantColumn: string
+  /** Only the home writes it. Absent for other tables. */
+  readonly isGlobal?: true
   readonly columns: readonly ColumnDefinition[]
   readonly constraints: readonly ConstraintDefinition[]
   readonly indexes: readonly IndexDefinition[]

@@ -18,6 +18,7 @@ import { planLines, problemLines } from './lines.ts'
 import { noBaseline } from './read.ts'
 import { readPresent, rollOut } from './rollout.ts'
 import type { Present } from './rollout.ts'
+import { RUN } from './run-version.ts'
 
 export interface PlanOptions {
   readonly to?: string
@@ -145,7 +146,9 @@ async function checkSame(
     return
   throw new MeridianError(
     'REGION_BUSY',
-    `a rollout of other files is ${phase}. Let it end, or take it back first: meridian rollout rollback ${schemaSubject(keyspace)}`,
+    running.some(({ description }) => description.startsWith(RUN))
+      ? `\`schema run\` is changing ${keyspace}. Wait until it has ended`
+      : `a rollout of other files is ${phase}. Let it end, or take it back first: meridian rollout rollback ${schemaSubject(keyspace)}`,
     { details: { operation } },
   )
 }

@@ -72,7 +72,9 @@ export function planLines(folder: string, { version, statements, wayBack, proble
     ...stage('expand', `before the gate (way back: ${wayBack === 'none' ? 'none' : WAYS_BACK[wayBack]})`),
     ...stage('contract', 'after the gate (no way back)'),
     ...created.map(({ column, ...table }) =>
-      printable(`  ${tableNameText(table)} is ${column === null ? 'shared' : `sharded by ${column}`}`),
+      printable(
+        `  ${tableNameText(table)} is ${column === null ? 'shared' : column === '' ? 'global' : `sharded by ${column}`}`,
+      ),
     ),
     ...problemLines(folder, problems),
   ]

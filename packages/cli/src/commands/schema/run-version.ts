@@ -12,6 +12,8 @@ import { policyOf } from '../rollout-options.ts'
 import { readPresent, rollOut } from './rollout.ts'
 import type { Present } from './rollout.ts'
 
+/** How the description of such a version begins. */
+export const RUN = 'schema run'
 const LOOK_EVERY_MS = 100
 /** How long a transfer that runs is waited for, ms. */
 const BUSY_MS_MAX = 30_000
@@ -55,7 +57,7 @@ export class RunVersion {
       await this.#refresh()
     }
     await hold()
-    const version = { ...baselineOf(schema, this.#present.state.files), label: this.#label, description: 'schema run' }
+    const version = { ...baselineOf(schema, this.#present.state.files), label: this.#label, description: RUN }
     this.#check = (await this.#rollOut({ version, schema }, true))?.operation
   }
 
@@ -73,7 +75,7 @@ export class RunVersion {
     const version = {
       ...baselineOf(schema, this.#present.state.files),
       label: this.#label,
-      description: `schema run: ${program}`,
+      description: `${RUN}: ${program}`,
       freezes,
     }
     return (await this.#rollOut({ version, schema }, false))?.active

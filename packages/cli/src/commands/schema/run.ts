@@ -5,7 +5,7 @@ import { MigrationListener } from '@meridian/postgres-proxy/migration'
 import { MigrationLogin } from '@meridian/postgres/migrations'
 import type { Decision, Wishes } from '@meridian/postgres/migrations'
 import { EXIT_CODES } from '@meridian/protocol'
-import { counted, formatMs, MeridianError, messageOf, versionText } from '@meridian/topology'
+import { counted, formatMs, MeridianError, messageOf, tableNameOf, versionText } from '@meridian/topology'
 import type { KeyspaceName, Version } from '@meridian/topology'
 import { confirm } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
@@ -136,12 +136,8 @@ async function wishesOf(keyspace: KeyspaceName, options: RunOptions): Promise<Wi
       'INVALID_ARGUMENT',
       `${options.tables} is for the keyspace ${file.keyspace}, not ${keyspace}`,
     )
-  const named = (text: string): QualifiedName => {
-    const dot = text.indexOf('.')
-    return { schema: dot < 0 ? 'public' : text.slice(0, dot), name: text.slice(dot + 1) }
-  }
   const kind = (name: 'global' | 'local' | 'shared'): QualifiedName[] => [
-    ...(options[name] ?? []).map(named),
+    ...(options[name] ?? []).map(tableNameOf),
     ...(file?.[name] ?? []),
   ]
   return { tables: file?.tables ?? [], global: kind('global'), local: kind('local'), shared: kind('shared') }

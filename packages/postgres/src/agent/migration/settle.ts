@@ -1,9 +1,13 @@
 import { MeridianError } from '@meridian/topology'
-import { readRelations } from '../../check/catalog.ts'
+import { isSame, readRelations } from '../../check/catalog.ts'
 import { identityFindings } from '../../check/identity-findings.ts'
 import { findCopied, findSharded } from '../../check/table-findings.ts'
-import { rows, value } from '../../connection.ts'
+import { CHILD_SQL } from '../../children/child-sql.ts'
+import { childPlans } from '../../children/child-steps.ts'
+import { withInstalledVia } from '../../children/find-children.ts'
+import { rows } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
+import { TRUNCATE_TRIGGER } from '../../fence/fence-sql.ts'
 import { hasGlobalRows } from '../../global/global-triggers.ts'
 import { fenceSteps } from '../../install/install.ts'
 import { readInstallation } from '../../install/installation.ts'
@@ -26,6 +30,8 @@ export interface Decision extends QualifiedName {
   readonly kind: 'tenant' | 'global' | 'local' | 'shared'
   /** Of a tenant table. */
   readonly column?: string
+  /** Of a child: its foreign key. */
+  readonly via?: string
   /** For people. */
   readonly why: string
 }
@@ -36,7 +42,7 @@ export const lockedSql = (
 ): string => `select coalesce(pg_partition_root(relation), relation)::oid from pg_locks
   where pid = pg_backend_pid() and relation > 16383 and mode ${modes}`
 
-const REDEFINED = lockedSql(`not in ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')`)
+export const REDEFINED = lockedSql(`not in ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')`)
 
 /** From here on the transaction has only our statements. */
 export const OWN_SETTINGS: string = Object.entries({ ...SESSION_SETTINGS, lock_timeout: '3s' })
@@ -52,7 +58,7 @@ declare
 begin
   for statement in
     select format('drop trigger %I on %s', tgname, relation) from pg_trigger join pg_proc p on p.oid = tgfoid
-      where tgrelid = relation and pronamespace = 'meridian'::regnamespace
+      where tgrelid = relation and pronamespace = 'meridian'::regnamespace and proname <> 'follow_parent'
     union all select format('alter publication %I drop table only %s', pubname, relation) from ${PUBLICATIONS}
       and oid in (select prpubid from pg_publication_rel where prrelid = relation)
   loop execute statement; end loop;
@@ -75,14 +81,25 @@ export async function settle(
   await db.query([OWN_SETTINGS, relistSql(before), ...decisions.map(listSql)].join(';'))
   const installation = await readInstallation(db)
   const { keyType } = installation
-  if (!installation.hasTombstones && (await hasGlobalRows(db, installation)))
-    await db.query(listSql({ ...TOMBSTONES, kind: 'global' }))
-  const tables = await rows<ShardedTable>(
+  const tenantTables = await withInstalledVia(
     db,
-    `select nspname as schema, relname as name, tenant_column as column
+    installation.tables.map((table) => {
+      const via = decisions.find((each) => isSame(each, table))?.via
+      return { ...table, ...(via !== undefined && { via }) }
+    }),
+  )
+  if (!installation.hasTombstones && (await hasGlobalRows(db, { ...installation, tables: tenantTables })))
+    await db.query(listSql({ ...TOMBSTONES, kind: 'global' }))
+  const redefined = await rows<ShardedTable & { isFenced: boolean }>(
+    db,
+    `select nspname as schema, relname as name, tenant_column as column,
+       exists (select from pg_trigger where tgrelid = c.oid and tgname = '${TRUNCATE_TRIGGER}') as "isFenced"
      from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
      where tenant_column is not null and c.oid in (${REDEFINED}) order by 1, 2`,
   )
+  const tables = redefined.map((table) => ({ ...tenantTables.find((each) => isSame(each, table)), ...table }))
+  const children = tables.filter(({ via, isFenced }) => via !== undefined && !isFenced)
+  if (children.length > 0) await fillChildren(db, tenantTables, children)
   if (tables.length > 0) {
     await db.query(enableTriggersSql(before))
     await identify(db, keyType, tables)
@@ -124,6 +141,20 @@ begin
   loop execute statement; end loop;
 end $$`
 
+const atOnce = (sql: string): string => sql.replace(/^((?:create unique|drop) index) concurrently/, '$1')
+
+/** As `install` does, but in this transaction. */
+async function fillChildren(
+  db: Database,
+  all: readonly ShardedTable[],
+  children: readonly QualifiedName[],
+): Promise<void> {
+  await db.query(CHILD_SQL)
+  for (const { table, steps } of await childPlans(db, all))
+    if (children.some((each) => isSame(each, table)))
+      for (const { sql } of steps) await db.query(`${atOnce(sql)}; set local session_replication_role = origin`)
+}
+
 /** Gives the tables the replica identity that `postgres check` would ask for. */
 async function identify(db: Database, keyType: KeyType, tables: readonly ShardedTable[]): Promise<void> {
   const relations = await readRelations(db, tables)
@@ -140,7 +171,7 @@ async function identify(db: Database, keyType: KeyType, tables: readonly Sharded
     for (const { severity, message, fix } of await identityFindings(db, found, [], true)) {
       if (severity !== 'refused') continue
       if (fix.length === 0) throw refusal(table, message)
-      await db.query(fix.map((sql) => sql.replace(/^((?:create unique|drop) index) concurrently/, '$1')).join(';'))
+      await db.query(fix.map(atOnce).join(';'))
     }
   }
 }
@@ -156,5 +187,5 @@ async function republish(db: Database, { untouched }: Before): Promise<void> {
         <> array(select relation::oid from meridian.listed_table where tenant_column is not null order by 1)`,
   )
   for (const { name, keys } of outdated) await publish(db, name, keys ?? undefined)
-  await value(db, `select meridian.announce(pubname, meridian.stamp_of(pubname)) from ${PUBLICATIONS}`)
+  await db.query(`select meridian.announce(pubname, meridian.stamp_of(pubname)) from ${PUBLICATIONS}`)
 }

@@ -61,7 +61,7 @@ export interface Hidden extends QualifiedName {
   readonly numbers: readonly number[]
   /** The whole table is hidden. */
   readonly isNew: boolean
-  /** The tenant column of a new sharded table. */
+  /** The tenant column of a new sharded table. Empty for a global one. */
   readonly column: string | null
 }
 

@@ -3,12 +3,14 @@ import { readRelations } from '../../check/catalog.ts'
 import { refused } from '../../check/finding.ts'
 import type { Finding } from '../../check/finding.ts'
 import { foreignKeyFindings } from '../../check/foreign-key-findings.ts'
-import { findSharded, tableFindings } from '../../check/table-findings.ts'
+import { findCopied, findSharded, tableFindings } from '../../check/table-findings.ts'
 import { value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { fenceSteps } from '../../install/install.ts'
 import { readInstallation } from '../../install/installation.ts'
-import { formatTable, quoteText } from '../../quoting.ts'
+import { NO_TENANT } from '../../keys.ts'
+import { formatTable, quoteTable, quoteText } from '../../quoting.ts'
+import { TOMBSTONES } from '../../tables-file.ts'
 import type { SchemaContext } from './context.ts'
 import { dropGuardsSql, readHidden, republishSql } from './hidden.ts'
 import type { Hidden } from './hidden.ts'
@@ -21,10 +23,12 @@ export async function assertJoinable(db: Database): Promise<void> {
   if (added.length === 0) return
   const [installation, relations] = [await readInstallation(db), await readRelations(db, added)]
   const role = (await value<string>(db, 'select current_user')) ?? ''
-  const tables = added.flatMap(({ column, ...table }) => (column === null ? [] : [{ ...table, column }]))
+  const tables = added.flatMap(({ column, ...table }) => (column ? [{ ...table, column }] : []))
+  const global = added.filter(({ column }) => column === NO_TENANT)
   const file = {
     ...installation,
     tables: [...installation.tables, ...tables],
+    global: [...(installation.global ?? []), ...global],
     shared: [...installation.shared, ...added.filter(({ column }) => column === null)],
   }
   const findings: Finding[] = await foreignKeyFindings(db, relations, file, [])
@@ -36,6 +40,8 @@ export async function assertJoinable(db: Database): Promise<void> {
       findings.push(refused('tenant-column', formatTable(table), message))
     }
   }
+  for (const table of global.map((each) => findCopied(relations, each)))
+    findings.push(...('severity' in table ? [table] : await tableFindings(db, table, role)))
   const first = findings.find(({ severity }) => severity === 'refused')
   if (first === undefined) return
   const fix = first.fix.length === 0 ? '' : ` Add to the migration: ${first.fix.join('; ')}`
@@ -54,11 +60,21 @@ export async function reveal(context: SchemaContext): Promise<void> {
     await patiently(context, tables, () =>
       briefly(db, tables, async () => {
         for (const table of tables) await db.query((await revealSql(context, table)).join(';\n'))
-        if (tables === added) await interleave(db, offsetOf(context), await sequenceOids(db))
+        if (tables !== added) return
+        await streamTombstones(db)
+        await interleave(db, offsetOf(context), await sequenceOids(db))
       }),
     )
   }
   await context.changed()
+}
+
+/** They join the streams with the first global table. */
+async function streamTombstones(db: Database): Promise<void> {
+  const { keyType, global = [], hasTombstones } = await readInstallation(db)
+  if (hasTombstones || global.length === 0) return
+  for (const { sql } of await fenceSteps(db, keyType, { ...TOMBSTONES, column: NO_TENANT })) await db.query(sql)
+  await db.query('insert into meridian.listed_table values ($1, $2)', [quoteTable(TOMBSTONES), NO_TENANT])
 }
 
 async function revealSql(context: SchemaContext, table: Hidden): Promise<string[]> {

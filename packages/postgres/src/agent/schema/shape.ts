@@ -52,9 +52,9 @@ from meridian.listed_table t left join pg_class c on c.oid = t.relation left joi
   lateral (
     select bool_and(p.relreplident = 'f' or exists (
              select from pg_index join pg_attribute on attrelid = indrelid and attnum = any((indkey::int2[])[0:indnkeyatts - 1])
-             where indrelid = p.oid and attname = t.tenant_column and indimmediate
+             where indrelid = p.oid and t.tenant_column in (attname, '') and indimmediate
                and case p.relreplident when 'd' then indisprimary when 'i' then indisreplident end))
-           and exists (select from pg_attribute where attrelid = c.oid and attname = t.tenant_column) as "hasTenantIdentity",
+           and exists (select from pg_attribute where attrelid = c.oid and t.tenant_column in (attname, '')) as "hasTenantIdentity",
            bool_or(p.relreplident = 'f') as "hasFullIdentity",
            coalesce(json_agg(json_build_object('schema', (select nspname from pg_namespace where oid = p.relnamespace), 'name', p.relname))
              filter (where not exists (select from pg_trigger where tgrelid = p.oid and tgname = '${TRUNCATE_TRIGGER}')), '[]') as "newPartitions"
@@ -99,7 +99,7 @@ function harmOf(old: TableShape, table: TableShape, moment: Moment): string | un
   }
   if (table.isDropped) return undefined
   if (!table.hasTenantIdentity)
-    return 'would lack its tenant column in the replica identity, so updates would fail. Keep a key that has it'
+    return 'would lack its tenant column in the replica identity, so updates would fail. Keep a key that has it, or any key of a global table'
   const added = addedColumns([old], table).filter(({ isGenerated }) => !isGenerated)
   // In a freeze, a later statement may have replaced the default that the old rows got. The planner has judged that one.
   const varying = added.find(({ isConstant, hasDefault }) => !isConstant && !(moment === 'frozen' && hasDefault))

@@ -2,6 +2,7 @@ import { MeridianError } from '@meridian/topology'
 import { rows, value } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
 import { quoteTable } from '../../quoting.ts'
+import { copiedTables } from '../../tables-file.ts'
 import { assertHasRun } from '../migration/await-login.ts'
 import { readOverview } from '../observe.ts'
 import { durably } from '../steps/context.ts'
@@ -65,7 +66,7 @@ export async function assertSound(context: SchemaContext, { number, plan }: Vers
   const { db } = context
   if (plan.steps.length === 0) return
   const touched = new Set(plan.steps.flatMap(({ tables }) => tables.map(quoteTable)))
-  const sharded = (await readInstallation(db)).tables.filter((table) => touched.has(quoteTable(table)))
+  const sharded = copiedTables(await readInstallation(db)).filter((table) => touched.has(quoteTable(table)))
   const own = await readOffsets(db, sharded)
   if (own.size > 0)
     await visitPeers(context, async (peer) => {

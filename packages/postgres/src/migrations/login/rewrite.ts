@@ -1,5 +1,6 @@
 import type { AlterTableCmd, ColumnDef, Node, RangeVar } from 'libpg-query'
 import { unfenceSql } from '../../agent/migration/settle.ts'
+import { OUR_COLUMN } from '../../children/child-sql.ts'
 import { quoteName, quoteText } from '../../quoting.ts'
 import { all, as, Statement, strings } from '../statement.ts'
 import type { Parsed } from './classify.ts'
@@ -49,36 +50,43 @@ export function withOneTime({ sql, node }: Parsed, time: string): string | undef
   return [...parts, statement.slice(from, end), ...defaults].join(' ')
 }
 
-/** The table of an `ALTER TABLE`, as the statement names it, and the columns for which it needs {@link makeWaySql}. */
-export function hinderedIn({ node }: Parsed): { table: string; replaced: string[]; loosened: string[] } | undefined {
-  const columns = (...types: string[]): string[] =>
-    commandsOf(node).flatMap(({ subtype = '', name }) => (types.includes(subtype) && name ? [name] : []))
-  const [replaced, loosened] = [columns('AT_DropColumn', 'AT_AlterColumnType'), columns('AT_DropNotNull')]
-  const table = quoteRelation(as(node, 'AlterTableStmt')?.relation)
-  return replaced.length + loosened.length > 0 ? { table, replaced, loosened } : undefined
-}
-
-/** SQL that tells what of ours would make the statement fail. It runs with the tool's search path. */
-export function hindrancesSql({ table, replaced, loosened }: NonNullable<ReturnType<typeof hinderedIn>>): string {
-  const among = (names: readonly string[]): string => `any(array[${names.map(quoteText).join()}]::name[])`
-  return `select json_build_object('table', format('%I.%I', nspname, relname), 'isFenced', tenant_column = ${among(replaced)},
-      'isIdentity', exists (select from pg_index join pg_attribute on attrelid = indrelid and attnum = any(indkey)
-                            where indrelid = c.oid and indisreplident and attname = ${among(loosened)}))
-    from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
-    where c.oid = to_regclass(${quoteText(table)}) and tenant_column is not null`
-}
-
+/** What of ours would make an `ALTER TABLE` fail. */
 export interface Hindrances {
   readonly table: string
   /** Triggers and row filters depend on the tenant column. */
   readonly isFenced: boolean
   /** A column of the replica identity cannot become nullable. */
   readonly isIdentity: boolean
+  /** The column that we have given to a child, if the tool now adds one of that name. */
+  readonly taken: string | null
 }
 
-/** The commit puts all of this right again. */
-export const makeWaySql = ({ table, isFenced, isIdentity }: Hindrances): string =>
+/** SQL for the {@link Hindrances} of a statement, if it can have any. It runs with the tool's search path. */
+export function hindrancesSql({ node }: Parsed): string | undefined {
+  const columns = (...types: string[]): string[] =>
+    commandsOf(node).flatMap(({ subtype = '', name, def }) =>
+      types.includes(subtype) ? (name ?? as(def, 'ColumnDef')?.colname ?? []) : [],
+    )
+  const [replaced, loosened, added] = [
+    columns('AT_DropColumn', 'AT_AlterColumnType'),
+    columns('AT_DropNotNull'),
+    columns('AT_AddColumn'),
+  ]
+  if (replaced.length + loosened.length + added.length === 0) return undefined
+  const among = (names: readonly string[]): string => `any(array[${names.map(quoteText).join()}]::name[])`
+  return `select json_build_object('table', format('%I.%I', nspname, relname), 'isFenced', tenant_column = ${among(replaced)},
+      'isIdentity', exists (select from pg_index join pg_attribute on attrelid = indrelid and attnum = any(indkey)
+                            where indrelid = c.oid and indisreplident and attname = ${among(loosened)}),
+      'taken', (select attname from pg_attribute where attrelid = c.oid and attname = ${among(added)}
+                  and col_description(attrelid, attnum) = ${quoteText(OUR_COLUMN)}))
+    from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
+    where c.oid = to_regclass(${quoteText(quoteRelation(as(node, 'AlterTableStmt')?.relation))}) and tenant_column is not null`
+}
+
+/** Empty if nothing is in the way. The commit puts all of this right again. */
+export const makeWaySql = ({ table, isFenced, isIdentity, taken }: Hindrances): string =>
   [
-    ...(isFenced ? [unfenceSql(quoteText(table))] : []),
+    ...(isFenced || taken !== null ? [unfenceSql(quoteText(table))] : []),
     ...(isIdentity ? [`alter table ${table} replica identity full`] : []),
+    ...(taken === null ? [] : [`alter table ${table} drop column ${quoteName(taken)}`]),
   ].join(';')

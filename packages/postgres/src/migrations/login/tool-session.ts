@@ -10,7 +10,7 @@ import { buildIndex, runEverywhere } from './build-index.ts'
 import { classify } from './classify.ts'
 import type { Classified, Parsed } from './classify.ts'
 import type { MigrationLogin, Names } from './login.ts'
-import { hinderedIn, hindrancesSql, makeWaySql, withOneTime, withoutConcurrently } from './rewrite.ts'
+import { hindrancesSql, makeWaySql, withOneTime, withoutConcurrently } from './rewrite.ts'
 import type { Hindrances } from './rewrite.ts'
 import { Transaction } from './transaction.ts'
 
@@ -204,9 +204,9 @@ export class ToolSession {
     if (way === 'read') return lead.send(encode(sql))
     transaction.hasWritten ||= way === 'write' && !('LockStmt' in node)
     if (isBack || !statement.fills || statement.code !== '' || 'AlterTableStmt' in node) transaction.forget(isBack)
-    const hindered = hinderedIn(statement)
-    const hindrances = hindered && (await lead.ask<Hindrances | null>(hindrancesSql(hindered)))
-    if (hindrances?.isFenced || hindrances?.isIdentity) await transaction.run(makeWaySql(hindrances))
+    const question = hindrancesSql(statement)
+    const hindrances = question === undefined ? null : await lead.ask<Hindrances | null>(question)
+    if (hindrances !== null && makeWaySql(hindrances) !== '') await transaction.run(makeWaySql(hindrances))
     return transaction.send(encode(text), sql)
   }
 

@@ -3,7 +3,7 @@ import { isSame } from '../../check/catalog.ts'
 import { formatTable } from '../../quoting.ts'
 import { columnKey } from '../added-columns.ts'
 import { Refusal } from '../problem.ts'
-import { isSharded, objectKey } from '../schema.ts'
+import { isCopied, objectKey } from '../schema.ts'
 import type { Table } from '../schema.ts'
 import { all, as, ident, nameOf, Statement, tableIdent } from '../statement.ts'
 import { dropColumn, dropPart } from '../table-edits.ts'
@@ -78,7 +78,7 @@ function judge(altering: Altering): Verdict {
       if (command.missing_ok === true && !table.columns.some((each) => each.name === name)) return NO_EFFECT
       keepTenantColumn(table, columnOf(table, name).name)
       dropColumn(schema, table, name)
-      return { contract: REMOVES, freeze: isSharded(table), warnings: [losesData(`${formatTable(table)}.${name}`)] }
+      return { contract: REMOVES, freeze: isCopied(table), warnings: [losesData(`${formatTable(table)}.${name}`)] }
     case 'AT_DropConstraint':
       if (command.missing_ok === true && !table.constraints.some((each) => each.name === name)) return NO_EFFECT
       checkConstraint(table, name)
@@ -113,7 +113,7 @@ function judge(altering: Altering): Verdict {
         throw new Refusal('no-table', `${formatTable(table)} has no partition ${formatTable(nameOf(partition))}.`)
       schema.put({ ...table, partitions: table.partitions.filter((each) => !isSame(each, nameOf(partition))) })
       schema.objects.add(objectKey('relation', nameOf(partition)))
-      return { contract: REMOVES, freeze: isSharded(table), names: [nameOf(partition).name] }
+      return { contract: REMOVES, freeze: isCopied(table), names: [nameOf(partition).name] }
     }
     case 'AT_AttachPartition':
       throw new Refusal('attach', 'Standbys would not get its rows. Write CREATE TABLE ... PARTITION OF instead.')
@@ -123,10 +123,10 @@ function judge(altering: Altering): Verdict {
     case 'AT_DropIdentity':
     case 'AT_DropExpression':
       schema.put(withChanged(table, name, { generated: '' }))
-      return { contract: CHANGES, freeze: isSharded(table) && subtype === 'AT_DropExpression' }
+      return { contract: CHANGES, freeze: isCopied(table) && subtype === 'AT_DropExpression' }
     case 'AT_SetUnLogged':
     case 'AT_ForceRowSecurity':
-      if (!isSharded(table)) return afterGate(CHANGES)
+      if (!isCopied(table)) return afterGate(CHANGES)
       throw new Refusal('stops-replication', 'This stops logical replication. Leave it out.')
     case 'AT_SetStatistics':
     case 'AT_SetOptions':
@@ -212,7 +212,7 @@ function addColumn(altering: Altering, definition: ColumnDef): Verdict {
   checkSequenceOptions(definition)
   schema.put(next)
   schema.added.add(columnKey(table, column.name))
-  if (isOld && isSharded(table) && table.replicaIdentity === 'full')
+  if (isOld && isCopied(table) && table.replicaIdentity === 'full')
     return { contract: 'with REPLICA IDENTITY FULL, streams carry every column at once', freeze: true }
   if (/stored$/i.test(column.generated)) return { undo, work: 'rewrite', tightens: true }
   const reads = clauses.some(({ constraint }) => constraint.contype !== 'CONSTR_FOREIGN' || column.default !== '')
@@ -229,7 +229,7 @@ function changeDefault(altering: Altering, name: string, alterColumn: string): V
   schema.put(withChanged(table, name, { default: next }))
   const isNew = running(table)?.columns.every((each) => each.name !== name)
   if (isNew === undefined) return { undo: [`${alterColumn} DROP DEFAULT`] }
-  if (!isSharded(table) || next === old) return { contract: CHANGES }
+  if (!isCopied(table) || next === old) return { contract: CHANGES }
   const message = `The sequence must begin above the values of ${name} in all regions. A duplicate may stop a stream.`
   const warnings = !isNew && statement.mentions().has('nextval') ? [{ code: 'sequence', message }] : []
   if (!schema.added.has(columnKey(table, name))) return { contract: CHANGES, warnings }
@@ -271,7 +271,7 @@ function setNotNull({ schema, table, running, isOld }: Altering, name: string, a
   const column = columnOf(table, name)
   if (column.notNull) return NO_EFFECT
   const isAdded = running(table)?.columns.every((each) => each.name !== name) === true
-  if (isAdded && isSharded(table) && column.default === '')
+  if (isAdded && isCopied(table) && column.default === '')
     throw new Refusal('required-column', `${name} is empty in all rows. Fill it, and SET NOT NULL in a later version.`)
   schema.put(withChanged(table, name, { notNull: true }))
   const undo = [`${alterColumn} DROP NOT NULL`]
@@ -302,7 +302,7 @@ function changeType({ schema, statement, table, command }: Altering, definition:
     throw new Refusal('varying-value', message)
   }
   schema.put(withChanged(table, column.name, { type, collation: collClause ? statement.slice(typeEnd, end) : '' }))
-  const verdict = { contract: CHANGES, freeze: isSharded(table) }
+  const verdict = { contract: CHANGES, freeze: isCopied(table) }
   if (using === undefined && keepsRows(column.type, type)) return verdict
   const message = `It rewrites ${formatTable(table)}, and writes wait for that. For a large table, add a column, fill it, and drop the old one.`
   return { ...verdict, work: 'rewrite', warnings: [{ code: 'rewrite', message }] }

@@ -1,7 +1,7 @@
 import type { InsertStmt, RangeVar } from 'libpg-query'
 import { formatTable } from '../../quoting.ts'
 import { Refusal } from '../problem.ts'
-import { isSharded } from '../schema.ts'
+import { isCopied, isSharded } from '../schema.ts'
 import type { Table } from '../schema.ts'
 import { all, as, nameOf, Statement } from '../statement.ts'
 import { isTime } from '../type-names.ts'
@@ -24,10 +24,15 @@ export function changeRows(context: Context): Verdict {
     const message = `${formatTable(sharded)} is sharded: only the owner of a tenant may write its rows. Change them through the proxy, between two versions.`
     throw new Refusal('sharded-data', message)
   }
+  const global = targets.find(isCopied)
+  if (global !== undefined) {
+    const message = `${formatTable(global)} is global: only the home may write its rows. Change them through the proxy, or use \`schema run\`.`
+    throw new Refusal('sharded-data', message)
+  }
   const read = all(node, 'RangeVar')
     .filter(({ schemaname, relname }) => schemaname !== undefined || !own.has(relname))
     .map(tableOf)
-    .find(isSharded)
+    .find(isCopied)
   if (read !== undefined)
     throw new Refusal('sharded-data', `Each region has other rows of ${formatTable(read)}. Write the values out.`)
   if (as(node, 'TruncateStmt')?.restart_seqs === true) throw sameValues('Leave out RESTART IDENTITY.')

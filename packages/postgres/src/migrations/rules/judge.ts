@@ -2,7 +2,7 @@
 import type { DropStmt, Node, RangeVar } from 'libpg-query'
 import type { QualifiedName } from '../../quoting.ts'
 import { Refusal } from '../problem.ts'
-import { isSharded, objectKey } from '../schema.ts'
+import { isCopied, objectKey } from '../schema.ts'
 import type { ObjectKind } from '../schema.ts'
 import { all, as, ident, nameOf, qualified, strings, tableIdent } from '../statement.ts'
 import type { Body, Kind } from '../statement.ts'
@@ -144,7 +144,7 @@ const unsupported = refusing('unsupported', `This kind of statement is not suppo
 
 export function judge(context: Context): Verdict {
   const [[kind, body] = []] = Object.entries(context.statement.node ?? {})
-  if (context.tenantColumn !== undefined && kind !== 'CreateStmt')
+  if (context.kind !== undefined && kind !== 'CreateStmt')
     throw new Refusal('directive', 'The comment that says sharded or shared must stand before a CREATE TABLE.')
   if (/"schemaname":"meridian"/.test(JSON.stringify(body)))
     throw new Refusal('fence', 'The schema meridian belongs to the agent.')
@@ -184,7 +184,7 @@ function onTable({ schema, running }: Context, word: string, name: string, relat
   return { ...verdict, undo: [`DROP ${word} ${ident(name)} ON ${tableIdent(target)}`] }
 }
 
-/** @returns whether a sharded table has such a column */
+/** @returns whether a copied table has such a column */
 function renameTypeOfColumns({ schema }: Context, old: QualifiedName, name: string): boolean {
   const [from, to] = [tableIdent(old), tableIdent({ ...old, name })]
   const types = new Map([
@@ -198,7 +198,7 @@ function renameTypeOfColumns({ schema }: Context, old: QualifiedName, name: stri
       columns: table.columns.map((each) => ({ ...each, type: types.get(each.type) ?? each.type })),
     })
   }
-  return users.some(isSharded)
+  return users.some(isCopied)
 }
 
 function drop(context: Context, body: DropStmt): Verdict {

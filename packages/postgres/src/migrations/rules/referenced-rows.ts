@@ -2,7 +2,7 @@ import type { Node, RangeVar } from 'libpg-query'
 import { isSame } from '../../check/catalog.ts'
 import { formatTable } from '../../quoting.ts'
 import { Refusal } from '../problem.ts'
-import { isSharded } from '../schema.ts'
+import { isCopied } from '../schema.ts'
 import type { Schema, Table } from '../schema.ts'
 import { all, as } from '../statement.ts'
 import type { Context } from './verdict.ts'
@@ -56,7 +56,7 @@ function shardedKeyTo(schema: Schema, target: Table, touched: Touched, seen: Set
       if (references === undefined || !isSame(schema.rootOf(references) ?? references, target)) continue
       if (touched !== 'rows' && !references.columns.some((column) => touched.includes(column))) continue
       const key = `${name} of ${formatTable(table)}`
-      if (isSharded(table)) return key
+      if (isCopied(table)) return key
       if (seen.has(key) || !/\b(cascade|set\s+(null|default))\b/i.test(definition)) continue
       const further = shardedKeyTo(schema, table, 'rows', seen.add(key))
       if (further !== undefined) return further

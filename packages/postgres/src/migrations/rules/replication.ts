@@ -17,7 +17,7 @@ export const keyTypeOfTable = ({ columns, tenantColumn }: Table): KeyType | unde
 /** What `postgres check` would say of a table, as far as its definition tells. */
 export function replicationFindings(schema: Schema, table: Table, keyType: KeyType | undefined): Finding[] {
   const keys = foreignKeyFindings(schema, table)
-  if (!isSharded(table)) return keys
+  if (!isSharded(table)) return table.isGlobal ? [...identityFindings(table), ...keys] : keys
   const [name, { tenantColumn }] = [formatTable(table), table]
   const tenant = table.columns.find((column) => column.name === tenantColumn)
   if (tenant === undefined) return [refused('tenant-column', `${name} has no column ${tenantColumn}.`)]
@@ -55,6 +55,10 @@ function identityFindings(table: Table): Finding[] {
   if (computed !== undefined) {
     const message = `The generated column ${computed.name} is in the replica identity of ${name}, so updates would fail. Use a primary key of plain columns.`
     return [refused('replica-identity', message)]
+  }
+  if (table.isGlobal) {
+    const message = `${name} has no replica identity, so updates would fail. Give it a primary key.`
+    return identity.length > 0 ? [] : [refused('replica-identity', message)]
   }
   if (identity.includes(table.tenantColumn)) return []
   const key = [table.tenantColumn, ...(identity.length > 0 ? identity : ['id'])].map(ident).join(', ')

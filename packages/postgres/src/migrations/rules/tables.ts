@@ -4,7 +4,7 @@ import { isSame } from '../../check/catalog.ts'
 import { formatTable } from '../../quoting.ts'
 import type { QualifiedName } from '../../quoting.ts'
 import { Refusal } from '../problem.ts'
-import { isSharded, objectKey } from '../schema.ts'
+import { isCopied, isSharded, objectKey } from '../schema.ts'
 import type { Schema, Table } from '../schema.ts'
 import { all, as, ident, nameOf, qualified, strings, tableIdent } from '../statement.ts'
 import { dropPart, dropTable, renameColumn, renamePart, renameTable } from '../table-edits.ts'
@@ -38,7 +38,7 @@ export function createTable(context: Context, create: CreateStmt): Verdict {
     )
   const table = readTable(schema, statement, create)
   checkSequenceOptions(create.tableElts)
-  schema.put({ ...table, tenantColumn: context.tenantColumn ?? usualTenantColumn(schema, table) })
+  schema.put({ ...table, ...(context.kind ?? { tenantColumn: usualTenantColumn(schema, table) }) })
   return { undo: [`DROP TABLE ${tableIdent(table)}`] }
 }
 
@@ -49,7 +49,7 @@ function usualTenantColumn(schema: Schema, table: Table): string {
   const usual = groups.flatMap(([column, tables]) => (tables.length === most ? [column] : []))
   const [found, ...others] = usual.filter((column) => table.columns.some(({ name }) => name === column))
   if (found !== undefined && others.length === 0 && (found !== 'id' || usual.length === 1)) return found
-  const message = `Is ${formatTable(table)} sharded or shared? Give it the column ${usual.join(' or ') || 'of the tenant'}, or write \`-- meridian: tenant=COLUMN\` or \`-- meridian: shared\` before it.`
+  const message = `Is ${formatTable(table)} sharded or shared? Give it the column ${usual.join(' or ') || 'of the tenant'}, or write \`-- meridian: tenant=COLUMN\`, \`-- meridian: global\` or \`-- meridian: shared\` before it.`
   throw new Refusal('sharded-or-shared', message)
 }
 
@@ -57,7 +57,7 @@ function createPartition({ schema, statement, running }: Context, create: Create
   const [name, parent] = [nameOf(create.relation), nameOf(as(create.inhRelations?.[0], 'RangeVar'))]
   const root = schema.rootOf(parent) ?? schema.table(parent)
   if (root.partitionBy === '') throw new Refusal('partition', `${formatTable(root)} is not partitioned.`)
-  if (isSharded(root) && root.replicaIdentity === 'index')
+  if (isCopied(root) && root.replicaIdentity === 'index')
     throw new Refusal('replica-identity', `Give ${formatTable(root)} REPLICA IDENTITY DEFAULT or FULL first.`)
   schema.put({ ...root, partitions: [...root.partitions, name] })
   // A partition does not inherit it.
@@ -66,7 +66,7 @@ function createPartition({ schema, statement, running }: Context, create: Create
   // A late standby would put its rows into a default partition, and then could never create it.
   return running(root) === undefined
     ? { ...verdict, undo: [`DROP TABLE ${tableIdent(name)}`] }
-    : { ...verdict, contract: 'it takes rows at once, so it could not be taken back', freeze: isSharded(root) }
+    : { ...verdict, contract: 'it takes rows at once, so it could not be taken back', freeze: isCopied(root) }
 }
 
 export function dropTables({ schema }: Context, drop: DropStmt): Verdict {
@@ -78,7 +78,7 @@ export function dropTables({ schema }: Context, drop: DropStmt): Verdict {
     if (schema.objects.delete(objectKey('relation', name))) continue
     const root = schema.rootOf(name)
     const table = root ?? schema.table(name)
-    freeze ||= isSharded(table)
+    freeze ||= isCopied(table)
     if (root === undefined) dropTable(schema, table)
     else schema.put({ ...root, partitions: root.partitions.filter((each) => !isSame(each, name)) })
   }
@@ -162,5 +162,5 @@ export function rename({ schema }: Context, body: RenameStmt): Verdict | undefin
   else renameTable(schema, table, newname)
   const message =
     'No application works both before and after it, unless it knows both names. Consider adding the new one, and dropping the old one later.'
-  return { ...verdict, freeze: isSharded(table), warnings: [{ code: 'rename', message }] }
+  return { ...verdict, freeze: isCopied(table), warnings: [{ code: 'rename', message }] }
 }

@@ -48,8 +48,8 @@ export interface Context {
   /** A rule changes it as the statement will. */
   readonly schema: Schema
   readonly statement: Statement
-  /** From `-- meridian: shared` (empty) or `-- meridian: tenant=COLUMN`. */
-  readonly tenantColumn: string | undefined
+  /** From `-- meridian: shared`, `global` or `tenant=COLUMN`. */
+  readonly kind: Pick<Table, 'tenantColumn' | 'isGlobal'> | undefined
   /** The table as the running version has it. Undefined if this version creates it. */
   readonly running: (table: QualifiedName) => Table | undefined
 }
