@@ -32,6 +32,7 @@ export const COMMANDS: readonly Question[] = [
   ['postgres install shop --dry-run', NO_DATABASE],
   ['postgres uninstall shop --dry-run', NO_DATABASE],
   ['schema baseline shop --dry-run', NO_DATABASE],
+  ['schema run shop --dry-run -- true', NO_DATABASE],
   ['schema apply shop FILES/migrations --check', ['exit 4', THE_ROW], { stopped: ['exit 4', THE_ROW] }],
   ['backup create --to FILES/backups', NO_ANSWER],
 
