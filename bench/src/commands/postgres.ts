@@ -13,7 +13,7 @@ export function addPostgresBench(bench: Command): void {
         'a range for each tenant costs, also when a region is lost. lag: a stream under TPC-B beside a plain subscription. ' +
         'moves: many small tenants beside a large one. Takes about 20 minutes. Needs Linux, pgbench and PgBouncer, 8 GB of memory and 8 GB of disk.',
     )
-    .option('--only <part,...>', 'run only some of proxy, schema, copy, tenants, lag, fence, transfer, moves')
+    .option('--only <part,...>', 'run only some of proxy, schema, copy, global, tenants, lag, fence, transfer, moves')
     .option('--tenants <n>', 'tenants with a range each, in the parts tenants and fence (default 10000)')
     .option('--moves <n>', 'small tenants in the part moves (default 1000)')
     .option('--quick', 'small sizes, to try it; its results are not kept with the others')

@@ -9,6 +9,7 @@ import { MeridianError } from '@meridian/topology'
 import { speedFigures, speedTable } from '../documents/speed-figures.ts'
 import { runFenceCost } from '../postgres/fence-cost.ts'
 import { runFirstCopy } from '../postgres/first-copy.ts'
+import { runGlobalWrites } from '../postgres/global-writes.ts'
 import { runManyMoves } from '../postgres/many-moves.ts'
 import { runManyTenants } from '../postgres/many-tenants.ts'
 import { findPgBouncer } from '../postgres/pgbouncer.ts'
@@ -66,6 +67,7 @@ const PARTS = new Map<string, Part>([
   ['proxy', { alone: runProxyCost }],
   ['schema', { alone: runSchemaChange }],
   ['copy', { alone: runFirstCopy }],
+  ['global', { alone: runGlobalWrites }],
   ['tenants', { alone: runManyTenants }],
   ['lag', { shared: runStreamLag }],
   ['fence', { shared: runFenceCost }],

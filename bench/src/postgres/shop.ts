@@ -63,15 +63,25 @@ export class Shop implements AsyncDisposable {
     this.#open = open
   }
 
-  /** @param tenants they are numbered from 0 */
-  static async open(options: ShopOptions, tenants: number, { connections = 200, timing = {} } = {}): Promise<Shop> {
+  /** @param tenants they are numbered from 0. With `hasPeople`, there is a global table */
+  static async open(
+    options: ShopOptions,
+    tenants: number,
+    { connections = 200, timing = {}, hasPeople = false } = {},
+  ): Promise<Shop> {
     const postgres: WorldPostgres = {
       programs: findPostgres()[0],
       keyType: 'bigint',
-      tables: tablesFile.parse({ keyspace: SHOP, column: 'tenant', tables: TABLES }),
+      tables: tablesFile.parse({
+        keyspace: SHOP,
+        column: 'tenant',
+        tables: TABLES,
+        global: hasPeople ? ['people'] : [],
+      }),
       settings: { ...SETTINGS, max_connections: String(connections) },
       async create(db, position) {
         await db.query(TABLES_SQL)
+        if (hasPeople) await db.query('create table people (id integer primary key)')
         if (position > 0) return
         await db.query(`insert into accounts
           select tenant, id, 0 from generate_series(0, ${tenants - 1}) tenant, generate_series(1, ${ACCOUNTS}) id`)

@@ -1,0 +1,32 @@
+import { describe, expect, it } from 'vitest'
+import { startNotes } from '../../support/postgres-notes.ts'
+import { sharedServers } from '../../support/postgres-regions.ts'
+
+describe('what a proxy asks after a global write', () => {
+  const servers = sharedServers(3)
+
+  it('waits for each region that answers, says when one is too slow, and leaves out one that is cut off', async () => {
+    const schema = `create table notes (tenant bigint, id int, body text, primary key (tenant, id));
+      create table users (id int primary key)`
+    await using regions = await startNotes(servers, { schema, global: ['users'] })
+    const [us, eu, ap] = regions.sites
+    const [app, blocker] = [await us.connectApp(), await eu.connectApp()]
+    const write = async (id: number) => {
+      await app.query('insert into users values ($1)', [id])
+      await app.query('select meridian.ask_readers()')
+      const { rows } = await app.query('select meridian.await_readers() as everywhere')
+      const found = [eu, ap].map((site) => site.sql('select from users where id = $1', [id]))
+      return [rows[0].everywhere, ...(await Promise.all(found)).map(({ length }) => length)]
+    }
+    for (let id = 1; id <= 50; id++) expect(await write(id)).toEqual([true, 1, 1])
+
+    await blocker.query('begin; lock table users in share mode')
+    expect(await write(51)).toEqual([false, 0, 1])
+    await blocker.query('rollback')
+    expect(await write(52)).toEqual([true, 1, 1])
+
+    regions.cutStreams('ap', true)
+    expect(await write(53)).toEqual([true, 1, 0])
+    await Promise.all([app.end(), blocker.end()])
+  })
+})
