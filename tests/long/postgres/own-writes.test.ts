@@ -22,6 +22,7 @@ describe('what a proxy asks after a global write', () => {
 
     await blocker.query('begin; lock table users in share mode')
     expect(await write(51)).toEqual([false, 0, 1])
+    expect((await app.query(`select meridian.await_readers('ap-pg') as there`)).rows).toEqual([{ there: true }])
     await blocker.query('rollback')
     expect(await write(52)).toEqual([true, 1, 1])
 

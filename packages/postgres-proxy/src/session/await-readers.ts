@@ -1,12 +1,11 @@
 import { statement } from '../server-connection.ts'
-import type { ServerConnection } from '../server-connection.ts'
+import type { Row, ServerConnection } from '../server-connection.ts'
 import { errorResponse } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { ROLLBACK, unlessRefused } from './aborted-transaction.ts'
 
-const AWAIT = ['ask_readers', 'await_readers']
-  .flatMap((name) => ['begin isolation level read committed, read write', `select meridian.${name}()`, 'commit'])
-  .map((sql) => statement(sql, []))
+const [BEGIN, COMMIT] = [statement('begin isolation level read committed, read write', []), statement('commit', [])]
+const ASK = [BEGIN, statement('select meridian.ask_readers()', []), COMMIT]
 
 /** For the client of a commit that not all regions have. */
 export const NOT_EVERYWHERE: Buffer = errorResponse(
@@ -18,8 +17,19 @@ export const NOT_EVERYWHERE: Buffer = errorResponse(
   ),
 )
 
-/** Waits until the reachable standbys of this database have all that it has committed. False if one is too slow. */
-export async function awaitReaders(server: ServerConnection, signal: AbortSignal): Promise<boolean> {
-  const rows = await server.ask(AWAIT, signal, ROLLBACK).catch(unlessRefused)
-  return rows?.at(-1)?.[0] === 't'
+/**
+ * Waits until the reachable standbys of this database have all that it has committed.
+ *
+ * @param reader the agent of the only one that matters
+ * @param more more questions for the same round trip
+ * @returns the rows of all; undefined if a standby is too slow
+ */
+export async function awaitReaders(
+  server: ServerConnection,
+  signal: AbortSignal,
+  { reader = '', more = [] }: { reader?: string | undefined; more?: readonly Buffer[] },
+): Promise<Row[] | undefined> {
+  const wait = statement(`select 'awaited', meridian.await_readers($1)`, [reader])
+  const rows = await server.ask([...ASK, BEGIN, wait, COMMIT, ...more], signal, ROLLBACK).catch(unlessRefused)
+  return rows?.some(([kind, isThere]) => kind === 'awaited' && isThere === 't') ? rows : undefined
 }

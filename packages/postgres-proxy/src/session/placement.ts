@@ -5,11 +5,12 @@ import type { Destination } from '../destinations.ts'
 import { doubt, FENCE_EVERY_MS, isValid } from '../fence-watch.ts'
 import type { ReadLease } from '../fence-watch.ts'
 import { ServerConnection } from '../server-connection.ts'
+import type { Row } from '../server-connection.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { awaitedLease, fenceWait } from './send-ahead.ts'
 import { Permit } from './permit.ts'
 import type { PermitEvents, PermitOptions } from './permit.ts'
-import { readState, restoreState } from './session-state.ts'
+import { restoreState, stateOf, stateQuestion } from './session-state.ts'
 import type { SessionState } from './session-state.ts'
 import type { StatementWatch } from './statement-watch.ts'
 
@@ -37,6 +38,8 @@ interface Spare {
 /** Keeps a session in the database that owns its tenant. */
 export class Placement {
   server: ServerConnection
+  /** The answer of `server` to `stateQuestion`, until the session sends it something. */
+  stateRows: readonly Row[] | undefined
   readonly #options: PlacementOptions
   #key: Key | undefined
   /** The key for which `server` was last right. */
@@ -212,11 +215,16 @@ export class Placement {
   }
 
   async #readState(watch: StatementWatch, step: Step): Promise<SessionState> {
-    const state = await step((limited) =>
-      readState(this.server, watch, this.#options.destinations.typeLists, limited),
-    ).catch((error: unknown) => {
-      throw cannotMove(`its database did not tell its state: ${messageOf(error)}`)
-    })
+    const [{ server, stateRows }, { typeLists }] = [this, this.#options.destinations]
+    this.stateRows = undefined
+    const ask = (limited: AbortSignal) => server.ask(stateQuestion(watch, typeLists, server.address), limited)
+    const rows =
+      stateRows ??
+      (await step(ask).catch((error: unknown) => {
+        throw cannotMove(`its database did not tell its state: ${messageOf(error)}`)
+      }))
+    typeLists.note(server.address, rows)
+    const state = stateOf(rows, watch)
     if (state.obstacles.length > 0) throw cannotMove(`it has ${state.obstacles.join(' and ')}`)
     return state
   }

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { closeStatement, OWN_STATEMENT, parseStatement, statement } from '../server-connection.ts'
-import type { ServerConnection } from '../server-connection.ts'
+import type { Row, ServerConnection } from '../server-connection.ts'
 import type { StatementWatch } from './statement-watch.ts'
 import { FIRST_USER_OID } from './type-lists.ts'
 import type { TypeLists } from './type-lists.ts'
@@ -36,27 +36,22 @@ export interface SessionState {
   readonly obstacles: readonly string[]
 }
 
-/** Asks the database, because it alone knows what was rolled back, and what functions did. @throws as `ask` */
-export async function readState(
-  server: ServerConnection,
-  watch: StatementWatch,
-  typeLists: TypeLists,
-  signal: AbortSignal,
-): Promise<SessionState> {
+/** For `ask`. Only the database knows what was rolled back, and what functions did. */
+export function stateQuestion(watch: StatementWatch, typeLists: TypeLists, address: string): Buffer[] {
   const names = [...watch.settings, ...IDENTITY].map((name) => [name])
-  const rows = await server.ask(
-    [statement(READ, []), statement(READ_ONE, ...names), typeLists.question(server.address)],
-    signal,
-  )
-  typeLists.note(server.address, rows)
+  return [statement(READ, []), statement(READ_ONE, ...names), typeLists.question(address)]
+}
+
+/** @param rows the answer to {@link stateQuestion}, and maybe others */
+export function stateOf(rows: readonly Row[], watch: StatementWatch): SessionState {
   const settings: string[][] = []
   const prepared = new Map<string, Buffer>()
   const obstacles = watch.hasUnknownSetting ? ['settings whose names the proxy could not read'] : []
   for (const [kind, name = '', value, oids = ''] of rows) {
     if (kind === 'obstacle') obstacles.push(name)
-    else if (value === undefined || kind === 'types') continue
+    else if (value === undefined) continue
     else if (kind === 'setting') settings.push([name, value])
-    else {
+    else if (kind === 'prepared') {
       // With 0, the database infers the type.
       const types = (oids.match(/\d+/g) ?? []).map((oid) => (Number(oid) < FIRST_USER_OID ? Number(oid) : 0))
       prepared.set(name, parseStatement(name, value, types))

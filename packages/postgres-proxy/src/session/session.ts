@@ -20,7 +20,7 @@ import type { Permit, PermitEvents } from './permit.ts'
 import type { Ahead, Placement } from './placement.ts'
 import { failedReplay, plainBegin, Replay, withSetting } from './replay.ts'
 import { AHEAD_MAX, lostAhead, sendAhead } from './send-ahead.ts'
-import { readTenant } from './session-state.ts'
+import { readTenant, stateQuestion } from './session-state.ts'
 import { KEY_HINT, StatementWatch } from './statement-watch.ts'
 import type { Meaning, Naming } from './statement-watch.ts'
 import { Tenancy } from './tenancy.ts'
@@ -99,6 +99,8 @@ export class Session {
   #hasSent = false
   /** The global table that the transaction has written. */
   #globalTable: string | undefined
+  /** The last statement has failed or rolled back. */
+  #isUndone = false
   /** The answer to a commit is kept back until the other regions have its global rows. */
   #isAwaitingReaders = false
   #translation: Translation | undefined
@@ -272,6 +274,7 @@ export class Session {
     this.#replay?.sent(reader.type)
     this.#exchange.sent(reader.type)
     this.#hasSent = true
+    this.#placement.stateRows = undefined
     reader.pass(out)
   }
 
@@ -358,7 +361,8 @@ export class Session {
       this.#exchange.restart(IDLE)
       this.#tellParameters(before)
       // It may read its tenant there.
-      if (visitor !== undefined) await this.#step((signal) => awaitReaders(server, signal))
+      const home = visitor === undefined ? undefined : this.#destinations.find(key)
+      if (typeof home === 'object') await this.#step((signal) => awaitReaders(server, signal, { reader: home.leader }))
       await this.#settle()
     })
     return true
@@ -404,7 +408,7 @@ export class Session {
   async #abort(why: string): Promise<void> {
     if (this.#replay?.isHeard === false) throw failedReplay(why, this.#replay.isChecking)
     const aborted = (this.#aborted = new AbortedTransaction(why))
-    this.#replay = this.#detour = undefined
+    this.#replay = this.#detour = this.#globalTable = undefined
     const server = this.#server
     const before = new Map(server.parameters)
     this.#sendPrelude()
@@ -589,11 +593,17 @@ export class Session {
   /** The application then reads its own write in every region. */
   #awaitReaders(): void {
     this.#globalTable = undefined
+    if (this.#isUndone) return
     this.#isAwaitingReaders = true
     this.#permit?.end()
     this.#permit = undefined
     void this.#aside(async () => {
-      if (!(await this.#step((signal) => awaitReaders(this.#server, signal)))) this.#toClient.add(NOT_EVERYWHERE)
+      const server = this.#server
+      // Its way back then needs no further round trip.
+      const more = this.#detours > 0 ? stateQuestion(this.#watch, this.#destinations.typeLists, server.address) : []
+      const rows = await this.#step((signal) => awaitReaders(server, signal, { more }))
+      if (rows === undefined) this.#toClient.add(NOT_EVERYWHERE)
+      else if (more.length > 0) this.#placement.stateRows = rows
       this.#isAwaitingReaders = false
     })
   }
@@ -667,6 +677,7 @@ export class Session {
       type === SERVER.notice && detail === GLOBAL_WRITES.written ? writtenGlobalTable(reader) : undefined
     this.#globalTable ??= globalTable
     this.#hasError = type === SERVER.error
+    if (this.#hasError || type === SERVER.commandComplete) this.#isUndone = this.#hasError || detail === 'ROLLBACK'
     if (this.#hasError || detail === 'ROLLBACK') this.#tenancy.change &&= 'undone'
     const passes = !isTold && globalTable === undefined && aborting?.passes(type, detail, isCovered) !== false
     if (!passes || type === SERVER.notification) this.#watch.lone.forget()

@@ -18,14 +18,15 @@ begin
   delete from meridian.signal where ctid = sent;
 end $$;
 
--- After the commit of ask_readers. Returns whether all reachable readers have what was committed before that.
-create or replace function meridian.await_readers() returns boolean ${AS_AGENT} as $$
+-- After the commit of ask_readers. Returns whether the reachable readers, or one of them, have what was committed before that.
+create or replace function meridian.await_readers(node text = '') returns boolean ${AS_AGENT} as $$
 declare
   end_ms bigint := meridian.now_ms() + ${AWAIT_MS};
 begin
   while exists (
     select from pg_replication_slots slot join meridian.filter f on f.name = 'meridian_' || split_part(slot_name, '_', 3)
-    where database = current_database() and active and confirmed_flush_lsn < current_setting('meridian.asked')::pg_lsn
+    where database = current_database() and active and node in ('', f.reader)
+      and confirmed_flush_lsn < current_setting('meridian.asked')::pg_lsn
       and not exists (select from meridian.filter where name = 'meridian_' || split_part(slot_name, '_', 2))
       and not exists (select from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
         where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader and m.wall_ms < meridian.now_ms() - ${SILENT_MS}))
