@@ -1,7 +1,8 @@
 import { closeShard } from '@meridian/postgres'
 import { parseShardId } from '@meridian/topology'
+import fc from 'fast-check'
 import type { QueryConfig } from 'pg'
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { parseStatement, SYNC } from './server-connection.ts'
 import { answers, bind, execute, isReady, query, rawSession } from './testing/raw-client.ts'
 import { one, TwoRegions } from './testing/two-regions.ts'
@@ -23,7 +24,6 @@ afterEach(async () => {
   await closeShard(regions.west.agent, parseShardId('1.0'))
 })
 
-vi.setConfig({ testTimeout: 15_000 })
 let ids = 0
 const pooled = () => running.connect({ database: 'shop' })
 const away = () => running.connect({ database: 'shop/100' })
@@ -261,3 +261,67 @@ it('a session sees the same OIDs of types in every database', async () => {
   expect(await look(100)).toEqual(east)
   await client.end()
 })
+
+it('random transactions commit once if they were acknowledged, and else not at all', async () => {
+  const statements = fc.constantFrom(
+    'insert into people values (ID)',
+    'insert into people values (ID) returning id',
+    'insert into scratch values (ID)',
+    'insert into notes values (1, ID)',
+    'insert into notes values (100, ID)',
+    'set local app.tenant_id = 100',
+    `select set_config('meridian.key', '1', true)`,
+    'select 1 /* meridian.key=100 */',
+    'select 1',
+    'select here()',
+    'savepoint s',
+  )
+  const transactions = fc.record({
+    body: fc.array(statements, { minLength: 1, maxLength: 4 }),
+    isBlock: fc.boolean(),
+    form: fc.constantFrom('simple', 'unnamed', 'named', 'one batch'),
+    isPipelined: fc.boolean(),
+  })
+  const stored = `select id::int from public.people union all select n from public.scratch union all select id from public.notes where body is null`
+  const play = async (database: string, all: (typeof transactions extends fc.Arbitrary<infer T> ? T : never)[]) => {
+    const peer = await rawSession(running.port, database)
+    for (const { body, isBlock, form, isPipelined } of all) {
+      const written: number[] = []
+      const texts = (isBlock ? ['begin', ...body, 'commit'] : body.slice(0, 1)).map((sql) =>
+        sql.replace('ID', () => String(written[written.push(1e6 + ++ids) - 1])),
+      )
+      const extended = texts.map((sql) => {
+        const name = form === 'named' ? `s${++ids}` : ''
+        return Buffer.concat([parseStatement(name, sql), bind(name), execute()])
+      })
+      const batches =
+        form === 'simple'
+          ? texts.map(query)
+          : (form === 'one batch' ? [Buffer.concat(extended)] : extended).map((each) => Buffer.concat([each, SYNC]))
+      if (isPipelined) peer.socket.write(Buffer.concat(batches))
+      const heard: string[] = []
+      for (const batch of batches) {
+        if (!isPipelined) peer.socket.write(batch)
+        heard.push(...(await answers(peer, isReady)))
+      }
+      const rows = await Promise.all([regions.east, regions.west].map(({ agent }) => agent.query(stored)))
+      const found = rows.flatMap((each) => each.rows.map(({ id }) => Number(id))).filter((id) => written.includes(id))
+      const errors = heard.filter((answer) => answer.startsWith('E'))
+      expect(
+        found.toSorted((a, b) => a - b),
+        heard.join(),
+      ).toEqual(errors.length === 0 ? written : [])
+      expect(['E 40001', 'E 0A000', 'E 25001', 'E 25P01', undefined], heard.join()).toContain(errors[0])
+      if (heard.includes('closed')) return
+      if (errors.length === 0) expect(heard.filter((answer) => answer === 'C')).toHaveLength(texts.length)
+      if (heard.at(-1) === 'Z I') continue
+      peer.socket.write(query('rollback'))
+      expect(await answers(peer, isReady)).toEqual(['C', 'Z I'])
+    }
+    peer.end()
+  }
+  const sessions = fc.constantFrom('shop', 'shop/1', 'shop/100')
+  await fc.assert(fc.asyncProperty(sessions, fc.array(transactions, { minLength: 1, maxLength: 6 }), play), {
+    numRuns: Number(process.env['MERIDIAN_PROXY_ROUNDS'] ?? 60),
+  })
+}, 120_000)

@@ -64,7 +64,7 @@ const isReady = ([type]: Buffer): boolean => type === SERVER.ready
 
 /**
  * A transaction that is played again. Its client has acted on the answers that it got, so the new ones must be equal. Until that
- * is known of all that tell about rows, the rest of the transaction waits: it may commit.
+ * is known, and if any tells about rows, the rest of the transaction waits: it may commit.
  */
 export class Replay {
   /** An answer has differed. */
@@ -91,9 +91,7 @@ export class Replay {
     const { told } = recording
     const last = told.findLastIndex((whole) => !isAside(whole[0]) && tellsRows(whole))
     if (last < 0) return new Replay(recording, 0)
-    return told.slice(last).some(isReady)
-      ? new Replay(recording, 1 + told.slice(0, last).filter(isReady).length)
-      : undefined
+    return told.slice(last).some(isReady) ? new Replay(recording, told.filter(isReady).length) : undefined
   }
 
   /** No further message may be sent yet. */
