@@ -1,0 +1,101 @@
+import { execFile } from 'node:child_process'
+import { mkdir, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { promisify } from 'node:util'
+import { tempDir } from '@meridian/testkit'
+import { codeOf } from '@meridian/topology'
+import { expect, it } from 'vitest'
+import { MIGRATION_TOOLS } from '../../support/applications/migration-tools.ts'
+import { startApplicationRegions, urlOf } from '../../support/applications/regions.ts'
+import { sharedServers } from '../../support/postgres-regions.ts'
+import type { Site } from '../../support/postgres-regions.ts'
+import { MAIN } from '../../support/program.ts'
+
+const servers = sharedServers(2)
+const OLD = `insert into tickets (tenant, title) select $1, 'old ' || repeat('x', n) from generate_series(1, 10) n`
+
+it.for(MIGRATION_TOOLS)('$name migrates all regions through `schema run`, under writes', async (tool) => {
+  await using stack = new AsyncDisposableStack()
+  const { path: cwd } = stack.use(await tempDir('meridian-tool-'))
+  const env = { ...process.env, ...(await tool.obtain(cwd)) }
+  const sh = (line: string, more: object = {}) =>
+    promisify(execFile)('sh', ['-c', line], { cwd, env: { ...env, ...more } })
+  const write = async (files: Readonly<Record<string, string>>): Promise<void> => {
+    for (const [name, text] of Object.entries(files)) {
+      await mkdir(dirname(join(cwd, name)), { recursive: true })
+      await writeFile(join(cwd, name), text)
+    }
+  }
+  await write(tool.first)
+  const regions = stack.use(
+    await startApplicationRegions(servers, { tables: ['tickets'], shared: tool.history }, async (databases) => {
+      const [url, other] = servers.map(({ port }, at) => urlOf('meridian', port, databases[at]?.name ?? ''))
+      await sh(tool.line, { DATABASE_URL: url })
+      const bin = servers[0]?.programs.bin
+      await sh(`'${bin}/pg_dump' --no-acl ${url} | '${bin}/psql' --set ON_ERROR_STOP=1 ${other}`)
+    }),
+  )
+  const { us, eu, sites, until } = regions
+  const owners = new Map([
+    [1, us],
+    [21, eu],
+  ])
+  for (const [tenant, site] of owners) await site.sql(OLD, [tenant])
+
+  const acknowledged: string[] = []
+  const stopped = new AbortController()
+  const keepWriting = async ([tenant, site]: [number, Site]): Promise<void> => {
+    const app = await site.database.session()
+    for (let count = 0; !stopped.signal.aborted; count++) {
+      const title = `new ${tenant} ${count}`
+      await app.query('insert into tickets (tenant, title) values ($1, $2)', [tenant, title]).then(
+        () => acknowledged.push(title),
+        (error: unknown) => (codeOf(error) === '40001' ? undefined : Promise.reject(error)),
+      )
+      await delay(30)
+    }
+  }
+  const writers = Promise.all([...owners].map(keepWriting))
+  writers.catch(() => stopped.abort())
+  stack.defer(async () => void (stopped.abort(), await writers))
+  const wrote = async (): Promise<void> => {
+    const from = acknowledged.length
+    const has = (tenant: number): boolean =>
+      acknowledged.slice(from).some((title) => title.startsWith(`new ${tenant} `))
+    await until('both owners take writes', () => stopped.signal.aborted || (has(1) && has(21)))
+  }
+
+  await wrote()
+  await write(tool.later)
+  const databases = sites.flatMap(({ database }) => ['--database', database.url()])
+  const args = [
+    '--server',
+    regions.serverOf('ap'),
+    'schema',
+    'run',
+    'shop',
+    ...databases,
+    '--',
+    ...tool.line.split(' '),
+  ]
+  await promisify(execFile)(process.execPath, [MAIN, ...args], { cwd, env })
+  await wrote()
+  stopped.abort()
+  await writers
+
+  // The new table is fenced and streamed, and the regions draw different ids for it.
+  const note = `insert into notes (tenant, ticket_id) select tenant, max(id) from tickets where tenant = $1 group by 1`
+  for (const [tenant, site] of owners) await site.sql(note, [tenant])
+  await expect(us.sql(note, [21])).rejects.toThrow('NOT_LEADER')
+  await regions.settled()
+  expect(await regions.differences()).toEqual([])
+  for (const site of sites) {
+    const [found] = await site.sql(`select
+      (select count(*)::int from tickets where title like 'old%' and weight = length(title)) as filled,
+      (select array_agg(title order by title collate "C") from tickets where weight = 0) as titles,
+      (select count(*)::int from notes) as notes,
+      (select indisvalid from pg_index where indexrelid = 'by_size'::regclass) as indexed`)
+    expect(found, site.name).toEqual({ filled: 20, titles: acknowledged.toSorted(), notes: 22, indexed: true })
+  }
+})
