@@ -150,10 +150,12 @@ const INDEXES = `
          i.indisunique and i.indimmediate and i.indpred is null and i.indexprs is null as usable
   from pg_index i join pg_class x on x.oid = i.indexrelid
   where i.indrelid = c.oid and i.indisvalid and (i.indisunique or i.indisexclusion) order by 1`
+/** `inspect` also reads PostgreSQL 14, which lacks this column. */
+const SET_COLUMNS = `translate(to_jsonb(k) ->> 'confdelsetcols', '[]', '{}')::int2[]`
 const FOREIGN_KEYS = `
   select k.conname as name, ${columnsAt('k.conrelid', 'k.conkey')} as columns, ${named('k.confrelid')} as target,
          ${columnsAt('k.confrelid', 'k.confkey')} as "targetColumns",
-         ${columnsAt('k.conrelid', `case when confupdtype = 'n' then conkey when confdeltype = 'n' then coalesce(confdelsetcols, conkey) end`)} as nulled,
+         ${columnsAt('k.conrelid', `case when confupdtype = 'n' then conkey when confdeltype = 'n' then coalesce(${SET_COLUMNS}, conkey) end`)} as nulled,
          confdeltype not in ('a', 'r') as "hasDeleteAction"
   from pg_constraint k where k.conrelid = c.oid and k.contype = 'f' and k.conparentid = 0 order by 1`
 const TRIGGERS = `
