@@ -798,9 +798,6 @@ importers:
       '@meridian/postgres':
         specifier: workspace:*
         version: link:../postgres
-      '@meridian/protocol':
-        specifier: workspace:*
-        version: link:../protocol
       '@meridian/server':
         specifier: workspace:*
         version: link:../server
