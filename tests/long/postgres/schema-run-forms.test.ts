@@ -90,6 +90,8 @@ describe('schema run', () => {
     await shop.migrate('alter table replies add tenant bigint')
     expect(await shop.everywhere('select sum(tenant) from replies')).toEqual(['12', '12'])
     await eu.sql('insert into replies (note) select id from notes where tenant = 11')
+    await shop.migrate('alter table marks drop constraint marks_other_fkey, add tenant bigint not null default 11')
+    await eu.sql('update marks set reply = 1')
     await shop.sound()
   })
 
@@ -172,7 +174,7 @@ describe('schema run', () => {
       exit: 4,
       stderr: expect.stringContaining('`schema run` is changing'),
     })
-    expect(await command(`range transfer ${at(10)} --to us`, [4])).toMatch(/schema/)
+    expect(await command(`range transfer ${at(10)} --to us`, [4])).toContain('`schema run` is changing')
     await writeFile(flag, '')
     await running
     await command(`schema apply shop ${folder} --yes --soak 0s`)
@@ -196,7 +198,7 @@ describe('schema run, if a database lacks tenants', () => {
       create table goose_db_version (id serial primary key, at timestamptz default now()); insert into goose_db_version default values; commit;`)
     expect(await shop.everywhere('select sum(n) from accounts')).toEqual(['6', '6', null])
     await expectRefusal(shop, 'update accounts set n = random() * 1e9', /Not every database holds every tenant/)
-    await expectRefusal(shop, 'insert into accounts values (2, 1, 0)', /ap-pg would get rows of a tenant/)
+    await expectRefusal(shop, 'insert into accounts values (2, 1, 0, 0, null)', /ap-pg would get rows of a tenant/)
     await expectRefusal(shop, 'select * from accounts', /would see only the rows of one/)
     await shop.bank.wrote(shop.regions.eu, 2, [11])
     expect(await shop.regions.differences()).toEqual([])

@@ -1,4 +1,4 @@
-import { formatPlace, isUnfinished, MeridianError, rangeIsOpen, schemaSubject } from '@meridian/topology'
+import { formatPlace, isRollingOut, isUnfinished, MeridianError, rangeIsOpen, schemaSubject } from '@meridian/topology'
 import type { OwnershipChange, OwnershipCommand, RangeDescriptor, RegionId, SubjectRecord } from '@meridian/topology'
 
 /** Why a region may not get the range because of its schema; follows the name of the region. Undefined: it may. */
@@ -24,6 +24,8 @@ export function heirsOf(command: OwnershipCommand, { puts, touched }: OwnershipC
 export function unfinishedObstacle(subjects: ReadonlyMap<string, SubjectRecord>, keyspace: string): string | undefined {
   const subject = schemaSubject(keyspace)
   const record = subjects.get(subject)
+  if (isRollingOut(record) && record?.hints['run'] !== undefined)
+    return `\`schema run\` is changing the schema of ${keyspace}. Wait until it has ended`
   const isHalted = record?.state === 'halted' && record.stage === 'contract'
   if (!isHalted && !isUnfinished(record)) return undefined
   const remedy = `meridian rollout ${isHalted ? 'retry' : 'start'} ${subject}`

@@ -30,8 +30,8 @@ it('no transfer begins while the schema of its keyspace is unfinished', async ()
     note: '',
     hints: {},
   }
-  const end = async (state: string, stage: string) => {
-    const value = subjectCodec.encode({ subject, state, stage, rules, ...versions, ...rest })
+  const end = async (state: string, stage: string, hints = {}) => {
+    const value = subjectCodec.encode({ subject, state, stage, rules, ...versions, ...rest, hints })
     await store.txn({ guards: [], operations: [{ kind: 'put', key: subjectKey(subject), value }] }, signal)
     await service.catchUp(signal)
   }
@@ -43,7 +43,7 @@ it('no transfer begins while the schema of its keyspace is unfinished', async ()
   }
   const world = planWorldOf({ globalView: view, authority: { regions: () => [] }, copies, wallMs: w.wallMs })
   const obstacles = () =>
-    planTransfer(w.range(), WEST, world).obstacles.filter(({ text }) => text.includes('unfinished'))
+    planTransfer(w.range(), WEST, world).obstacles.filter(({ text }) => /unfinished|schema run/.test(text))
 
   for (const [state, stage] of [
     ['aborted', 'active'],
@@ -53,7 +53,9 @@ it('no transfer begins while the schema of its keyspace is unfinished', async ()
     expect(obstacles()).toMatchObject([{ blocks: true }])
     await expect(w.begin(WEST)).rejects.toMatchObject({ code: 'SCHEMA_BEHIND' })
   }
-  await end('done', 'contract')
+  await end('running', 'check', { run: 'true' })
+  await expect(w.begin(WEST)).rejects.toThrow('`schema run` is changing')
+  await end('done', 'contract', { run: 'true' })
   expect(obstacles()).toEqual([])
   await w.begin(WEST)
   expect(w.range().status).toBe('moving')

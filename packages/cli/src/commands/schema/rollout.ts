@@ -28,6 +28,7 @@ export interface Start extends MutationOptions {
   readonly policy: RolloutPolicy
   readonly checkOnly: boolean
   readonly wait: boolean
+  readonly hints?: Readonly<Record<string, string>>
 }
 
 export async function readPresent(
@@ -70,7 +71,7 @@ export async function rollOut(
     policy: start.policy,
     oneStep: false,
     checkOnly: start.checkOnly,
-    hints: {},
+    hints: { ...start.hints },
     validateOnly: false,
     reason: context.options.reason,
     requester: requester(),

@@ -64,11 +64,18 @@ export class RunVersion {
   /** Also records what an earlier run has committed before it died. @returns the new version, if there is one */
   async end(login: MigrationLogin, program: string): Promise<Version | undefined> {
     const context = this.#context
-    const { client } = this.#present
+    const { client, keyspace } = this.#present
     const isChecking = async (operation: string): Promise<boolean> =>
       !(await persistently(context, () => client.operations.get(operationId(operation), callOptions(context)))).ended
-    while (this.#check !== undefined && (await isChecking(this.#check)))
+    const endMs = context.clock.nowMs() + 2 * BUSY_MS_MAX
+    while (this.#check !== undefined && (await isChecking(this.#check))) {
+      if (context.clock.nowMs() > endMs)
+        throw new MeridianError(
+          'UNAVAILABLE',
+          `a database has not ended the migration. See: meridian schema status ${keyspace}`,
+        )
       await context.clock.sleep(LOOK_EVERY_MS, context.signal)
+    }
     await this.#refresh()
     if (!(await login.hasUnrecorded())) return undefined
     const { schema, freezes } = await login.read()
@@ -92,7 +99,8 @@ export class RunVersion {
 
   async #rollOut(plan: Pick<Plan, 'version' | 'schema'>, checkOnly: boolean): ReturnType<typeof rollOut> {
     const { clock, signal, terminal } = this.#context
-    const start = { policy: policyOf({ soak: '0' }), checkOnly, wait: !checkOnly }
+    // The hint keeps transfers away.
+    const start = { policy: policyOf({ soak: '0' }), checkOnly, wait: !checkOnly, hints: { run: 'true' } }
     for (const endMs = clock.nowMs() + BUSY_MS_MAX; ; await clock.sleep(5 * LOOK_EVERY_MS, signal)) {
       try {
         return await rollOut(this.#quiet, this.#present, [plan], start)

@@ -2,10 +2,10 @@ import { MeridianError } from '@meridian/topology'
 import { isSame, readRelations } from '../../check/catalog.ts'
 import { identityFindings } from '../../check/identity-findings.ts'
 import { findCopied, findSharded } from '../../check/table-findings.ts'
-import { CHILD_SQL } from '../../children/child-sql.ts'
+import { CHILD_SQL, recordedColumn } from '../../children/child-sql.ts'
 import { childPlans } from '../../children/child-steps.ts'
 import { withInstalledVia } from '../../children/find-children.ts'
-import { rows } from '../../connection.ts'
+import { rows, value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { TRUNCATE_TRIGGER } from '../../fence/fence-sql.ts'
 import { hasGlobalRows } from '../../global/global-triggers.ts'
@@ -79,6 +79,7 @@ export async function settle(
   offset: number,
 ): Promise<void> {
   await db.query([OWN_SETTINGS, relistSql(before), ...decisions.map(listSql)].join(';'))
+  if (await value(db, `select to_regclass('meridian.child_table')`)) await db.query(FORGET_CHILDREN)
   const installation = await readInstallation(db)
   const { keyType } = installation
   const tenantTables = await withInstalledVia(
@@ -117,6 +118,12 @@ const relistSql = ({ tenants }: Before): string => `${FORGET_DROPPED};
   update meridian.listed_table set tenant_column = attname from pg_attribute
   where attrelid = relation and attnum = (${quoteText(JSON.stringify(tenants))}::jsonb ->> attrelid::text)::int
     and not attisdropped and attname <> tenant_column`
+
+/** A child that has lost both its fence and its parent is fenced again as a plain tenant table. */
+const FORGET_CHILDREN = `delete from meridian.child_table c
+  where not exists (select from pg_trigger where tgrelid = c.relation and tgname = '${TRUNCATE_TRIGGER}')
+    and not exists (select from ${recordedColumn('via')} v join pg_constraint on conrelid = c.relation and v.attnum = any(conkey)
+      join meridian.listed_table parent on parent.relation = confrelid and parent.tenant_column <> '')`
 
 function listSql({ kind, column, ...table }: Omit<Decision, 'why'>): string {
   const relation = `${quoteText(quoteTable(table))}::regclass`

@@ -34,7 +34,6 @@ export interface Names {
   readonly tenant: ReadonlySet<string>
   /** Tables that may differ by region. */
   readonly regional: ReadonlySet<string>
-  readonly all: ReadonlySet<string>
 }
 
 const NAMES = `
@@ -46,13 +45,12 @@ union select case when relkind = 'v' or tenant_column <> '' then 'tenant' when r
 
 async function readNames(db: Database): Promise<Names> {
   const found = await rows<{ kind: string; name: string }>(db, NAMES)
-  const named = (...kinds: string[]): Set<string> =>
-    new Set(found.flatMap(({ kind, name }) => (kinds.includes(kind) ? name : [])))
+  const named = (wanted: string): Set<string> =>
+    new Set(found.flatMap(({ kind, name }) => (kind === wanted ? name : [])))
   return {
     harmless: named('harmless'),
     tenant: named('tenant'),
     regional: named('regional'),
-    all: named('tenant', 'regional', 'other'),
   }
 }
 

@@ -109,7 +109,7 @@ export class Transaction {
   async send(bytes: Buffer, sql: string): Promise<Buffer[]> {
     const [lead, ...others] = this.#options.databases.members
     this.#count(bytes.length)
-    const answer = this.#options.lead.send(bytes)
+    const answer = this.#wireOf(lead).send(bytes)
     for (const member of others) {
       const compared = Promise.all([answer, this.#wireOf(member).send(bytes)]).then((both) => {
         const [ours, theirs] = both.map(errorIn)
@@ -303,7 +303,13 @@ export class Transaction {
     work: (db: Database, member: Member) => Promise<T>,
   ): Promise<T[]> => inAll(members, (member) => this.#wireOf(member).use((db) => work(db, member)))
 
+  /** After a rollback, a statement would commit by itself in one database. */
   #wireOf(member: Member): Wire {
+    this.#limit.signal.throwIfAborted()
+    return this.#connectionOf(member)
+  }
+
+  #connectionOf(member: Member): Wire {
     const { databases, lead } = this.#options
     return (member === databases.members[0] ? lead : member.follower) ?? assertNever()
   }
@@ -333,7 +339,7 @@ export class Transaction {
     )
     this.#limit.abort(error)
     for (const member of databases.members)
-      if (!this.#isCommitting || this.#wireOf(member).isBusy) this.#wireOf(member).cut(error)
+      if (!this.#isCommitting || this.#connectionOf(member).isBusy) this.#connectionOf(member).cut(error)
     if (!this.#isCommitting) void this.rollBack()
   }
 
@@ -344,7 +350,7 @@ export class Transaction {
     this.#limit.abort(new MeridianError('UNAVAILABLE', 'the transaction was rolled back'))
     const endMs = clock.nowMs() + REOPEN_MS_MAX
     const release = async (member: Member): Promise<void> => {
-      const wire = this.#wireOf(member)
+      const wire = this.#connectionOf(member)
       if (wire !== lead && wire.isBusy) wire.cut(new Error('the transaction was rolled back'))
       if (wire.status !== 'I') await wire.run('rollback').catch(() => {})
       if (wire !== lead)
