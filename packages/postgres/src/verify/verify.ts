@@ -18,7 +18,7 @@ import { holds, union } from '../key-sets.ts'
 import { rangeIndexSql, rangesCondition } from '../keys.ts'
 import { formatTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
-import { copiedTables } from '../tables-file.ts'
+import { copiedTables, TOMBSTONES } from '../tables-file.ts'
 import { compare } from './compare.ts'
 import type { Compared } from './compare.ts'
 import { coverageOf, shardsText } from './coverage.ts'
@@ -131,7 +131,11 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
     duplicates.push(...(await duplicatesIn(member, differentMax)))
   }
   const withoutStandby = owned.map(({ id }) => id).filter((id) => !followed.has(id))
-  return { comparisons, withoutStandby, unchecked, duplicates, orphans, unlisted }
+  // Users count their own tables. Ours is named only if it differs.
+  const shown = comparisons.filter(
+    ({ table, different, hasMore }) => table !== formatTable(TOMBSTONES) || different.length > 0 || hasMore,
+  )
+  return { comparisons: shown, withoutStandby, unchecked, duplicates, orphans, unlisted }
 }
 
 /** After a takeover, a global row may still be on its way from the home. So they count only when that stream has caught up. */
