@@ -146,6 +146,7 @@ test('the help lists these commands', () => {
     'takeovers resume',
     'takeovers status',
     'tax',
+    'tax tenants',
     'tenant',
     'tenant list',
     'tenant move',

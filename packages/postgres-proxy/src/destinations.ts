@@ -1,11 +1,12 @@
 import { keyOfTenant } from '@meridian/postgres'
 import type { NoRouteReason, Route } from '@meridian/router'
-import { compareEnds, compareTokens, messageOf } from '@meridian/topology'
+import { compareEnds, compareTokens, getOrInsert, messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { FenceWatch, isValid } from './fence-watch.ts'
 import type { ReadLease } from './fence-watch.ts'
 import { keyNamesOf } from './login/key-names.ts'
 import type { KeyNames } from './login/key-names.ts'
+import { Link } from './meter/link.ts'
 import type { Routes, ServedKeyspace } from './routes.ts'
 import type { ServerConnection, ServerLogin } from './server-connection.ts'
 import { TypeLists } from './session/type-lists.ts'
@@ -46,8 +47,12 @@ export class Destinations implements Disposable {
   #leaving: Set<Key> | undefined
   /** By address. */
   readonly #watches = new Map<string, FenceWatch>()
+  readonly #links = new Map<string, Link>()
+  readonly #measuredFrom: string | undefined
 
-  constructor(keyspace: ServedKeyspace, routes: Routes, onMapChange: () => void) {
+  /** @param measuredFrom the proxy's region, if it measures its links */
+  constructor(keyspace: ServedKeyspace, routes: Routes, onMapChange: () => void, measuredFrom?: string) {
+    this.#measuredFrom = measuredFrom
     this.keyspace = keyspace
     this.keyNames = keyNamesOf(keyspace.setting)
     this.#routes = routes
@@ -101,11 +106,18 @@ export class Destinations implements Disposable {
     return since <= lease.token.generation && lease.token.generation < token.generation ? lease : undefined
   }
 
+  link(address: string): Link {
+    return getOrInsert(this.#links, address, () => new Link(this.#measuredFrom))
+  }
+
   /** Begins to watch that database, if it does not yet. @param login of any session */
   watch(address: string, login: ServerLogin): FenceWatch {
     const known = this.#watches.get(address)
     if (known?.isSpent === false) return known
+    const link = this.link(address)
+    link.restart()
     const watch = new FenceWatch(address, login, this.keyspace, {
+      onPing: this.#measuredFrom === undefined ? undefined : (...ping) => link.note(...ping),
       onChange: () => this.#wake(),
       onSetting: (name) => void (this.keyNames = keyNamesOf(name)),
       onAbort: (processId) =>

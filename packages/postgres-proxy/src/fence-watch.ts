@@ -3,6 +3,7 @@ import { mirrorFence, overlapping, PAUSE_CHANNEL, READ_LEASE } from '@meridian/p
 import type { FenceMirror, ShardRow } from '@meridian/postgres'
 import { getOrInsert, lastAtOrBelow, messageOf, rangeContains } from '@meridian/topology'
 import type { Key, KeyRange, Token } from '@meridian/topology'
+import { PING_SQL } from './meter/link.ts'
 import type { ServedKeyspace } from './routes.ts'
 import { rowOf, ServerConnection } from './server-connection.ts'
 import type { Row, ServerLogin } from './server-connection.ts'
@@ -96,6 +97,8 @@ export interface FenceEvents {
   onChange(): void
   /** The transaction of this process of the database holds up a freeze. */
   onAbort(processId: number): void
+  /** If given, each renewal also measures the round trip. */
+  readonly onPing?: ((ms: number, isSynchronous: boolean) => void) | undefined
 }
 
 interface Question {
@@ -202,6 +205,7 @@ export class FenceWatch {
     const server = (this.#server = await withTimeLimit(systemClock, SILENT_MS, open, signal))
     const renewals = setInterval(() => this.#renew(), RENEW_EVERY_MS).unref()
     try {
+      this.#ping()
       this.#ask(
         `listen ${PAUSE_CHANNEL}; listen ${READ_LEASE.channel}; select keyspace, key_type from meridian.installation`,
         (row) => this.#check(row),
@@ -228,7 +232,13 @@ export class FenceWatch {
     // Those of freezes that were called off make room.
     for (const [opening, atMs] of this.#reports)
       if (this.#reports.size > REPORTS_MAX / 2 && systemClock.nowMs() - atMs > SILENT_MS) this.#withdraw(opening)
+    this.#ping()
     this.#look('renewal', () => this.#forgetUnused())
+  }
+
+  #ping(): void {
+    const { onPing } = this.#events
+    if (onPing) this.#ask(PING_SQL, ([answer], sentAtMs) => onPing(systemClock.nowMs() - sentAtMs, answer === 't'))
   }
 
   /** @param why for `pg_stat_activity` */

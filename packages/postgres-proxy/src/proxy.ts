@@ -14,6 +14,8 @@ import type { KeysFor } from './login/client-login.ts'
 import { readOpening } from './login/opening.ts'
 import type { Startup } from './login/opening.ts'
 import type { Users } from './login/users.ts'
+import { SessionMeter } from './meter/session-meter.ts'
+import type { ProxyMeter } from './meter/session-meter.ts'
 import type { Routes, ServedKeyspace } from './routes.ts'
 import { Placement } from './session/placement.ts'
 import { Session } from './session/session.ts'
@@ -29,6 +31,8 @@ const PREPARED_AT_ONCE = 32
 const PREPARE_EVERY_MS = 50
 /** Connections without a session, besides one for each session that the proxy may have. */
 const SPARE_SOCKETS = 64
+/** To a database: one for TCP, three for SCRAM, and two for TLS. */
+const LOGIN_ROUND_TRIPS = { plain: 4, tls: 6 }
 
 export interface ProxyLimits {
   /** Sessions. */
@@ -62,6 +66,8 @@ export interface ProxyOptions {
   readonly peers?: readonly string[]
   readonly limits?: Partial<ProxyLimits>
   readonly observer?: ProxyObserver
+  /** Without it, the proxy counts nothing. */
+  readonly meter?: ProxyMeter | undefined
   readonly log: Logger
 }
 
@@ -86,7 +92,8 @@ export class PostgresProxy implements AsyncDisposable {
   constructor(options: ProxyOptions) {
     this.#options = options
     this.#limits = { ...DEFAULT_LIMITS, ...options.limits }
-    this.#destinations = new Destinations(options.keyspace, options.routes, () => this.#prepareSoon())
+    const { keyspace, routes, meter } = options
+    this.#destinations = new Destinations(keyspace, routes, () => this.#prepareSoon(), meter?.region)
     this.#cancels = new Cancels(options.peers ?? [])
     // Such as no free file descriptor. The listener goes on.
     this.server.once('listening', () => this.server.on('error', (err) => options.log.warn({ err }, 'accept failed')))
@@ -174,7 +181,7 @@ export class PostgresProxy implements AsyncDisposable {
 
   async #open(client: Peer, startup: Startup, keysFor: KeysFor, log: Logger): Promise<void> {
     const { connections, holdMs } = this.#limits
-    const { wayTo = () => Promise.resolve({}), observer } = this.#options
+    const { wayTo = () => Promise.resolve({}), observer, meter } = this.#options
     const { keyspace, tenant } = startup
     const destinations = this.#destinations
     const { name, database } = destinations.keyspace
@@ -195,11 +202,16 @@ export class PostgresProxy implements AsyncDisposable {
     const leave = (): void => wanted.abort(new Error('the client has left'))
     client.socket.once('close', leave)
     this.#opening++
+    const startMs = systemClock.nowMs()
     const placement = await Placement.open({ destinations, login, key, holdMs }, wanted.signal).finally(() => {
       this.#opening--
       client.socket.off('close', leave)
     })
+    const { address, peer } = placement.server
+    const roundTrips = LOGIN_ROUND_TRIPS[peer.socket instanceof TLSSocket ? 'tls' : 'plain']
+    const counted = key === undefined ? undefined : { tenant: key, roundTrips, ms: systemClock.nowMs() - startMs }
     const session: Session = new Session(client, destinations, placement, {
+      meter: meter && new SessionMeter(meter, destinations.link(address), counted),
       onHeld: (ms) => observer?.onHeld(ms),
       onMove: (from, to) => {
         observer?.onMove()

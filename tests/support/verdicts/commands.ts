@@ -128,6 +128,7 @@ export const COMMANDS: readonly Question[] = [
   ['laggards', ['exit 6', 'ap-southeast: no answer']],
   ['rtt', [/eu-west ap-southeast (\S+ ){6}(\d\d\.\d s|\S+ min)/]],
   ['tax', ['exit 6', 'ap-southeast']],
+  ['tax tenants shop', ['exit 6', 'the clients of ap-southeast are unknown since']],
   ['leader explain', ['ap-southeast - -']],
   ['scan shop --count', ['exit 2', 'connect to its proxy']],
 ]

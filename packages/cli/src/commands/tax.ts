@@ -9,6 +9,7 @@ import { taxJson, taxLines } from '../print/tax.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
 import { showing, WATCH_HELP } from '../watching.ts'
+import { addTaxTenants } from './tax-tenants.ts'
 
 /** Other packages may add commands below it. */
 export function addTax(program: Command): void {
@@ -23,6 +24,7 @@ export function addTax(program: Command): void {
     .option('--watch', WATCH_HELP)
     .action(async (options: { watch?: boolean }, self: Command) => tax(contextOf(self), options.watch ?? false))
   withExamples(command, 'meridian tax', 'meridian tax --region us-east --watch')
+  addTaxTenants(command)
 }
 
 async function tax(context: CommandContext, watch: boolean): Promise<void> {

@@ -314,6 +314,7 @@ async function hold(
   for (;;) {
     const { version } = destinations
     const found = destinations.find(key)
+    if (typeof found !== 'string') destinations.link(found.clientAddress).region = found.region
     const notYet =
       typeof found === 'string'
         ? { why: found, pauseMs: holdMs }

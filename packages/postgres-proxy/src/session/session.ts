@@ -4,6 +4,7 @@ import { keyBytes, messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import { KEY_SETTING } from '../login/key-names.ts'
+import type { SessionMeter } from '../meter/session-meter.ts'
 import { closeStatement } from '../server-connection.ts'
 import type { ServerConnection } from '../server-connection.ts'
 import { CLIENT, FAILED, fatal, FLUSH, IDLE, message, ready, SERVER } from '../wire/messages.ts'
@@ -42,6 +43,7 @@ for (const name of ['bind', 'close', 'describe', 'execute', 'functionCall', 'par
 for (const name of ['copyData', 'copyDone', 'copyFail', 'flush', 'sync'] as const) NEEDS_OWNER[CLIENT[name]] = 0
 
 export interface SessionEvents {
+  readonly meter: SessionMeter | undefined
   /** A transaction had to wait, or a fence was read for it. */
   onHeld(ms: number): void
   onMove(from: string, to: string): void
@@ -55,6 +57,7 @@ export class Session {
   readonly #destinations: Destinations
   readonly #placement: Placement
   readonly #events: SessionEvents
+  readonly #meter: SessionMeter | undefined
   readonly #tenancy: Tenancy
   readonly #loginAddress: string
   readonly #exchange = new Exchange()
@@ -112,6 +115,7 @@ export class Session {
     this.#destinations = destinations
     this.#placement = placement
     this.#events = events
+    this.#meter = events.meter
     this.#tenancy = new Tenancy(placement, destinations)
     this.#server = placement.server
     this.#loginAddress = placement.server.address
@@ -167,6 +171,7 @@ export class Session {
   end(error?: unknown): void {
     if (this.#hasEnded) return
     this.#hasEnded = true
+    this.#meter?.close(this.#tenancy.current)
     this.#permit?.end()
     this.#ended.abort(new Error('the session has ended'))
     this.#toServer.flush(this.#server.peer.socket)
@@ -188,6 +193,14 @@ export class Session {
   /** As the client sees it. */
   get #isBetweenTransactions(): boolean {
     return this.#isIdle && (this.#begun ?? this.#replay) === undefined && !this.#isAwaitingReaders
+  }
+
+  #noteWait(): void {
+    if (this.#meter === undefined) return
+    const exchange = this.#exchange
+    if (!exchange.isAnswered && !exchange.isCopying) return this.#meter.wait(this.#isWithheld ? 'proxy' : 'database')
+    const isHeld = this.#isBlocked || this.#isAwaitingReaders || (this.#isSettling && this.#replay !== undefined)
+    this.#meter.wait(isHeld ? 'proxy' : 'nobody')
   }
 
   #listen(): void {
@@ -214,6 +227,7 @@ export class Session {
       this.end(error)
     }
     if (this.#hasEnded) return
+    this.#noteWait()
     this.#toServer.flush(this.#server.peer.socket)
     this.#regulate()
   }
@@ -351,6 +365,7 @@ export class Session {
     this.#permit?.end()
     this.#permit = this.#globalTable = undefined
     this.#tenancy.divert(key)
+    this.#meter?.replays()
     this.#watch.unnamed = needsUnnamed(recording.sent) ? unnamed : undefined
     this.#play(recording, replay)
     void this.#aside(async () => {
@@ -558,6 +573,7 @@ export class Session {
       this.#permit = permit(this.#permitEvents)
       this.#begin()
       for (let left = batch.length; left > 0 && reader.advance(); left -= reader.size) this.#pass(undefined)
+      this.#noteWait()
     }
     destinations.ahead++
     this.#ahead = this.#step((signal) => sendAhead(this.#server, wait, batch, onPassed, signal))
@@ -576,6 +592,7 @@ export class Session {
   #finish(): void {
     this.#permit?.end()
     this.#permit = undefined
+    this.#meter?.finish(this.#tenancy.current)
     if (this.#hasSent) this.#tenancy.endTransaction()
     this.#hasSent = false
     if (this.#tenancy.change === 'undone') void this.#aside(() => this.#readTenant())
@@ -618,6 +635,7 @@ export class Session {
     left.peer.listener = left.onNotification = undefined
     this.#server = this.#placement.server
     if (this.#hasEnded) return this.#server.close()
+    this.#meter?.moved(this.#destinations.link(this.#server.address), this.#tenancy.current)
     this.#tellParameters(left.parameters)
     const { typeLists } = this.#destinations
     const oids = TypeOids.between(typeLists.of(this.#loginAddress), typeLists.of(this.#server.address))
@@ -645,6 +663,7 @@ export class Session {
     // Without a Sync on its way, the client waits for the error.
     this.#isRefused &&= !this.#exchange.isInBatch
     if (this.#globalTable !== undefined && !this.#isSettling && this.#isIdle) this.#awaitReaders()
+    this.#noteWait()
     if (!this.#isRefused && this.#detour === undefined && !this.#isAwaitingReaders && !this.#toClient.isEmpty) {
       const bytes = this.#toClient.take()
       this.#watch.lone.forget()
@@ -652,6 +671,7 @@ export class Session {
       this.#client.socket.write(bytes)
     }
     if (!this.#isSettling && this.#isIdle && this.#replay === undefined) this.#finish()
+    else if (this.#meter?.isOverdue === true) this.#meter.finish(this.#tenancy.current)
     if (this.#stop !== undefined && this.#isBetweenTransactions) this.end(this.#stop)
     else if (this.#isBlocked && !this.#isSettling) this.#fromClient()
     else this.#regulate()
@@ -685,6 +705,8 @@ export class Session {
     const refusal = this.#hasError ? fenceRefusal(reader) : undefined
     if (refusal !== undefined) this.#refused(refusal, passes && aborting === undefined)
     this.#transcript.heard(type, detail, this.#detour !== undefined)
+    if (globalTable !== undefined || refusal?.isGlobal === true) this.#meter?.writesGlobalRows()
+    if (passes && this.#detour === undefined && !this.#isRefused) this.#meter?.heard(type, detail)
     this.#exchange.received(type, detail)
     if (passes && translated !== undefined) this.#toClient.add(translated)
     reader.pass(passes && translated === undefined ? this.#toClient : undefined)
@@ -696,7 +718,7 @@ export class Session {
 
   /** A global write goes to the home. A session without a tenant goes to the owner of the tenant that it writes first. */
   #refused({ tenant, isGlobal }: Refusal, mayGoOn: boolean): void {
-    const isFree = isGlobal || (this.#tenancy.named ?? this.#tenancy.key) === undefined
+    const isFree = isGlobal || this.#tenancy.current === undefined
     const key = tenant !== undefined && isFree ? this.#destinations.keyOf(tenant) : undefined
     if (key === undefined || key === this.#placement.key) this.#placement.doubt()
     if (key === undefined || !mayGoOn || !this.#transcript.isKept || this.#detours >= DETOURS_MAX)
@@ -707,7 +729,7 @@ export class Session {
   #takeDetour({ key, isGlobal }: { key: Key; isGlobal: boolean }): void {
     this.#detour = undefined
     this.#detours++
-    this.#relocate(key, isGlobal ? (this.#tenancy.named ?? this.#tenancy.key) : undefined)
+    this.#relocate(key, isGlobal ? this.#tenancy.current : undefined)
   }
 
   /** Takes a refused statement as if the client had only just sent it. */

@@ -28,6 +28,11 @@ export class Tenancy {
     this.key = this.#loginKey = placement.key
   }
 
+  /** Of the running transaction. */
+  get current(): Key | undefined {
+    return this.named ?? this.key
+  }
+
   get isDiverted(): boolean {
     return this.#route !== undefined
   }

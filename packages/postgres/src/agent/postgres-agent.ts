@@ -2,7 +2,8 @@ import { setMaxListeners } from 'node:events'
 import { LagMeter } from '@meridian/agent'
 import { ClockGuardLoop, HybridClock, procUptimeClock, systemPhysicalClock } from '@meridian/hlc'
 import { aborted, backoffMs, LinkedAbort, LoopScope } from '@meridian/loop'
-import { ChannelPool, FaultGate, gated, grpcTransport } from '@meridian/rpc'
+import { CommitModeServiceDefinition } from '@meridian/protocol'
+import { ChannelPool, FaultGate, gated, grpcTransport, implement } from '@meridian/rpc'
 import type { RpcServer, Transport } from '@meridian/rpc'
 import { isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import { formatAddress } from '../address.ts'
@@ -113,11 +114,15 @@ export class PostgresAgent implements AsyncDisposable {
   }
 
   async #start(): Promise<void> {
-    const { listen, clock, log, protoDir, authorize, services = [] } = this.#config
+    const { listen, clock, log, protoDir, authorize, services = [], synchronousStandby = '' } = this.#config
+    const commitMode = implement(CommitModeServiceDefinition, {
+      getCommitMode: () => Promise.resolve({ synchronousStandby }),
+    })
     this.#server = await this.#transport.serve({
       listen,
       services: [
         ...services,
+        commitMode,
         shardService(() => this.#current(), clock),
         tenantService(() => this.#current()),
         takeoverRecordService(() => this.#current()),

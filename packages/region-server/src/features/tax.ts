@@ -1,6 +1,13 @@
-import { ProbeServiceDefinition, TaxServiceDefinition } from '@meridian/protocol'
+import {
+  ProbeServiceDefinition,
+  TaxServiceDefinition,
+  TenantTaxServiceDefinition,
+  UsageServiceDefinition,
+} from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import { probeHandlers, taxHandlers } from '../tax/handlers.ts'
+import { getTenantTax, getTraffic, listTenantTax } from '../tenant-tax/tenant-taxes.ts'
+import { usageHandlers, wallMsOf } from '../tenant-tax/usage-handlers.ts'
 import { feature } from './feature.ts'
 
 export const tax = feature({
@@ -11,5 +18,11 @@ export const tax = feature({
       probeHandlers(() => ({ region, wallUs })),
     ),
     implement(TaxServiceDefinition, { ...global.tax, ...taxHandlers(parts) }),
+    implement(UsageServiceDefinition, usageHandlers(parts, wallMsOf({ wallUs }))),
+    implement(TenantTaxServiceDefinition, {
+      listTenantTax: async (request, { signal }) => listTenantTax(parts(), request, signal),
+      getTenantTax: async (request, { signal }) => getTenantTax(parts(), request, signal),
+      getTraffic: async (request, { signal }) => getTraffic(parts(), request, signal),
+    }),
   ],
 })

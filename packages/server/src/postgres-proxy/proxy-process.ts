@@ -7,8 +7,10 @@ import type { SideDuty } from '@meridian/loop'
 import { parseAddress, tlsOf } from '@meridian/postgres'
 import { DEFAULT_LIMITS, PostgresProxy, routesOf } from '@meridian/postgres-proxy'
 import type { ServedKeyspace } from '@meridian/postgres-proxy'
+import { UsageServiceDefinition } from '@meridian/protocol'
 import type { Readiness } from '@meridian/region-server'
-import { hostOf, isLoopback } from '@meridian/topology'
+import { clientOf } from '@meridian/rpc'
+import { hostOf, isLoopback, messageOf } from '@meridian/topology'
 import type { ProcessStart } from '../commands/run-process.ts'
 import { countFeedRefusals } from '../monitoring/feed-refusals.ts'
 import { ProcessMetrics } from '../monitoring/process-metrics.ts'
@@ -17,6 +19,11 @@ import { routerReadiness } from '../router-process.ts'
 import { certificateIn, learnKeyspace, usersOf } from './proxy-inputs.ts'
 import { countProxyEvents, PROXY_GAUGES } from './proxy-metrics.ts'
 import type { ProxyFacts } from './proxy-metrics.ts'
+import { countUsage } from './usage-metrics.ts'
+import { UsageReporter } from './usage-reporter.ts'
+
+/** It also bounds how long the last report delays a stop. */
+const REPORT_MS_MAX = 2000
 
 /**
  * Follows the map, and takes sessions as soon as it has its keyspace, its users and its certificate.
@@ -32,6 +39,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   const folder = place.certificate ?? tls?.folder
   const certificate = folder === undefined ? undefined : certificateIn(folder)
   let proxy: PostgresProxy | undefined
+  let meter: UsageReporter | undefined
 
   await using started = new AsyncDisposableStack()
   const sideDuties = new SideDuties({ clock: systemClock, log })
@@ -50,22 +58,41 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
     }),
   )
   const observer = countProxyEvents(metrics.registry)
+  const onRows = countUsage(metrics.registry)
   const onRefused = countFeedRefusals(metrics.registry)
   const bus = started.use(await openNatsBus({ servers: config.nats.servers, name: id, log, tls, onRefused }))
   const [servers, dialling] = [serversOfRegion(config), { hosts: config.hosts, tls }]
-  const { router } = started.use(new MeridianClient({ servers, dialling, region, bus, name: id, log }))
+  const { router, calls } = started.use(new MeridianClient({ servers, dialling, region, bus, name: id, log }))
   const readiness = (): Readiness => {
     const { isReady, notes } = routerReadiness(router.reports())
     const needsRole = tls !== undefined && !isReady ? ['to get the map, its certificate needs the role router'] : []
+    const unreported = meter?.failure === undefined ? [] : [`no server takes its counts: ${messageOf(meter.failure)}`]
     return {
       isReady: isReady && proxy?.server.listening === true,
-      notes: [...notes, ...needsRole, ...sideDuties.notes()],
+      notes: [...notes, ...needsRole, ...unreported, ...sideDuties.notes()],
     }
   }
   started.use(await serveMonitoring(place, { readiness, metrics: () => metrics.text(), tls }))
 
   const serve = async (keyspace: ServedKeyspace, signal: AbortSignal): Promise<void> => {
     const isRequired = !isLoopback(hostOf(listen))
+    if (process.env['MERIDIAN_PROXY_COUNTS'] !== 'off')
+      meter = new UsageReporter({
+        region,
+        proxy: id,
+        proxies: peers.length + 1,
+        keyspace,
+        servers,
+        send: (server, report) =>
+          clientOf(UsageServiceDefinition, calls.pool.channel(server)).reportUsage(report, {
+            timeoutMs: REPORT_MS_MAX,
+          }),
+        onRows,
+        clock: systemClock,
+      })
+    // After the last transaction.
+    await using last = new AsyncDisposableStack()
+    last.defer(() => meter?.report())
     await using serving = new PostgresProxy({
       routes: routesOf(router, region),
       keyspace,
@@ -78,12 +105,13 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
         holdMs: place.holdMs ?? DEFAULT_LIMITS.holdMs,
       },
       observer,
+      meter,
       log,
     })
     await listening(serving.server, listen, 'the proxy')
     proxy = serving
     log.info({ listen, keyspace: keyspace.name, tls: certificate !== undefined }, 'serving')
-    await aborted(signal)
+    await (meter?.run(signal) ?? aborted(signal))
   }
   const loops = started.use(new LoopScope(log, onFailure))
   const run = (duty: string, work: SideDuty): void => loops.start(duty, (signal) => sideDuties.run(duty, work, signal))

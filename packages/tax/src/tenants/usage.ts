@@ -1,5 +1,5 @@
 /** In the order of the fields of the message `TaxUsage`, which describes them. */
-export const USAGE_FIELDS = [
+const USAGE_FIELDS = [
   'transactions',
   'roundTrips',
   'switchRoundTrips',
@@ -59,3 +59,24 @@ export function sumOfFlows(flows: readonly Pick<Flow, 'usage'>[]): Usage {
 /** @internal */
 export const lostMsOf = ({ distanceMs, standbyMs, globalMs, holdMs }: Usage): number =>
   distanceMs + standbyMs + globalMs + holdMs
+
+/**
+ * The inverse of `usageOf`.
+ *
+ * @internal
+ */
+export const countsOf = (usage: Readonly<Usage>): number[] => [
+  usage.transactions,
+  usage.roundTrips,
+  usage.switchRoundTrips,
+  usage.tenantChanges,
+  usage.commits,
+  usage.globalWrites,
+  usage.globalRoundTrips,
+  usage.globalEarlyRoundTrips,
+  usage.waitedMs,
+  usage.distanceMs,
+  usage.standbyMs,
+  usage.globalMs,
+  usage.holdMs,
+]

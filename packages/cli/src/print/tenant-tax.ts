@@ -1,0 +1,133 @@
+import type { ListTenantTaxResponse, TaxGap, TaxSummary, TaxUsage, TenantTax } from '@meridian/protocol'
+import { usageOf } from '@meridian/tax'
+import { shortMs } from '@meridian/tax/page'
+import { counted, formatMs, formatTenant } from '@meridian/topology'
+import { printable } from '../printable.ts'
+import { tableLines } from './table.ts'
+import type { Layout } from './table.ts'
+
+export const CAUSES = [
+  ['distance', 'distanceMs'],
+  ['standby', 'standbyMs'],
+  ['global', 'globalMs'],
+  ['hold', 'holdMs'],
+] as const
+
+/** Null stands for unknown. */
+export const tenantTaxJson = (keyspace: string, { tenants, summary, world, ...rest }: ListTenantTaxResponse) => ({
+  keyspace,
+  ...rest,
+  summary: { ...summary, distanceShare: summary?.distanceShare ?? null },
+  tenants: tenants.map((tenant) => ({
+    ...tenant,
+    best: tenant.best || null,
+    predictions: tenant.predictions.map(({ region, cost }) => ({ region, cost: cost ?? null })),
+  })),
+  world: {
+    ...world,
+    databases: world?.databases.map((database) => ({
+      ...database,
+      standbyMs: database.standbyMs ?? null,
+      readersMs: database.readersMs ?? null,
+    })),
+  },
+})
+
+export const percent = (share: number): string => `${Math.round(100 * share)} %`
+export const wallTime = (wallMs: number): string => `${new Date(wallMs).toISOString().slice(0, 19)}Z`
+export const windowMs = ({ window }: ListTenantTaxResponse): number =>
+  (window?.toWallMs ?? 0) - (window?.fromWallMs ?? 0)
+export const regionsOf = ({ world }: ListTenantTaxResponse): string[] =>
+  world?.databases.map(({ region }) => region) ?? []
+
+/** In ms for each transaction. */
+export const msEach = (ms: number, { transactions }: TaxUsage = usageOf()): string =>
+  ms === 0 ? '0' : shortMs(ms / Math.max(1, transactions))
+
+export function predictedText({ predictions, usage }: TenantTax, region: string): string {
+  const prediction = predictions.find((one) => one.region === region)
+  return prediction === undefined ? '-' : prediction.cost ? msEach(prediction.cost.totalMs, usage) : 'unknown'
+}
+
+/** The regions of its clients, the busiest first. */
+export function clientsText({ flows, usage }: TenantTax): string {
+  const shares = Array.from(
+    Map.groupBy(flows, ({ clientRegion }) => clientRegion),
+    ([region, own]) => [region, own.reduce((sum, flow) => sum + (flow.usage?.transactions ?? 0), 0)] as const,
+  ).toSorted(([, a], [, b]) => b - a)
+  const shareOf = (count: number): string =>
+    shares.length > 1 ? ` ${percent(count / (usage?.transactions || 1))}` : ''
+  return shares.map(([region, count]) => region + shareOf(count)).join(', ')
+}
+
+export function gapText({ region, proxy, reason, fromWallMs, toWallMs, ongoing }: TaxGap): string {
+  const time = ongoing
+    ? `since ${wallTime(fromWallMs)}`
+    : `for ${formatMs(toWallMs - fromWallMs)} from ${wallTime(fromWallMs)}`
+  return `the clients of ${region}${proxy && ` at ${proxy}`} are unknown ${time}: ${reason}`
+}
+
+export function placementText({ presentMs, leastMs, misplaced }: TaxSummary): string {
+  return misplaced === 0
+    ? `No move is known to lower the tax of ${formatMs(presentMs)} with the present owners.`
+    : `Moving ${counted(misplaced, 'tenant')} would lower the tax from ${formatMs(presentMs)} with the present owners to ${formatMs(leastMs)}.`
+}
+
+/** What the list of tenants leaves out. */
+export function remarks({ tenants, summary }: ListTenantTaxResponse): string[] {
+  const [rest, without, all] = [
+    summary?.rest?.transactions,
+    summary?.withoutTenant?.transactions,
+    summary?.tenants ?? 0,
+  ]
+  return [
+    ...(all > tenants.length ? [`${tenants.length} of ${all} tenants are listed. The sums cover all.`] : []),
+    ...(rest
+      ? [`${counted(rest, 'transaction')} of smaller tenants are only in the sums. ~ marks a lower bound.`]
+      : []),
+    ...(without ? [`The sums include ${counted(without, 'transaction')} without a tenant.`] : []),
+  ]
+}
+
+export function tenantTaxLines(answer: ListTenantTaxResponse, layout: Layout): string[] {
+  const { tenants, summary, unknown } = answer
+  const gaps = unknown.map((gap) => printable(gapText(gap)))
+  const { usage = usageOf(), distanceShare, lostMs = 0 } = summary ?? {}
+  if (summary === undefined || distanceShare === undefined)
+    return [`no proxy has counted a transaction in the last ${formatMs(windowMs(answer))}`, ...gaps]
+  const regions = regionsOf(answer)
+  const figures = [
+    'transactions',
+    'lost',
+    ...CAUSES.map(([title]) => title),
+    ...regions.map((id) => `in ${printable(id)}`),
+  ]
+  const columns = [
+    ...['tenant', 'owner', 'clients'].map((title) => ({ title, wrap: title !== 'owner' })),
+    ...figures.map((title) => ({ title, align: 'right' as const })),
+    { title: 'best' },
+  ]
+  const rows = tenants.map((tenant) => {
+    const { usage: own = usageOf(), estimated, best, owner } = tenant
+    const about = estimated ? '~' : ''
+    return [
+      formatTenant(tenant.tenant),
+      printable(owner),
+      printable(clientsText(tenant)),
+      about + own.transactions,
+      about + formatMs(tenant.lostMs),
+      ...CAUSES.map(([, field]) => msEach(own[field], own)),
+      ...regions.map((region) => predictedText(tenant, region)),
+      best === owner ? 'stay' : printable(best) || 'unknown',
+    ]
+  })
+  const legend = 'The causes, and the tax with the owner in each region, are ms per transaction.'
+  return [
+    ...(rows.length === 0 ? [] : [...tableLines(columns, rows, layout), legend, '']),
+    `In the last ${formatMs(windowMs(answer))}, ${counted(usage.transactions, 'transaction')} waited ${formatMs(usage.waitedMs)}, and lost ${formatMs(lostMs)} of it.`,
+    `Distance is ${percent(distanceShare)} of all database time.`,
+    placementText(summary),
+    ...remarks(answer),
+    ...gaps,
+  ]
+}

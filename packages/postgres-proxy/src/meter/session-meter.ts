@@ -1,0 +1,224 @@
+import { systemClock } from '@meridian/loop'
+import type { Key } from '@meridian/topology'
+import { SERVER } from '../wire/messages.ts'
+import type { Link } from './link.ts'
+
+const WROTE_ROWS = /^(?:INSERT 0|UPDATE|DELETE|MERGE) [1-9]/
+/** A pipeline that never runs empty is counted after this many transactions. */
+const UNCOUNTED_MAX = 100
+
+/** As the message `TaxUsage`, which describes the fields. */
+class Waits {
+  transactions = 0
+  roundTrips = 0
+  switchRoundTrips = 0
+  tenantChanges = 0
+  commits = 0
+  globalWrites = 0
+  globalRoundTrips = 0
+  globalEarlyRoundTrips = 0
+  waitedMs = 0
+  distanceMs = 0
+  standbyMs = 0
+  globalMs = 0
+  holdMs = 0
+}
+
+/**
+ * Takes what the sessions of a proxy have waited.
+ *
+ * @internal
+ */
+export interface ProxyMeter {
+  /** Of the proxy. */
+  readonly region: string
+  /** @param tenant undefined: the session has none @param owner a region */
+  count(tenant: Key | undefined, owner: string, waits: Readonly<Waits>): void
+}
+
+/** For whom a client waits. */
+export type Waiting = 'nobody' | 'database' | 'proxy'
+
+/** The proxy's login to the database of a tenant. */
+export interface Login {
+  readonly tenant: Key
+  readonly roundTrips: number
+  readonly ms: number
+}
+
+/** Splits the time that one client waits by its cause. It reads the clock only when a wait begins or ends. */
+export class SessionMeter {
+  readonly #meter: ProxyMeter
+  #link: Link
+  /** Counted with the first round trip: then its distance is known. */
+  #login: Login | undefined
+  #waiting: Waiting = 'nobody'
+  #sinceMs = 0
+  #waits = new Waits()
+  #hasWritten = false
+  #isUndone = false
+  /** A commit is among the answers of the present round trip. */
+  #hasCommitted = false
+  /** `last`: the present round trip has reached what the client has not got. */
+  #replay: 'running' | 'last' | undefined
+  /** Where the transaction was at its first global write. */
+  #globalAt: Link | undefined
+  /** Of the transaction before. */
+  #lastTenant: Key | undefined
+  #lastOwner: string | undefined
+  #wasLedHome = false
+
+  constructor(meter: ProxyMeter, link: Link, login: Login | undefined) {
+    this.#meter = meter
+    this.#link = link
+    this.#login = login
+    this.#lastTenant = login?.tenant
+  }
+
+  get isOverdue(): boolean {
+    return this.#waits.transactions >= UNCOUNTED_MAX
+  }
+
+  wait(waiting: Waiting): void {
+    if (waiting === this.#waiting) return
+    this.#endWait()
+    this.#waiting = waiting
+  }
+
+  /** An answer of the database that the client gets. @param detail see `detailOf` */
+  heard(type: number, detail: string): void {
+    if (this.#replay === 'running') this.#replay = 'last'
+    if (type === SERVER.commandComplete) {
+      this.#isUndone = detail === 'ROLLBACK'
+      if (detail === 'COMMIT') this.#commit()
+      else this.#hasWritten ||= WROTE_ROWS.test(detail)
+    } else if (type === SERVER.error) this.#isUndone = true
+    else if (type === SERVER.ready && detail === 'I') {
+      this.#waits.transactions++
+      this.#commit()
+    }
+  }
+
+  /** The database has taken or refused a global write. */
+  writesGlobalRows(): void {
+    if (this.#globalAt !== undefined) return
+    this.#globalAt = this.#link
+    this.#waits.globalEarlyRoundTrips = this.#waits.roundTrips - this.#waits.switchRoundTrips + 1
+  }
+
+  /** The transaction is rolled back, and will be played again. */
+  replays(): void {
+    this.wait('proxy')
+    this.#replay = 'running'
+    this.#hasWritten = false
+  }
+
+  /**
+   * The session goes on in another database. That took a round trip to each. If its tenant has moved, they are part of a hold.
+   * Otherwise each is the tax of the tenant that is there.
+   */
+  moved(to: Link, tenant: Key | undefined): void {
+    const from = this.#link
+    const isReturn = this.#wasLedHome && tenant === this.#lastTenant
+    const isSwitch = tenant !== this.#lastTenant || this.#replay !== undefined
+    this.#link = to
+    if (this.#waiting !== 'proxy' || this.#globalAt !== undefined || !(isSwitch || isReturn)) return
+    const ms = this.#lap()
+    const comingMs = Math.min(ms, to.distanceMs)
+    const leavingMs = Math.min(ms - comingMs, from.distanceMs)
+    const before = new Waits()
+    if (this.#wasLedHome) before.waitedMs = before.globalMs = isReturn ? leavingMs + comingMs : leavingMs
+    else addSwitch(before, leavingMs)
+    this.#meter.count(this.#lastTenant, this.#lastOwner ?? from.region, before)
+    if (!isReturn) addSwitch(this.#waits, comingMs)
+    this.#hold(ms - comingMs - leavingMs)
+    this.#wasLedHome = false
+  }
+
+  /** No transaction runs. A hold before the next one counts with that. */
+  finish(tenant: Key | undefined): void {
+    const waits = this.#waits
+    if (waits.transactions > 0 || waits.roundTrips > waits.switchRoundTrips) this.#count(tenant, 1)
+  }
+
+  /** The session ends. */
+  close(tenant: Key | undefined): void {
+    this.wait('nobody')
+    this.finish(tenant)
+    if (this.#waits.waitedMs > 0) this.#count(tenant, 0)
+  }
+
+  #count(tenant: Key | undefined, transactionsMin: number): void {
+    if (this.#waiting !== 'nobody') this.#endWait()
+    const [waits, globalAt] = [this.#waits, this.#globalAt]
+    waits.transactions = Math.max(waits.transactions, transactionsMin)
+    if (tenant !== this.#lastTenant && this.#lastOwner !== undefined) waits.tenantChanges = 1
+    if (globalAt !== undefined) asGlobalWrite(waits)
+    this.#lastTenant = tenant
+    this.#lastOwner = (globalAt ?? this.#link).region
+    this.#wasLedHome = globalAt !== undefined && globalAt !== this.#link
+    this.#waits = new Waits()
+    this.#globalAt = this.#replay = undefined
+    this.#meter.count(tenant, this.#lastOwner, waits)
+  }
+
+  #commit(): void {
+    if (this.#hasWritten && !this.#isUndone) {
+      this.#waits.commits++
+      this.#hasCommitted = true
+    }
+    this.#hasWritten = this.#isUndone = false
+  }
+
+  #lap(): number {
+    const [sinceMs, nowMs] = [this.#sinceMs, systemClock.nowMs()]
+    this.#sinceMs = nowMs
+    return nowMs - sinceMs
+  }
+
+  #endWait(): void {
+    const ms = this.#lap()
+    if (this.#waiting === 'database') this.#roundTrip(ms)
+    else if (this.#waiting === 'proxy') this.#hold(ms)
+  }
+
+  #hold(ms: number): void {
+    this.#waits.waitedMs += ms
+    if (this.#globalAt === undefined) this.#waits.holdMs += ms
+    else this.#waits.globalMs += ms
+  }
+
+  #roundTrip(ms: number): void {
+    const [waits, link] = [this.#waits, this.#link]
+    const distanceMs = Math.min(ms, link.distanceMs)
+    waits.roundTrips++
+    waits.waitedMs += ms
+    waits.distanceMs += distanceMs
+    // An upper bound. The region server knows how far the standby is.
+    if (this.#hasCommitted && link.isSynchronous) waits.standbyMs += ms - distanceMs
+    this.#hasCommitted = false
+    if (this.#replay !== undefined) waits.switchRoundTrips++
+    if (this.#replay === 'last') this.#replay = undefined
+    if (this.#login !== undefined) this.#countLogin(this.#login)
+  }
+
+  #countLogin({ tenant, roundTrips, ms }: Login): void {
+    const distanceMs = Math.min(ms, roundTrips * this.#link.distanceMs)
+    this.#login = undefined
+    this.#meter.count(tenant, this.#link.region, Object.assign(new Waits(), { roundTrips, waitedMs: ms, distanceMs }))
+  }
+}
+
+function addSwitch(waits: Waits, ms: number): void {
+  waits.roundTrips++
+  waits.switchRoundTrips++
+  waits.waitedMs += ms
+  waits.distanceMs += ms
+}
+
+function asGlobalWrite(waits: Waits): void {
+  waits.globalWrites = 1
+  waits.globalRoundTrips = Math.max(waits.roundTrips - waits.switchRoundTrips, waits.globalEarlyRoundTrips)
+  waits.globalMs += waits.distanceMs + waits.standbyMs
+  waits.roundTrips = waits.switchRoundTrips = waits.commits = waits.distanceMs = waits.standbyMs = 0
+}

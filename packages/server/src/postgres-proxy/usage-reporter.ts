@@ -1,0 +1,118 @@
+import { randomUUID } from 'node:crypto'
+import type { Clock } from '@meridian/loop'
+import type { ProxyMeter, ServedKeyspace } from '@meridian/postgres-proxy'
+import type { ReportUsageRequest, UsageRow } from '@meridian/protocol'
+import { countsOf, USAGE_EVERY_MS, UsageTable } from '@meridian/tax'
+import { isMeridianError, tenantAtOrAbove } from '@meridian/topology'
+import type { Key } from '@meridian/topology'
+
+/** What waits for a server that does not answer. That server will show the time before as unknown. */
+const BACKLOG = { reports: 150, rows: 100_000 }
+const FAILING_MS = 30_000
+
+interface Report {
+  readonly sequence: number
+  readonly fromMs: number
+  readonly toMs: number
+  readonly rows: UsageRow[]
+}
+
+/** Of one server. */
+interface Backlog {
+  readonly reports: Report[]
+  sending: Promise<void> | undefined
+  failure: unknown
+  takenMs: number
+}
+
+export interface ReporterOptions {
+  readonly region: string
+  readonly proxy: string
+  /** Of the keyspace in this region, with this one. */
+  readonly proxies: number
+  readonly keyspace: Pick<ServedKeyspace, 'name' | 'keyType'>
+  readonly servers: readonly string[]
+  readonly send: (server: string, report: ReportUsageRequest) => Promise<unknown>
+  readonly onRows: (rows: readonly UsageRow[]) => void
+  readonly clock: Clock
+}
+
+/** Sums what the sessions of a proxy have waited, and tells each server of its region. */
+export class UsageReporter implements ProxyMeter {
+  readonly region: string
+  readonly #options: ReporterOptions
+  readonly #run = randomUUID()
+  readonly #backlogs: ReadonlyMap<string, Backlog>
+  /** By key. Only a report needs the tenants' names. */
+  #table = new UsageTable()
+  #sequence = 0
+  #fromMs: number
+
+  constructor(options: ReporterOptions) {
+    this.region = options.region
+    this.#options = options
+    this.#fromMs = options.clock.nowMs()
+    this.#backlogs = new Map(
+      options.servers.map((to) => [to, { reports: [], sending: undefined, failure: undefined, takenMs: this.#fromMs }]),
+    )
+  }
+
+  count(...[tenant, owner, waits]: Parameters<ProxyMeter['count']>): void {
+    this.#table.add(tenant, owner, countsOf(waits))
+  }
+
+  /** Why no server has taken a report for half a minute. */
+  get failure(): unknown {
+    const backlogs = [...this.#backlogs.values()]
+    return backlogs.every(({ takenMs }) => this.#fromMs - takenMs > FAILING_MS) ? backlogs[0]?.failure : undefined
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      void this.report()
+      await this.#options.clock.sleep(USAGE_EVERY_MS, signal).catch(() => {})
+    }
+  }
+
+  /** Resolves when each server has all reports, or has failed. */
+  async report(): Promise<void> {
+    const { clock, keyspace, onRows } = this.#options
+    this.#table.cut()
+    const rows = this.#table.rows().map(({ tenant, ...row }) => ({
+      ...row,
+      tenant: tenant === undefined ? undefined : tenantAtOrAbove(keyspace.keyType, tenant as Key),
+    }))
+    const report = { sequence: ++this.#sequence, fromMs: this.#fromMs, toMs: clock.nowMs(), rows }
+    this.#table = new UsageTable()
+    this.#fromMs = report.toMs
+    onRows(rows)
+    const sent = Array.from(this.#backlogs, ([server, backlog]) => {
+      const { reports } = backlog
+      reports.push(report)
+      while (reports.length > BACKLOG.reports || rowsIn(reports) > BACKLOG.rows) reports.shift()
+      return (backlog.sending ??= this.#send(server, backlog).finally(() => (backlog.sending = undefined)))
+    })
+    await Promise.all(sent)
+  }
+
+  async #send(server: string, backlog: Backlog): Promise<void> {
+    const { clock, keyspace, proxy, proxies, send } = this.#options
+    const { reports } = backlog
+    for (let [report] = reports; report !== undefined; [report] = reports) {
+      const { sequence, fromMs, toMs, rows } = report
+      const nowMs = clock.nowMs()
+      const times = { fromAgoMs: nowMs - fromMs, toAgoMs: nowMs - toMs }
+      try {
+        await send(server, { keyspace: keyspace.name, proxy, run: this.#run, sequence, ...times, rows, proxies })
+        backlog.takenMs = nowMs
+      } catch (error) {
+        backlog.failure = error
+        // Such a report would never be taken, and hold up the others.
+        if (!isMeridianError(error, 'INVALID_ARGUMENT')) return
+      }
+      if (reports[0] === report) reports.shift()
+    }
+  }
+}
+
+const rowsIn = (reports: readonly Report[]): number => reports.reduce((sum, { rows }) => sum + rows.length, 0)
