@@ -10,6 +10,8 @@ const MUTANT_SEEDS_MAX = 500
 
 const traces = (seeds: number) => [
   ...STORY_TRACES,
+  // A source is restored while its rows are fetched.
+  traceOf(139),
   ...Array(seeds)
     .keys()
     .flatMap((seed) => [traceOf(seed), ...(seed % 3 === 0 ? [globalTraceOf(seed)] : [])]),

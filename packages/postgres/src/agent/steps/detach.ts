@@ -35,9 +35,13 @@ export function sealed({ stream: _stream, source: _source, ...copy }: StreamCopy
   return { ...copy, state: 'sealed', position }
 }
 
+/** Even unfinished rows may be the last copy, if their source is restored. Fetched ones have the position at which that stood. */
+export const givenUp = (copy: StreamCopy, at: Position): Copy =>
+  voided(copy, copy.state === 'fetching' ? copy.position : at)
+
 /** What a copy is without its stream. */
 export const detached = (copy: StreamCopy, at: Position): Copy =>
-  copy.state === 'following' ? sealed(copy, at) : voided(copy, copy.state === 'copying' ? at : undefined)
+  copy.state === 'following' ? sealed(copy, at) : givenUp(copy, at)
 
 /** Replaces copies between two transactions of their streams. The commit also flushes what those have applied. */
 export async function detach(
@@ -76,9 +80,7 @@ export async function seal(db: Database, seen: DatabaseState, copies: readonly S
 }
 
 export async function abandon(db: Database, seen: DatabaseState, copies: readonly Copy[]): Promise<void> {
-  await detach(db, seen, copies.filter(hasStream), (copy, at) =>
-    voided(copy, copy.state === 'fetching' ? undefined : at),
-  )
+  await detach(db, seen, copies.filter(hasStream), givenUp)
   const still = copies.flatMap((copy) =>
     copy.state === 'void' || hasStream(copy) ? [] : [voided(copy, copy.position)],
   )

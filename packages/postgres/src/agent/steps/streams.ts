@@ -15,8 +15,8 @@ import type { Copy, FilledCopy, Position, Stream, StreamCopy } from '../state.ts
 import { pinStreamSettings } from '../stream-settings.ts'
 import { durably } from './context.ts'
 import type { StepContext } from './context.ts'
-import { changeCopies, storeCopies, voided } from './copies.ts'
-import { appliedLsn, detached, reachedBy, sealed } from './detach.ts'
+import { changeCopies, storeCopies } from './copies.ts'
+import { appliedLsn, detached, givenUp, reachedBy, sealed } from './detach.ts'
 import { narrow, publishAt } from './publications.ts'
 import { purge } from './purge.ts'
 import { createSlot, dropSlot } from './slots.ts'
@@ -142,5 +142,7 @@ export async function unsubscribe(
 
 export async function fetched(context: StepContext, stream: Stream): Promise<void> {
   const source = await observe(await context.connectTo(stream.source))
-  await unsubscribe(context.db, stream, (copy) => (stillHas(source, copy) ? sealed(copy, copy.position) : voided(copy)))
+  await unsubscribe(context.db, stream, (copy, at) =>
+    stillHas(source, copy) ? sealed(copy, copy.position) : givenUp(copy, at),
+  )
 }

@@ -5,7 +5,7 @@ import { stillHas } from '../../../src/agent/plan/fetch.ts'
 import { hasStream } from '../../../src/agent/state-queries.ts'
 import type { Copy, FilledCopy, Position, Stream, StreamCopy } from '../../../src/agent/state.ts'
 import { voided } from '../../../src/agent/steps/copies.ts'
-import { detached, reachedBy, sealed } from '../../../src/agent/steps/detach.ts'
+import { detached, givenUp, reachedBy, sealed } from '../../../src/agent/steps/detach.ts'
 import { union } from '../../../src/key-sets.ts'
 import type { Database } from '../database.ts'
 import { connectTo, newId, outlast, storeCopies } from './context.ts'
@@ -89,9 +89,7 @@ export function* seal(context: Context, copies: readonly StreamCopy[]): Work {
 }
 
 export function* abandon(context: Context, copies: readonly Copy[]): Work {
-  yield* detach(context, copies.filter(hasStream), (copy, at) =>
-    voided(copy, copy.state === 'fetching' ? undefined : at),
-  )
+  yield* detach(context, copies.filter(hasStream), givenUp)
   storeCopies(
     context,
     copies.flatMap((it) => (it.state === 'void' || hasStream(it) ? [] : voided(it, it.position))),
@@ -108,7 +106,7 @@ export function* unsubscribe(db: Database, { name }: Stream, next = detached): W
 
 export function fetched(context: Context, stream: Stream): Work {
   const source = connectTo(context, stream.source).observe()
-  return unsubscribe(context.db, stream, (copy) =>
-    stillHas(source, copy) ? sealed(copy, copy.position) : voided(copy),
+  return unsubscribe(context.db, stream, (copy, at) =>
+    stillHas(source, copy) ? sealed(copy, copy.position) : givenUp(copy, at),
   )
 }
