@@ -43,6 +43,10 @@ export const failedReplay = (why: string, wasChecking: boolean): SqlError =>
     ? new SqlError(SQLSTATE.tryAgain, `meridian: ${why}`, 'Connect again, and run the transaction again.')
     : new SqlError(SQLSTATE.outcomeUnknown, `meridian: ${why}`, 'Connect again, and find out before you repeat it.')
 
+/** Whether this answer may follow a refusal without showing that a later statement has run. */
+export const isAftermath = (type: number, detail: string): boolean =>
+  HARMLESS.has(type) || type === SERVER.parameter || detail === 'ROLLBACK' || detail === SQLSTATE.inFailedTransaction
+
 /** These come at any time, or not at all. */
 const isAside = (type: number | undefined): boolean =>
   type === SERVER.notice || type === SERVER.notification || type === SERVER.parameter

@@ -12,27 +12,27 @@ import { Outbox } from '../wire/outbox.ts'
 import { READ_AHEAD_BYTES } from '../wire/peer.ts'
 import type { Peer } from '../wire/peer.ts'
 import { SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
-import { AbortedTransaction, BEGIN_AND_FAIL, HARMLESS, ROLLBACK, unlessRefused } from './aborted-transaction.ts'
+import { AbortedTransaction, BEGIN_AND_FAIL, ROLLBACK, unlessRefused } from './aborted-transaction.ts'
 import { awaitReaders, NOT_EVERYWHERE } from './await-readers.ts'
 import { detailOf, Exchange } from './exchange.ts'
 import { fenceRefusal, writtenGlobalTable } from './fence-words.ts'
 import type { Refusal } from './fence-words.ts'
 import type { Permit, PermitEvents } from './permit.ts'
 import type { Ahead, Placement } from './placement.ts'
-import { failedReplay, plainBegin, Replay, withSetting } from './replay.ts'
+import { Prelude } from './prelude.ts'
+import { failedReplay, isAftermath, plainBegin, Replay, withSetting } from './replay.ts'
 import { AHEAD_MAX, lostAhead, sendAhead } from './send-ahead.ts'
 import { readTenant, stateQuestion } from './session-state.ts'
 import { KEY_HINT, StatementWatch } from './statement-watch.ts'
 import type { Meaning, Naming } from './statement-watch.ts'
-import { Tenancy } from './tenancy.ts'
+import { namedTooLate, Tenancy } from './tenancy.ts'
 import { needsUnnamed, preparedBy, Transcript } from './transcript.ts'
 import type { Recording } from './transcript.ts'
 import { Translation } from './translation.ts'
 import { TypeOids } from './type-oids.ts'
 
 const PARAMETER_BYTES_MAX = 1024 * 1024
-/** Limit for the messages that wait for a statement that may set the tenant, bytes. */
-const PRELUDE_BYTES_MAX = 64 * 1024
+
 /** How often one transaction is led elsewhere. A database that draws a random key may draw one of another owner again. */
 const DETOURS_MAX = 8
 
@@ -70,8 +70,7 @@ export class Session {
   readonly #toClient = new Outbox()
   readonly #ended = new AbortController()
   #server: ServerConnection
-  #prelude: Buffer[] = []
-  #preludeBytes = 0
+  readonly #prelude = new Prelude()
   /** The next message of the client waits for answers, or for the placement. */
   #isBlocked = false
   /** The proxy itself works with the database. */
@@ -258,14 +257,14 @@ export class Session {
     if (begun !== undefined && this.#tenancy.namesTransactions && this.#isIdle) return this.#keepBegin(begun)
     if (typeof meaning === 'object' && !(meaning.isLocal ? this.#nameTenant(meaning) : this.#setTenant(meaning)))
       return this.#block()
-    if ((!exchange.isInBatch || this.#permit === undefined) && (NEEDS_OWNER[type] === 1 || this.#preludeBytes > 0)) {
-      if (meaning === 'prelude' && this.#preludeBytes < PRELUDE_BYTES_MAX) return this.#postpone()
+    if ((!exchange.isInBatch || this.#permit === undefined) && (NEEDS_OWNER[type] === 1 || !this.#prelude.isEmpty)) {
+      if (meaning === 'prelude' && this.#prelude.hasRoom) return this.#postpone()
       if (!this.#mayBegin(meaning === 'none')) return this.#block()
       this.#permit ??= this.#placement.permit(this.#permitEvents)
       if (exchange.isIdle && this.#replay === undefined) this.#begin()
     }
     // Also inside a batch: an error can show that the last one has not ended.
-    if (this.#preludeBytes > 0) this.#sendPrelude()
+    if (!this.#prelude.isEmpty) this.#sendPrelude()
     if (typeof meaning === 'object' && !meaning.isLocal) this.#tenancy.change ??= 'set'
     else if (meaning === 'reset') this.#tenancy.reset()
     if (this.#translation !== undefined) return this.#translate(this.#translation)
@@ -275,7 +274,7 @@ export class Session {
 
   /** A transaction begins with the prelude, or with the current message of the client. */
   #begin(): void {
-    if (this.#preludeBytes === 0) this.#watch.lone.begin()
+    if (this.#prelude.isEmpty) this.#watch.lone.begin()
     this.#transcript.begin(this.#watch.unnamed)
     this.#detours = 0
   }
@@ -314,7 +313,7 @@ export class Session {
   /** Whether a transaction that begins now is likely to. */
   get #mayNameTenant(): boolean {
     if (!this.#tenancy.namesTransactions && this.#tenancy.key !== undefined) return false
-    return (this.#stop ?? this.#replay) === undefined && !this.#exchange.isInBatch && this.#preludeBytes === 0
+    return (this.#stop ?? this.#replay) === undefined && !this.#exchange.isInBatch && this.#prelude.isEmpty
   }
 
   #keepBegin(begun: Recording): true {
@@ -325,7 +324,7 @@ export class Session {
   }
 
   #sendBegun(begun: Recording, meaning: Meaning): boolean {
-    if (meaning === 'prelude' && this.#preludeBytes < PRELUDE_BYTES_MAX) return this.#postpone()
+    if (meaning === 'prelude' && this.#prelude.hasRoom) return this.#postpone()
     const key = typeof meaning === 'object' && meaning.isLocal ? this.#tenancy.keyOf(meaning) : undefined
     if (key !== undefined) this.#tenancy.name(key)
     this.#begun = undefined
@@ -341,9 +340,7 @@ export class Session {
     this.#hasSent = false
     this.#transcript.begin(this.#watch.unnamed, told)
     this.#watch.lone.forget()
-    this.#client.reader.unshift(Buffer.concat([...sent, ...this.#prelude]))
-    this.#prelude = []
-    this.#preludeBytes = 0
+    this.#client.reader.unshift(Buffer.concat([...sent, ...this.#prelude.take()]))
   }
 
   /**
@@ -508,7 +505,7 @@ export class Session {
     if (isStopped) throw this.#stop
     if (this.#isIdle) {
       const startMs = systemClock.nowMs()
-      const isAlone = keepsTenant && this.#preludeBytes === 0 && !this.#exchange.isInBatch && this.#replay === undefined
+      const isAlone = keepsTenant && this.#prelude.isEmpty && !this.#exchange.isInBatch && this.#replay === undefined
       const ahead = isAlone ? this.#sendAhead : undefined
       void this.#aside(() => this.#settle(ahead)).then(() => this.#events.onHeld(systemClock.nowMs() - startMs))
     }
@@ -517,23 +514,15 @@ export class Session {
 
   #postpone(): boolean {
     this.#watch.lone.forget()
-    const { reader } = this.#client
-    const whole = reader.peek(reader.size)
-    if (whole === undefined) return false
-    reader.take(whole.length)
-    this.#prelude.push(Buffer.from(whole))
-    this.#preludeBytes += whole.length
-    return true
+    return this.#prelude.add(this.#client.reader)
   }
 
   #sendPrelude(): void {
-    for (const whole of this.#prelude) {
+    for (const whole of this.#prelude.take()) {
       this.#exchange.sent(whole.readUInt8())
       this.#transcript.sent(whole)
       this.#toServer.add(whole[0] === CLIENT.parse ? (this.#translation?.oids.request(whole) ?? whole) : whole)
     }
-    this.#prelude = []
-    this.#preludeBytes = 0
   }
 
   #block(): false {
@@ -754,16 +743,3 @@ export class Session {
     client.flow(!taker.socket.writableNeedDrain && !(this.#isBlocked && client.reader.unread > READ_AHEAD_BYTES))
   }
 }
-
-/** Whether this answer may follow a refusal without showing that a later statement has run. */
-const isAftermath = (type: number, detail: string): boolean =>
-  HARMLESS.has(type) || type === SERVER.parameter || detail === 'ROLLBACK' || detail === SQLSTATE.inFailedTransaction
-
-const namedTooLate = (globalTable: string | undefined): SqlError =>
-  globalTable === undefined
-    ? new SqlError(SQLSTATE.inTransaction, 'the transaction has named its tenant too late', KEY_HINT)
-    : new SqlError(
-        GLOBAL_WRITES.mixed,
-        `meridian: this transaction writes global rows of ${globalTable}, and names a tenant that is not at the home`,
-        'Use two transactions, or move the tenant to the home.',
-      )

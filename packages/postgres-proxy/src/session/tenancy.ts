@@ -1,7 +1,10 @@
+import { GLOBAL_WRITES } from '@meridian/postgres'
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import { KEY_SETTING } from '../login/key-names.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { Placement } from './placement.ts'
+import { KEY_HINT } from './statement-watch.ts'
 import type { Naming } from './statement-watch.ts'
 
 /** The tenants of a session and of its transaction. They give the key by which it is placed. */
@@ -70,3 +73,13 @@ export class Tenancy {
     this.#placement.key = this.key
   }
 }
+
+/** Ends a session whose transaction cannot follow its tenant any more. @param globalTable that it has written */
+export const namedTooLate = (globalTable: string | undefined): SqlError =>
+  globalTable === undefined
+    ? new SqlError(SQLSTATE.inTransaction, 'the transaction has named its tenant too late', KEY_HINT)
+    : new SqlError(
+        GLOBAL_WRITES.mixed,
+        `meridian: this transaction writes global rows of ${globalTable}, and names a tenant that is not at the home`,
+        'Use two transactions, or move the tenant to the home.',
+      )
