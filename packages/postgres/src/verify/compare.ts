@@ -33,6 +33,8 @@ const BATCH_KEYS = 1_000
 /** So many rows that look different are gathered, to take those of many parts together. */
 const GATHERED_KEYS = 100_000
 const ROUNDS = 3
+/** Reading such a table twice is faster than waiting for a distant standby. */
+const SMALL_ROWS = 10_000
 
 /**
  * Compares a table while the owner takes writes. A row is equal if the standby has a state that the owner had. A row that
@@ -41,7 +43,7 @@ const ROUNDS = 3
  * @returns what it has found in a part of the table
  */
 export async function compare(table: TableRows, pair: Pair, differentMax: number): Promise<(part: number) => Compared> {
-  const { ours, theirs, buckets } = await unequalBuckets(table, pair)
+  const { ours, theirs, buckets } = await unequalBuckets(table, pair, SMALL_ROWS)
   const found: [number, DifferentRow][] = []
   /** The part of the first row beyond the limit. */
   let beyond: number | undefined
@@ -102,17 +104,24 @@ export async function* ownRows(table: TableRows, standby: Database, owner: Datab
   }
 }
 
+/** @param smallRows the standby is awaited only if a table of fewer rows looks different without that */
 async function unequalBuckets(
   table: TableRows,
   pair: Pair,
+  smallRows = 0,
 ): Promise<{ ours: Checksums; theirs: Checksums; buckets: number[] }> {
   const ours = await table.checksums(pair.owner)
+  const read = async (): ReturnType<typeof unequalBuckets> => {
+    const theirs = await table.checksums(pair.standby)
+    const buckets = Array.from({ length: BUCKETS }, (_, bucket) => bucket).filter(
+      (bucket) => ours.buckets.get(bucket)?.digest !== theirs.buckets.get(bucket)?.digest,
+    )
+    return { ours, theirs, buckets }
+  }
+  const early = ours.parts.values().reduce((sum, { count }) => sum + count, 0) < smallRows ? await read() : undefined
+  if (early?.buckets.length === 0) return early
   await pair.caughtUp()
-  const theirs = await table.checksums(pair.standby)
-  const buckets = Array.from({ length: BUCKETS }, (_, bucket) => bucket).filter(
-    (bucket) => ours.buckets.get(bucket)?.digest !== theirs.buckets.get(bucket)?.digest,
-  )
-  return { ours, theirs, buckets }
+  return read()
 }
 
 /** Each with its part. */

@@ -169,6 +169,8 @@ async function compareShards(task: Task, stream: string, shards: readonly Follow
   const keys = shards.flatMap(({ parts }) => parts)
   const results: [QualifiedName, (part: number) => Compared][] = []
   try {
+    // Also if all tables are equal: a stream that stands still is not fine.
+    await caughtUp()
     for (const table of tablesWith(installation, keys)) {
       const relation = begin(task, table)
       if (relation === undefined) continue
