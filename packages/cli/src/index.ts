@@ -10,8 +10,11 @@ export type { KeyPath } from './key-path.ts'
 export type { Environment, GlobalOptions } from './global-options.ts'
 export { Interrupts } from './interrupts.ts'
 export type { InterruptName } from './interrupts.ts'
+/** @internal */
 export { readOutage } from './outage-report.ts'
+/** @internal */
 export type { OutageReport } from './outage-report.ts'
+/** @internal */
 export { OUTCOME_TITLES, outageSummary, outcomeRows } from './print/outages.ts'
 export { findPlaces } from './place.ts'
 export type { Place } from './place.ts'
