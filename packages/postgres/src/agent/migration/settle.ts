@@ -11,6 +11,7 @@ import { TRUNCATE_TRIGGER } from '../../fence/fence-sql.ts'
 import { hasGlobalRows } from '../../global/global-triggers.ts'
 import { fenceSteps } from '../../install/install.ts'
 import { readInstallation } from '../../install/installation.ts'
+import type { Installation } from '../../install/installation.ts'
 import { NO_TENANT } from '../../keys.ts'
 import type { KeyType } from '../../keys.ts'
 import { formatTable, quoteTable, quoteText } from '../../quoting.ts'
@@ -20,7 +21,7 @@ import { TOMBSTONES } from '../../tables-file.ts'
 import type { ShardedTable } from '../../tables-file.ts'
 import { FORGET_DROPPED } from '../schema/hidden.ts'
 import type { Filter } from '../state.ts'
-import { publish } from '../steps/publications.ts'
+import { conditionsOf } from '../steps/publications.ts'
 import { PUBLICATIONS } from './enter.ts'
 import type { Before } from './enter.ts'
 import { returnSequences } from './sequences.ts'
@@ -67,6 +68,13 @@ end`)}`
 const refusal = (table: QualifiedName, message: string): MeridianError =>
   new MeridianError('INVALID_ARGUMENT', `the table ${formatTable(table)}: ${message}`)
 
+/** What {@link settle} has found out and done in one database. */
+export interface Settled {
+  readonly installation: Installation
+  /** They name no OID, so they fit the other databases too. Undefined: each has to find its own. */
+  readonly statements: readonly string[] | undefined
+}
+
 /**
  * Makes the list of tables, the fence, the publications and the sequences fit what the transaction has done.
  *
@@ -77,9 +85,14 @@ export async function settle(
   before: Before,
   decisions: readonly Decision[],
   offset: number,
-): Promise<void> {
-  await db.query([OWN_SETTINGS, relistSql(before), ...decisions.map(listSql)].join(';'))
-  if (await value(db, `select to_regclass('meridian.child_table')`)) await db.query(FORGET_CHILDREN)
+): Promise<Settled> {
+  const statements: string[] = []
+  const run = async (sql: string): Promise<void> => {
+    statements.push(sql)
+    await db.query(sql)
+  }
+  await db.query(beginSql(before, decisions))
+  if (await value(db, `select to_regclass('meridian.child_table')`)) await run(FORGET_CHILDREN)
   const installation = await readInstallation(db)
   const { keyType } = installation
   const tenantTables = await withInstalledVia(
@@ -90,7 +103,7 @@ export async function settle(
     }),
   )
   if (!installation.hasTombstones && (await hasGlobalRows(db, { ...installation, tables: tenantTables })))
-    await db.query(listSql({ ...TOMBSTONES, kind: 'global' }))
+    await run(listSql({ ...TOMBSTONES, kind: 'global' }))
   const redefined = await rows<ShardedTable & { isFenced: boolean }>(
     db,
     `select nspname as schema, relname as name, tenant_column as column,
@@ -101,14 +114,30 @@ export async function settle(
   const tables = redefined.map((table) => ({ ...tenantTables.find((each) => isSame(each, table)), ...table }))
   const children = tables.filter(({ via, isFenced }) => via !== undefined && !isFenced)
   if (children.length > 0) await fillChildren(db, tenantTables, children)
-  if (tables.length > 0) {
-    await db.query(enableTriggersSql(before))
-    await identify(db, keyType, tables)
-  }
-  for (const table of tables) for (const { sql } of await fenceSteps(db, keyType, table)) await db.query(sql)
+  if (tables.length > 0) await identify(db, keyType, tables, run)
+  for (const table of tables) for (const { sql } of await fenceSteps(db, keyType, table)) await run(sql)
   await returnSequences(db, before, offset)
-  await republish(db, before)
+  const settled = await readInstallation(db)
+  await republish(db, before, settled)
+  return { installation: settled, statements: children.length > 0 ? undefined : statements }
 }
+
+/** As {@link settle}, in few round trips, for a database that has run the same transaction as that of `first`. */
+export async function settleLike(
+  db: Database,
+  before: Before,
+  decisions: readonly Decision[],
+  offset: number,
+  first: Settled,
+): Promise<void> {
+  if (first.statements === undefined) return void (await settle(db, before, decisions, offset))
+  await db.query([beginSql(before, decisions), ...first.statements].join(';\n'))
+  await returnSequences(db, before, offset)
+  await republish(db, before, first.installation)
+}
+
+const beginSql = (before: Before, decisions: readonly Decision[]): string =>
+  [OWN_SETTINGS, relistSql(before), ...decisions.map(listSql), enableTriggersSql(before)].join(';')
 
 /** A table may be gone, have become a partition, or have another name for its tenant column. */
 const relistSql = ({ tenants }: Before): string => `${FORGET_DROPPED};
@@ -163,7 +192,12 @@ async function fillChildren(
 }
 
 /** Gives the tables the replica identity that `postgres check` would ask for. */
-async function identify(db: Database, keyType: KeyType, tables: readonly ShardedTable[]): Promise<void> {
+async function identify(
+  db: Database,
+  keyType: KeyType,
+  tables: readonly ShardedTable[],
+  run: (sql: string) => Promise<void>,
+): Promise<void> {
   const relations = await readRelations(db, tables)
   for (const table of tables) {
     const found = table.column === NO_TENANT ? findCopied(relations, table) : findSharded(relations, table)
@@ -178,21 +212,26 @@ async function identify(db: Database, keyType: KeyType, tables: readonly Sharded
     for (const { severity, message, fix } of await identityFindings(db, found, [], true)) {
       if (severity !== 'refused') continue
       if (fix.length === 0) throw refusal(table, message)
-      await db.query(fix.map(atOnce).join(';'))
+      await run(fix.map(atOnce).join(';'))
     }
   }
 }
 
 /** The publications publish again. Their stamps show no stranger's change, so no standby doubts its rows. */
-async function republish(db: Database, { untouched }: Before): Promise<void> {
-  const restamp = 'update meridian.stamp set own = meridian.stamp_of(name) where name = any($1)'
-  await db.query(restamp, [untouched])
+async function republish(db: Database, { untouched }: Before, installation: Installation): Promise<void> {
   const outdated = await rows<{ name: string; keys: Filter['keys'] | null }>(
     db,
-    `select pubname as name, (select keys from meridian.filter where name = pubname) from ${PUBLICATIONS}
+    `with restamped as (update meridian.stamp set own = meridian.stamp_of(name) where name = any($1))
+     select pubname as name, (select keys from meridian.filter where name = pubname) from ${PUBLICATIONS}
        and array(select prrelid from pg_publication_rel where prpubid = pg_publication.oid order by 1)
         <> array(select relation::oid from meridian.listed_table where tenant_column is not null order by 1)`,
+    [untouched],
   )
-  for (const { name, keys } of outdated) await publish(db, name, keys ?? undefined)
-  await db.query(`select meridian.announce(pubname, meridian.stamp_of(pubname)) from ${PUBLICATIONS}`)
+  const published = outdated.map(({ name, keys }) => {
+    const conditions = keys === null ? 'null' : quoteText(JSON.stringify(conditionsOf(installation, keys)))
+    return `select meridian.publish(${quoteText(name)}, ${conditions});`
+  })
+  await db.query(
+    `${published.join('')} select meridian.announce(pubname, meridian.stamp_of(pubname)) from ${PUBLICATIONS}`,
+  )
 }

@@ -23,7 +23,7 @@ export async function lockPublications(db: Database): Promise<void> {
 }
 
 /** The row filter for each name of a tenant column. */
-function conditionsOf(own: Installation, keys: readonly KeyRange[]): Record<string, string> {
+export function conditionsOf(own: Installation, keys: readonly KeyRange[]): Record<string, string> {
   const columns = new Set(copiedTables(own).map(({ column }) => column))
   return Object.fromEntries([...columns].map((column) => [column, rangesCondition(own.keyType, column, keys)]))
 }

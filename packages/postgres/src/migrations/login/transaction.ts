@@ -5,7 +5,7 @@ import { finishSql, settingsSql } from '../../agent/migration/journal.ts'
 import type { TransactionJournal } from '../../agent/migration/journal.ts'
 import { leaveRecord, openRecord, prepareRecord, undoRecord } from '../../agent/migration/record.ts'
 import { lendSql } from '../../agent/migration/sequences.ts'
-import { OWN_SETTINGS, settle } from '../../agent/migration/settle.ts'
+import { OWN_SETTINGS, settle, settleLike } from '../../agent/migration/settle.ts'
 import type { Decision } from '../../agent/migration/settle.ts'
 import { errorIn, queryOf } from '../../agent/migration/wire.ts'
 import type { Wire } from '../../agent/migration/wire.ts'
@@ -181,13 +181,18 @@ export class Transaction {
     await Promise.all(this.#checks)
     const before = await Promise.all(this.#before)
     const beforeOf = (member: Member): Before => before[members.indexOf(member)] ?? assertNever()
-    const [decisions = []] = await this.#inEach([members[0]], async (db, lead) => {
+    const [lead] = members
+    const { decisions, settled } = await this.#inEach([lead], async (db) => {
       await db.query(OWN_SETTINGS)
-      return decide(db, beforeOf(lead))
-    })
+      const decided = await decide(db, beforeOf(lead))
+      await this.#assertOwnIds(db, beforeOf(lead))
+      return { decisions: decided, settled: await settle(db, beforeOf(lead), decided, lead.offset) }
+    }).then(([done]) => done ?? assertNever())
     const found = await this.#inEach(members, async (db, member) => {
-      await this.#assertOwnIds(db, beforeOf(member))
-      await settle(db, beforeOf(member), decisions, member.offset)
+      if (member !== lead) {
+        await this.#assertOwnIds(db, beforeOf(member))
+        await settleLike(db, beforeOf(member), decisions, member.offset, settled)
+      }
       return { written: await readWritten(db, beforeOf(member)), tables: await tableDigests(db) }
     })
     const compared = await this.#compare(found, beforeOf(members[0]))
