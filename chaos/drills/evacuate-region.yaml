@@ -1,5 +1,6 @@
 name: evacuate-region
 description: All ranges leave a region by planned transfers, and come back. Writes pause shortly, and none is lost.
+workload: { kind: auto }
 objectives: { recoveryTime: 5s, takeovers: 0 }
 steps:
   - wait: 5s

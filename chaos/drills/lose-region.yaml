@@ -2,7 +2,7 @@ name: lose-region
 description: A region is lost. Its standbys take over, and it gets its ranges back when it returns.
 # The region under test. In a lab, $follower is one without the global leader.
 region: $follower
-workload: { kind: registers, rate: 27, from: all }
+workload: { kind: auto, rate: 27, from: all }
 objectives:
   recoveryTime: 20s
   lostWrites: declared

@@ -15,7 +15,7 @@ export { readOutage } from './outage-report.ts'
 /** @internal */
 export type { OutageReport } from './outage-report.ts'
 /** @internal */
-export { OUTCOME_TITLES, outageSummary, outcomeRows } from './print/outages.ts'
+export { OUTCOME_TITLES, outageReportLines, outageSummary, outcomeRows } from './print/outages.ts'
 export { findPlaces } from './place.ts'
 export type { Place } from './place.ts'
 export { openTls } from './open-tls.ts'

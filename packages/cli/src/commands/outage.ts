@@ -8,7 +8,7 @@ import { connect } from '../connection.ts'
 import { persistently } from '../following.ts'
 import { readOutage } from '../outage-report.ts'
 import type { OutageReport } from '../outage-report.ts'
-import { outageLines, reportLines, STALE } from '../print/outages.ts'
+import { outageLines, outageReportLines, STALE } from '../print/outages.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
 import { wholeNumber } from '../whole-number.ts'
@@ -95,7 +95,7 @@ async function showOutage(context: CommandContext, region: RegionId | undefined,
     () =>
       reports.length === 0
         ? [stale ? STALE : 'no such outage is known']
-        : reports.flatMap((report, at) => [...(at > 0 ? [''] : []), ...reportLines(report, terminal.layout)]),
+        : reports.flatMap((report, at) => [...(at > 0 ? [''] : []), ...outageReportLines(report, terminal.layout)]),
   )
   if (reports.some(({ more }) => more)) terminal.note('there are more tenants: raise --limit')
   if (stale || reports.some((each) => each.ongoing || each.lostTransactions === null || each.gaps.length > 0))

@@ -59,7 +59,8 @@ export function outageSummary(report: OutageReport): string[] {
   ].map((line) => printable(line))
 }
 
-export function reportLines(report: OutageReport, layout: Layout): string[] {
+/** @internal */
+export function outageReportLines(report: OutageReport, layout: Layout): string[] {
   const rows = outcomeRows(report)
   const columns = OUTCOME_TITLES.map((title) =>
     title === 'pause' || title === 'lost' ? { title, align: 'right' as const } : { title, wrap: title !== 'state' },

@@ -7,19 +7,21 @@ import { stepText } from '../file/step-kinds.ts'
 import { Cluster } from '../run/cluster.ts'
 import { stepFor } from '../run/play-step.ts'
 import { obstaclesTo, predictionOf, refusalsOf, regionUnderTest, whatIf, whyNotInLab } from '../run/preflight.ts'
+import { withWorkloadFor } from '../workload/choose-workload.ts'
 import type { RunOptions } from './drill-run.ts'
 import { labelOf, venueOf } from './drill-venue.ts'
 
 export async function check(context: CommandContext, named: string, options: RunOptions, labs?: Labs): Promise<void> {
   const { terminal, signal } = context
-  const { drill } = await readDrill(named, options.set)
+  const { drill: written } = await readDrill(named, options.set)
   const venue = options.lab === true ? 'new lab' : await venueOf(context)
   const terms = {
     isLab: venue === 'new lab' || (venue === 'running lab' && labs !== undefined),
     acceptLoss: options.acceptLoss === true,
   }
-  const obstacles = refusalsOf(drill, terms)
+  const obstacles = refusalsOf(written, terms)
   await using cluster = venue === 'new lab' ? undefined : await Cluster.open(context)
+  const drill = await withWorkloadFor(context, written, cluster)
   const isKnown = cluster !== undefined && (terms.isLab || drill.region !== '$follower')
   const region = isKnown ? await regionUnderTest(drill, cluster, signal) : undefined
   const predicted = cluster && region && predictionOf(await whatIf(cluster, region, signal))
@@ -41,6 +43,7 @@ export async function check(context: CommandContext, named: string, options: Run
       name: drill.name,
       cluster: label,
       region: region ?? null,
+      workload: drill.workload.kind,
       steps,
       predictedRecoveryMs: leastMs,
       obstacles,

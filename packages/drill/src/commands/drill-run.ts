@@ -14,6 +14,7 @@ import { resultLines } from '../result/result-lines.ts'
 import { refusalsOf } from '../run/preflight.ts'
 import { runDrill } from '../run/run-drill.ts'
 import type { DrillOrder } from '../run/run-drill.ts'
+import { withWorkloadFor } from '../workload/choose-workload.ts'
 import { check } from './drill-check.ts'
 import { labelOf, venueOf } from './drill-venue.ts'
 
@@ -96,7 +97,7 @@ export async function run(context: CommandContext, given: readonly string[], opt
 }
 
 async function inNewLab(context: CommandContext, order: DrillOrder, labs: Labs, basePort: number | undefined) {
-  const { drill } = order
+  const drill = await withWorkloadFor(context, order.drill)
   const dataDir = await mkdtemp(join(tmpdir(), 'meridian-drill-'))
   let isKept = false
   try {
@@ -108,7 +109,7 @@ async function inNewLab(context: CommandContext, order: DrillOrder, labs: Labs, 
       { ...drill.lab, dataDir, postgres: drill.workload.kind === 'postgres', basePort },
       there,
     )
-    const result = await runDrill(there, { ...order, inLab: labs.faults(dataDir), stores: lab.regions })
+    const result = await runDrill(there, { ...order, drill, inLab: labs.faults(dataDir), stores: lab.regions })
     isKept = result.verdict === 'failed'
     if (isKept) context.terminal.note(`the logs of the lab are kept in ${dataDir}`)
     return result

@@ -21,7 +21,7 @@ export function addWorkloadCommand(program: Command): void {
         'times without writes, checks what is stored, and removes its ranges. Exits with 6 if a claim is not valid. With --json ' +
         'it prints one document per line.',
     )
-    .argument('[program...]', 'with --kind command: your program and its arguments, after --')
+    .argument('[program...]', 'with --kind command or postgres: your program and its arguments, after --')
     .addOption(
       new Option('--kind <kind>', 'what to write').choices(['registers', 'postgres', 'command']).default('registers'),
     )

@@ -39,6 +39,8 @@ export interface StartedFault {
   readonly note: string
   /** Of a silence: what the standbys lacked when it began. A real loss of the region would have lost that. */
   readonly lag?: { readonly writes: number | null; readonly ms: number | null }
+  /** An effect that it has seen itself, for people. */
+  readonly proof?: string
   /** Resolves with the reason if the fault ends before its time and without `end`, as when one of its processes restarts. */
   readonly lapsed?: Promise<string>
   /** Idempotent. Resolves when what was hit runs again. */

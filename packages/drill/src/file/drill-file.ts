@@ -92,6 +92,7 @@ export const CONDITIONS = [
   'new-global-leader',
   'writes-stop',
   'standby-again',
+  'copies-follow',
   'operations-ended',
 ] as const
 
@@ -117,6 +118,10 @@ export const STEPS = {
   ),
   flap: mapping({ ...link, every: duration.pipe(z.number().min(100)) }).describe('Cuts and heals in turn. Lab only.'),
   delay: mapping({ ...link, by: duration }).describe('Adds to the round trip. Lab only.'),
+  'fill-slot': mapping(lasting).describe("The replication slots of the region's database lose their WAL. Lab only."),
+  'halt-migration': mapping(lasting).describe(
+    'A migration halts at a long transaction in this region. Its end rolls the version back. Lab only.',
+  ),
   transfer: mapping({
     to: region.default('$heir'),
     until: z.enum(['begun', 'frozen', 'ended']).default('ended'),
@@ -146,16 +151,19 @@ const step = mapping(STEPS)
   .transform((found) => Object.entries(found).map(([word, value]) => ({ name: word, with: value }))[0] as Step)
 
 export const workloadSpec = mapping({
-  kind: z.enum(['registers', 'postgres', 'command']).default('registers'),
+  kind: z
+    .enum(['registers', 'postgres', 'command', 'auto'])
+    .default('registers')
+    .describe('auto: postgres on a cluster with PostgreSQL, else registers.'),
   rate: z.number().min(1).max(RATE_MAX).default(27).describe('Writes per second, of all clients together.'),
   from: z
     .union([z.literal('all'), z.array(regionOr(['$region'])).min(1)], { error: 'write all, or a list of regions' })
     .default('all')
     .describe('The regions that have a client.'),
-  command: command.optional().describe('Of the kind command: the program and its arguments.'),
+  command: command.optional().describe('Your program and its arguments. With postgres or auto, it gets a proxy.'),
 }).refine(
-  (spec) => (spec.kind === 'command') === (spec.command !== undefined),
-  'kind: command and the field command go together',
+  ({ kind, command: program }) => kind !== (program === undefined ? 'command' : 'registers'),
+  'kind: command and the field command go together; on PostgreSQL, write kind: postgres',
 )
 
 export type WorkloadSpec = z.output<typeof workloadSpec>
@@ -183,6 +191,11 @@ export const drillFile = mapping({
     failedWrites: count.optional().describe('Most writes that fail, or whose outcome is unknown.'),
     takeovers: count.optional().describe('Most takeovers of regions.'),
   }).prefault({}),
+  check: mapping({ command, every: duration.pipe(z.number().min(100)).prefault('5s') })
+    .optional()
+    .describe(
+      'Your program that passes with exit code 0, or cannot tell now with 75. Any other stops and fails the drill.',
+    ),
   stopIf: z
     .array(mapping({ unavailable: mapping({ outside: region.optional(), for: duration }) }))
     .max(10)

@@ -7,7 +7,7 @@ import type { Problem } from '@meridian/deploy'
 import { isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import { drillFile } from './drill-file.ts'
 import type { Drill, StepName } from './drill-file.ts'
-import { isFault } from './step-kinds.ts'
+import { isFault, needsPostgres } from './step-kinds.ts'
 
 const CATALOGUE = join(HOME, 'chaos/drills')
 const EXTENSION = '.yaml'
@@ -78,10 +78,11 @@ const refused = (setting: string, why: string): MeridianError =>
 
 /** Steps that need an earlier one, or contradict themselves. */
 function misplacedSteps(raw: unknown): Problem[] {
-  const steps = drillFile.safeParse(raw).data?.steps ?? []
+  const { steps = [], workload } = drillFile.safeParse(raw).data ?? {}
   return steps.flatMap((step, at) => {
     const before: StepName[] = steps.slice(0, at).map(({ name }) => name)
     const problem = (message: string): Problem[] => [{ path: ['steps', at], message }]
+    if (needsPostgres(step) && workload?.kind !== 'postgres') return problem('it needs workload: { kind: postgres }')
     if (step.name === 'merge' && !before.includes('split')) return problem('put a step split before merge')
     const target: Readonly<Record<string, unknown>> = typeof step.with === 'object' ? step.with : {}
     const { process, zone, node, from, region } = target

@@ -1,18 +1,30 @@
 import { formatMs } from '@meridian/topology'
 import type { Step, StepName } from './drill-file.ts'
 
-const LAB_ONLY: readonly StepName[] = ['kill', 'pause', 'fill-disk', 'jump-clock', 'cut', 'flap', 'delay']
+const OF_POSTGRES: readonly StepName[] = ['fill-slot', 'halt-migration']
+const LAB_ONLY: readonly StepName[] = [
+  ...OF_POSTGRES,
+  'kill',
+  'pause',
+  'fill-disk',
+  'jump-clock',
+  'cut',
+  'flap',
+  'delay',
+]
 const FAULTS: readonly StepName[] = [...LAB_ONLY, 'lose', 'silence', 'isolate', 'crash', 'evacuate', 'run']
 
 export const isFault = (name: StepName): boolean => FAULTS.includes(name)
 
 export const needsLab = ({ name }: Step): boolean => LAB_ONLY.includes(name)
 
+export const needsPostgres = ({ name }: Step): boolean => OF_POSTGRES.includes(name)
+
 /** Whether a step is about all processes or all links of its region. */
 export function isWhole(step: Step): boolean {
   if (step.name === 'run') return step.with.cutsOff
   if (typeof step.with !== 'object' || !isFault(step.name)) return false
-  if (['evacuate', 'delay', 'jump-clock'].includes(step.name)) return false
+  if (['evacuate', 'delay', 'jump-clock', ...OF_POSTGRES].includes(step.name)) return false
   return !['process', 'zone', 'node', 'from'].some((part) => part in step.with)
 }
 
@@ -54,6 +66,9 @@ export function stepText(step: Step, named: (region: string) => string = (region
     case 'silence':
     case 'evacuate':
       return `${step.name} ${named(step.with.region)}`
+    case 'fill-slot':
+    case 'halt-migration':
+      return `${step.name} in ${named(step.with.region)}`
     case 'isolate':
     case 'crash':
     case 'kill':

@@ -115,12 +115,13 @@ const trendOf = (a: number, b: number, noise: number): Trend =>
 function noiseOf(name: MeasureName, smaller: number, reports: readonly ComparedReport[]): number {
   if (name === 'takeovers') return 0
   // Losses depend on the writes that were on their way. But the first loss is news.
-  if (name === 'lostWrites') return smaller === 0 ? 0 : Math.max(NOISE_WRITES, smaller * NOISE_SHARE)
+  if (name === 'lostWrites' || name === 'lostTransactions')
+    return smaller === 0 ? 0 : Math.max(NOISE_WRITES, smaller * NOISE_SHARE)
   if (name === 'failedWrites') return Math.max(NOISE_WRITES, smaller * NOISE_SHARE)
   const taken = reports.every(({ objectives }) =>
     objectives.some((each) => each.name === 'takeovers' && (each.measured ?? 0) > 0),
   )
-  const floorMs = name === 'recoveryTime' && taken ? TAKEOVER_NOISE_MS : NOISE_MS
+  const floorMs = (name === 'recoveryTime' || name === 'tenantPause') && taken ? TAKEOVER_NOISE_MS : NOISE_MS
   return Math.max(floorMs, smaller * NOISE_SHARE, ...reports.map(({ baseline }) => baseline.gapMs ?? 0))
 }
 

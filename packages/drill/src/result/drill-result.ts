@@ -1,4 +1,5 @@
 import { EXIT_CODES } from '@meridian/cli'
+import type { OutageReport } from '@meridian/cli'
 import type { DrillBegunEvent, DrillFaultEvent, SeenEvent } from '@meridian/history'
 import type { JudgedClaim } from '@meridian/history/checkers'
 import type { Drill, StepName } from '../file/drill-file.ts'
@@ -46,6 +47,8 @@ export const MEASURES = [
   'lostAge',
   'failedWrites',
   'takeovers',
+  'tenantPause',
+  'lostTransactions',
 ] as const
 export type MeasureName = (typeof MEASURES)[number]
 
@@ -138,6 +141,10 @@ export interface DrillResult {
   readonly writes: Readonly<Record<'acknowledged' | 'failed' | 'unknown' | 'excused', number>>
   /** The oldest first. Null if the stored data was not read. */
   readonly lost: readonly LostWriteResult[] | null
+  /** The real tenants on PostgreSQL, for each outage that the drill caused. Null if the servers did not tell. */
+  readonly outages: readonly OutageReport[] | null
+  /** The workload only asked the fence, and wrote no rows. `writes` counts these questions. */
+  readonly probed: boolean
   readonly faults: readonly FaultResult[]
   readonly steps: readonly StepResult[]
   readonly claims: readonly JudgedClaim[]

@@ -1,6 +1,7 @@
 import { changesOf, changesSomething } from './course.ts'
 import type { Course } from './course.ts'
 import type { DrillResult, Objective } from './drill-result.ts'
+import { tenantMeasures } from './real-tenants.ts'
 import { counted, MEASURE_TITLES, objectiveTexts, sentence, timeText } from './words.ts'
 
 type Findings = Omit<DrillResult, 'verdict' | 'why'>
@@ -83,7 +84,11 @@ function missText(objective: Objective): string {
   return `${found}, and the objective is ${limit}`
 }
 
-function passText({ recoveryMs, lost }: Findings): string {
+function passText({ recoveryMs, lost, probed, outages }: Findings): string {
+  if (probed) {
+    const listed = `the quarantine lists ${counted(tenantMeasures(outages).lost ?? 0, 'lost transaction')}`
+    return recoveryMs === null ? listed : `the fence was closed for at most ${timeText(recoveryMs)}, and ${listed}`
+  }
   const count = lost?.length ?? 0
   const loss =
     count === 0

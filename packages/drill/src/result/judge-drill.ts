@@ -1,8 +1,10 @@
+import { eventsOf } from '@meridian/history'
 import type { HistoryEvent } from '@meridian/history'
 import { stepText } from '../file/step-kinds.ts'
 import { judgeWorkload } from '../workload/judge-workload.ts'
 import type { LostWrite } from '../workload/judge-workload.ts'
 import type { TimedWrite } from '../workload/timed-write.ts'
+import { NO_LOSS } from '../workload/workload-claim.ts'
 import { changesOf, courseOf, overlap } from './course.ts'
 import type { Course } from './course.ts'
 import { RESULT_FORMAT, RESULT_VERSION } from './drill-result.ts'
@@ -14,6 +16,7 @@ import { objectivesOf } from './objectives.ts'
 import { pausesOf, quantile, worstOf } from './pauses.ts'
 import type { Pauses } from './pauses.ts'
 import { phasesOf } from './phases.ts'
+import { outagesOf } from './real-tenants.ts'
 import { signsOf } from './signs.ts'
 import { storeClaims } from './store-claims.ts'
 
@@ -21,6 +24,7 @@ const INTERVALS_MAX = 200
 const INTERVAL_MS_MIN = 500
 /** A write that waits out an outage is acknowledged too. The timeline must not show it as served. */
 const PROMPT_MS_MIN = 1000
+const UNREAD = { claim: 'no-loss', says: NO_LOSS, why: 'without the table meridian_drill, the workload writes no rows' }
 
 /**
  * The verdict and the measures of a drill. The same history always gives the same result.
@@ -41,6 +45,8 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
   const recovery = recoveryOf(course, pauses)
   const lost = wasRead ? lostOf(course, workload.lost) : null
   const writes = countWrites(course, pauses)
+  const outages = course.cutShort && begun.drill.workload.kind === 'postgres' ? null : outagesOf(history)
+  const probed = eventsOf(history, 'drill.workload')[0]?.probes === true
   const findings = {
     recoveryMs: recovery === null || recovery.open ? null : recovery.ms,
     run: {
@@ -59,7 +65,7 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
       witnessed,
     },
     drill: begun.drill,
-    objectives: objectivesOf(course, pauses, { recovery, lost, writes }),
+    objectives: objectivesOf(course, pauses, { recovery, lost, writes, outages, probed }),
     recovery,
     pairs: pairsOf(course, pauses),
     baseline: {
@@ -68,10 +74,12 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
     },
     writes,
     lost,
+    outages,
+    probed,
     faults: faultsOf(course, pauses),
     steps: stepsOf(course),
     claims: [...workload.claims, ...stores.claims],
-    notJudged: stores.notJudged,
+    notJudged: [...(probed ? [UNREAD] : []), ...stores.notJudged],
     changes: course.seen.map(({ t, what, subject, from, to }) => ({ atMs: msAt(t), what, subject, from, to })),
     load: loadOf(course),
   }

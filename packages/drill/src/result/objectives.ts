@@ -5,12 +5,13 @@ import type { DrillResult, MeasureName, Objective } from './drill-result.ts'
 import { longestOf } from './gaps.ts'
 import { controlGaps, worstOf } from './pauses.ts'
 import type { Pauses } from './pauses.ts'
+import { tenantMeasures } from './real-tenants.ts'
 
 /** Each measure beside its objective, if the drill has one, and beside what `region what-if` predicted. */
 export function objectivesOf(
   course: Course,
   { pairs }: Pauses,
-  { recovery, lost, writes }: Pick<DrillResult, 'recovery' | 'lost' | 'writes'>,
+  { recovery, lost, writes, outages, probed }: Pick<DrillResult, 'recovery' | 'lost' | 'writes' | 'outages' | 'probed'>,
 ): readonly Objective[] {
   const { objectives: wanted } = course.begun.drill
   const takeovers = takeoversOf(course)
@@ -42,6 +43,8 @@ export function objectivesOf(
   const failback = worstOf(pairs.flat(), 'failback')
   const control = controlGaps(course)?.gaps
   const oldestMs = lost?.reduce((most, { ageMs }) => Math.max(most, ageMs), 0) ?? null
+  const tenants = tenantMeasures(outages)
+  const isHit = outages?.length !== 0
   return [
     pause('recoveryTime', wanted.recoveryTime, recovery, predicted?.unavailableMs),
     ...(failback === undefined ? [] : [pause('failbackPause', wanted.recoveryTime, failback)]),
@@ -54,9 +57,16 @@ export function objectivesOf(
             control?.find(({ open }) => open) ?? longestOf(control ?? []),
           ),
         ]),
-    row('lostWrites', 'count', wanted.lostWrites, lost?.length ?? null, predicted?.lagWrites),
-    row('lostAge', 'ms', wanted.lostAge, oldestMs, predicted?.lagMs),
+    ...(probed ? [] : [row('lostWrites', 'count', wanted.lostWrites, lost?.length ?? null, predicted?.lagWrites)]),
+    ...(probed && wanted.lostAge === undefined
+      ? []
+      : [row('lostAge', 'ms', wanted.lostAge, oldestMs, predicted?.lagMs)]),
     row('failedWrites', 'count', wanted.failedWrites, writes.failed + writes.unknown),
     row('takeovers', 'count', wanted.takeovers, takeovers),
+    ...(isHit ? [row('tenantPause', 'ms', wanted.recoveryTime, tenants.pauseMs, null, tenants.isStopped)] : []),
+    // The quarantine also lists commits that nobody saw acknowledged. So a workload that knows its own is the better judge.
+    ...(isHit || probed
+      ? [row('lostTransactions', 'count', probed ? wanted.lostWrites : undefined, tenants.lost)]
+      : []),
   ]
 }

@@ -20,13 +20,19 @@ const time = z.number().min(0).max(1e19)
 const figure = z.number().nullable()
 const sent = { client: text, t0: time, status: z.enum(['ok', 'failed', 'unknown']) }
 const limit = z.number().optional()
+const textsNamed = (...names: readonly string[]) => Object.fromEntries(names.map((name) => [name, text]))
+const outcome = z.object({
+  ...textsNamed('tenant', 'state', 'owner', 'why', 'brokenRule'),
+  pauseMs: figure,
+  lostTransactions: figure,
+})
 
 /** What the measures rely on. A checker that cannot read its events makes its claim unknown. */
 const SHAPES: Partial<Record<EventKind, z.ZodType>> = {
   write: z.object({ ...sent, key: text }),
   txn: z.object({ ...sent, tenant: text, id: text }),
   'drill.begin': z.object({
-    ...Object.fromEntries(['id', 'region', 'cluster', 'requester', 'reason'].map((name) => [name, text])),
+    ...textsNamed('id', 'region', 'cluster', 'requester', 'reason'),
     startedAt: z.iso.datetime(),
     setting: z.enum(['lab', 'deployment']),
     regions: texts,
@@ -59,6 +65,7 @@ const SHAPES: Partial<Record<EventKind, z.ZodType>> = {
     hit: texts,
     note: text,
     lag: z.object({ writes: figure, ms: figure }).optional(),
+    proof: text.optional(),
   }),
   'drill.seen': z.object({
     what: z.enum(['owner', 'leader', 'global-leader', 'region', 'operation', 'health']),
@@ -67,6 +74,20 @@ const SHAPES: Partial<Record<EventKind, z.ZodType>> = {
     to: text,
   }),
   'drill.commit': z.object({ t0: time, ok: z.boolean() }),
+  'drill.program': z.object({ role: text, region: text, t0: time, outcome: text, how: text, output: text }),
+  'drill.outage': z.object({
+    report: z
+      .object({
+        ...textsNamed('keyspace', 'region', 'cause', 'lostUnknown'),
+        sinceWallMs: z.number().min(0).max(1e15),
+        lostTransactions: figure,
+        longestPauseMs: figure,
+        gaps: texts,
+        home: outcome.nullable(),
+        tenants: z.array(outcome),
+      })
+      .nullable(),
+  }),
   'drill.end': z.object({ outcome: z.enum(['completed', 'failed', 'stopped']), why: text }),
 }
 

@@ -1,6 +1,7 @@
-import { printable, tableLines, wrapText } from '@meridian/cli'
+import { outageReportLines, printable, tableLines, wrapText } from '@meridian/cli'
 import type { Layout, Tone } from '@meridian/cli'
 import type { DrillResult, Objective } from './drill-result.ts'
+import { worstTenants } from './real-tenants.ts'
 import {
   baselineWarnings,
   counted,
@@ -14,6 +15,7 @@ import {
 
 const TONES: Readonly<Record<Objective['status'], Tone>> = { met: 'good', missed: 'bad', unknown: 'bad', none: 'plain' }
 const SIGNS_SHOWN = 2
+const TENANTS_SHOWN = 10
 
 /** The result for a terminal. The verdict comes last, where the eye is. */
 export function resultLines(result: DrillResult, layout: Layout): string[] {
@@ -63,6 +65,13 @@ export function resultLines(result: DrillResult, layout: Layout): string[] {
   return [
     ...tableLines(columns, rows, layout),
     '',
+    ...(result.outages ?? []).flatMap((report) => [
+      ...outageReportLines(worstTenants(report, TENANTS_SHOWN), layout),
+      ...(report.tenants.length > TENANTS_SHOWN
+        ? [`The report has ${report.tenants.length - TENANTS_SHOWN} more.`]
+        : []),
+      '',
+    ]),
     ...notes.flatMap(wrapped),
     '',
     ...wrapped(`${verdict.toUpperCase()}: ${result.drill.name} in ${result.run.region}. ${result.why}`).map((line) =>

@@ -35,6 +35,7 @@ export function signsOf(fault: Fault, course: Course, pauses: Pauses): readonly 
   const during = { from: fault.t0, to: Math.min(fault.t + AFTER_NS, next?.from ?? Infinity) }
   const moves = movesOf(course, fault)
   return [
+    ...(fault.proof === undefined ? [] : [fault.proof]),
     ...changeSigns(fault, course, during, moves),
     ...gapSigns(course, pauses, during, moves),
     ...errorSigns(course, during, moves),

@@ -20,6 +20,8 @@ export const MEASURE_TITLES: Readonly<Record<MeasureName, string>> = {
   lostAge: 'age of the oldest lost write (RPO)',
   failedWrites: 'failed writes',
   takeovers: 'takeovers',
+  tenantPause: 'longest pause of a tenant',
+  lostTransactions: 'lost transactions',
 }
 
 export const valueText = (value: number, unit: Objective['unit']): string =>

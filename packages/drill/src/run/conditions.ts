@@ -3,6 +3,7 @@ import { counted, formatMs, isMeridianError, MeridianError } from '@meridian/top
 import type { RegionId } from '@meridian/topology'
 import type { CONDITIONS } from '../file/drill-file.ts'
 import { PATIENCE_MS } from '../wait-until.ts'
+import { whatIf } from './preflight.ts'
 import type { Stage } from './stage.ts'
 
 const NS_PER_MS = 1e6
@@ -57,6 +58,16 @@ const LACKS: Readonly<Record<Condition, Lack>> = {
   'new-global-leader': ({ observer, before }) =>
     changed('global leader', before.globalLeader, observer.last('global-leader')),
   'standby-again': (stage, _, signal) => whyNotBack(stage, stage.regions.$region, signal),
+  'copies-follow': async ({ cluster, recorder, regions: { $region } }, since, signal) => {
+    const waitedMs = (recorder.now() - since) / NS_PER_MS
+    const { ranges } = await whatIf(cluster, $region, signal)
+    // Reference nodes tell no lag in time.
+    const late = ranges.find(
+      ({ range, target, trouble, lagMs = range?.pool ? Infinity : 0 }) =>
+        target === '' || trouble !== undefined || lagMs > waitedMs,
+    )
+    return late && (late.trouble?.why ?? `a standby of ${$region} has not caught up: ${late.why}`)
+  },
   'operations-ended': ({ observer }) => {
     const running = [...observer.operations.values()].find(({ ended }) => !ended)
     return running && `${running.kind} ${running.operation} is in phase ${running.phase}`
@@ -84,7 +95,7 @@ export async function until(stage: Stage, condition: Condition, signal: AbortSig
     {
       clock,
       signal,
-      everyMs: condition === 'standby-again' ? ASK_EVERY_MS : LOOK_EVERY_MS,
+      everyMs: condition === 'standby-again' || condition === 'copies-follow' ? ASK_EVERY_MS : LOOK_EVERY_MS,
       onWait: (seen, waitedMs) => terminal.progress(`${formatMs(waitedMs)}: ${seen ?? ''}`),
     },
   )

@@ -56,7 +56,7 @@ export class OpenFaults {
     if (order.whole) this.#taken.add(order.region)
     const t0 = this.#recorder.now()
     const started = await begin()
-    const { hit, note, lag } = started
+    const { hit, note, lag, proof } = started
     const on = this.#recorder.now()
     const timer = new AbortController()
     const finish = async (): Promise<void> => {
@@ -65,7 +65,16 @@ export class OpenFaults {
         await started.end(AbortSignal.timeout(END_MS_MAX))
       } finally {
         this.#open.delete(open)
-        this.#recorder.record({ kind: 'drill.fault', ...told, t0, on, hit, note, ...(lag && { lag }) })
+        this.#recorder.record({
+          kind: 'drill.fault',
+          ...told,
+          t0,
+          on,
+          hit,
+          note,
+          ...(lag && { lag }),
+          ...(proof && { proof }),
+        })
       }
     }
     let ended: Promise<void> | undefined

@@ -1,9 +1,10 @@
-import { counted, MeridianError } from '@meridian/topology'
+import { counted, keyspaceName, MeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import type { LabFault, Processes, StartedFault } from '../faults/fault.ts'
 import { startHook } from '../faults/hook.ts'
+import { fillSlots } from '../faults/lab-database.ts'
 import type { Step } from '../file/drill-file.ts'
-import { isWhole, stepText } from '../file/step-kinds.ts'
+import { isWhole, needsPostgres, stepText } from '../file/step-kinds.ts'
 import { until } from './conditions.ts'
 import { changeBounds, moveRegion, transfer } from './moves.ts'
 import type { Stage } from './stage.ts'
@@ -52,7 +53,7 @@ export async function playStep(stage: Stage, step: Step, signal: AbortSignal): P
       before.leader = observer.last('leader', regions.$region)
       before.globalLeader = observer.last('global-leader')
       const begin = await faultOf(stage, step, region, signal)
-      stage.cluster.avoid(region)
+      if (!needsPostgres(step)) stage.cluster.avoid(region)
       return faults.start({ fault: step.name, says, region, whole: isWhole(step), forMs }, begin)
     }
   }
@@ -87,6 +88,14 @@ async function faultOf(
         words.map((word) => roleOf(stage, word)),
       )
       return () => startHook({ command: command ?? [], undo: undo ?? [], region, forMs }, signal)
+    }
+    case 'fill-slot':
+      return () => fillSlots(stage.context, region, signal)
+    case 'halt-migration': {
+      // It loads PostgreSQL's parser.
+      const { haltMigration } = await import('../faults/halt-migration.ts')
+      const keyspace = keyspaceName(stage.workload.layout.keyspace)
+      return () => haltMigration(stage.context, stage.cluster, { keyspace, region }, signal)
     }
     case 'kill':
     case 'pause':

@@ -19,16 +19,19 @@ import { HISTORY_FILE } from '../result/drill-result.ts'
 import type { DrillResult } from '../result/drill-result.ts'
 import { writeReports } from '../result/write-reports.ts'
 import { waitUntil } from '../wait-until.ts'
+import { withWorkloadFor } from '../workload/choose-workload.ts'
 import { openWorkload, removeWorkload } from '../workload/open-workload.ts'
 import type { Workload } from '../workload/workload.ts'
 import { Cluster } from './cluster.ts'
 import { until } from './conditions.ts'
 import { Observer } from './observer.ts'
 import { OpenFaults } from './open-faults.ts'
+import { underCheck } from './own-check.ts'
 import { keepProbing, playDrill } from './play-drill.ts'
 import { stepFor } from './play-step.ts'
 import { obstaclesTo, predictionOf, regionsHit, regionUnderTest, whatIf } from './preflight.ts'
 import { Pulse } from './pulse.ts'
+import { watchOutages } from './real-tenants.ts'
 import type { Stage } from './stage.ts'
 
 /** Writes without a fault, to compare with, ms. */
@@ -60,9 +63,10 @@ export interface DrillOrder {
  *
  * @throws MeridianError if it cannot begin. From its first step on, it has a result.
  */
-export async function runDrill(context: CommandContext, order: DrillOrder): Promise<DrillResult> {
-  const { drill, folder, acceptLoss, inLab } = order
+export async function runDrill(context: CommandContext, given: DrillOrder): Promise<DrillResult> {
   await using cluster = await Cluster.open(context)
+  const order = { ...given, drill: await withWorkloadFor(context, given.drill, cluster) }
+  const { drill, folder, acceptLoss, inLab } = order
   const region = await regionUnderTest(drill, cluster, context.signal)
   cluster.avoid(region)
   const isLab = inLab !== undefined
@@ -163,11 +167,16 @@ async function record(context: CommandContext, order: DrillOrder, begun: Begun):
   terminal.note(`starting the workload: ${spec.kind}, ${spec.rate} writes/s`)
   const places = [first, ...rest] as const
   await using workload = await openWorkload({ spec, id, places, from: [...new Set(clients)], seed, recorder, context })
+  const recordOutages = await watchOutages(context, cluster, recorder)
   await underLoad(context, order, begun, recorder, workload)
   if (signal.aborted) return recorder.events
   terminal.note('reading what is stored')
   try {
-    await workload.finish(signal)
+    try {
+      await workload.finish(signal)
+    } finally {
+      await recordOutages(signal)
+    }
     await witnesses?.finish(AbortSignal.any([signal, AbortSignal.timeout(WITNESS_END_MS_MAX)]))
   } catch (error) {
     // The servers may have ended the drill, which its next renewal shows.
@@ -227,5 +236,5 @@ async function underLoad(
   await until(stage, 'writes-again', signal)
   await clock.sleep(BASELINE_MS, signal)
   recorder.record(predictionOf(await whatIf(cluster, region, signal)))
-  return await playDrill(stage, stopping, outside)
+  await underCheck(stage, stop, outside, () => playDrill(stage, stopping, outside))
 }

@@ -4,6 +4,7 @@ import { verdictOf } from '@meridian/history/checkers'
 import type { JudgedClaim } from '@meridian/history/checkers'
 import { keyClaims } from './key-claims.ts'
 import { transactionClaims } from './postgres/transaction-claims.ts'
+import { programClaims } from './program-claims.ts'
 import { timedWrite } from './timed-write.ts'
 import type { TimedWrite } from './timed-write.ts'
 
@@ -26,6 +27,7 @@ export interface JudgedWorkload {
 export function judgeWorkload(history: readonly HistoryEvent[]): JudgedWorkload {
   const [layout] = eventsOf(history, 'drill.workload')
   if (layout === undefined) return { claims: [], lost: [] }
+  if (layout.probes === true) return { claims: programClaims(history), lost: [] }
   const judgement = eventsOf(history, 'txn').length > 0 ? transactionClaims(history) : keyClaims(history)
   const { events, lost, isListed } = judgement
   const claims = judgement.claims.flatMap(({ name, says, check, applies, excused }): JudgedClaim[] => {
@@ -36,7 +38,7 @@ export function judgeWorkload(history: readonly HistoryEvent[]): JudgedWorkload 
     return [{ claim: name, says, ...verdict, ...(isOpen && { verdict: 'unknown', why }) }]
   })
   return {
-    claims,
+    claims: [...claims, ...programClaims(history)],
     lost: lost
       .flatMap(({ event, key, declared }) => {
         const write = timedWrite(event, layout)

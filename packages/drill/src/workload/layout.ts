@@ -6,12 +6,14 @@ export function recordLayout(
   { recorder, id, places, from }: WorkloadOptions,
   keyspace: string,
   ranges: WorkloadEvent['ranges'],
+  probes = false,
 ): WorkloadEvent {
   const layout: WorkloadEvent = {
     kind: 'drill.workload',
     keyspace,
     ranges: ranges.map(({ prefix, owner }) => ({ prefix, owner })),
     clients: clientPlaces({ places, from }).map(({ region }) => ({ name: clientName(id, region), region })),
+    ...(probes && { probes }),
   }
   recorder.record(layout)
   return layout

@@ -18,7 +18,9 @@ export async function openWorkload(options: WorkloadOptions): Promise<Workload> 
   const stranger = options.from.find((region) => !regions.includes(region))
   if (stranger !== undefined)
     throw new MeridianError('REGION_UNKNOWN', `there is no region ${stranger}; the regions are: ${regions.join(', ')}`)
-  return { registers: openRegisters, postgres: openPostgres, command: openCommand }[options.spec.kind](options)
+  const { kind } = options.spec
+  if (kind === 'auto') throw new Error('assertion: no workload was chosen')
+  return { registers: openRegisters, postgres: openPostgres, command: openCommand }[kind](options)
 }
 
 /** Removes what the workload of this id has made, and nothing else. Idempotent. The nodes delete the data later. */

@@ -75,12 +75,12 @@ export async function runWorkload(
 }
 
 function specOf({ kind, rate }: RunOptions, command: readonly string[]): WorkloadSpec {
-  if ((kind === 'command') !== command.length > 0)
+  if (kind === (command.length === 0 ? 'command' : 'registers'))
     throw new MeridianError(
       'INVALID_ARGUMENT',
-      'a program goes with --kind command: --kind command -- PROGRAM ARGUMENTS',
+      'a program goes with --kind command or postgres: --kind command -- PROGRAM ARGUMENTS',
     )
-  const parsed = workloadSpec.safeParse({ kind, rate, ...(kind === 'command' && { command }) })
+  const parsed = workloadSpec.safeParse({ kind, rate, ...(command.length > 0 && { command }) })
   if (parsed.success) return parsed.data
   const told = parsed.error.issues.map(({ path, message }) => `${path.join('.')}: ${message}`)
   throw new MeridianError('INVALID_ARGUMENT', told.join('; '))

@@ -7,6 +7,8 @@ export type DrillEvent =
   | DrillFaultEvent
   | SeenEvent
   | GlobalCommitEvent
+  | ProgramEvent
+  | OutageEvent
   | DrillEndedEvent
 
 export interface DrillBegunEvent {
@@ -41,6 +43,8 @@ export interface WorkloadEvent {
   /** `owner`: at the start. It also names the range in a report. */
   readonly ranges: readonly { readonly prefix: string; readonly owner: string }[]
   readonly clients: readonly { readonly name: string; readonly region: string }[]
+  /** Its transactions only ask the fence, and write no rows. */
+  readonly probes?: boolean
 }
 
 /** What `region what-if` said about the region under test, before the first step. The worst of its ranges; null: not known. */
@@ -76,6 +80,8 @@ export interface DrillFaultEvent {
   readonly hit: readonly string[]
   readonly note: string
   readonly lag?: { readonly writes: number | null; readonly ms: number | null }
+  /** An effect that the fault itself has seen. */
+  readonly proof?: string
 }
 
 /**
@@ -103,6 +109,28 @@ export interface GlobalCommitEvent {
   readonly kind: 'drill.commit'
   readonly t0: number
   readonly ok: boolean
+}
+
+/** One run of a program of the user's, recorded at its end. */
+interface ProgramEvent {
+  readonly kind: 'drill.program'
+  readonly role: 'workload' | 'check'
+  /** Whose proxy it was given. */
+  readonly region: string
+  readonly t0: number
+  /** `unsure`: a check could not tell. `stopped`: by the runner. */
+  readonly outcome: 'ok' | 'failed' | 'unsure' | 'stopped'
+  /** Such as `exit code 3`. */
+  readonly how: string
+  /** Its end. */
+  readonly output: string
+}
+
+/** What the servers say about the tenants that an outage of the drill has hit. */
+interface OutageEvent {
+  readonly kind: 'drill.outage'
+  /** As `meridian outage show --json` has it. Null: they did not tell. */
+  readonly report: object | null
 }
 
 /** The workload has stopped sending. Only the final reads follow. */

@@ -97,6 +97,8 @@ const KINDS: Readonly<Record<EventKind, true>> = {
   'drill.fault': true,
   'drill.seen': true,
   'drill.commit': true,
+  'drill.program': true,
+  'drill.outage': true,
   'drill.end': true,
 }
 

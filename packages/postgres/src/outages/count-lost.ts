@@ -56,10 +56,11 @@ export async function countLost(
   const byKey = new Map<Key, { readonly tenant: string; readonly transactions: number }>()
   for (const { before, after, tenant, ids } of found) {
     const isOfIt = ({ generation }: { generation: number }): boolean => before < generation && generation <= after
+    // Without a successor, such an entry has the same generation twice.
+    if (ids.includes(UNLISTED) && taken.some(({ generation }) => before < generation && generation <= after + 1))
+      return { ...none, unknown: INCOMPLETE }
     const key = keyOrNone(local.keyType, tenant)
     if (tenant === null || key === undefined) {
-      if (ids.includes(UNLISTED) && taken.some(({ generation }) => before < generation && generation <= after + 1))
-        return { ...none, unknown: INCOMPLETE }
       if (taken.some(isOfIt))
         return { ...none, unknown: 'it cannot tell the tenant of each: see meridian quarantine list' }
       continue

@@ -26,6 +26,8 @@ import { ownedBy } from './find-outages.ts'
 import type { FoundOutage } from './find-outages.ts'
 
 export const ASK_MS = 1500
+/** A region that still ran this long after its last renewal has tried another, ms. */
+const RENEWAL_MS = 2500
 
 /** Keys that an outage hit, and what it means for each of their tenants. */
 export interface HitKeys extends KeyRange, Pick<HitTenant, 'state' | 'stayed' | 'why'> {
@@ -116,9 +118,9 @@ export async function findHit(
     ? stillThere(server, of, outage, setAside)
     : await waitedThere(server, outage, told.get(lost)?.kept.map(keysOf) ?? [], signal)
   const rest = [...unopened, ...stayed].filter(({ start }) => keysAt(opened, start) === undefined)
-  // A database that dies is noticed long before its region gives up the lease.
+  // The last mark tells better than the last renewal when a database died. But streams go on while a region is only silent.
   const lastMarkMs = opened.reduce((last, { taken }) => Math.max(last, taken?.markWallMs ?? 0), 0)
-  const sinceWallMs = Math.min(outage.sinceWallMs, lastMarkMs || Infinity)
+  const sinceWallMs = lastMarkMs > 0 && lastMarkMs < outage.sinceWallMs + RENEWAL_MS ? lastMarkMs : outage.sinceWallMs
   if (entry?.left === 0 && !outage.ongoing) silent.delete(lost)
   return { keys: [...opened, ...rest].toSorted(byStart), sinceWallMs, silent }
 }

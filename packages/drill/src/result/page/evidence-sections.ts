@@ -39,7 +39,7 @@ export function limitsSection({ notJudged, faults, run, baseline }: DrillResult)
   const items = [
     run.setting === 'lab'
       ? 'It ran in a lab on one machine. The figures of a deployment differ.'
-      : 'It measured only the ranges that it made for its own workload.',
+      : 'Its clients wrote only to the ranges of its own workload.',
     ...baselineWarnings(baseline),
     ...new Set(faults.filter((fault) => fault.note !== '').map((fault) => `Fault "${fault.says}": ${fault.note}`)),
     ...[...Map.groupBy(notJudged, ({ why }) => why)].map(

@@ -13,6 +13,7 @@ import {
 import { lostSection, objectivesSection, pairsSection, phasesSection } from './measure-sections.ts'
 import { note, section, SYMBOLS } from './parts.ts'
 import { REPORT_STYLE } from './report-style.ts'
+import { tenantsSection } from './tenants-section.ts'
 import { timeline } from './timeline.ts'
 
 const TITLES = { passed: 'Passed', failed: 'Failed', void: 'Void', stopped: 'Stopped' } as const
@@ -26,7 +27,8 @@ export function reportPage(raw: DrillResult): string {
     result.pairs.length === 0 ? null : section('Timeline', timeline(result)),
     phasesSection(result),
     pairsSection(result),
-    lostSection(result),
+    tenantsSection(raw),
+    result.probed ? null : lostSection(result),
     faultsSection(result),
     claimsSection(result),
     limitsSection(result),

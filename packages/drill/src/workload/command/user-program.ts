@@ -134,7 +134,7 @@ export class UserProgram implements AsyncDisposable {
 }
 
 /** Has the process group killed when this process ends. @returns kills it now; idempotent */
-function guarded(group: number): () => Promise<void> {
+export function guarded(group: number): () => Promise<void> {
   const guard = spawn('/bin/sh', ['-c', GUARD, 'guard', String(group)], {
     detached: true,
     stdio: ['pipe', 'ignore', 'ignore'],

@@ -4,7 +4,7 @@ import { MeridianError } from '@meridian/topology'
 
 /** The only table that the workload touches. An account is a row with an amount, a transfer a row without one. */
 const NAME = 'meridian_drill'
-const TABLE = `public.${NAME}`
+export const TABLE = `public.${NAME}`
 export const ACCOUNTS = 20
 const OPENING_AMOUNT = 1000
 export const TOTAL = ACCOUNTS * OPENING_AMOUNT
@@ -18,23 +18,28 @@ export interface Ledger {
 export const hasTable = async (db: Database): Promise<boolean> =>
   (await value(db, 'select to_regclass($1)', [TABLE])) !== undefined
 
-/** @throws MeridianError CONFIG_INVALID unless the table is there and has the fence */
-export async function keyTypeOfTable(db: Database): Promise<KeyType> {
-  const type = await value<string>(
+const TABLE_ADVICE =
+  `In every region, with the type of your tenants, run: SET meridian.ddl = 'on'; CREATE TABLE ${TABLE} ` +
+  `(tenant bigint, run text, name text, amount bigint, PRIMARY KEY (tenant, run, name)). Then add { name: ${NAME}, ` +
+  'column: tenant } to your tables file, and run: meridian postgres install'
+
+/** @throws MeridianError CONFIG_INVALID if the table is there without the fence */
+export async function describeDatabase(db: Database): Promise<{ keyType: KeyType; hasLedger: boolean }> {
+  const [found] = await rows<{ keyType: KeyType; isFenced: boolean }>(
     db,
-    `select format_type(atttypid, null) from pg_attribute
-     where attrelid = to_regclass($1) and attname = 'tenant' and exists (
-       select from pg_trigger t join pg_proc p on p.oid = t.tgfoid join pg_namespace n on n.oid = p.pronamespace
-       where t.tgrelid = attrelid and n.nspname = 'meridian')`,
+    `select proargtypes[0]::regtype::text as "keyType",
+       exists (select from meridian.listed_table where relation = to_regclass($1) and tenant_column = 'tenant') as "isFenced"
+     from pg_proc where oid = 'meridian.admit'::regproc`,
     [TABLE],
   )
-  if (type !== undefined) return type === 'uuid' ? type : /int/.test(type) ? 'bigint' : 'text'
-  throw new MeridianError(
-    'CONFIG_INVALID',
-    `the table ${NAME} is missing or not installed. In every region, with the type of your tenants, run: CREATE TABLE ${TABLE} ` +
-      `(tenant bigint, run text, name text, amount bigint, PRIMARY KEY (tenant, run, name)). Then add { name: ${NAME}, ` +
-      'column: tenant } to your tables file, and run: meridian postgres install',
-  )
+  if (found !== undefined && (found.isFenced || !(await hasTable(db))))
+    return { keyType: found.keyType, hasLedger: found.isFenced }
+  throw new MeridianError('CONFIG_INVALID', `the table ${NAME} is not installed. ${TABLE_ADVICE}`)
+}
+
+/** Fails as a write of the tenant would, and writes nothing. */
+export async function askFence(db: Database, tenant: string): Promise<void> {
+  await db.query({ name: 'probe', text: 'select meridian.look_up($1)', values: [tenant] })
 }
 
 /** Idempotent. */

@@ -11,16 +11,17 @@ import { seededRandom } from '../seeded-random.ts'
 import type { Workload, WorkloadOptions } from '../workload.ts'
 import {
   ACCOUNTS,
+  askFence,
   deleteLedger,
-  hasTable,
-  keyTypeOfTable,
+  describeDatabase,
   openAccounts,
   readLedger,
   TOTAL,
   transfer,
   transfersIn,
 } from './ledger.ts'
-import { addressOf, findProxies, PROXIES_ADVICE } from './proxies.ts'
+import { OwnPrograms } from './own-programs.ts'
+import { addressOf, findProxies, HIGHEST_TENANTS, PROXIES_ADVICE } from './proxies.ts'
 import type { RegionProxy } from './proxies.ts'
 import { SESSIONS_MAX, SqlSessions } from './sql-sessions.ts'
 import { arrangeRanges, checkOwners } from './tenant-ranges.ts'
@@ -30,10 +31,23 @@ const TRY_MS_MAX = 60_000
 /** SQLSTATE classes that another try does not fix: data, login, database, and syntax or rights. */
 const LASTING = /^(22|28|3D|42)/
 
-/** Transfers between the accounts of one tenant in each region, through the proxy of each client's region. */
+/** The proxies, and what their databases have. */
+async function openProxies(context: CommandContext) {
+  const { all, ofLab } = await findProxies(context.options)
+  if (all.length === 0) return { proxies: all, ofLab, keyType: 'bigint' as const, hasLedger: false }
+  const { keyType, hasLedger } = await atOwner(context, all, ofLab ? undefined : all[0]?.tenant, describeDatabase)
+  const isCopy = ofLab && !(hasLedger && keyType === 'bigint')
+  const proxies = isCopy ? all.map((proxy, at) => ({ ...proxy, tenant: HIGHEST_TENANTS[keyType](at) })) : all
+  return { proxies, ofLab, keyType, hasLedger }
+}
+
+/**
+ * Transfers between the accounts of one tenant in each region, through the proxy of each client's region. Without its table, it only
+ * asks the fence. The user's program runs beside it.
+ */
 export async function openPostgres(options: WorkloadOptions): Promise<Workload> {
   const { context, places, id: run, recorder, spec } = options
-  const { all: proxies, ofLab } = await findProxies(context.options)
+  const { proxies, ofLab, keyType, hasLedger } = await openProxies(context)
   const advice = ofLab ? 'start the lab with: meridian up --postgres' : PROXIES_ADVICE
   const proxyIn = (region: string): RegionProxy => {
     const found = proxies.find((proxy) => proxy.region === region)
@@ -42,12 +56,13 @@ export async function openPostgres(options: WorkloadOptions): Promise<Workload> 
   }
   const clients = clientPlaces(options).map(({ region }) => proxyIn(region))
   const first = clients[0] ?? proxyIn(places[0].region)
-  const keyType = await atOwner(context, [first], first.tenant, keyTypeOfTable)
+  if (!hasLedger)
+    context.terminal.note('there is no table meridian_drill, so the workload writes no rows: it only asks the fence')
   const tenants = proxies.map((proxy) => ({ ...proxy, key: keyOfTenant(keyType, proxy.tenant) }))
   await inAnyRegion(context, places, (client) => (ofLab ? arrangeRanges : checkOwners)(context, client, tenants))
-  await Promise.all(
-    tenants.map(({ tenant }) => atOwner(context, clients, tenant, (db) => openAccounts(db, { tenant, run }))),
-  )
+  const prepare = (db: Database, tenant: string) =>
+    hasLedger ? openAccounts(db, { tenant, run }) : askFence(db, tenant)
+  await Promise.all(tenants.map(({ tenant }) => atOwner(context, clients, tenant, (db) => prepare(db, tenant))))
 
   const ranges = tenants.map(({ tenant, region }) => ({ prefix: tenant, owner: region }))
   const random = seededRandom(options.seed)
@@ -62,7 +77,9 @@ export async function openPostgres(options: WorkloadOptions): Promise<Workload> 
       const [id, t0] = [`${proxy.region}/${owner}/${number}`, recorder.now()]
       const from = Math.floor(random() * ACCOUNTS)
       const to = (from + 1 + Math.floor(random() * (ACCOUNTS - 1))) % ACCOUNTS
-      const outcome = await own.get(tenant)?.run((db) => transfer(db, { tenant, run }, id, from, to))
+      const outcome = await own
+        .get(tenant)
+        ?.run((db) => (hasLedger ? transfer(db, { tenant, run }, id, from, to) : askFence(db, tenant)))
       if (outcome === undefined) throw new Error(`assertion: no sessions for tenant ${tenant}`)
       recorder.record({ kind: 'txn', client, t0, tenant, id, ...outcome })
       return outcome.status
@@ -71,13 +88,15 @@ export async function openPostgres(options: WorkloadOptions): Promise<Workload> 
   // A login takes several round trips, which would look like an outage. This also shows that each proxy works.
   const logins = await Promise.all(pools.map((pool) => pool.run((db) => db.query('select'))))
   const refused = logins.find(({ status }) => status !== 'ok')
-  if (refused !== undefined) {
-    closePools()
-    throw new MeridianError('UNAVAILABLE', `a proxy does not work: ${refused.error}`)
-  }
-  const layout = recordLayout(options, first.keyspace, ranges)
+  await using started = new AsyncDisposableStack()
+  started.defer(closePools)
+  if (refused !== undefined) throw new MeridianError('UNAVAILABLE', `a proxy does not work: ${refused.error}`)
+  const programs = spec.command && started.use(new OwnPrograms(options, spec.command, clients))
+  await programs?.ready
+  const layout = recordLayout(options, first.keyspace, ranges, !hasLedger)
   const owners = ranges.map(({ owner }) => owner)
   const load = new LoadMatrix({ writers, owners, rate: spec.rate, outstandingMax: SESSIONS_MAX, clock: context.clock })
+  const owned = started.move()
   return {
     layout,
     keysOf: (owner) => {
@@ -94,11 +113,13 @@ export async function openPostgres(options: WorkloadOptions): Promise<Workload> 
     finish: async (signal) => {
       await load.stop()
       closePools()
-      await recordLedgers({ ...options, context: { ...context, signal } }, proxies, first.keyspace)
+      if (hasLedger) await recordLedgers({ ...options, context: { ...context, signal } }, proxies, first.keyspace)
+      await programs?.settled(signal)
+      await owned.disposeAsync()
     },
-    [Symbol.asyncDispose]: () => {
-      closePools()
-      return load[Symbol.asyncDispose]()
+    [Symbol.asyncDispose]: async () => {
+      await owned.disposeAsync()
+      await load[Symbol.asyncDispose]()
     },
   }
 }
@@ -123,12 +144,9 @@ async function recordLedgers(
 
 /** Deletes the rows that the workload `postgres` of this id has written. Does nothing if no proxies are known. */
 export async function removeRows(context: CommandContext, run: string): Promise<void> {
-  const { all } = await findProxies(context.options)
-  for (const { tenant } of all) {
-    await atOwner(context, all, tenant, async (db) => {
-      if (await hasTable(db)) await deleteLedger(db, { tenant, run })
-    })
-  }
+  const { proxies, hasLedger } = await openProxies(context)
+  if (!hasLedger) return
+  for (const { tenant } of proxies) await atOwner(context, proxies, tenant, (db) => deleteLedger(db, { tenant, run }))
 }
 
 /**
@@ -139,7 +157,7 @@ export async function removeRows(context: CommandContext, run: string): Promise<
 function atOwner<T>(
   { clock, signal }: CommandContext,
   proxies: readonly RegionProxy[],
-  tenant: string,
+  tenant: string | undefined,
   work: (db: Database) => Promise<T>,
 ): Promise<T> {
   let tries = 0
@@ -149,9 +167,13 @@ function atOwner<T>(
     return withDatabase(addressOf(proxy, tenant), work, { statementTimeoutMs: TRY_MS_MAX }).catch((cause: unknown) => {
       if (isMeridianError(cause)) throw cause
       const code = LASTING.test(String(codeOf(cause))) ? 'CONFIG_INVALID' : 'UNAVAILABLE'
-      throw new MeridianError(code, `tenant ${tenant}, through the proxy of ${proxy.region}: ${messageOf(cause)}`, {
-        cause,
-      })
+      throw new MeridianError(
+        code,
+        `${tenant === undefined ? proxy.keyspace : `tenant ${tenant}`}, through the proxy of ${proxy.region}: ${messageOf(cause)}`,
+        {
+          cause,
+        },
+      )
     })
   }
   return untilKnown(clock, signal, attempt, TRY_MS_MAX)

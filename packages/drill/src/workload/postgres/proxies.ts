@@ -1,7 +1,7 @@
 import { readWorldFile } from '@meridian/cli'
 import type { Environment, GlobalOptions } from '@meridian/cli'
-import { parseAddress } from '@meridian/postgres'
-import type { DatabaseAddress } from '@meridian/postgres'
+import { formatAddress, parseAddress, passwordOf } from '@meridian/postgres'
+import type { DatabaseAddress, KeyType } from '@meridian/postgres'
 import { keyspaceName, MeridianError, messageOf, regionId } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
 
@@ -11,6 +11,13 @@ export const PROXIES_ADVICE =
   'separated by spaces, with a tenant that this region owns'
 /** Far above the tenants of the lab's shop. */
 const LAB_TENANTS_FROM = 9_000_000_000
+
+/** For a lab with a copy of the user's database. Their ranges reach to the last key, so no real tenant may be above them. */
+export const HIGHEST_TENANTS: Readonly<Record<KeyType, (region: number) => string>> = {
+  bigint: (region) => String(9_223_372_036_854_775_000n + BigInt(region)),
+  uuid: (region) => `ffffffff-ffff-ffff-ffff-ffffffffff${String(region).padStart(2, '0')}`,
+  text: (region) => `\u{10fffd}drill-${String(region).padStart(2, '0')}`,
+}
 
 /** The proxy of a region, and the tenant of that region into which the workload writes. */
 export interface RegionProxy {
@@ -62,8 +69,30 @@ function refuse(what: string): never {
   throw new MeridianError('CONFIG_INVALID', `${PROXIES_VARIABLE} cannot be used: ${what}; ${PROXIES_ADVICE}`)
 }
 
-/** Leads from the region of `proxy` to the owner of the tenant. */
-export const addressOf = ({ address, keyspace }: RegionProxy, tenant: string): DatabaseAddress => ({
+/** Leads from the region of `proxy` to the owner of the tenant, or without one to any database. */
+export const addressOf = ({ address, keyspace }: RegionProxy, tenant?: string): DatabaseAddress => ({
   ...address,
-  database: `${keyspace}/${tenant}`,
+  database: tenant === undefined ? keyspace : `${keyspace}/${tenant}`,
 })
+
+/** What leads a program of the user's to the keyspace through this proxy, whatever database its environment has named. */
+export async function programEnv(proxy: RegionProxy): Promise<Record<string, string>> {
+  const address = addressOf(proxy)
+  const { hosts, user, database, sslmode, sslrootcert, sslcert, sslkey } = address
+  const password = await passwordOf(address)
+  const tls = Object.entries({ sslmode, sslrootcert, sslcert, sslkey }).flatMap(([name, text]) =>
+    text === undefined ? [] : [[name, text] as const],
+  )
+  const login = password === undefined ? '@' : `:${encodeURIComponent(password)}@`
+  const query = tls.map(([name, text]) => `${name}=${encodeURIComponent(text)}`).join('&')
+  return {
+    MERIDIAN_WORKLOAD_REGION: proxy.region,
+    DATABASE_URL: `${formatAddress(address).replace('@', () => login)}?${query}`,
+    PGHOST: hosts.map(({ host }) => host).join(),
+    PGPORT: hosts.map(({ port }) => port).join(),
+    PGUSER: user,
+    PGDATABASE: database,
+    ...(password !== undefined && { PGPASSWORD: password }),
+    ...Object.fromEntries(tls.map(([name, text]) => [`PG${name.toUpperCase()}`, text])),
+  }
+}

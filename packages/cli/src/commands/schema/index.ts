@@ -1,0 +1,4 @@
+/** @internal */
+export { runApply } from './apply.ts'
+/** @internal */
+export { runBaseline } from './baseline.ts'

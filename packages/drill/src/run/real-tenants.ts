@@ -1,0 +1,54 @@
+import { readOutage } from '@meridian/cli'
+import type { CommandContext, OutageReport } from '@meridian/cli'
+import type { Recorder } from '@meridian/history'
+import { pollUntil } from '@meridian/loop'
+import { OutageServiceDefinition } from '@meridian/protocol'
+import type { Outage } from '@meridian/protocol'
+import { isMeridianError } from '@meridian/topology'
+import type { Cluster } from './cluster.ts'
+
+const TENANTS_MAX = 10_000
+/** A region that has just returned may still list what it has lost. */
+const LISTING = { everyMs: 500, limitMs: 60_000 }
+
+const nameOf = ({ keyspace, region, term }: Outage): string => `${keyspace} ${region} ${term}`
+
+const listed = async (cluster: Cluster, signal: AbortSignal): Promise<Outage[]> =>
+  (
+    await cluster.ask(signal, ({ calls }, call) =>
+      calls.of(OutageServiceDefinition, call).listOutages({ ongoingOnly: false }),
+    )
+  ).outages
+
+/** @returns records each outage that has begun since this call, with the tenants that it hit */
+export async function watchOutages(
+  { clock, terminal, signal: starting }: CommandContext,
+  cluster: Cluster,
+  recorder: Recorder,
+): Promise<(signal: AbortSignal) => Promise<void>> {
+  let earlier: ReadonlySet<string>
+  try {
+    earlier = new Set((await listed(cluster, starting)).map(nameOf))
+  } catch (error) {
+    if (!isMeridianError(error, 'VERSION_MISMATCH')) throw error
+    terminal.note('these servers do not tell which tenants an outage hits: upgrade them')
+    return () => Promise.resolve()
+  }
+  return async (signal) => {
+    const read = async (): Promise<OutageReport[]> => {
+      const outages = (await listed(cluster, signal)).filter((each) => !earlier.has(nameOf(each)))
+      const get: Parameters<typeof readOutage>[0] = (page) =>
+        cluster.ask(signal, ({ calls }, call) => calls.of(OutageServiceDefinition, call).getOutage(page))
+      return Promise.all(outages.toReversed().map((each) => readOutage(get, each, { limit: TENANTS_MAX })))
+    }
+    const isFinal = ({ lostTransactions, longestPauseMs, gaps }: OutageReport): boolean =>
+      lostTransactions !== null && longestPauseMs !== null && gaps.length === 0
+    const reports = await pollUntil(read, (seen) => seen.every(isFinal), { clock, signal, ...LISTING }).catch(
+      (error: unknown) => {
+        recorder.record({ kind: 'drill.outage', report: null })
+        throw error
+      },
+    )
+    for (const report of reports) recorder.record({ kind: 'drill.outage', report })
+  }
+}
