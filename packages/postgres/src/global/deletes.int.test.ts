@@ -13,6 +13,7 @@ import { outcome } from '../testing/fenced-notes.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer, TestDatabase } from '../testing/index.ts'
 import { raiseSequences } from './new-tenants.ts'
+import { ASSERT_TOMBSTONES } from './tombstone-sql.ts'
 
 const TEN = keyOfTenant('bigint', '10')
 const HOME = { id: parseShardId('1.0'), range: { start: EMPTY_KEY, end: TEN }, token: token(1, 1) }
@@ -79,6 +80,15 @@ describe.each(findPostgres())('global rows on PostgreSQL $major', (programs) => 
     await openShard(agent, shard, HOUR)
     return { database, agent, app: await database.session() }
   }
+
+  it('stops a migration that renames what a tombstone names', async () => {
+    const { agent, app } = await owning(HOME)
+    await app.query('delete from users where id = 1')
+    const migrate = (change: string) => agent.query(`alter table public.users ${change}; ${ASSERT_TOMBSTONES}`)
+    for (const change of ['rename to people', 'rename id to number'])
+      await expect(migrate(change)).rejects.toThrow('a row of public.users has not reached all regions')
+    await migrate('rename visits to logins')
+  })
 
   it('cascades into own tenants, and leaves the others to a sweep by their owner', async () => {
     const { agent, app } = await owning(HOME)

@@ -140,3 +140,14 @@ begin
 end $$;
 revoke all on function meridian.unseen from public;
 `
+
+/** Tombstones know their table and its key by name. So this fails after a renaming, which would lose a cascade. It needs the search path `pg_catalog`. */
+export const ASSERT_TOMBSTONES = `do $$
+declare
+  lost text := (select relation from meridian.tombstone, jsonb_object_keys(key) name where not exists (
+    select from pg_attribute where attrelid = to_regclass(relation) and attname = name and not attisdropped) limit 1);
+begin
+  if lost is null then return; end if;
+  raise exception using errcode = '55000', message = format(
+    'meridian: the delete of a row of %s has not reached all regions, so that table and its key must keep their names. Try again in some seconds', lost);
+end $$`

@@ -9,6 +9,7 @@ import { rows, value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { TRUNCATE_TRIGGER } from '../../fence/fence-sql.ts'
 import { hasGlobalRows } from '../../global/global-triggers.ts'
+import { ASSERT_TOMBSTONES } from '../../global/tombstone-sql.ts'
 import { fenceSteps } from '../../install/install.ts'
 import { readInstallation } from '../../install/installation.ts'
 import type { Installation } from '../../install/installation.ts'
@@ -137,7 +138,7 @@ export async function settleLike(
 }
 
 const beginSql = (before: Before, decisions: readonly Decision[]): string =>
-  [OWN_SETTINGS, relistSql(before), ...decisions.map(listSql), enableTriggersSql(before)].join(';')
+  [OWN_SETTINGS, ASSERT_TOMBSTONES, relistSql(before), ...decisions.map(listSql), enableTriggersSql(before)].join(';')
 
 /** A table may be gone, have become a partition, or have another name for its tenant column. */
 const relistSql = ({ tenants }: Before): string => `${FORGET_DROPPED};
