@@ -41,7 +41,7 @@ export function addTaxTenants(group: Command): void {
   withExamples(command, 'meridian tax tenants shop', 'meridian tax tenants shop --since 10m --html tax.html')
 }
 
-function sinceMs(text: string): number {
+export function sinceMs(text: string): number {
   const ms = durationMs(text)
   if (ms >= 2000) return ms
   throw new MeridianError('INVALID_ARGUMENT', '--since: write a duration from 2s to 24h, such as 10m')

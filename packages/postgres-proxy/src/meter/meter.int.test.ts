@@ -95,7 +95,7 @@ it('gives each tenant of a pool its own round trips, and those for coming and le
   expect(counts).toEqual({
     '1 east': { transactions: 1, roundTrips: 4, switchRoundTrips: 1, tenantChanges: 1 },
     '100 west': { transactions: 2, roundTrips: 8, switchRoundTrips: 2, tenantChanges: 1 },
-    '3 east': { transactions: 1, roundTrips: 4, switchRoundTrips: 1, tenantChanges: 1 },
+    '3 east': { transactions: 1, roundTrips: 3, tenantChanges: 1 },
   })
 })
 

@@ -114,8 +114,8 @@ export class SessionMeter {
   }
 
   /**
-   * The session goes on in another database. That took a round trip to each. If its tenant has moved, they are part of a hold.
-   * Otherwise each is the tax of the tenant that is there.
+   * The session goes on in another database. That took a round trip to read its state, and one more if the other had a different
+   * one. If its tenant has moved, they are part of a hold. Otherwise each is the tax of the tenant that is there.
    */
   moved(to: Link, tenant: Key | undefined): void {
     const from = this.#link
@@ -124,13 +124,13 @@ export class SessionMeter {
     this.#link = to
     if (this.#waiting !== 'proxy' || this.#globalAt !== undefined || !(isSwitch || isReturn)) return
     const ms = this.#lap()
-    const comingMs = Math.min(ms, to.distanceMs)
-    const leavingMs = Math.min(ms - comingMs, from.distanceMs)
+    const leavingMs = Math.min(ms, from.distanceMs)
+    const comingMs = ms - leavingMs >= to.distanceMs ? to.distanceMs : 0
     const before = new Waits()
     if (this.#wasLedHome) before.waitedMs = before.globalMs = isReturn ? leavingMs + comingMs : leavingMs
     else addSwitch(before, leavingMs)
     this.#meter.count(this.#lastTenant, this.#lastOwner ?? from.region, before)
-    if (!isReturn) addSwitch(this.#waits, comingMs)
+    if (!isReturn && comingMs > 0) addSwitch(this.#waits, comingMs)
     this.#hold(ms - comingMs - leavingMs)
     this.#wasLedHome = false
   }

@@ -37,14 +37,14 @@ export async function taxWorld(server: ServerParts, keyspace: KeyspaceName, sign
   }
   const describe = async (region: RegionId): Promise<TaxDatabase> => {
     const standby = await standbyOf(region)
-    // A tenant that comes there and writes global rows has a copy at the home. Nobody waits for a region that is silent.
-    const readers = new Set([home, ...ranges.flatMap(({ owner, standbys }) => (owner === region ? standbys : []))])
+    // Nobody waits for a region that is silent.
+    const readers = new Set([region, ...ranges.flatMap(({ owner, standbys }) => (owner === region ? standbys : []))])
     const known = [...readers].flatMap((reader) => rtt(region, reader) ?? [])
     return {
       region,
       synchronousStandby: standby ?? '',
       standbyMs: standby === undefined ? undefined : rtt(region, standby || region),
-      readersMs: known.length === 0 ? undefined : Math.max(...known),
+      readersMs: Math.max(...known),
     }
   }
   const distances = regions.flatMap((source) =>

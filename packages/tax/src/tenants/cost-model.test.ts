@@ -38,16 +38,16 @@ it.each<[string, Flow[], string, number | undefined]>([
   ['an unknown distance', [flow('sa', 'us', { roundTrips: 1 })], 'us', undefined],
   ['a hold', [flow('us', 'us', { roundTrips: 1, holdMs: 900 })], 'us', 0],
   ['a global write at the home', [flow('eu', 'eu', SIGNUP)], 'us', 4 * 70 + 200],
-  ['a global write that is led home', [flow('eu', 'us', SIGNUP)], 'eu', 5 * 70 + 200 + 70],
-  ['a global write far from both', [flow('ap', 'us', SIGNUP)], 'eu', 6 * 150 + 5 * 200 + 200 + 70],
+  ['a global write that is led home', [flow('eu', 'us', SIGNUP)], 'eu', 3 * 70 + 200 + 70],
+  ['a global write far from both', [flow('ap', 'us', SIGNUP)], 'eu', 5 * 150 + 3 * 200 + 200 + 70],
 ])('prices %s', (_, flows, owner, totalMs) => {
   expect(costModel(WORLD)(flows, owner)?.totalMs).toBe(totalMs)
 })
 
-it('adds two round trips for each change in a pool whose other tenants are elsewhere', () => {
+it('adds a round trip for each change in a pool whose other tenants are elsewhere', () => {
   const own = flow('eu', 'us', { roundTrips: 30, switchRoundTrips: 20, tenantChanges: 10 })
   const others = [flow('eu', 'eu', { tenantChanges: 30 }), flow('eu', 'us', { tenantChanges: 10 })]
   const predict = costModel(WORLD, [own, ...others, flow('ap', 'ap', { tenantChanges: 500 })])
-  expect(['us', 'eu', 'ap'].map((owner) => predict([own], owner)?.totalMs)).toEqual([25 * 70, 0, 30 * 150])
+  expect(['us', 'eu', 'ap'].map((owner) => predict([own], owner)?.totalMs)).toEqual([17.5 * 70, 0, 20 * 150])
   expect(costModel(WORLD, [own])([own], 'ap')?.totalMs).toBe(10 * 150)
 })

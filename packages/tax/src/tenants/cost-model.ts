@@ -29,10 +29,10 @@ type Predict = (flows: readonly Flow[], owner: string) => TenantCost | undefined
 
 /** Round trips that a global write adds away from the home. */
 const DETOUR = {
-  /** The rollback, the wait for the home's copy, and the session's state: read, and repeated when it returns. */
-  toOwner: 4,
-  /** The session's state: repeated, and read when it returns. And the replay. */
-  toHome: 3,
+  /** The rollback, the wait for the home's copy, and the session's state. */
+  toOwner: 3,
+  /** The replay. */
+  toHome: 1,
 }
 
 /**
@@ -54,7 +54,7 @@ export function costModel({ home, databases, distances }: CostWorld, traffic: re
     const [toOwner, toHome] = [rtt(client, owner), rtt(client, home)]
     const commitsMs = globalWrites * (standby(home) + toHome + readers(home))
     if (owner === home) return commitsMs + globalRoundTrips * toHome
-    const detoursMs = globalWrites * (DETOUR.toOwner * toOwner + readers(owner) + DETOUR.toHome * toHome)
+    const detoursMs = globalWrites * (DETOUR.toOwner * toOwner + rtt(owner, home) + DETOUR.toHome * toHome)
     return commitsMs + detoursMs + early * toOwner + (globalRoundTrips - early) * toHome
   }
 
@@ -62,8 +62,8 @@ export function costModel({ home, databases, distances }: CostWorld, traffic: re
     let [distanceMs, standbyMs, globalMs] = [0, 0, 0]
     for (const [client, own] of Map.groupBy(flows, ({ clientRegion }) => clientRegion)) {
       const usage = (own.length === 1 ? own[0]?.usage : undefined) ?? sumOfFlows(own)
-      // One round trip to come, and one to leave.
-      const switches = 2 * usage.tenantChanges * shareElsewhere(pools.get(client) ?? [], own, owner)
+      // The session's state is read when it leaves. Mostly the other database has that state already.
+      const switches = usage.tenantChanges * shareElsewhere(pools.get(client) ?? [], own, owner)
       distanceMs += times(usage.roundTrips - usage.switchRoundTrips + switches, rtt(client, owner))
       standbyMs += times(usage.commits, standby(owner))
       globalMs += globalMsOf(usage, client, owner)
