@@ -3,6 +3,7 @@ import type { KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology
 import { impairment } from '../region-health/impairments.ts'
 import type { Impairment } from '../region-health/impairments.ts'
 import type { ServerParts } from '../server-parts.ts'
+import { standbyOf } from '../tenants/list-tenants.ts'
 import { databasesOf, hasGlobalRows, tablesIn } from './database-tables.ts'
 import type { DatabaseTables } from './database-tables.ts'
 import { copyRemedy, regionsWithoutHome } from './home-copies.ts'
@@ -11,6 +12,11 @@ const LOOK_EVERY_MS = 10_000
 const NAMES_CHARS_MAX = 300
 
 type Told = ReadonlyMap<RegionId, DatabaseTables>
+/** Of a region's copy of the home. */
+type StateOf = (first: RangeDescriptor, region: RegionId) => string
+
+const isGlobal = (told: Told | undefined): boolean =>
+  told?.values().some(({ tables }) => hasGlobalRows(tables)) === true
 
 /** Asks the databases for their tables in the background. Its findings are no impairments of a region, so nothing waits for them. */
 export class TableWatch {
@@ -27,7 +33,7 @@ export class TableWatch {
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, globalView } = this.#server
+    const { clock, globalView, copies } = this.#server
     for (; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
       const firsts = globalView.ranges
         .keyspaces()
@@ -35,7 +41,12 @@ export class TableWatch {
       const pooled = firsts.filter(({ pool }) => pool !== undefined)
       const asked = pooled.map(async (first) => [first.keyspace, await this.#ask(first, signal)] as const)
       this.#told = new Map(await Promise.all(asked))
-      this.#findings = [...this.#told].flatMap(([keyspace, told]) => findingsOf(globalView.ranges.list(keyspace), told))
+      const withGlobalRows = pooled.filter(({ keyspace }) => isGlobal(this.#told.get(keyspace)))
+      if (withGlobalRows.length > 0) await copies.refresh?.(withGlobalRows, signal)
+      const stateOf: StateOf = (first, region) => standbyOf(this.#server, first, region).state
+      this.#findings = [...this.#told].flatMap(([keyspace, told]) =>
+        findingsOf(globalView.ranges.list(keyspace), told, stateOf),
+      )
     }
   }
 
@@ -51,7 +62,7 @@ export class TableWatch {
   }
 }
 
-function findingsOf(ranges: readonly RangeDescriptor[], told: Told): Impairment[] {
+export function findingsOf(ranges: readonly RangeDescriptor[], told: Told, stateOf: StateOf): Impairment[] {
   const [first] = ranges
   if (first === undefined) return []
   const { keyspace } = first
@@ -64,8 +75,15 @@ function findingsOf(ranges: readonly RangeDescriptor[], told: Told): Impairment[
         'in a move. List each under tables, global, local or shared in the tables file, and run meridian postgres install',
     ),
   )
-  const lacking = told.values().some(({ tables }) => hasGlobalRows(tables)) ? regionsWithoutHome(ranges) : []
-  if (lacking.length === 0) return findings
-  const text = `tenants of ${keyspace} are in ${lacking.join(', ')} without its global rows. ${copyRemedy(first)}`
-  return [...findings, impairment('home-copy-missing', text)]
+  if (!isGlobal(told)) return findings
+  const lacking = regionsWithoutHome(ranges)
+  const texts = first.standbys
+    .filter((region) => stateOf(first, region) !== 'following' && ranges.some(({ owner }) => owner === region))
+    .map(
+      (region) =>
+        `tenants of ${keyspace} in ${region} may read old global rows: its copy is ${stateOf(first, region)}. See: meridian home show ${keyspace}`,
+    )
+  if (lacking.length > 0)
+    texts.push(`tenants of ${keyspace} are in ${lacking.join(', ')} without its global rows. ${copyRemedy(first)}`)
+  return [...findings, ...texts.map((text) => impairment('home-copy-missing', text))]
 }
