@@ -213,6 +213,33 @@ describe('a transaction that writes global rows', () => {
     await client.end()
   })
 
+  it.each([
+    ['begin', 'select from notes where false for update', /locks rows of .*notes/],
+    ['begin', 'select pg_advisory_xact_lock(7)', /takes an advisory lock/],
+    ['begin', 'select pg_advisory_xact_lock(7, 8)', /takes an advisory lock/],
+    ['begin isolation level serializable', 'select from notes where false', /reads .*notes as serializable/],
+    ['begin isolation level repeatable read', 'select from notes where false', undefined],
+    ['begin isolation level serializable', 'select from people where false for update', undefined],
+  ])('after "%s; %s" is refused by %s, although the home has a copy', async (begin, read, refusal) => {
+    const [client, id] = [await away(), ++ids]
+    await regions.east.agent.query(`insert into meridian.copy values ('', '{"state": "following"}')`)
+    for (const sql of [begin, read, `insert into people values (${id})`]) await client.query(sql)
+    const error = await client.query('commit').then(() => undefined, String)
+    await regions.east.agent.query('delete from meridian.copy')
+    expect([error, await having(id)]).toEqual(refusal ? [expect.stringMatching(refusal), []] : [undefined, ['east']])
+    await client.end()
+  })
+
+  it('leaves no id of its first attempt, and no 40001 that would come again', async () => {
+    const client = await away()
+    await client.query(`insert into people values (2e6 + nextval('notes_id_seq'))`)
+    await expect(client.query('select lastval()')).rejects.toMatchObject({ code: '55000' })
+    for (const sql of ['begin', 'savepoint a', `insert into people values (${++ids})`, 'rollback to a'])
+      await client.query(sql)
+    await expect(client.query('insert into notes values (100)')).rejects.toMatchObject({ code: '0A000' })
+    await client.end()
+  })
+
   it('is held while the home moves', async () => {
     const [client, id] = [await running.connect({ database: 'shop/100', application_name: 'held' }), ++ids]
     regions.announceFreeze()

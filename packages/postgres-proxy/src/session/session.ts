@@ -5,7 +5,7 @@ import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import { KEY_SETTING } from '../login/key-names.ts'
 import type { SessionMeter } from '../meter/session-meter.ts'
-import { closeStatement } from '../server-connection.ts'
+import { closeStatement, statement } from '../server-connection.ts'
 import type { ServerConnection } from '../server-connection.ts'
 import { CLIENT, FAILED, fatal, FLUSH, IDLE, message, ready, SERVER } from '../wire/messages.ts'
 import { Outbox } from '../wire/outbox.ts'
@@ -366,7 +366,8 @@ export class Session {
     this.#watch.unnamed = needsUnnamed(recording.sent) ? unnamed : undefined
     this.#play(recording, replay)
     void this.#aside(async () => {
-      const undo = [ROLLBACK, ...preparedBy(recording.sent).map(closeStatement)]
+      // `currval` must not tell the ids of this attempt.
+      const undo = [ROLLBACK, statement('discard sequences', []), ...preparedBy(recording.sent).map(closeStatement)]
       // A Sync would commit an open batch, unless that has failed.
       const [first, second] = this.#exchange.isSkipping ? [[], Buffer.concat(undo)] : [undo, undefined]
       await this.#step((signal) => server.ask(first, signal, second))

@@ -46,6 +46,9 @@ begin
     raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = relation,
       message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
       hint = 'Write them in two transactions, or move the tenant to the home.' || deleting;
+  elsif code = 'NOT_LEADER' and relation = '' and current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then
+    raise exception using errcode = '${GLOBAL_WRITES.mixed}', hint = 'Write them in two transactions, or move the tenant to the home.',
+      message = 'meridian: this transaction has gone to the home for global rows, and writes a tenant that is not there';
   elsif has_written and code = 'NOT_LEADER' and exists (select from meridian.listed_table where tenant_column = '') then
     raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail,
       hint = 'Run the transaction again, in the region that owns the tenant.' || deleting;
@@ -54,7 +57,7 @@ begin
   elsif code = 'NOT_LEADER' and relation <> '' then
     raise exception using errcode = '40001', message = 'meridian: NOT_HOME', column = tenant, table = relation,
       detail = format('Only the home writes the global rows of %s.', relation),
-      hint = 'Run the transaction again, at the home or through the proxy.';
+      hint = format('Run the transaction again. If the proxy cannot lead it to the home, begin it with: SET LOCAL meridian.key = %L', tenant);
   end if;
   raise exception using errcode = '40001', message = 'meridian: ' || code, column = tenant, table = relation, detail = detail,
     hint = 'Run the transaction again, in the region that owns the tenant.';
