@@ -39,6 +39,7 @@ it('follows foreign keys to the tenants under any name, and down to children', a
     create table task_labels (label_id int not null references labels, task_id int not null references tasks);
     create table task_logs (task_id int references tasks, at date) partition by range (at);
     create table task_logs_old partition of task_logs default;
+    create table outbox (id serial primary key);
     create table jobs (id serial primary key, organization_id int, attempts int);
     create table page_cache (key text primary key);
     create unlogged table presence (organization_id int);
@@ -59,11 +60,17 @@ it('follows foreign keys to the tenants under any name, and down to children', a
     sessions: 'global',
     labels: 'global',
     jobs: 'local',
+    outbox: 'global',
     page_cache: 'local',
     presence: 'local',
     schema_migrations: 'shared',
   })
-  expect(found.tables.filter(({ doubt }) => doubt).map(formatTable)).toEqual(['invoices', 'task_logs', 'users'])
+  expect(found.tables.filter(({ doubt }) => doubt).map(formatTable)).toEqual([
+    'invoices',
+    'outbox',
+    'task_logs',
+    'users',
+  ])
   expect(await inspect(db, 'organization_id')).toEqual(found)
   expect(await proposeTenants(db)).toMatchObject({ isClear: true, candidates: { 0: { name: 'organizations' } } })
 

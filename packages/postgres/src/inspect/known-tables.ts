@@ -28,6 +28,9 @@ export const isOfQueueLibrary = ({ schema, name }: Relation): boolean =>
 export const isJobQueue = ({ name, columns }: Relation): boolean =>
   JOBS.test(snakeCase(name)) && columns.some((column) => JOB_COLUMN.test(snakeCase(column.name)))
 
+export const mayBeQueue = ({ name }: Relation): boolean =>
+  JOBS.test(snakeCase(name)) || /(^|_)e?mails?$/.test(snakeCase(name))
+
 export const isQueueOrCache = (table: Relation): boolean => CACHE.test(snakeCase(table.name)) || isJobQueue(table)
 
 /** Applications read such a table before they know the tenant. */

@@ -4,7 +4,15 @@ import { CHILD_TRIGGERS } from '../children/child-sql.ts'
 import type { KeyType } from '../keys.ts'
 import { formatTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
-import { isForLogins, isHistory, isJobQueue, isOfQueueLibrary, isQueueOrCache, isUsers } from './known-tables.ts'
+import {
+  isForLogins,
+  isHistory,
+  isJobQueue,
+  isOfQueueLibrary,
+  isQueueOrCache,
+  isUsers,
+  mayBeQueue,
+} from './known-tables.ts'
 import { columnOf, idOf, isNamedAfter, snakeCase } from './schema-graph.ts'
 import type { Link, SchemaGraph } from './schema-graph.ts'
 import { tenantColumns } from './tenant.ts'
@@ -151,7 +159,8 @@ function kindWithoutTenant({ tables, links }: SchemaGraph, table: Relation, kind
       .filter(() => !table.foreignKeys.some(({ columns }) => columns.includes(name)))
       .map((other) => `with a foreign key from ${name} to ${formatTable(other)}, it would be a child`),
   )
-  return { kind: 'global', reason, doubt }
+  const asQueue = referrer === undefined && mayBeQueue(table) ? 'make it local if it is a queue' : undefined
+  return { kind: 'global', reason, doubt: doubt ?? asQueue }
 }
 
 /** `item_id` does not name `order_items`, unless both tables have that prefix, as in one Django app. */
