@@ -2,7 +2,12 @@ import { LagMeter, Membership, RegionApi } from '@meridian/agent'
 import type { Assignments, NodeIdentity } from '@meridian/agent'
 import { LeaseClock, RegionLeases } from '@meridian/agent/fence'
 import { silentLogger as log } from '@meridian/loop'
-import { ShardPosition, ShardServiceDefinition, TenantRowsServiceDefinition } from '@meridian/protocol'
+import {
+  CommitModeServiceDefinition,
+  ShardPosition,
+  ShardServiceDefinition,
+  TenantRowsServiceDefinition,
+} from '@meridian/protocol'
 import type { ShardRecord } from '@meridian/protocol'
 import { ChannelPool, implement } from '@meridian/rpc'
 import { generation, nodeEpoch, nodeId, poolName, rangeId, RELEASE, zoneId } from '@meridian/topology'
@@ -17,8 +22,12 @@ const BLANK = ShardPosition.decode(Buffer.of())
 const NO_ROWS = implement(TenantRowsServiceDefinition, {
   measureTenants: () => Promise.resolve({ tenants: [] }),
   expediteDeletion: () => Promise.resolve({}),
+  measureDisk: () => Promise.resolve({ reason: 'it has no disk' }),
   describeTables: () => Promise.resolve({ keyspace: '', tables: undefined, unlisted: [] }),
   countMixedWrites: () => Promise.resolve({ counts: [], nextPageToken: '' }),
+})
+const ASYNCHRONOUS = implement(CommitModeServiceDefinition, {
+  getCommitMode: () => Promise.resolve({ synchronousStandby: '' }),
 })
 
 const pairOf = (shard: ShardRecord) => ({
@@ -88,7 +97,7 @@ export class KeyedNode {
       },
     })
     transport
-      .serve({ listen: address, log, services: [this.#service(), NO_ROWS] })
+      .serve({ listen: address, log, services: [this.#service(), NO_ROWS, ASYNCHRONOUS] })
       .then(() => membership.run(new AbortController().signal))
       .catch((error: unknown) => this.#sim.fail(this.name, 'membership', error))
   }

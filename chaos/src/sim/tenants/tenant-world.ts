@@ -1,3 +1,4 @@
+import type { Timing } from '@meridian/deploy'
 import type { Jobs } from '@meridian/global'
 import { EMPTY_KEY, keyOfText, operationId, RANGES_PER_COMMIT_MAX, regionId } from '@meridian/topology'
 import type { Key, OperationId, OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
@@ -21,8 +22,8 @@ export class TenantWorld {
   readonly #servers = new Map<RegionId, Server>()
   #operations = 0
 
-  constructor(seed: number) {
-    this.sim = new SimCluster(seed, { ...PROFILES.small, nodesPerRegion: 1, moratorium: false, timing: {} })
+  constructor(seed: number, timing: Partial<Timing> = {}) {
+    this.sim = new SimCluster(seed, { ...PROFILES.small, nodesPerRegion: 1, moratorium: false, timing })
     this.processes = new Processes(this.sim)
     this.processes.onOpen = (parts) => void this.#servers.set(parts.region, parts as Server)
     this.nodes = this.sim.plans.map((plan) => new KeyedNode(this.sim, plan))

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { NodeOperationServiceDefinition } from '@meridian/protocol'
-import { isMeridianError, keyspaceName, nodeCan } from '@meridian/topology'
+import { AdviceServiceDefinition, NodeOperationServiceDefinition } from '@meridian/protocol'
+import { EMPTY_KEY, isMeridianError, keyspaceName, nodeCan, tenantTypeOf } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
@@ -20,7 +20,7 @@ export function addPlacement(program: Command): void {
     .description(
       'Shows the requests of each range in the last minute, and the regions of its writers. It proposes another owner if ' +
         'writes would travel a third less. To follow a proposal: meridian range transfer. To let ranges move by themselves: ' +
-        'meridian replication set --follow-demand.',
+        'meridian replication set --follow-demand. On PostgreSQL, it shows what that policy does with each tenant.',
     )
     .argument('[keyspace]', 'default: all', keyspaceName)
     .action(async (keyspace: KeyspaceName | undefined, _: unknown, self: Command) => {
@@ -42,12 +42,37 @@ export function addPlacement(program: Command): void {
         }
       })
       const ranges = (await Promise.all(answers)).flat().toSorted((a, b) => b.requestsPerS - a.requestsPerS)
-      terminal.show(
-        () => ({ ranges: ranges.map(demandJson), silent }),
-        () => demandLines(ranges, terminal.layout),
-      )
-      const pools = new Set(router.map.global.ranges.list(keyspace).map(({ pool }) => pool))
+      const chosen = router.map.global.ranges.list(keyspace)
+      const pools = new Set(chosen.map(({ pool }) => pool))
       const nodes = [...owners].flatMap((region) => router.knownMap(region)?.nodes.values() ?? [])
+      const withTenants = chosen.filter(
+        (range) => range.start === EMPTY_KEY && tenantTypeOf(nodes, range) !== undefined,
+      )
+      const asked = withTenants.map(async ({ keyspace: name }) => {
+        const request = { keyspace: name, byPolicy: true, sinceMs: 0, limit: 0, room: [], ignoreGaps: false }
+        try {
+          return [
+            { name, advice: await calls.of(AdviceServiceDefinition, callOptions(context)).adviseTenants(request) },
+          ]
+        } catch (error) {
+          if (!isMeridianError(error)) throw error
+          terminal.note(`the tenants of ${name} are missing: ${error.message}`)
+          return []
+        }
+      })
+      const tenants = (await Promise.all(asked)).flat()
+      const { adviceJson, policyLines } = await import('../print/advice.ts')
+      terminal.show(
+        () => ({
+          ranges: ranges.map(demandJson),
+          silent,
+          keyspaces: tenants.map(({ name, advice }) => adviceJson(name, advice)),
+        }),
+        () => [
+          ...(ranges.length === 0 && tenants.length > 0 ? [] : demandLines(ranges, terminal.layout)),
+          ...tenants.flatMap(({ name, advice }) => policyLines(name, advice, terminal.layout)),
+        ],
+      )
       for (const pool of pools)
         if (nodes.some((node) => node.pool === pool && !nodeCan(node, 'load')))
           terminal.note(`the load of pool ${pool} is not known: its nodes do not tell it`)

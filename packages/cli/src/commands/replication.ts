@@ -180,7 +180,7 @@ function addSet(group: Command): void {
     .option('--merge-size <size>', 'merge quiet neighbours that are smaller together; at first "never"', sizeLimit)
     .option(
       '--follow-demand <region,...>',
-      'regions to which a range moves by itself if that is much better for its writers; at first "none"',
+      'regions to which a range, or a tenant of PostgreSQL, moves by itself if that is much better for its clients; at first "none"',
       regionList,
     )
     .option('--dry-run', 'only show which ranges would change')

@@ -4,6 +4,7 @@ import type { Service } from '@meridian/rpc'
 import { invalidField, isMeridianError, MeridianError, messageOf, TENANT_ORDERS_MAX } from '@meridian/topology'
 import type { AgentRun } from '../agent/agent-run.ts'
 import { describeTables } from './describe-tables.ts'
+import { measureDisk } from './measure-disk.ts'
 import { keysOf, measureTenants } from './measure-tenants.ts'
 import { foldMixedWrites, isHome, readMixedWrites } from './mixed-writes.ts'
 
@@ -34,6 +35,7 @@ export function tenantService(current: () => AgentRun): Service {
       const { session } = current()
       return { keyspace: session.state.keyspace, ...(await session.forSteps.use(describeTables).catch(failed)) }
     },
+    measureDisk: async () => current().session.forSteps.use(measureDisk).catch(failed),
     countMixedWrites: async (request) => {
       if (request.tenants.length > TENANT_ORDERS_MAX)
         throw new MeridianError('REQUEST_TOO_LARGE', `tenants: at most ${TENANT_ORDERS_MAX}`)

@@ -1,4 +1,5 @@
 import { access } from './access.ts'
+import { advice } from './advice.ts'
 import { drills } from './drills.ts'
 import { events } from './events.ts'
 import type { Feature } from './feature.ts'
@@ -30,5 +31,6 @@ export const FEATURES: readonly Feature[] = [
   maintenance,
   drills,
   tax,
+  advice,
   status,
 ]

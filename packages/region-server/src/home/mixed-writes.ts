@@ -19,7 +19,7 @@ type Breakage = Pick<PlaceTenantsResponse, 'warnings' | 'mixedWrites' | 'counted
 const timeText = (wallMs: number): string => `${new Date(wallMs).toISOString().slice(0, 19)}Z`
 
 /** What the home has counted. @param tenants empty: all @throws Error if that is not known */
-async function mixedWritesOf(
+export async function mixedWritesOf(
   server: ServerParts,
   first: RangeDescriptor,
   tenants: string[],
@@ -38,12 +38,19 @@ async function mixedWritesOf(
   }
 }
 
-function countText({ tenant, table, transactions, sinceWallMs }: MixedWrites): string {
+export function countText({ tenant, table, transactions, sinceWallMs }: MixedWrites): string {
   const some = `${counted(transactions, 'transaction')} since ${timeText(sinceWallMs)}`
   return tenant === ''
     ? `${some} wrote ${table} and too many tenants to name; they are refused if one of those is away from the home`
     : `tenant ${formatTenant(tenant)} had ${some} that also wrote ${table}; away from the home they are refused`
 }
+
+export const youngCounts = ({ wallMs }: ServerParts, sinceWallMs: number): string[] =>
+  wallMs() - sinceWallMs < TELLING_MS
+    ? [
+        `the home counts transactions that write a tenant and global rows only since ${timeText(sinceWallMs)}: earlier ones are unknown`,
+      ]
+    : []
 
 /** The transactions that would be refused, because the goals part their tenant and the home. @param goals in key order */
 export async function breakageOf(
@@ -72,10 +79,7 @@ export async function breakageOf(
     const all = counts.filter(parts).toSorted((a, b) => b.transactions - a.transactions)
     const warnings = all.slice(0, NAMED_MAX).map(countText)
     if (all.length > NAMED_MAX) warnings.push(`and ${counted(all.length - NAMED_MAX, 'lower count')}`)
-    if (server.wallMs() - sinceWallMs < TELLING_MS)
-      warnings.push(
-        `the home counts transactions that write a tenant and global rows only since ${timeText(sinceWallMs)}: earlier ones are unknown`,
-      )
+    warnings.push(...youngCounts(server, sinceWallMs))
     return { warnings, mixedWrites: all.slice(0, LISTED_MAX), countedSinceWallMs: sinceWallMs }
   } catch (error) {
     const text = `it is unknown whether transactions write these tenants and global rows; away from the home they are refused. ${first.owner} did not tell`

@@ -35,12 +35,17 @@ const LISTED_MAX = 1000
 const NAMED_MAX = 3
 const SUBJECT_CHARS_MAX = 200
 
-/** Checks all orders, and begins their job. With `isHome`, the only order is that for the global rows. */
+interface PlaceOptions extends Pick<JobStep, 'guards' | 'operations'> {
+  /** The only order is that for the global rows. */
+  readonly isHome?: boolean
+}
+
+/** Checks all orders, and begins their job. `guards` and `operations` join its first commit. */
 export async function placeTenants(
   server: ServerParts,
   request: PlaceTenantsRequest,
   { caller, signal }: Call,
-  { isHome = false } = {},
+  { isHome = false, guards = [], operations = [] }: PlaceOptions = {},
 ): Promise<PlaceTenantsResponse> {
   const { globalView, ownership } = server
   const { tenants, validateOnly } = request
@@ -108,8 +113,9 @@ export async function placeTenants(
   const first = (): JobStep | JobRecord =>
     runningJobs(server, keyspace).find(({ operation }) => !checked.has(operation)) ?? {
       phase: 'move',
-      guards: [asApplied(globalView, LAST_PLACEMENT_KEY)],
+      guards: [asApplied(globalView, LAST_PLACEMENT_KEY), ...guards],
       operations: [
+        ...operations,
         { kind: 'put', key: jobInputKey(asked.operation), value },
         { kind: 'put', key: LAST_PLACEMENT_KEY, value: Buffer.from(JSON.stringify({ job: asked.operation })) },
       ],
@@ -141,12 +147,12 @@ function outcomeOf(
   }
 }
 
-const runningJobs = ({ globalView }: ServerParts, keyspace: KeyspaceName): JobRecord[] =>
+export const runningJobs = ({ globalView }: ServerParts, keyspace: KeyspaceName): JobRecord[] =>
   [...globalView.jobs.values()].filter(
     (job) => isRunning(job) && job.kind === PLACE_TENANTS && job.order['keyspace'] === keyspace,
   )
 
-async function busyTenants(
+export async function busyTenants(
   { globalStore }: ServerParts,
   jobs: Iterable<OperationId>,
   signal: AbortSignal,

@@ -13,7 +13,7 @@ import {
   residencyObjection,
   tenantAtOrAbove,
 } from '@meridian/topology'
-import type { Key, KeyRange, KeyspaceName, OperationId, RangeDescriptor, RegionId } from '@meridian/topology'
+import type { InPool, Key, KeyRange, KeyspaceName, OperationId, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { ServerParts } from '../server-parts.ts'
 import { goalOf } from './goals.ts'
 import type { Goal } from './goals.ts'
@@ -30,6 +30,13 @@ function refuse(message: string): never {
   throw new MeridianError('INVALID_ARGUMENT', message)
 }
 
+/** Why a region can get no new copy now, as words that follow its name. */
+export function unfitness(server: ServerParts, of: InPool): (region: RegionId) => string | undefined {
+  const { illness, drained } = planWorldOf(server)
+  return (region) =>
+    drained.has(region) ? 'is drained' : (illness(region) ?? poolObjection(server.nodesOf(region), of))
+}
+
 /**
  * The goals of the tenants that change or get a rule, in key order.
  *
@@ -44,12 +51,10 @@ export function planGoals(
   busy: ReadonlyMap<Key, OperationId>,
   isHome = false,
 ): Goal[] {
-  const { globalView, ownership, nodesOf } = server
+  const { globalView, ownership } = server
   const ranges = globalView.ranges.list(keyspace)
-  const { illness, drained } = planWorldOf(server)
-  const isFit = (region: RegionId): boolean =>
-    !drained.has(region) && (illness(region) ?? poolObjection(nodesOf(region), ranges[0] ?? {})) === undefined
-  const place = placer(ranges, isFit)
+  const unfit = unfitness(server, ranges[0] ?? {})
+  const place = placer(ranges, (region) => unfit(region) === undefined)
   const named = new Map<Key, string>()
   const plan = (order: TenantOrder, where: string): Goal[] => {
     if (order.tenant === '' && !isHome) refuse('the tenant is missing')

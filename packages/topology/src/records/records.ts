@@ -16,6 +16,7 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /job/<operation id>                job that runs or ended recently
  *       /job-input/<operation id>          the tenants of a running job
  *       /last-placement                    written when a job of tenants begins
+ *       /followed/<keyspace>               the regions that tenants have left by the policy that follows demand
  *       /backups/<place>                   a place of backups, with its schedule and its last good backup
  *       /subject/<kind>/<name>             SubjectRecord: the active version and the last rollout
  *       /deleted/<keyspace>                DeletedKeyspace

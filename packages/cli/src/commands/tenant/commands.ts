@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { withExamples } from '../../command-help.ts'
+import { addTenantAdvise } from './advise.ts'
 import { addTenantList, addTenantShow } from './list.ts'
 import { addTenantMove, addTenantRestrict } from './place.ts'
 
@@ -8,6 +9,7 @@ export function addTenant(program: Command): void {
   withExamples(group, 'meridian tenant list shop', 'meridian tenant move shop/42 --to eu-west')
   addTenantList(group)
   addTenantShow(group)
+  addTenantAdvise(group)
   addTenantMove(group)
   addTenantRestrict(group)
 }

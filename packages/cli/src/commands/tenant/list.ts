@@ -1,8 +1,8 @@
 import { Option } from 'commander'
 import type { Command } from 'commander'
-import { EXIT_CODES, TenantServiceDefinition } from '@meridian/protocol'
+import { AdviceServiceDefinition, EXIT_CODES, TenantServiceDefinition } from '@meridian/protocol'
 import type { Tenant, UnaskedOwner } from '@meridian/protocol'
-import { counted, formatTenant, keyspaceName, MeridianError, regionId } from '@meridian/topology'
+import { counted, formatTenant, keyspaceName, MeridianError, messageOf, regionId } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
 import { withExamples } from '../../command-help.ts'
 import { connect } from '../../connection.ts'
@@ -54,7 +54,9 @@ export function addTenantShow(group: Command): void {
   const command = group
     .command('show')
     .summary('Show where a tenant is, and its size.')
-    .description(`Shows owner, size and rule of a tenant, and the lag of each standby. ~ marks an estimate. ${UNASKED}`)
+    .description(
+      `Shows owner, size and rule of a tenant, the lag of each standby, and what its last move has saved. ~ marks an estimate. ${UNASKED}`,
+    )
     .argument('<keyspace/tenant>', 'the tenant', parseTenantPath)
     .action((path: TenantPath, _: object, self: Command) => show(contextOf(self), path.keyspace, tenantIn(path)))
   withExamples(command, 'meridian tenant show shop/42')
@@ -104,13 +106,23 @@ async function list(context: CommandContext, keyspace: KeyspaceName, options: Li
 
 async function show(context: CommandContext, keyspace: KeyspaceName, name: string): Promise<void> {
   await using connection = await connect(context, { need: 'nothing' })
-  const { tenant, unasked } = await persistently(context, () =>
-    connection.client.calls.of(TenantServiceDefinition, callOptions(context)).getTenant({ keyspace, tenant: name }),
+  const { calls } = connection.client
+  const request = { keyspace, tenant: name }
+  const [{ tenant, unasked }, saving] = await persistently(context, () =>
+    Promise.all([
+      calls.of(TenantServiceDefinition, callOptions(context)).getTenant(request),
+      calls.of(AdviceServiceDefinition, callOptions(context)).getMoveSaving(request).catch(messageOf),
+    ]),
   )
   if (tenant === undefined) throw new MeridianError('INTERNAL', 'the answer has no tenant')
+  const { savingJson, savingLines } = await import('../../print/advice.ts')
   context.terminal.show(
-    () => ({ keyspace, ...tenantJson(tenant), unasked }),
-    () => [...tenantPage(keyspace, tenant), ...unasked.map((each) => unaskedLine('the size is unknown', each))],
+    () => ({ keyspace, ...tenantJson(tenant), unasked, ...savingJson(saving) }),
+    () => [
+      ...tenantPage(keyspace, tenant),
+      ...savingLines(saving),
+      ...unasked.map((each) => unaskedLine('the size is unknown', each)),
+    ],
   )
   if (unasked.length > 0) context.exitWith(EXIT_CODES.findings)
 }

@@ -1,14 +1,15 @@
 import { readConfig } from '@meridian/deploy'
 import type { TenantOrder } from '@meridian/protocol'
-import { MeridianError, quoted, TENANT_ORDERS_MAX } from '@meridian/topology'
+import { MeridianError, messageOf, quoted, TENANT_ORDERS_MAX } from '@meridian/topology'
 import { CsvError, parse } from 'csv-parse/sync'
+import { parseTenant } from './tenant-path.ts'
 
 const BYTES_MAX = 3 * 1024 * 1024
 const DELIMITERS = [',', ';', '\t', '|']
 /** Lines above the header, such as a title. */
 const TITLE_LINES_MAX = 10
 /** Headings, the best first, as `headingOf` gives them. */
-const TENANT = ['tenant', 'tenantid', 'tenants']
+const TENANT = ['tenant', 'tenantid', 'tenants', 'escapedtenant']
 const REGION = ['to', 'target', 'destination', 'newowner', 'newregion', 'targetregion', 'region', 'owner']
 
 type Move = Pick<TenantOrder, 'tenant' | 'owner' | 'line'>
@@ -43,6 +44,13 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
   if (tenantAt < 0) refuse(header?.line ?? 1, 'no column has the heading "tenant"')
   if (regionAt < 0 && to === undefined)
     refuse(header?.line ?? 1, 'no column has the heading "region": add it, or use --to')
+  const tenantOf = (cell: string, line: number): string => {
+    try {
+      return headingOf(headings[tenantAt] ?? '') === 'escapedtenant' ? parseTenant(cell) : cell
+    } catch (error) {
+      return refuse(line, messageOf(error))
+    }
+  }
   const moves = rows.flatMap(({ cells, line }): Move[] => {
     const [tenant = '', region = ''] = [cells[tenantAt], cells[regionAt]?.trim().toLowerCase()]
     if (
@@ -57,7 +65,11 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
       )
     if (region !== '' && to !== undefined && region !== to) refuse(line, `${quoted(region)} differs from --to ${to}`)
     return [
-      { tenant, owner: region || (to ?? refuse(line, `${quoted(tenant)} has no region: add one, or use --to`)), line },
+      {
+        tenant: tenantOf(tenant, line),
+        owner: region || (to ?? refuse(line, `${quoted(tenant)} has no region: add one, or use --to`)),
+        line,
+      },
     ]
   })
   if (moves.length === 0) refuse(1, 'no tenant is named: write lines such as 42,eu-west')

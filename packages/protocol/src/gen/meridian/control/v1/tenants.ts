@@ -257,6 +257,18 @@ export interface MeasuredTenant {
   size: TenantSize | undefined;
 }
 
+export interface MeasureDiskRequest {
+}
+
+export interface MeasureDiskResponse {
+  /** On the disk of the data directory. Absent: the agent cannot see it. */
+  freeBytes?:
+    | number
+    | undefined;
+  /** Why it cannot. */
+  reason: string;
+}
+
 export interface ExpediteDeletionRequest {
   keyspace: string;
   spans: TenantKeys[];
@@ -2346,6 +2358,98 @@ export const MeasuredTenant: MessageFns<MeasuredTenant> = {
   },
 };
 
+function createBaseMeasureDiskRequest(): MeasureDiskRequest {
+  return {};
+}
+
+export const MeasureDiskRequest: MessageFns<MeasureDiskRequest> = {
+  encode(_: MeasureDiskRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MeasureDiskRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMeasureDiskRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseMeasureDiskResponse(): MeasureDiskResponse {
+  return { freeBytes: undefined, reason: "" };
+}
+
+export const MeasureDiskResponse: MessageFns<MeasureDiskResponse> = {
+  encode(message: MeasureDiskResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.freeBytes !== undefined) {
+      writer.uint32(9).double(message.freeBytes);
+    }
+    if (message.reason !== "") {
+      writer.uint32(18).string(message.reason);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MeasureDiskResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMeasureDiskResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.freeBytes = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseExpediteDeletionRequest(): ExpediteDeletionRequest {
   return { keyspace: "", spans: [] };
 }
@@ -2762,6 +2866,14 @@ export const TenantRowsServiceDefinition = {
       requestType: CountMixedWritesRequest as typeof CountMixedWritesRequest,
       requestStream: false,
       responseType: CountMixedWritesResponse as typeof CountMixedWritesResponse,
+      responseStream: false,
+      options: {},
+    },
+    measureDisk: {
+      name: "MeasureDisk",
+      requestType: MeasureDiskRequest as typeof MeasureDiskRequest,
+      requestStream: false,
+      responseType: MeasureDiskResponse as typeof MeasureDiskResponse,
       responseStream: false,
       options: {},
     },
