@@ -148,6 +148,7 @@ test('the help lists these commands', () => {
     'tax',
     'tax tenants',
     'tenant',
+    'tenant advise',
     'tenant list',
     'tenant move',
     'tenant restrict',

@@ -127,6 +127,11 @@ export const ACCESS: AccessTable = {
     expediteDeletion: { processes: servers },
     describeTables: { processes: servers },
     countMixedWrites: { processes: servers },
+    measureDisk: { processes: servers },
+  },
+  AdviceService: {
+    adviseTenants: { permission: 'status:read' },
+    getMoveSaving: { permission: 'status:read' },
   },
   OutageService: {
     listOutages: { permission: 'status:read' },

@@ -45,6 +45,7 @@ export const COMMANDS: readonly Question[] = [
   ['node list', ['exit 6', 'the nodes of ap-southeast are not known'], { dead: ['exit 6', 'ap-southeast-a unknown'] }],
   ['tenant list shop', [...NOT_REACHED, /1 us-east eu-west 1 ~[\d.]+ KiB stopped/], { dead: NOT_REACHED }],
   ['tenant show shop/20', [...NOT_REACHED, 'rows unknown'], { stopped: ['exit 0', 'rows 0'] }],
+  ['tenant advise shop', ['exit 6', 'no advice, because too many counts', 'the clients of ap-southeast are unknown']],
   ['tenant move shop/1 --to eu-west --dry-run', ['exit 6', THE_ROW], { stopped: ['exit 6', THE_ROW] }],
   ['tenant restrict shop/20 --to us-east --dry-run', ['exit 6', 'prevented: shop/20: ap-southeast']],
   ['outage list', ['exit 6', 'shop ap-southeast', '1 range not taken over'], { stopped: ['exit 0', 'no outage'] }],

@@ -36,6 +36,8 @@ export const ROUTES: readonly Question[] = [
   ['GET /v1/keyspaces/shop/tenants/20', [/^(?!.*"size").*"unasked":\[\{"region":"ap-southeast"/]],
   ['GET /v1/keyspaces/shop/tax', [NO_COUNTS]],
   ['GET /v1/keyspaces/shop/tenants/20/tax', [NO_COUNTS]],
+  ['GET /v1/keyspaces/shop/advice', [NO_COUNTS, '"withheld":"too many counts']],
+  ['GET /v1/keyspaces/shop/tenants/20/saving', [NO_COUNTS]],
   ['GET /v1/keyspaces/shop/traffic', [NO_COUNTS]],
   ['GET /v1/outages', [/"region":"ap-southeast"[^}]*"ongoing":true[^}]*"rangesStopped":1/]],
   ['GET /v1/keyspaces/shop/outages/ap-southeast', ['"rangesStayed":1', 'it is not back']],
