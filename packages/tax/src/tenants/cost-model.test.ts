@@ -39,7 +39,7 @@ it.each<[string, Flow[], string, number | undefined]>([
   ['a hold', [flow('us', 'us', { roundTrips: 1, holdMs: 900 })], 'us', 0],
   ['a global write at the home', [flow('eu', 'eu', SIGNUP)], 'us', 4 * 70 + 200],
   ['a global write that is led home', [flow('eu', 'us', SIGNUP)], 'eu', 3 * 70 + 200 + 70],
-  ['a global write far from both', [flow('ap', 'us', SIGNUP)], 'eu', 5 * 150 + 3 * 200 + 200 + 70],
+  ['a global write far from both', [flow('ap', 'us', SIGNUP)], 'eu', 6 * 150 + 3 * 200 + 200 + 70],
 ])('prices %s', (_, flows, owner, totalMs) => {
   expect(costModel(WORLD)(flows, owner)?.totalMs).toBe(totalMs)
 })

@@ -29,8 +29,8 @@ type Predict = (flows: readonly Flow[], owner: string) => TenantCost | undefined
 
 /** Round trips that a global write adds away from the home. */
 const DETOUR = {
-  /** The rollback, the wait for the home's copy, and the session's state. */
-  toOwner: 3,
+  /** The rollback, the wait for the home's copy, and the session's state: read, and repeated when it returns. */
+  toOwner: 4,
   /** The replay. */
   toHome: 1,
 }
