@@ -1,4 +1,4 @@
-import { obtainGoose, obtainPrisma, obtainPython, obtainRuby } from './obtain.ts'
+import { obtainGoose, obtainPrismaMigrate, obtainPython, obtainRuby } from './obtain.ts'
 import type { Env } from './obtain.ts'
 
 // Each tool makes `tickets`. Later it adds `size` with a default, fills it for the tickets "old ...", creates and fills `notes`,
@@ -165,7 +165,7 @@ with sa.create_engine(os.environ["DATABASE_URL"]).connect() as connection:
   },
   {
     name: 'Prisma',
-    obtain: obtainPrisma,
+    obtain: obtainPrismaMigrate,
     line: 'prisma migrate deploy',
     history: ['_prisma_migrations'],
     first: {

@@ -14,7 +14,6 @@ const PYTHON = [
   'sqlalchemy==2.1.10',
   'alembic==1.20.1',
 ]
-const PRISMA = '6.19.3'
 const run = promisify(execFile)
 
 /** Variables with which a program finds them. */
@@ -40,14 +39,24 @@ pg.Result.prototype.addFields = function (fields) {
 const adapter = async () => new PrismaPg({ connectionString: process.env.DATABASE_URL, allowExitOnIdle: true })
 export default { experimental: { adapter: true }, engine: 'js', schema: 'schema.prisma', adapter }`
 
-/** Gives a project `prisma` and its client, from npm. */
-export async function obtainPrisma(project: string): Promise<Env> {
-  const packages = ['prisma', '@prisma/client', '@prisma/adapter-pg'].map((name) => `${name}@${PRISMA}`)
-  const folder = await cached(`prisma-${PRISMA}`, (to) =>
+/** Gives a project the last `prisma` that can migrate with WebAssembly. */
+export async function obtainPrismaMigrate(project: string): Promise<Env> {
+  await writeFile(join(project, 'prisma.config.mjs'), PRISMA_CONFIG)
+  return linkPrisma(project, '6.19.3')
+}
+
+/** Gives a project Prisma's client. `prisma generate` needs no engine, but would download one unless a file is named. */
+export const obtainPrisma = async (project: string): Promise<Env> => ({
+  ...(await linkPrisma(project, '7.10.1')),
+  PRISMA_SCHEMA_ENGINE_BINARY: '/bin/false',
+})
+
+async function linkPrisma(project: string, version: string): Promise<Env> {
+  const packages = ['prisma', '@prisma/client', '@prisma/adapter-pg'].map((name) => `${name}@${version}`)
+  const folder = await cached(`prisma-${version}`, (to) =>
     run('npm', ['install', '--ignore-scripts', '--no-audit', `--prefix=${to}`, ...packages]),
   )
   await symlink(join(folder, 'node_modules'), join(project, 'node_modules'))
-  await writeFile(join(project, 'prisma.config.mjs'), PRISMA_CONFIG)
   return { PATH: pathWith(join(folder, 'node_modules/.bin'), dirname(process.execPath)), CHECKPOINT_DISABLE: '1' }
 }
 
