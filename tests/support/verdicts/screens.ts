@@ -4,6 +4,8 @@ import type { Question, Unasked } from './question.ts'
 /** Paths below `/console`. What follows a space is a button to press. */
 export const SCREENS: readonly Question[] = [
   ['/', ['ap-southeast is lost', THE_ROW], { stopped: [/needs? attention/, THE_ROW] }],
+  ['/tenants/shop', ['The database of ap-southeast does not answer']],
+  ['/outages/shop/ap-southeast', ['Lost transactions not known', 'it is not back']],
   ['/ranges', ['a copy has stopped', 'a copy is silent', 'owner lost']],
   ['/ranges/shop', ['The copy in eu-west has stopped', THE_ROW, /standby [\d.]+ (s|min)/]],
   ['/ranges/shop Transfer…', [/^(?!.*Nothing prevents it).*New owner.*has stopped.*Replication lag [\d.]+ (s|min)/]],
