@@ -87,6 +87,7 @@ export async function startDatabases(options: DatabasesOptions): Promise<WorldPr
     const result = await Promise.all(starts)
     const addresses = regionsWithDatabase(topology).map((region) => parseAddress(region.postgres?.[0]?.url ?? ''))
     if ('fill' in postgres) await postgres.fill(addresses, programs, (line) => steps.note(line))
+    for (const address of addresses) await withDatabase({ ...address, user: 'postgres' }, grantParameters)
     return { result, text: `${result.length} databases of PostgreSQL ${programs.major} have the fence` }
   })
 }
@@ -130,6 +131,10 @@ async function createRoles(db: Database, password: string): Promise<void> {
   }
   // Otherwise the tables that this role creates would go to the schema of its name.
   await db.query('alter role meridian set search_path = public')
+}
+
+/** Some of these rights count only in the database where they are given. */
+async function grantParameters(db: Database): Promise<void> {
   const parameters = await value<string[]>(db, `select array_agg(name) from pg_settings where context <> 'internal'`)
   await db.query(parameterGrants('meridian', parameters ?? []).join(';'))
 }
