@@ -43,7 +43,10 @@ export async function sendGarbage(
   let calls = 0
   const methods = services.flatMap((service) => Object.values(service.methods).map((method) => ({ service, method })))
   const send = async ({ service, method }: (typeof methods)[number]): Promise<void> => {
-    const request = { ...readableGarbage(method, random), ...own }
+    const request = readableGarbage(method, random)
+    // A field of the same name may be no text, and then is no name.
+    for (const [name, text] of Object.entries(own))
+      if (typeof Reflect.get(request, name) === 'string') Reflect.set(request, name, text)
     calls += 1
     try {
       if (method.responseStream) {
