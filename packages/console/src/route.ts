@@ -41,6 +41,11 @@ export const hrefWith = (query: Query): string =>
 /** The key is a parameter, because a path cannot hold keys such as `..`. */
 export const rangeHref = (keyspace: string, key: string): string => href(['ranges', keyspace], { key })
 
+export const tenantHref = (keyspace: string, tenant: string): string => href(['tenants', keyspace], { tenant })
+
+export const outageHref = ({ keyspace, region, term }: { keyspace: string; region: string; term: number }): string =>
+  href(['outages', keyspace, region], { term: String(term) })
+
 /** @param place below `docs/`, such as `operating/failover.md#failback` */
 export function manualHref(place: string): string {
   const [page = '', section] = place.split('#')

@@ -1,9 +1,22 @@
 import { THE_ROW } from './question.ts'
 import type { Question, Unasked } from './question.ts'
 
+const NO_LOSSES = 'Lost transactions not known'
+const NOT_COUNTED = 'Some transactions may not be counted'
+
 /** Paths below `/console`. What follows a space is a button to press. */
 export const SCREENS: readonly Question[] = [
-  ['/', ['ap-southeast is lost', THE_ROW], { stopped: [/needs? attention/, THE_ROW] }],
+  [
+    '/',
+    ['ap-southeast is lost', THE_ROW, /Outage of shop in ap-southeast.*cannot write/, NO_LOSSES, NOT_COUNTED],
+    { stopped: [/needs? attention/, THE_ROW] },
+  ],
+  ['/outages/shop/ap-southeast', ['It lasts', 'cannot write', NO_LOSSES]],
+  ['/tenants/shop', ['The database of ap-southeast does not answer', 'eu-west stopped']],
+  ['/tenants/shop?sort=tax', [NOT_COUNTED]],
+  ['/tenants/shop?tenant=1', ['The copy in eu-west has stopped', THE_ROW]],
+  ['/tenants/shop?tenant=1 Move…', [/^(?!.*Nothing prevents it).*New owner.*Dry run.*stands still/]],
+  ['/tenants/shop?tenant=20', ['It cannot write', 'Size not known', NOT_COUNTED]],
   ['/ranges', ['a copy has stopped', 'a copy is silent', 'owner lost']],
   ['/ranges/shop', ['The copy in eu-west has stopped', THE_ROW, /standby [\d.]+ (s|min)/]],
   ['/ranges/shop Transfer…', [/^(?!.*Nothing prevents it).*New owner.*has stopped.*Replication lag [\d.]+ (s|min)/]],

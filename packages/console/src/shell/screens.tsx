@@ -4,13 +4,17 @@ import { AuditScreen } from '../screens/audit.tsx'
 import { DrillsScreen } from '../screens/drills.tsx'
 import { ManualScreen } from '../screens/manual/manual.tsx'
 import { OperationsScreen } from '../screens/operations/operations.tsx'
+import { OutageScreen } from '../screens/outages/outage.tsx'
 import { RangeScreen } from '../screens/ranges/range.tsx'
 import { RangesScreen } from '../screens/ranges/ranges.tsx'
 import { RegionScreen } from '../screens/region/region.tsx'
 import { RolloutScreen } from '../screens/rollouts/rollout.tsx'
 import { RolloutsScreen } from '../screens/rollouts/rollouts.tsx'
 import { TaxScreen } from '../screens/tax/tax.tsx'
+import { TenantScreen } from '../screens/tenants/tenant.tsx'
+import { TenantsScreen } from '../screens/tenants/tenants.tsx'
 import { WorldScreen } from '../screens/world/world.tsx'
+import { tenantKeyspaces } from '../state/tenants.ts'
 import { Page } from '../ui/layout.tsx'
 import { Link } from '../ui/link.tsx'
 
@@ -19,12 +23,32 @@ interface Screen {
   readonly path: string
   /** In the navigation. Absent: only links lead there. */
   readonly name?: string
+  /** Whether the navigation has it in this cluster. Absent: always. */
+  readonly isOffered?: () => boolean
   /** Gets the further parts of its path. */
   readonly show: (id?: string, below?: string) => JSX.Element
 }
 
 export const SCREENS: readonly Screen[] = [
   { path: '', name: 'World', show: () => <WorldScreen /> },
+  {
+    path: 'tenants',
+    name: 'Tenants',
+    isOffered: () => tenantKeyspaces().length > 0,
+    show: (keyspace) => {
+      const tenant = route.value.query.get('tenant')
+      return keyspace && tenant ? (
+        <TenantScreen keyspace={keyspace} tenant={tenant} />
+      ) : (
+        <TenantsScreen keyspace={keyspace} />
+      )
+    },
+  },
+  {
+    path: 'outages',
+    show: (keyspace, region) =>
+      keyspace && region ? <OutageScreen keyspace={keyspace} region={region} /> : <WorldScreen />,
+  },
   {
     path: 'ranges',
     name: 'Ranges',

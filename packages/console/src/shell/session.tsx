@@ -10,9 +10,11 @@ import { ProblemNotice } from '../ui/status.tsx'
 interface Session {
   readonly canLogIn?: boolean
   readonly isLoggedIn?: boolean
+  /** `meridian console` passes the calls on. */
+  readonly isRelayed?: boolean
 }
 
-const useSession = (): QueryState<Session> =>
+export const useSession = (): QueryState<Session> =>
   useQuery(async (signal) => (await (await fetch('/console/session', { signal })).json()) as Session, [])
 
 async function signOut(): Promise<void> {

@@ -16,7 +16,7 @@ import { ThemeButton } from './theme.tsx'
 
 export function Shell(): JSX.Element {
   const { parts, query } = route.value
-  const path = `${parts.join('/')}#${query.get('section')}`
+  const path = `${parts.join('/')}#${query.get('section') ?? query.get('tenant')}`
   const main = useRef<HTMLElement>(null)
   const shown = useRef(path)
   // Another screen begins as a new page does: at the top, for the eye and for the keyboard.
@@ -73,7 +73,7 @@ function Navigation(): JSX.Element {
   }, [first])
   return (
     <nav ref={nav} aria-label="Screens">
-      {SCREENS.filter(({ name }) => name !== undefined).map(({ path, name }) => (
+      {SCREENS.filter(({ name, isOffered }) => name !== undefined && isOffered?.() !== false).map(({ path, name }) => (
         <Link key={path} href={href([path])} aria-current={path === first ? 'page' : undefined}>
           {name}
         </Link>

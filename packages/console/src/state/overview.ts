@@ -21,6 +21,9 @@ export const overviewAtMs = signal(0)
 /** Why no newer one comes. */
 export const overviewProblem = signal<Problem | undefined>(undefined)
 
+/** The server that `meridian console` has given up for the present one. */
+export const leftServer = signal<string | undefined>(undefined)
+
 export const regionOf = (id: string): Region | undefined => overview.value?.regions.find(({ region }) => region === id)
 
 /** Undefined for a region that reports nothing: its last counts would look healthy. */
@@ -28,6 +31,9 @@ export const presentCounts = ({ state, counts }: Region): Region['counts'] =>
   state === 'lost' || state === 'late' || counts === undefined || counts.ageMs > MAP_OLD_MS ? undefined : counts
 
 function take(sent: { readonly overview?: Overview }): void {
+  const before = overview.value
+  const wasLost = before?.global?.reachable === false || overviewProblem.value !== undefined
+  if (wasLost && before?.server !== sent.overview?.server) leftServer.value = before?.server
   overview.value = sent.overview
   overviewAtMs.value = Date.now()
   overviewProblem.value = undefined

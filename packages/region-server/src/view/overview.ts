@@ -2,8 +2,8 @@ import { drillsOf, lastDrillOf, pauseOf, toWireResult } from '@meridian/global'
 import type { RegionSight } from '@meridian/global'
 import type { Operation, Overview, RegionCounts, RegionOverview, RoundTrip } from '@meridian/protocol'
 import { placeOf } from '@meridian/tax'
-import { getOrInsert } from '@meridian/topology'
-import type { NodeRecord, RangeMap, RegionId, RegionRecord } from '@meridian/topology'
+import { EMPTY_KEY, getOrInsert, httpAddressOf, tenantTypeOf } from '@meridian/topology'
+import type { KeyspaceName, NodeRecord, RangeMap, RegionId, RegionRecord } from '@meridian/topology'
 import { factsFrom, ownRegion } from '../region-health/handlers.ts'
 import type { PageFindings } from '../region-health/handlers.ts'
 import { IMPAIRMENTS } from '../region-health/impairments.ts'
@@ -54,10 +54,12 @@ export function overviewOf(server: ViewParts, findings: PageFindings, running: r
         counts,
         works: isKnown ? words.works : [],
         lastDrill: lastDrill && toWireResult(lastDrill),
+        httpAddresses: record.servers.map(httpAddressOf),
       }
       return { shown, impaired }
     },
   )
+  const sums = getOrInsert(keyspaceSums, globalView.ranges, keyspacesOf)
   return {
     server: server.server,
     region: server.region,
@@ -77,7 +79,8 @@ export function overviewOf(server: ViewParts, findings: PageFindings, running: r
     flows: views.moves.flows(),
     operations: running.slice(0, OPERATIONS_MAX),
     operationsRunning: running.length,
-    ...getOrInsert(keyspaceSums, globalView.ranges, keyspacesOf),
+    ...sums,
+    keyspaces: sums.keyspaces.map((each) => (hasTenants(server, each.keyspace) ? { ...each, hasTenants: true } : each)),
     pause: pause && { reason: pause.reason, requester: pause.by ?? '', untilWallMs: Date.parse(pause.until) || 0 },
     drillsAllowed: drillsOf(globalView).allowed,
   }
@@ -142,6 +145,12 @@ function roundTripsOf({ region, rtts, globalView }: ViewParts): RoundTrip[] {
     const best = pair.find((row) => row.source === region) ?? pair.reduce((a, b) => (a.ageMs <= b.ageMs ? a : b))
     return { source: best.source, target: best.target, rttMs: best.p50Ms, ageMs: Math.round(best.ageMs) }
   })
+}
+
+function hasTenants({ globalView, nodesOf }: ViewParts, keyspace: string): boolean {
+  const first = globalView.ranges.find(keyspace as KeyspaceName, EMPTY_KEY)
+  if (first?.pool === undefined) return false
+  return [...globalView.regions.keys()].some((region) => tenantTypeOf(nodesOf(region) ?? [], first) !== undefined)
 }
 
 type KeyspaceSums = Pick<Overview, 'keyspaces' | 'keyspaceCount' | 'ranges'>

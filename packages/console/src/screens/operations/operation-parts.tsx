@@ -14,6 +14,7 @@ const KINDS: Partial<Record<string, string>> = {
   evacuate: 'Evacuation',
   merge: 'Merge of shards',
   'delete-keyspace': 'Deletion of a keyspace',
+  'place-tenants': 'Placement of tenants',
   'restart-region': 'Rolling restart',
 }
 

@@ -2,9 +2,10 @@ import type { JSX } from 'preact'
 import { answer, api } from '../../api/client.ts'
 import type { Schemas } from '../../api/client.ts'
 import { useQuery } from '../../api/use-query.ts'
-import { hrefWith, navigate, rangeHref, route } from '../../route.ts'
+import { hrefWith, rangeHref, route } from '../../route.ts'
 import { overview } from '../../state/overview.ts'
 import { Command } from '../../ui/command.tsx'
+import { Filter } from '../../ui/filter.tsx'
 import { bounds, count, counted, figure } from '../../ui/format.ts'
 import { Card, Page } from '../../ui/layout.tsx'
 import { Link } from '../../ui/link.tsx'
@@ -105,30 +106,5 @@ export function RangesScreen(): JSX.Element {
         </Loaded>
       </Card>
     </Page>
-  )
-}
-
-interface FilterProps {
-  readonly label: string
-  /** Its parameter in the address. */
-  readonly name: string
-  readonly options: readonly string[]
-}
-
-function Filter({ label, name, options }: FilterProps): JSX.Element {
-  const value = route.value.query.get(name) ?? ''
-  const choose = (chosen: string): void =>
-    navigate(hrefWith({ [name]: chosen || undefined, page: undefined, from: undefined }))
-  return (
-    <label class="filter">
-      {label}
-      <select value={value} onChange={(event) => choose(event.currentTarget.value)}>
-        {[...new Set(['', ...options, value])].map((option) => (
-          <option key={option} value={option}>
-            {option || 'All'}
-          </option>
-        ))}
-      </select>
-    </label>
   )
 }

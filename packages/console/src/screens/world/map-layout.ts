@@ -69,6 +69,8 @@ export interface Arc {
   /** For SVG. */
   readonly path: string
   readonly middle: Point
+  /** Between the start and the middle. */
+  readonly early: Point
   /** The direction in the middle, degrees. */
   readonly angle: number
 }
@@ -95,6 +97,8 @@ function bowed(from: Point, to: Point, bow: number): Arc {
   return {
     path: `M${from.x},${from.y}Q${control.x},${control.y} ${to.x},${to.y}`,
     middle: at(1),
+    // A quarter of the way, where the curve has three quarters of its bow.
+    early: { x: at(0.75).x - dx / 4, y: at(0.75).y - dy / 4 },
     angle: (Math.atan2(dy, dx) * 180) / Math.PI,
   }
 }

@@ -6,6 +6,8 @@ import { counted, duration } from '../../ui/format.ts'
 import { hueOf } from '../../ui/region-name.tsx'
 import { arc } from './map-layout.ts'
 import type { Arc, Point } from './map-layout.ts'
+import { rateText } from './traffic.tsx'
+import type { Crossing } from './traffic.tsx'
 
 /** With more regions, only the round trips of one are shown. */
 const ALL_LINES_UP_TO = 4
@@ -13,9 +15,12 @@ const ALL_LINES_UP_TO = 4
 const TRAVEL_MS = 30_000
 const TRAVELLERS_MAX = 8
 const CROSSING_S = 3.2
+const BANDS_MAX = 8
 
 interface LinesProps {
   readonly world: Overview
+  /** The most first. */
+  readonly crossings: readonly Crossing[]
   readonly points: ReadonlyMap<string, Point>
   /** The region under the pointer, or with the focus. */
   readonly pointed: string | undefined
@@ -27,13 +32,24 @@ const pairOf = ({ source, target }: Pair): string => [source, target].toSorted()
 const isLost = (id: string): boolean => regionOf(id)?.state === 'lost'
 
 /** Round trips, and the ranges that change their owner. A pair of regions has one line: that of its newest move, if any. */
-export function Lines({ world, points, pointed }: LinesProps): JSX.Element {
+export function Lines({ world, crossings, points, pointed }: LinesProps): JSX.Element {
   const centre = pointed ?? (points.size > ALL_LINES_UP_TO ? world.region : undefined)
   const trips = world.roundTrips.filter(({ source, target }) => [undefined, source, target].includes(centre))
   const flows = pointed === undefined ? world.flows.toReversed() : []
   const lines = new Map([...trips, ...flows].map((line) => [pairOf(line), line]))
+  const bands = crossings
+    .filter(({ source, target }) => [undefined, source, target].includes(pointed))
+    .slice(0, BANDS_MAX)
+    .flatMap((crossing) => {
+      const [from, to] = [points.get(crossing.source), points.get(crossing.target)]
+      const key = `${crossing.source} ${crossing.target}`
+      return from && to ? [{ ...crossing, key, curve: arc(from, to, [...points.values()]) }] : []
+    })
   return (
     <>
+      {bands.map(({ key, source, share, curve }) => (
+        <path key={key} class={`map-band ${hueOf(source)}`} d={curve.path} stroke-width={4 + 14 * Math.sqrt(share)} />
+      ))}
       {[...lines].map(([pair, line]) => {
         const [from, to] = [points.get(line.source), points.get(line.target)]
         if (from === undefined || to === undefined) return null
@@ -47,6 +63,11 @@ export function Lines({ world, points, pointed }: LinesProps): JSX.Element {
           </g>
         )
       })}
+      {bands.map(({ key, source, perS, curve }) => (
+        <g key={key} class={`map-traffic ${hueOf(source)}`}>
+          <Tag at={curve.early} text={rateText(perS)} angle={curve.angle} />
+        </g>
+      ))}
     </>
   )
 }

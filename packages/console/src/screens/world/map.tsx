@@ -10,11 +10,17 @@ import { Lines } from './map-lines.tsx'
 import { placeLabels, spread } from './map-layout.ts'
 import type { Box, Point, Size } from './map-layout.ts'
 import { project } from './projection.ts'
+import type { Crossing } from './traffic.tsx'
 
 const NARROW = 640
 const DOT_GRID = { wide: 6, narrow: 4 }
 
-export function WorldMap({ world }: { readonly world: Overview }): JSX.Element {
+interface MapProps {
+  readonly world: Overview
+  readonly crossings: readonly Crossing[]
+}
+
+export function WorldMap({ world, crossings }: MapProps): JSX.Element {
   const frame = useRef<HTMLDivElement>(null)
   const [size, setSize] = useState<Size>()
   useLayoutEffect(() => {
@@ -25,7 +31,7 @@ export function WorldMap({ world }: { readonly world: Overview }): JSX.Element {
   return (
     <figure class="map-card" aria-label="Map of the regions">
       <div class="map" ref={frame}>
-        {size && size.width > 0 && <Drawing world={world} size={size} />}
+        {size && size.width > 0 && <Drawing world={world} crossings={crossings} size={size} />}
       </div>
       <figcaption>
         <span>
@@ -40,6 +46,11 @@ export function WorldMap({ world }: { readonly world: Overview }): JSX.Element {
         <span>
           <i class="key-line key-flow" /> Ranges that changed owner
         </span>
+        {crossings.length > 0 && (
+          <span>
+            <i class="key-line key-traffic" /> Transactions, from clients to their owner
+          </span>
+        )}
         {world.regions.some((region) => placeOf(region) === undefined) && (
           <span>Regions along the lower edge have no coordinates in the topology.</span>
         )}
@@ -74,7 +85,7 @@ function layOut(regions: readonly Region[], size: Size) {
   return { isNarrow, radius, land, grid, markers, labels: placeLabels(markers, radius + 6, size) }
 }
 
-function Drawing({ world, size }: { readonly world: Overview; readonly size: Size }): JSX.Element {
+function Drawing({ world, crossings, size }: MapProps & { readonly size: Size }): JSX.Element {
   const { width, height } = size
   const where = JSON.stringify(world.regions.map((region) => [region.region, placeOf(region)]))
   const layout = useMemo(() => layOut(world.regions, size), [where, width, height])
@@ -112,7 +123,12 @@ function Drawing({ world, size }: { readonly world: Overview; readonly size: Siz
         </g>
       </svg>
       <svg width={width} height={height} aria-hidden="true">
-        <Lines world={world} points={new Map(placed.map(({ id, at }) => [id, at]))} pointed={pointed} />
+        <Lines
+          world={world}
+          crossings={crossings}
+          points={new Map(placed.map(({ id, at }) => [id, at]))}
+          pointed={pointed}
+        />
         {placed.map(({ id, region, at }) => (
           <Marker key={id} region={region} at={at} radius={radius} />
         ))}

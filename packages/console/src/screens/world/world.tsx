@@ -3,20 +3,24 @@ import { PauseButton } from '../../change/pause.tsx'
 import { href } from '../../route.ts'
 import { overview, overviewProblem, presentCounts } from '../../state/overview.ts'
 import type { Overview, Region } from '../../state/overview.ts'
+import { useOutages } from '../../state/tenants.ts'
 import { count, counted, duration } from '../../ui/format.ts'
 import { Card, Page } from '../../ui/layout.tsx'
 import { Link } from '../../ui/link.tsx'
 import { FromTo, hueOf, leaseText, RegionName, RegionState } from '../../ui/region-name.tsx'
-import { Meter } from '../../ui/status.tsx'
+import { Meter, ProblemNotice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import type { Column } from '../../ui/table.tsx'
 import { Ago } from '../../ui/time.tsx'
+import { OutageCard, PastOutages } from '../outages/outage-cards.tsx'
 import { Problems } from '../problems.tsx'
 import { headline } from './headline.ts'
 import { WorldMap } from './map.tsx'
+import { TrafficCard, useTraffic } from './traffic.tsx'
 
 export function WorldScreen(): JSX.Element | null {
   const world = overview.value
+  const [{ data: outages = [], problem }, traffic] = [useOutages(), useTraffic()]
   if (world === undefined) return null
   const isLive = overviewProblem.value === undefined
   return (
@@ -25,8 +29,16 @@ export function WorldScreen(): JSX.Element | null {
       lead={<Summary world={world} />}
       actions={world.pause === undefined && <PauseButton />}
     >
+      {isLive && problem && (
+        <ProblemNotice problem={problem}>So it is not known whether tenants can write.</ProblemNotice>
+      )}
+      {outages
+        .filter(({ ongoing }) => ongoing)
+        .map((outage) => (
+          <OutageCard key={`${outage.keyspace} ${outage.region}`} outage={outage} />
+        ))}
       <div class={isLive ? '' : 'stale'}>
-        <WorldMap world={world} />
+        <WorldMap world={world} crossings={traffic.problem ? [] : (traffic.data?.crossings ?? [])} />
       </div>
       {(world.problems.length > 0 || world.flows.length > 0) && (
         <div class="columns">
@@ -34,6 +46,8 @@ export function WorldScreen(): JSX.Element | null {
           <Flows world={world} />
         </div>
       )}
+      <TrafficCard query={traffic} />
+      <PastOutages outages={outages.filter(({ ongoing }) => !ongoing)} />
       <Card title="Regions">
         <Table label="Regions" columns={columnsOf(world)} rows={world.regions} keyOf={({ region }) => region} />
       </Card>

@@ -94,7 +94,11 @@ export interface RegionOverview {
   /** What works there, in words. */
   works: string[];
   /** Absent if it has had none. */
-  lastDrill: LastDrill | undefined;
+  lastDrill:
+    | LastDrill
+    | undefined;
+  /** `host:port` of the HTTP API, and so of the console, of each of its servers. */
+  httpAddresses: string[];
 }
 
 export interface RegionCounts {
@@ -147,6 +151,8 @@ export interface RangeFlow {
 export interface KeyspaceOverview {
   keyspace: string;
   ranges: number;
+  /** It is on PostgreSQL. Absent: it is not, or this server has not heard of its databases yet. */
+  hasTenants?: boolean | undefined;
 }
 
 export interface PauseOverview {
@@ -880,6 +886,7 @@ function createBaseRegionOverview(): RegionOverview {
     counts: undefined,
     works: [],
     lastDrill: undefined,
+    httpAddresses: [],
   };
 }
 
@@ -926,6 +933,9 @@ export const RegionOverview: MessageFns<RegionOverview> = {
     }
     if (message.lastDrill !== undefined) {
       LastDrill.encode(message.lastDrill, writer.uint32(114).fork()).join();
+    }
+    for (const v of message.httpAddresses) {
+      writer.uint32(122).string(v!);
     }
     return writer;
   },
@@ -1053,6 +1063,14 @@ export const RegionOverview: MessageFns<RegionOverview> = {
             }
 
             message.lastDrill = LastDrill.decode(reader, reader.uint32());
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.httpAddresses.push(reader.string());
             continue;
           }
         }
@@ -1429,7 +1447,7 @@ export const RangeFlow: MessageFns<RangeFlow> = {
 };
 
 function createBaseKeyspaceOverview(): KeyspaceOverview {
-  return { keyspace: "", ranges: 0 };
+  return { keyspace: "", ranges: 0, hasTenants: undefined };
 }
 
 export const KeyspaceOverview: MessageFns<KeyspaceOverview> = {
@@ -1439,6 +1457,9 @@ export const KeyspaceOverview: MessageFns<KeyspaceOverview> = {
     }
     if (message.ranges !== 0) {
       writer.uint32(16).uint32(message.ranges);
+    }
+    if (message.hasTenants !== undefined) {
+      writer.uint32(24).bool(message.hasTenants);
     }
     return writer;
   },
@@ -1470,6 +1491,14 @@ export const KeyspaceOverview: MessageFns<KeyspaceOverview> = {
             }
 
             message.ranges = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.hasTenants = reader.bool();
             continue;
           }
         }
