@@ -1,19 +1,13 @@
-import { EMPTY_KEY, tenantAtOrAbove } from '@meridian/topology'
+import { EMPTY_KEY, homeTenant, tenantAtOrAbove } from '@meridian/topology'
 import type { KeyRange, KeyType } from '@meridian/topology'
 import { union } from './key-sets.ts'
 import { quoteName, quoteText } from './quoting.ts'
 
-export { keyOfTenant, tenantAtOrAbove } from '@meridian/topology'
+export { homeTenant, keyOfTenant, tenantAtOrAbove } from '@meridian/topology'
 export type { KeyType } from '@meridian/topology'
 
 /** In place of the tenant column of a global table, also in `meridian.listed_table`. */
 export const NO_TENANT = ''
-
-/**
- * Global rows count as rows of the lowest tenant: 0, the nil UUID, or the empty text. So the first range of a keyspace is
- * their home, and has their fence, lease, streams and list of lost transactions.
- */
-export const homeTenant = (type: KeyType): string => tenantAtOrAbove(type, EMPTY_KEY) ?? ''
 
 /** SQL for the tenant of a row, which is never NULL. @param row an alias, or `new` or `old` */
 export function tenantSql(type: KeyType, column: string, row?: string): string {

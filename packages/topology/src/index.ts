@@ -394,6 +394,7 @@ export { SHARED_STREAMS_VERSION } from './release.ts'
 export {
   formatTenant,
   keyOfTenant,
+  homeTenant,
   soleTenantOf,
   spanOfTenant,
   TENANT_ORDERS_MAX,

@@ -1,7 +1,7 @@
 import { knownRegion, planWorldOf } from '@meridian/global'
 import type { GetHomeRequest, GetHomeResponse, MoveHomeRequest, MoveHomeResponse } from '@meridian/protocol'
 import type { Call } from '@meridian/rpc'
-import { EMPTY_KEY, invalidField, mayHold, STANDBYS_MAX, tenantAtOrAbove } from '@meridian/topology'
+import { EMPTY_KEY, homeTenant, invalidField, mayHold, STANDBYS_MAX } from '@meridian/topology'
 import type { ServerParts } from '../server-parts.ts'
 import { tenantKeyspace } from '../tenants/keyspace.ts'
 import { standbyOf } from '../tenants/list-tenants.ts'
@@ -60,7 +60,7 @@ export async function moveHome(server: ServerParts, request: MoveHomeRequest, ca
   const standbys = [...new Set([...standbysUnder(owner, first), first.owner, ...added])]
     .filter((region) => region !== owner)
     .slice(0, STANDBYS_MAX)
-  const tenant = tenantAtOrAbove(type, EMPTY_KEY) ?? ''
+  const tenant = homeTenant(type)
   const order = { tenant, owner, standbys: standbys.length === 0 ? ['none'] : standbys, residency: [], line: 0 }
   const [answer, tables] = await Promise.all([
     placeTenants(server, { ...request, tenants: [order] }, call, { isHome: true }),

@@ -1,4 +1,4 @@
-import { EMPTY_KEY, formatPlace, mayHold, MeridianError, spanOfTenant, tenantAtOrAbove } from '@meridian/topology'
+import { formatPlace, homeTenant, mayHold, MeridianError, spanOfTenant } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
 import type { ServerParts } from '../server-parts.ts'
 import { tenantKeyspace } from '../tenants/keyspace.ts'
@@ -39,7 +39,7 @@ function objectionTo(server: ServerParts, first: RangeDescriptor, outcome: Outco
     : allowedDatabases(server, first).filter((region) => !mayHold(home, region))
   if (barred.length > 0) {
     const { type } = tenantKeyspace(server, keyspace)
-    const next = formatPlace({ ...first, start: spanOfTenant(type, tenantAtOrAbove(type, EMPTY_KEY) ?? '').end })
+    const next = formatPlace({ ...first, start: spanOfTenant(type, homeTenant(type)).end })
     return new MeridianError(
       'RESIDENCY_VIOLATION',
       `the global rows of ${keyspace} belong to its lowest tenant, and every database needs them. This rule would keep them from ${barred.join(', ')}. ` +

@@ -5,6 +5,7 @@ import {
   compareEnds,
   EMPTY_KEY,
   forbiddenRegions,
+  homeTenant,
   invalidField,
   keyBytes,
   keyOfBytes,
@@ -57,7 +58,7 @@ export async function getOutage(
     homeKeys && globalTablesOf(server, server.ownership.lookupLocal(of.keyspace, EMPTY_KEY), signal),
   ])
   const counts = new Map(lost.tenants.map(({ tenant, transactions }) => [keyOfTenant(of.type, tenant), transactions]))
-  const homeKey = keyOfTenant(of.type, tenantAtOrAbove(of.type, EMPTY_KEY) ?? '')
+  const homeKey = keyOfTenant(of.type, homeTenant(of.type))
   const hasHome = homeKeys !== undefined && (tables === undefined || hasGlobalRows(tables))
   // A tenant whose only rows were lost is in no database.
   const losers = only === 'stopped' ? [] : lost.tenants.map(({ tenant }): Named => ({ tenant }))

@@ -56,6 +56,12 @@ export function tenantAtOrAbove(type: KeyType, bound: Key): string | undefined {
   return isBigint ? String(value) : uuidOf(value)
 }
 
+/**
+ * Global rows count as rows of the lowest tenant: 0, the nil UUID, or the empty text. So the first range of a keyspace is
+ * their home, and has their fence, lease, streams and list of lost transactions.
+ */
+export const homeTenant = (type: KeyType): string => tenantAtOrAbove(type, EMPTY_KEY) ?? ''
+
 /** The range of one tenant. It reaches to the next possible one, so no range without tenants is left between neighbours. */
 export function spanOfTenant(type: KeyType, tenant: string): KeyRange {
   const key = keyOfTenant(type, tenant)

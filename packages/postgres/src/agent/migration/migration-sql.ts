@@ -1,7 +1,5 @@
 import { OUTDATED_PLAN } from '../sql/copy-sql.ts'
-
-/** A worker that waits for the agent starts again after this time, before its sender gives up on it, ms. */
-const AGENT_WAIT_MS = 20_000
+import { AGENT_WAIT_MS } from '../sql/receiver-sql.ts'
 
 /** Whether a transaction of the migration login keeps the writes of this database paused. */
 export const MIGRATION_PAUSES = `exists (select from meridian.migration where state in ('open', 'prepared') and until_ms is not null)`

@@ -9,7 +9,7 @@ const PATIENCE_MS = 2_000
 /** A stream whose last mark is older is not waited for, ms. */
 const FRESH_MS = 5_000
 /** A worker that waits for the agent starts again after this time, before its sender gives up on it, ms. */
-const AGENT_WAIT_MS = 20_000
+export const AGENT_WAIT_MS = 20_000
 
 const generationOf = (copy: string): string => `(${copy} #>> '{position,generation}')::bigint`
 const PARTS = `meridian.copies_in(decode(item ->> 'start', 'hex'), decode(item ->> 'end', 'hex'))`
