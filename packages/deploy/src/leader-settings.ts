@@ -83,5 +83,5 @@ export function leaderYaml({ objective, hysteresisShare, hysteresisMs, holdMs, c
 /** Why the leader cannot be in the requested place, given these voters; undefined if it can. */
 export function leaderComplaint(region: string, voters: readonly string[]): string | undefined {
   if (voters.includes(region)) return undefined
-  return `${region} has no voter of G, so it can never lead; the voters are in: ${voters.join(', ')}`
+  return `${region} has no voter of the global tier, so it can never lead; the voters are in: ${voters.join(', ')}`
 }

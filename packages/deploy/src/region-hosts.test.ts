@@ -36,7 +36,7 @@ it.each<[string, string, string[]]>([
 })
 
 it.each<[string, string, string]>([
-  ['two members of E on one host', `${hosts(2)}, etcdMembers: 3`, 'h1 would run two members of E'],
+  ['two members of E on one host', `${hosts(2)}, etcdMembers: 3`, "h1 would run two members of the region's etcd"],
   [
     'two members of E',
     `hosts: [${host(1, ', runs: [voter, etcd, server]')}, ${host(2, ', runs: [etcd, node]')}]`,
@@ -122,7 +122,7 @@ it('the files of a host do not change when another host is replaced', () => {
 
 it('there is a warning if the loss of one zone would stop the region', () => {
   const text = world(hosts(3)).replace('zone: y', 'zone: x')
-  expect(warnings(parseTopology(text, 't'))).toContain('a stops when x is lost: 2 of its 3 members of E are there')
+  expect(warnings(parseTopology(text, 't'))).toContain('a stops when x is lost: 2 of its 3 etcd members are there')
 })
 
 const nodesWith = (settings: string) =>

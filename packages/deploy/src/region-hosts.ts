@@ -119,14 +119,20 @@ function complaints(
     }
     if (!given.zones.includes(zone)) refuse(['hosts', at, 'zone'], `${zone} is not in zones`)
     if (countOf(runs, 'etcd') > 1) {
-      refuse(['hosts', at], `${name} would run two members of E, and lose both: use as many hosts as members`)
+      refuse(
+        ['hosts', at],
+        `${name} would run two members of the region's etcd, and lose both: use as many hosts as members`,
+      )
     }
     if (countOf(runs, 'server') > SERVERS_MAX || countOf(runs, 'node') > NODES_MAX) {
       refuse(['hosts', at], `${name} would run more than ${SERVERS_MAX} servers or ${NODES_MAX} nodes`)
     }
   })
   if (given.voter && total('voter') !== 1) {
-    refuse(['hosts'], `${total('voter')} hosts run "voter": each region has one voter of G, or "voter: false"`)
+    refuse(
+      ['hosts'],
+      `${total('voter')} hosts run "voter": each region has one voter of the global tier, or "voter: false"`,
+    )
   }
   if (!given.voter && total('voter') > 0) refuse(['hosts'], 'with "voter: false" no host may run "voter"')
   if (![1, 3, 5].includes(total('etcd'))) refuse(['hosts'], `${total('etcd')} hosts run "etcd": it must be 1, 3 or 5`)

@@ -42,7 +42,7 @@ export function topologyProblems(raw: unknown): Problem[] {
         ? [
             {
               path: ['regions', i, 'witness'],
-              message: 'a witness only has a voter of G, so "voter: false" is not possible',
+              message: 'a witness only has a voter of the global tier, so "voter: false" is not possible',
             },
           ]
         : [],
@@ -72,17 +72,17 @@ function leaderProblems(raw: unknown, regions: readonly RawRegion[]): Problem[] 
 function voterComplaint(voters: number): string | undefined {
   if (voters === 2) {
     return (
-      '2 voters of G cannot survive the loss of one: no range could change its owner; add a third region, ' +
-      'which may be a witness ("witness: true", only a voter of G)'
+      '2 voters of the global tier cannot survive the loss of one: no range could change its owner; add a third region, ' +
+      'which may be a witness ("witness: true", only a voter of the global tier)'
     )
   }
   if (voters < VOTERS_MIN)
-    return `${voters} voters of G: at least ${VOTERS_MIN} are needed, so that a majority survives the loss of any one`
+    return `${voters} voters of the global tier: at least ${VOTERS_MIN} are needed, so that a majority survives the loss of any one`
   if (voters % 2 === 0) {
-    return `${voters} voters of G survive no more losses than ${voters - 1} and make commits slower; set "voter: false" for one region or add a witness`
+    return `${voters} voters of the global tier survive no more losses than ${voters - 1} and make commits slower; set "voter: false" for one region or add a witness`
   }
   if (voters > VOTERS_MAX)
-    return `${voters} voters of G: the maximum is ${VOTERS_MAX}; set "voter: false" for the others`
+    return `${voters} voters of the global tier: the maximum is ${VOTERS_MAX}; set "voter: false" for the others`
   return undefined
 }
 
@@ -201,7 +201,7 @@ function zoneWarnings({ id, hosts, etcdMembers }: TopologyRegion): string[] {
     hosts.filter(({ zone, runs }) => zone === wanted && runs.includes('etcd')).length
   return [...new Set(hosts.map(({ zone }) => zone))]
     .filter((zone) => etcdMembers > 1 && membersIn(zone) > etcdMembers / 2)
-    .map((zone) => `${id} stops when ${zone} is lost: ${membersIn(zone)} of its ${etcdMembers} members of E are there`)
+    .map((zone) => `${id} stops when ${zone} is lost: ${membersIn(zone)} of its ${etcdMembers} etcd members are there`)
 }
 
 /** etcd recommends ten round trips; with less, a slow packet can look like a lost leader. */

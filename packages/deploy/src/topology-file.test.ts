@@ -65,7 +65,7 @@ describe('a topology file', () => {
         ),
         3,
       ),
-    ).toThrow('e has no voter of G')
+    ).toThrow('e has no voter of the global tier')
   })
 
   it.each(['', 'timing: {regionLease: 8s}\n', 'timing: {regionLease: 30s, regionRenew: 10s}\n'])(
@@ -117,7 +117,7 @@ describe('a topology file', () => {
       'a leader in a region without a voter',
       world(region('a'), region('b'), region('c'), region('d', 'voter: false')) +
         'leader: {objective: fixed, region: d}\n',
-      ['t.yaml:8:36 leader.region: d has no voter of G', 'in: a, b, c'],
+      ['t.yaml:8:36 leader.region: d has no voter of the global tier', 'in: a, b, c'],
     ],
     [
       'a leader that would move too often',
@@ -136,8 +136,12 @@ describe('a topology file', () => {
       world(region('a'), region('b'), region('c').replace('[a, b]', '[a, a]')),
       ['regions[2].zones[1]: zone "a" is listed twice'],
     ],
-    ['two voters', world(region('a'), region('b')), ['t.yaml:4:3 regions: 2 voters of G', 'witness: true']],
-    ['one voter', world(region('a')), ['1 voters of G: at least 3']],
+    [
+      'two voters',
+      world(region('a'), region('b')),
+      ['t.yaml:4:3 regions: 2 voters of the global tier', 'witness: true'],
+    ],
+    ['one voter', world(region('a')), ['1 voters of the global tier: at least 3']],
     ['four voters', world(...['a', 'b', 'c', 'd'].map((id) => region(id))), ['survive no more losses than 3']],
     [
       'only witness regions',

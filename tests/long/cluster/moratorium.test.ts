@@ -78,7 +78,7 @@ it('without the global tier, all regions continue to write and show for how long
   })
   const { code, out } = await meridian(data, 'status')
   expect(code).toBe(0)
-  expect(out.match(/^ +without G +writes go on for \d.*, by moratorium$/gm), out).toHaveLength(3)
+  expect(out.match(/^ +lease +.* left; writes go on for \d.*, by moratorium$/gm), out).toHaveLength(3)
   expect(out.match(/^ +impaired +the global tier has not answered for \d/gm), out).toHaveLength(3)
   await waitFor('a long outage', () => goneMs() > OUTAGE_MS, {
     timeoutMs: OUTAGE_MS,

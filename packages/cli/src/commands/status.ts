@@ -17,9 +17,10 @@ export function addStatus(program: Command): void {
     .command('status')
     .summary('Show the state of every region.')
     .description(
-      'Shows the state of each region as it reports it: tiers, leases, roles, nodes, positions, and what works for how ' +
-        'long. Then shows the running operations. Covers all regions, or the one of --region. Exits with 6 when a region ' +
-        'gives no answer.',
+      'Says whether all is well, and shows each region as it reports itself: what works and what is impaired, its ranges, ' +
+        'lease, etcd leaders and nodes. A node is a PostgreSQL database with its agent, or a reference node; "leads" and ' +
+        '"stores" count its shards. Then shows the running operations. Covers all regions, or the one of --region. --json ' +
+        'also has terms, epochs and revisions. Exits with 6 when a region gives no answer.',
     )
     .option('--watch', WATCH_HELP)
     .action(async (options: { watch?: boolean }, self: Command) => status(contextOf(self), options.watch ?? false))

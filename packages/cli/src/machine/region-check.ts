@@ -124,7 +124,7 @@ async function worldFindings(
   }
   const names = await nameFindings(new Set(addresses.map((address) => splitHostPort(dialled(address)).host)))
   const reached = await Promise.all([
-    reachFinding('voters of G', voters.map(dialled)),
+    reachFinding('global tier', voters.map(dialled)),
     ...others.map(({ id, servers }) => reachFinding(id, servers.map(dialled))),
   ])
   const servers = config.regions.flatMap((each) => each.servers)

@@ -65,14 +65,14 @@ describe('the latency tax', () => {
 
   it('has a row per operation, global ones first, and explains the floors', () => {
     expect(taxLines([regional, global], layout)).toEqual([
-      'tier  operation  client   leader   count  floor  p50 ms    p99    tax',
-      'G     assign     eu-west  us-east     12  141.0   145.2  151.9  1.03x',
-      'E     page       eu-west  eu-west     12   0.84     2.1    3.4  2.50x',
+      'tier      operation  client   leader   count  floor  p50 ms    p99    tax',
+      'global    assign     eu-west  us-east     12  141.0   145.2  151.9  1.03x',
+      'regional  page       eu-west  eu-west     12   0.84     2.1    3.4  2.50x',
       '',
       'Floors (least possible time), ms',
-      'G, eu-west with leader us-east: 70.5 ms to the leader and back + 70.5 ms from',
-      '  it to its majority',
-      'E, eu-west with leader eu-west: confirmed read 0.61 ms + fsync 0.23 ms',
+      'global, eu-west with leader us-east: 70.5 ms to the leader and back + 70.5 ms',
+      '  from it to its majority',
+      'regional, eu-west with leader eu-west: confirmed read 0.61 ms + fsync 0.23 ms',
     ])
   })
 
@@ -80,7 +80,7 @@ describe('the latency tax', () => {
     const floorReason = 'the tier and the disk have not been measured yet'
     const unknown = { ...regional, floorMs: 0, ratioP50: 0, floorReason }
     expect(taxJson([unknown])).toMatchObject({ rows: [{ count: 12n, floorMs: null, ratioP50: null, floorReason }] })
-    expect(taxLines([unknown], layout)[1]).toBe('E     page       eu-west  eu-west     12      -     2.1  3.4    -')
+    expect(taxLines([unknown], layout)[1]).toBe('regional  page       eu-west  eu-west     12      -     2.1  3.4    -')
   })
 
   it('explains a floor once if several operations share it', () => {

@@ -225,7 +225,7 @@ describe('the list of regions', () => {
     const lines = regionLines([health, lost], layout)
     expectTame(lines)
     expect(lines.slice(0, 7)).toEqual([
-      'region  status           term  silent  owns  standby   lag  writes without G',
+      'region  status           term  silent  owns  standby   lag  may write for',
       'us      live                3   1.4 s    57        4  1200  8.1 s, by lease',
       'eu      silent, drained     3   1.4 s    57        4     -  none',
       '',

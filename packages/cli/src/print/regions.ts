@@ -4,6 +4,9 @@ import { printable } from '../printable.ts'
 import { tableLines, wrapText } from './table.ts'
 import type { Layout } from './table.ts'
 
+/** The column at which the text of a region's facts begins. */
+export const FACT_INDENT = 12
+
 export function regionLines(regions: readonly RegionHealth[], layout: Layout): string[] {
   if (regions.length === 0) return ['no regions']
   const table = tableLines(
@@ -15,7 +18,7 @@ export function regionLines(regions: readonly RegionHealth[], layout: Layout): s
       { title: 'owns', align: 'right' },
       { title: 'standby', align: 'right' },
       { title: 'lag', align: 'right' },
-      { title: 'writes without G', wrap: true },
+      { title: 'may write for', wrap: true },
     ],
     regions.map((health) => [
       printable(health.region),
@@ -74,9 +77,8 @@ function statusText({ status, drained }: RegionHealth): string {
 }
 
 function factLines(label: string, text: string, tone: 'good' | 'bad', { paint, width }: Layout): string[] {
-  const indent = 12
-  return wrapText(printable(text), width - indent).map((line, at) => {
-    const head = (at === 0 ? `  ${label}` : '').padEnd(indent)
+  return wrapText(printable(text), width - FACT_INDENT).map((line, at) => {
+    const head = (at === 0 ? `  ${label}` : '').padEnd(FACT_INDENT)
     return `${paint(at === 0 ? tone : 'plain', head)}${line}`
   })
 }

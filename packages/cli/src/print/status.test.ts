@@ -81,21 +81,14 @@ test('the status of a region has all these lines', () => {
   expect(lines(answered()).join('\n')).toBe(
     [
       'us-east  US East (N. Virginia)',
-      '  server       127.0.0.1:24010',
-      '  region lease 7.9 s left, term 1, renewals 204',
-      '  controller   127.0.0.1:24010',
-      '  publisher    127.0.0.1:24010',
-      '  owns         81 ranges, 131 shards, 2 without leader',
-      '  followers    2; the oldest map, of client-2, was complete 900 ms ago',
-      '  tier  leader      asked    raft term  revision  etcd',
-      '  G     us-east     us-east          2      1041  3.7.3',
-      '  E     us-east-e1  us-east          2      1041  3.7.3',
-      '  node       zone       status  epoch  leads  holds  silent',
-      '  us-east-1  us-east-a  up          1     44    131  812 ms',
-      '  us-east-2  us-east-b  down        3      0    131  64.0 s',
-      '  stream     incarnation  revision',
-      '  g                    1      1041',
-      '  e.us-east            1       512',
+      '  owns      81 ranges, 131 shards, 2 without leader',
+      '  lease     7.9 s left',
+      '  etcd      global leader us-east; regional leader us-east-e1',
+      '  server    127.0.0.1:24010 (the controller)',
+      '  routers   2; the oldest map, of client-2, was current 900 ms ago',
+      '  node       zone       status  leads  stores   last seen',
+      '  us-east-1  us-east-a  up         44     131  812 ms ago',
+      '  us-east-2  us-east-b  down        0     131  64.0 s ago',
     ].join('\n'),
   )
 })
@@ -124,7 +117,11 @@ it('the status lists who runs which version if versions differ', () => {
 describe('the status reports a problem', () => {
   it('when a tier gives no answer', () => {
     const told = lines(answered({ global: { ...tier(''), error: 'deadline\u001b exceeded' } }))
-    expect(told).toContain('  G: deadline\\u{1b} exceeded')
+    expect(told.join('\n')).toContain('  etcd      global: no answer (deadline\\u{1b} exceeded); regional')
+  })
+
+  it('when a tier has no leader', () => {
+    expect(lines(answered({ regional: tier('') }))).toContain('  etcd      global leader us-east; regional: no leader')
   })
 
   it('when a side duty fails', () => {
@@ -135,8 +132,8 @@ describe('the status reports a problem', () => {
   it('when there is no lease, no controller, no node', () => {
     const lease = { term: 1n, counter: 204n, remainingMs: 0 }
     const text = lines(answered({ lease, controller: '', publisher: '', nodes: [] })).join('\n')
-    expect(text).toContain('region lease none left\n')
-    expect(text).toContain('controller   none')
+    expect(text).toContain('lease     none left\n')
+    expect(text).toContain('(no controller is elected)')
     expect(text).toContain('no nodes')
   })
 
@@ -191,12 +188,17 @@ test('the status shows what works without the global tier, for how long, and run
   const region: RegionStatus = { ...answered(), answer: { ...answer, health: healthy } }
   const world = { regions: [region], operations: [operationSample({ phase: 'freeze' })] }
   const told = statusLines(world, 1_002_000, layout)
-  expect(told.slice(7, 11)).toEqual([
-    '  without G    writes go on for 7.9 s, by lease',
-    '  standby      4 ranges; entries that the copies of 4 still lack: 1200',
+  expect(told.slice(1, 6)).toEqual([
     '  works     writes of 81 of 81 ranges, reads of all',
     '  impaired  2 shards have no leader',
+    '  owns      81 ranges, 131 shards, 2 without leader',
+    '  standby   for 4 ranges; log entries that the copies of 4 still lack: 1200',
+    '  lease     7.9 s left',
   ])
+  const promised = { ...healthy, continuesMs: 20_000n, continuesBy: 'moratorium' }
+  expect(lines({ ...region, answer: { ...answer, health: promised } })).toContain(
+    '  lease     7.9 s left; writes go on for 20.0 s, by moratorium',
+  )
   expect(told.slice(-4)).toEqual([
     '',
     'operations',

@@ -3,10 +3,10 @@ import type { BackupPlace, GetStatusResponse, Operation, RegionHealth } from '@m
 import { printable } from '../printable.ts'
 import { backupPlaceJson, overdueLines } from './backup-places.ts'
 import { operationJson, operationLines } from './operations.ts'
-import { continuesText, healthFacts } from './regions.ts'
+import { continuesText, FACT_INDENT, healthFacts } from './regions.ts'
 import { releaseLines } from './releases.ts'
 import { rowsShown, tableLines, wrapText } from './table.ts'
-import type { Cell, Layout } from './table.ts'
+import type { Layout } from './table.ts'
 import { pauseJson, pauseLines } from './takeover-pause.ts'
 
 const TRANSFERS_MAX = 10
@@ -154,11 +154,9 @@ function regionLines({ region, displayName, answer }: RegionStatus, layout: Layo
   const { status, health } = answer
   return [
     ...title,
-    ...factLines(status, layout),
-    ...(health === undefined ? [] : healthLines(health, layout)),
-    ...tierLines(status, layout),
+    ...(health === undefined ? [] : healthFacts(health, layout)),
+    ...factLines(status, health, layout),
     ...nodeLines(status, layout),
-    ...positionLines(status, layout),
     ...unreadableLines(status, layout),
     ...failingDutyLines(status, layout),
   ]
@@ -180,27 +178,54 @@ function unreadableLines({ unreadable }: GetStatusResponse, { width, paint }: La
   )
 }
 
-function factLines(status: GetStatusResponse, layout: Layout): string[] {
-  const { paint, width } = layout
-  const wrapped = (text: string): string => wrapText(printable(text), width - 15).join('\n')
-  const { lease, shardsLeaderless } = status
-  const held =
-    lease !== undefined && lease.remainingMs > 0
-      ? `${paint('good', `${formatMs(lease.remainingMs)} left`)}, term ${lease.term}, renewals ${lease.counter}`
-      : paint('bad', 'none left')
-  const facts = [
-    ['server', wrapped(status.server)],
-    ['region lease', held],
-    ['controller', wrapped(status.controller) || 'none'],
-    ['publisher', wrapped(status.publisher) || 'none'],
-    [
+/** What a person acts on. Terms, epochs and revisions are only in the JSON. */
+function factLines(status: GetStatusResponse, health: RegionHealth | undefined, { paint, width }: Layout): string[] {
+  const fact = (name: string, text: string, isBad = false): string[] =>
+    wrapText(printable(text), width - FACT_INDENT).map(
+      (line, at) => (at === 0 ? `  ${name}` : '').padEnd(FACT_INDENT) + paint(isBad ? 'bad' : 'plain', line),
+    )
+  const { server, controller, shardsLeaderless, followers } = status
+  const leaseMs = status.lease?.remainingMs ?? 0
+  const leaderless = shardsLeaderless === 0 ? '' : `, ${shardsLeaderless} without leader`
+  const role =
+    controller === ''
+      ? 'no controller is elected'
+      : controller === server
+        ? 'the controller'
+        : `the controller is ${controller}`
+  const tiers = [tierText('global', status.global), tierText('regional', status.regional)]
+  return [
+    ...fact(
       'owns',
-      `${counted(status.rangesOwned, 'range')}, ${counted(status.shards, 'shard')}, ` +
-        paint(shardsLeaderless > 0 ? 'bad' : 'plain', `${shardsLeaderless} without leader`),
-    ],
-    ['followers', wrapped(followersText(status))],
-  ] as const
-  return facts.flatMap(([name, value]) => factOf(name, value.split('\n')))
+      `${counted(status.rangesOwned, 'range')}, ${counted(status.shards, 'shard')}${leaderless}`,
+      shardsLeaderless > 0,
+    ),
+    ...(health === undefined ? [] : fact('standby', standbyText(health))),
+    ...fact('lease', (leaseMs > 0 ? `${formatMs(leaseMs)} left` : 'none left') + beyondLease(health), leaseMs <= 0),
+    ...fact('etcd', tiers.join('; '), !hasLeader(status.global) || !hasLeader(status.regional)),
+    ...fact('server', `${server} (${role})`, controller === ''),
+    ...(followers.length === 0 ? [] : fact('routers', followersText(status))),
+  ]
+}
+
+const hasLeader = (tier: Tier | undefined): boolean => tier?.error === '' && tier.leader !== ''
+
+function tierText(name: string, tier: Tier | undefined): string {
+  if (tier === undefined) return `${name}: no answer`
+  if (tier.error !== '') return `${name}: no answer (${tier.error})`
+  return tier.leader === '' ? `${name}: no leader` : `${name} leader ${tier.leader}`
+}
+
+/** Only reference nodes count their lag in log entries. */
+function standbyText({ rangesFollowed, lagRanges, lagEntries }: RegionHealth): string {
+  const lag = lagRanges === 0 ? '' : `; log entries that the copies of ${lagRanges} still lack: ${lagEntries}`
+  return `for ${counted(rangesFollowed, 'range')}${lag}`
+}
+
+/** A budget or the moratorium lets a region write for longer than its lease. */
+function beyondLease(health: RegionHealth | undefined): string {
+  if (health === undefined || health.continuesMs === 0n || health.continuesBy === 'lease') return ''
+  return `; writes go on for ${continuesText(health)}`
 }
 
 /** How many routers report here, and the one whose map is the oldest. */
@@ -212,58 +237,11 @@ function followersText({ followers }: GetStatusResponse): string {
   const [oldest] = ages.toSorted((a, b) => b.ageMs - a.ageMs)
   const count = String(followers.length)
   if (oldest === undefined) return count
-  return `${count}; the oldest map, of ${oldest.follower}, was complete ${formatMs(oldest.ageMs)} ago`
-}
-
-const factOf = (name: string, lines: readonly string[]): string[] =>
-  lines.map((line, at) => `  ${(at === 0 ? name : '').padEnd(12)} ${line}`)
-
-/** How long writes go on without G, and how far the standby copies are behind. */
-function healthLines(health: RegionHealth, layout: Layout): string[] {
-  const alone = health.continuesMs === 0n ? 'no writes' : `writes go on for ${continuesText(health)}`
-  const { rangesFollowed, lagRanges, lagEntries } = health
-  const lag = lagRanges === 0 ? '' : `; entries that the copies of ${lagRanges} still lack: ${lagEntries}`
-  return [
-    ...factOf('without G', wrapText(alone, layout.width - 15)),
-    `  ${'standby'.padEnd(12)} ${counted(rangesFollowed, 'range')}${lag}`,
-    ...healthFacts(health, layout),
-  ]
-}
-
-function tierLines(status: GetStatusResponse, layout: Layout): string[] {
-  const rows = [tierRow('G', status.global), tierRow('E', status.regional)]
-  const table = tableLines(
-    [
-      { title: 'tier' },
-      { title: 'leader', wrap: true },
-      { title: 'asked', wrap: true },
-      { title: 'raft term', align: 'right' },
-      { title: 'revision', align: 'right' },
-      { title: 'etcd', wrap: true },
-    ],
-    rows,
-    layout,
-    2,
-  )
-  const errors = [
-    ['G', status.global],
-    ['E', status.regional],
-  ] as const
-  for (const [name, tier] of errors) {
-    if (tier === undefined || tier.error === '') continue
-    table.push(...complaintLines(`${name}: ${tier.error}`, layout.width).map((line) => layout.paint('bad', line)))
-  }
-  return table
+  return `${count}; the oldest map, of ${oldest.follower}, was current ${formatMs(oldest.ageMs)} ago`
 }
 
 function complaintLines(text: string, width: number): string[] {
   return wrapText(printable(text), width - 4).map((line, at) => (at === 0 ? '  ' : '    ') + line)
-}
-
-function tierRow(name: string, tier: Tier | undefined): Cell[] {
-  if (tier === undefined || tier.error !== '') return [name, { text: 'no answer', tone: 'bad' }, '-', '-', '-', '-']
-  const leader: Cell = tier.leader === '' ? { text: 'none', tone: 'bad' } : printable(tier.leader)
-  return [name, leader, printable(tier.member), String(tier.raftTerm), String(tier.revision), printable(tier.version)]
 }
 
 function nodeLines(status: GetStatusResponse, layout: Layout): string[] {
@@ -276,10 +254,9 @@ function nodeLines(status: GetStatusResponse, layout: Layout): string[] {
       { title: 'node', wrap: true },
       { title: 'zone', wrap: true },
       { title: 'status' },
-      { title: 'epoch', align: 'right' },
       { title: 'leads', align: 'right' },
-      { title: 'holds', align: 'right' },
-      { title: 'silent', align: 'right' },
+      { title: 'stores', align: 'right' },
+      { title: 'last seen', align: 'right' },
     ],
     shown.map((node) => [
       printable(node.nodeId),
@@ -288,10 +265,9 @@ function nodeLines(status: GetStatusResponse, layout: Layout): string[] {
         text: node.refusal === undefined ? printable(node.status) : 'refused',
         tone: node.status === 'up' ? 'good' : 'bad',
       },
-      String(node.nodeEpoch),
       String(node.shardsLed),
       String(node.shardsHeld),
-      formatMs(Number(node.silentMs)),
+      `${formatMs(Number(node.silentMs))} ago`,
     ]),
     layout,
     2,
@@ -309,21 +285,3 @@ function nodeLines(status: GetStatusResponse, layout: Layout): string[] {
 /** Nodes that need attention come first, and those that are gone for good last. */
 const urgencyOf = ({ status }: GetStatusResponse['nodes'][number]): number =>
   status === 'decommissioned' ? 0 : status === 'up' ? 1 : 2
-
-function positionLines(status: GetStatusResponse, layout: Layout): string[] {
-  if (status.positions.length === 0) return []
-  return tableLines(
-    [
-      { title: 'stream', wrap: true },
-      { title: 'incarnation', align: 'right' },
-      { title: 'revision', align: 'right' },
-    ],
-    status.positions.map(({ stream, position }) => [
-      printable(stream),
-      String(position?.incarnation ?? 0n),
-      String(position?.revision ?? 0n),
-    ]),
-    layout,
-    2,
-  )
-}

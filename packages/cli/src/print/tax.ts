@@ -45,7 +45,7 @@ function controlLines(rows: readonly TaxRow[], layout: Layout): string[] {
       { title: 'tax', align: 'right' },
     ],
     sorted.map((row) => [
-      letterOf(row.tier),
+      printable(row.tier),
       printable(row.operation),
       printable(row.clientRegion),
       printable(row.leaderRegion) || '-',
@@ -65,15 +65,13 @@ function reasonLines(rows: readonly TaxRow[], layout: Layout): string[] {
   const reasons = new Set(
     rows.map(({ tier, clientRegion, leaderRegion, floorReason }) => {
       const way = `${clientRegion} with leader ${leaderRegion === '' ? 'unknown' : leaderRegion}`
-      return `${letterOf(tier)}, ${way}: ${floorReason}`
+      return `${tier}, ${way}: ${floorReason}`
     }),
   )
   return [...reasons].flatMap((reason) =>
     wrapText(printable(reason), layout.width - 2).map((line, at) => (at === 0 ? line : `  ${line}`)),
   )
 }
-
-const letterOf = (tier: string): string => (tier === 'global' ? 'G' : 'E')
 
 /** More decimals: the floor of a commit inside a region is a fraction of a millisecond. */
 const floorMillis = (value: number | undefined): string =>
