@@ -77,8 +77,14 @@ export function operationPage(operation: Operation, wallMs: number, layout: Layo
   ]
 }
 
+const PHASE_TEXTS: ReadonlyMap<string, string> = new Map([
+  ['braked', 'blocked'],
+  ['move', 'moving tenants'],
+  ['purge', 'deleting forbidden copies'],
+])
+
 /** For people. JSON has the phase as it is stored. */
-export const phaseText = (phase: string): string => (phase === 'braked' ? 'blocked' : printable(phase))
+export const phaseText = (phase: string): string => PHASE_TEXTS.get(phase) ?? printable(phase)
 
 function toneOf({ phase, ended, left }: Operation) {
   if (phase === 'done') return left > 0 ? 'bad' : 'good'
