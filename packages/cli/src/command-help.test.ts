@@ -193,7 +193,9 @@ test('help prints the help of a command at any depth, and refuses a word that is
 
 test('the help lists the everyday commands, and with --all every one', async () => {
   const listed = async (...args: string[]) => (await recordedRun(args)).stdout.match(/(?<=^ {2})[a-z][a-z-]*/gm)
-  expect(await listed('--help')).toEqual(expect.arrayContaining(['status', 'range', 'quarantine']))
+  expect(await listed('--help')).toEqual(
+    expect.arrayContaining(['status', 'tenant', 'tax', 'home', 'outage', 'quarantine']),
+  )
   expect(await listed('--help')).not.toContain('scan')
   // Only shells call `complete`.
   const all = paths.flatMap((path) => path.slice(0, 1)).filter((name) => name !== 'complete')

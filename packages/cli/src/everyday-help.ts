@@ -4,9 +4,9 @@ import type { Command } from 'commander'
 const GROUPS = {
   'Try it on one machine:': ['demo', 'up', 'lab'],
   'Adopt and change databases:': ['postgres', 'keyspace', 'schema'],
-  'Place tenants:': ['tenant', 'range', 'replication', 'residency'],
-  'Watch the cluster:': ['status', 'console', 'ops'],
-  'Survive the loss of a region:': ['region', 'quarantine', 'drill'],
+  'Place tenants:': ['tenant', 'tax', 'home', 'replication', 'residency'],
+  'Watch the cluster:': ['status', 'console', 'range', 'ops'],
+  'Survive the loss of a region:': ['region', 'outage', 'quarantine', 'drill'],
 }
 const NAME_WIDTH = 12
 

@@ -90,7 +90,7 @@ export function createProgram(options: ProgramOptions): Program {
   const program = new Program(options)
   program
     .description(
-      'The control plane of a geo-sharded database. It decides which region and node order the writes of a key.',
+      'The control plane for geo-sharded PostgreSQL. It moves tenants between regions while they write, and fails over when a region is lost.',
     )
     .version(options.version, '-V, --version', 'print the version')
     .helpOption('-h, --help', 'print this help')
@@ -102,9 +102,10 @@ export function createProgram(options: ProgramOptions): Program {
       '',
       'Examples:',
       '  meridian status',
-      '  meridian range transfer shop/42 --to eu-west',
+      '  meridian tax tenants shop',
+      '  meridian tenant move shop/42 --to eu-west',
       '',
-      'Keys are written KEYSPACE/KEY; \\xNN is any byte, \\\\ is a backslash.',
+      'Write a tenant or key as KEYSPACE/KEY; \\xNN is any byte, \\\\ is a backslash.',
       'Exit codes: 0 done, 1 failure, 2 usage, 3 not found, 4 conflict, 5 outcome',
       'unknown, 6 done with findings, 130 interrupted. See: meridian errors',
     ].join('\n'),

@@ -29,9 +29,9 @@ const LIMIT_MAX = 100_000
 export function addQuarantine(program: Command): void {
   const group = program
     .command('quarantine')
-    .summary('Show writes that a lost region had and its successors lack.')
+    .summary('Show the transactions that a failover has lost.')
     .description(
-      'Shows log entries that a takeover left behind in the lost region. They are kept until you drop them. Check ' +
+      'Shows the writes that the lost region had committed and the new owner lacks. They are kept until you drop them. Check ' +
         'whether some of them must be written again.',
     )
   withExamples(group, 'meridian quarantine list', 'meridian quarantine list --shard 12.0')

@@ -58,9 +58,7 @@ const isIn = ({ keyspace, key }: Place, range: RangeDescriptor): boolean =>
   range.keyspace === keyspace && (key === undefined || rangeContains(range, key))
 
 export function addReplication(program: Command): void {
-  const group = program
-    .command('replication')
-    .description('Show and set how many replicas shards have, and where their leaders are.')
+  const group = program.command('replication').description('Show and set standbys and replicas, and see their lag.')
   withExamples(group, 'meridian replication show cities')
   addShow(group)
   addList(group)

@@ -15,7 +15,7 @@ import { addTaxTenants } from './tax-tenants.ts'
 export function addTax(program: Command): void {
   const command = program
     .command('tax')
-    .summary('Compare the time of control operations with the least possible.')
+    .summary('Show the latency that distance adds, for tenants and control operations.')
     .description(
       'Shows the control operations since the servers started. For each kind it shows the least time that the distance ' +
         'allows (from measured round trips), the time it took, and the ratio of both. Covers all regions, or the one of ' +
