@@ -7,7 +7,7 @@ import { freeBasePort, tempDir, waitFor } from '@meridian/testkit'
 import { expect, it } from 'vitest'
 import { MAIN, THIS_SOURCE } from '../../support/program.ts'
 
-it('"Try it" of the manuals works with the compiled program', async () => {
+it('the sections "Try ..." of the manual work with the compiled program', async () => {
   await using folder = await tempDir('meridian-manual-')
   const { path: cwd } = folder
   const env = { ...process.env, MERIDIAN_DATA: join(cwd, 'world') }
@@ -23,7 +23,7 @@ it('"Try it" of the manuals works with the compiled program', async () => {
   })
   await symlink(join(THIS_SOURCE.home, 'examples'), join(cwd, 'examples'))
   const follow = async (page: string): Promise<string> => {
-    const [section = ''] = /^## Try it$.*?^## /ms.exec(await readFile(join(THIS_SOURCE.home, page), 'utf8')) ?? []
+    const [section = ''] = /^## Try .*?^## /ms.exec(await readFile(join(THIS_SOURCE.home, page), 'utf8')) ?? []
     for (const [, text = '', name = ''] of section.matchAll(/```yaml\n(# (\S+).*?)```/gs))
       await writeFile(join(cwd, name), text)
     let printed = ''
