@@ -15,7 +15,7 @@ export interface ErrorRow {
   readonly retry: RetryClass
   /** Exit code of a command that fails with this error. */
   readonly exit: number
-  /** One sentence for `docs/reference/errors.md`. */
+  /** One sentence for `meridian errors`. */
   readonly meaning: string
 }
 
@@ -56,7 +56,7 @@ const row = (grpc: number, retry: RetryClass, exit: number, meaning: string): Er
 
 const { failure, usage, notFound, conflict, unknown, findings, interrupted } = EXIT_CODES
 
-/** All error codes with their gRPC status and retry rule. A test compares `docs/reference/errors.md` with this table. */
+/** All error codes with their gRPC status and retry rule. */
 export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   INVALID_ARGUMENT: row(GRPC.invalidArgument, 'give-up', usage, 'The request is invalid; the message says why.'),
   KEY_TOO_LARGE: row(GRPC.invalidArgument, 'give-up', usage, 'A key is longer than 1,024 bytes.'),

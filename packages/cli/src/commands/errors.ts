@@ -12,7 +12,7 @@ export function addErrors(program: Command): void {
     .summary('List the error codes and what to do about them.')
     .description('Lists every error code with its gRPC status, retry rule, exit code and meaning.')
     .argument('[code]', 'show only this code', parseCode)
-    .option('--markdown', 'print the table of docs/reference/errors.md')
+    .option('--markdown', 'print the table as Markdown')
     .action((code: ErrorCode | undefined, options: { markdown?: boolean }, self: Command) => {
       const { terminal } = contextOf(self)
       const codes = code === undefined ? ERROR_CODES : [code]

@@ -53,7 +53,7 @@ export function errorLines(codes: readonly ErrorCode[], layout: Layout): string[
   ]
 }
 
-/** The table of docs/reference/errors.md. */
+/** The error table as Markdown. */
 export function errorPageLines(): string[] {
   return [
     '| code | gRPC status | retry | exit | meaning |',

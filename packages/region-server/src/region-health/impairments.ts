@@ -39,7 +39,7 @@ export const IMPAIRMENTS = {
   'duty-failing': ['warning', runbook('dutyfailing')],
   'takeovers-paused': ['warning', runbook('takeoverspaused')],
   'rollout-halted': ['warning', runbook('rollouthalted')],
-  'table-unlisted': ['warning', 'postgres/global-tables.md#four-kinds-of-tables'],
+  'table-unlisted': ['warning', 'postgres/tables.md#kinds'],
   'home-copy-missing': ['warning', 'postgres/global-tables.md#the-home'],
   'versions-differ': ['notice', runbook('versionsdiffer')],
   'ranges-frozen': ['notice', 'operating/failover.md#planned-switchover'],

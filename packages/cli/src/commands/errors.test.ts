@@ -1,12 +1,9 @@
 import { stripVTControlCharacters } from 'node:util'
-import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { ERROR_TABLE } from '@meridian/protocol'
 import { ERROR_CODES } from '@meridian/topology'
-import { grpcName } from './print/errors.ts'
-import { recordedRun } from '../test/recorded-run.ts'
-
-const page = readFileSync(new URL('../../../docs/reference/errors.md', import.meta.url), 'utf8')
+import { grpcName } from '../print/errors.ts'
+import { recordedRun } from '../../test/recorded-run.ts'
 
 /** Rows of the first table whose title row begins with `code`, cells trimmed. */
 function rowsOf(markdown: string): string[][] {
@@ -27,16 +24,7 @@ const tableRows = ERROR_CODES.map((code) => {
   return [code, `${row.grpc} ${grpcName(row)}`, row.retry, String(row.exit), row.meaning]
 })
 
-test('every row of docs/reference/errors.md is a row of the error table', () => {
-  const known = new Set(tableRows.map((row) => row.join('|')))
-  expect(rowsOf(page).filter((row) => !known.has(row.join('|')))).toEqual([])
-})
-
-test('every row of the error table is in docs/reference/errors.md, in its order', () => {
-  expect(rowsOf(page)).toEqual(tableRows)
-})
-
-test('meridian errors --markdown prints that table', async () => {
+test('meridian errors --markdown prints every row of the error table, in its order', async () => {
   const { stdout } = await recordedRun(['errors', '--markdown'])
   expect(rowsOf(stdout)).toEqual(tableRows)
 })
