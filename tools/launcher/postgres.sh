@@ -15,14 +15,23 @@ needs_postgres() {
   command_of "$@"
   case $command-$subcommand in
     test-* | bench-postgres) return 0 ;;
-    drill-run)
-      # The program reads the file. A name or a setting tells enough for the catalogue.
-      case " $* " in *postgres* | *' --all '*) return 0 ;; esac
-      ;;
+    drill-run) drill_needs_postgres "$@" && return 0 ;;
     demo-*) demo_needs_postgres "$@" && return 0 ;;
   esac
   for word in "$@"; do
     if [ "$word" = --postgres ]; then return 0; fi
+  done
+  return 1
+}
+
+# drill_needs_postgres ARGUMENT...: a guess from the settings and the words of the drill's file. Only the program parses it.
+drill_needs_postgres() {
+  local word file
+  case " $* " in *postgres* | *workload.command* | *' --all '*) return 0 ;; esac
+  for word in "$@"; do
+    for file in "$MERIDIAN_HOME/chaos/drills/$word.yaml" "$word"; do
+      if [ -f "$file" ] && grep -Eqs 'postgres|auto.*command' <"$file"; then return 0; fi
+    done
   done
   return 1
 }

@@ -6,8 +6,10 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 
 const PARTS = ['needs', 'postgres'].map((part) => `. '${join(import.meta.dirname, `${part}.sh`)}'`).join('\n')
+const ENV = { ...process.env, MERIDIAN_HOME: join(import.meta.dirname, '../..') }
 const holds = (condition: string): boolean =>
-  execFileSync('sh', ['-eu', '-c', `${PARTS}\nif ${condition}; then echo yes; fi`], { encoding: 'utf8' }) !== ''
+  execFileSync('sh', ['-eu', '-c', `${PARTS}\nif ${condition}; then echo yes; fi`], { encoding: 'utf8', env: ENV }) !==
+  ''
 
 test.each([
   ['up', false],
@@ -21,6 +23,10 @@ test.each([
   ['--data postgres demo --act=reference', false],
   ['bench postgres', true],
   ['bench moves', false],
+  ['drill run lose-region --lab', false],
+  ['drill run lose-region --set workload.kind=postgres', true],
+  ['drill run lose-database --lab', true],
+  ['drill run "$MERIDIAN_HOME/chaos/drills/fill-slot.yaml"', true],
   ['test', true],
   ['postgres check shop', false],
 ])('whether "%s" needs PostgreSQL: %s', (words, needs) => {
