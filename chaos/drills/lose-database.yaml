@@ -3,8 +3,8 @@ description: >-
   A database dies, and its region lives on. After timing.failoverAfter the standbys take its tenants over, and the
   quarantine lists each lost transaction.
 workload: { kind: postgres }
-# The node lease of 6 s, the 60 s that a region then waits for its database, and the 15 s of a failover.
-objectives: { recoveryTime: 81s, lostWrites: declared, takeovers: 1 }
+# The node is declared dead 6.4 s after its last renewal, its region then waits 60 s, and a failover takes up to 15 s.
+objectives: { recoveryTime: 81.4s, lostWrites: declared, takeovers: 1 }
 steps:
   - kill: { process: postgres }
   - until: taken-over

@@ -55,3 +55,5 @@ export { showRolloutStatus } from './commands/rollout-status.ts'
 export { addPostgresCommands } from './commands/postgres/commands.ts'
 /** @internal */
 export { addSchemaCommands } from './commands/schema/commands.ts'
+/** @internal */
+export { FROZEN_PHASES } from './transfer-progress.ts'

@@ -1,7 +1,7 @@
 import type { Operation } from '@meridian/protocol'
 
-/** Phases of a planned transfer in which the range accepts no writes. */
-const FROZEN_PHASES: ReadonlySet<string> = new Set(['freeze', 'catch-up', 'commit'])
+/** Phases of a planned transfer in which the range accepts no writes. @internal */
+export const FROZEN_PHASES: ReadonlySet<string> = new Set(['freeze', 'catch-up', 'commit'])
 
 export interface PhaseSeen {
   readonly phase: string

@@ -48,7 +48,13 @@ export function addOutage(program: Command): void {
     .option('--term <n>', 'an earlier outage, from `outage list`', (text) =>
       wholeNumber('--term', text, 1, 2 ** 32 - 1),
     )
-    .addOption(new Option('--only <tenants>', 'those that cannot write, or have lost').choices(['stopped', 'lost']))
+    .addOption(
+      new Option('--only <tenants>', 'those that cannot write, could not leave, or have lost').choices([
+        'stopped',
+        'stayed',
+        'lost',
+      ]),
+    )
     .option(
       '--limit <n>',
       `at most so many tenants; up to ${LIMIT.max}`,
@@ -97,7 +103,8 @@ async function showOutage(context: CommandContext, region: RegionId | undefined,
         ? [stale ? STALE : 'no such outage is known']
         : reports.flatMap((report, at) => [...(at > 0 ? [''] : []), ...outageReportLines(report, terminal.layout)]),
   )
-  if (reports.some(({ more }) => more)) terminal.note('there are more tenants: raise --limit')
+  if (reports.some(({ more }) => more))
+    terminal.note(`there are more tenants: raise --limit${options.only ? '' : ', or choose some with --only'}`)
   if (stale || reports.some((each) => each.ongoing || each.lostTransactions === null || each.gaps.length > 0))
     context.exitWith(EXIT_CODES.findings)
 }

@@ -1,6 +1,6 @@
 import { EXIT_CODES } from '@meridian/cli'
 import type { OutageReport } from '@meridian/cli'
-import type { DrillBegunEvent, DrillFaultEvent, SeenEvent } from '@meridian/history'
+import type { DrillBegunEvent, DrillFaultEvent, MovedTenants, SeenEvent } from '@meridian/history'
 import type { JudgedClaim } from '@meridian/history/checkers'
 import type { Drill, StepName } from '../file/drill-file.ts'
 
@@ -143,6 +143,8 @@ export interface DrillResult {
   readonly lost: readonly LostWriteResult[] | null
   /** The real tenants on PostgreSQL, for each outage that the drill caused. Null if the servers did not tell. */
   readonly outages: readonly OutageReport[] | null
+  /** The real tenants that planned transfers paused, for each keyspace. */
+  readonly moves: readonly MovedTenants[]
   /** The workload only asked the fence, and wrote no rows. `writes` counts these questions. */
   readonly probed: boolean
   readonly faults: readonly FaultResult[]

@@ -16,7 +16,7 @@ import { objectivesOf } from './objectives.ts'
 import { pausesOf, quantile, worstOf } from './pauses.ts'
 import type { Pauses } from './pauses.ts'
 import { phasesOf } from './phases.ts'
-import { outagesOf } from './real-tenants.ts'
+import { movesOf, outagesOf } from './real-tenants.ts'
 import { signsOf } from './signs.ts'
 import { storeClaims } from './store-claims.ts'
 
@@ -46,6 +46,7 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
   const lost = wasRead ? lostOf(course, workload.lost) : null
   const writes = countWrites(course, pauses)
   const outages = course.cutShort && begun.drill.workload.kind === 'postgres' ? null : outagesOf(history)
+  const moves = movesOf(history)
   const probed = eventsOf(history, 'drill.workload')[0]?.probes === true
   const findings = {
     recoveryMs: recovery === null || recovery.open ? null : recovery.ms,
@@ -65,7 +66,7 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
       witnessed,
     },
     drill: begun.drill,
-    objectives: objectivesOf(course, pauses, { recovery, lost, writes, outages, probed }),
+    objectives: objectivesOf(course, pauses, { recovery, lost, writes, outages, moves, probed }),
     recovery,
     pairs: pairsOf(course, pauses),
     baseline: {
@@ -75,6 +76,7 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
     writes,
     lost,
     outages,
+    moves,
     probed,
     faults: faultsOf(course, pauses),
     steps: stepsOf(course),

@@ -7,11 +7,13 @@ import { controlGaps, worstOf } from './pauses.ts'
 import type { Pauses } from './pauses.ts'
 import { tenantMeasures } from './real-tenants.ts'
 
+type Findings = Pick<DrillResult, 'recovery' | 'lost' | 'writes' | 'outages' | 'moves' | 'probed'>
+
 /** Each measure beside its objective, if the drill has one, and beside what `region what-if` predicted. */
 export function objectivesOf(
   course: Course,
   { pairs }: Pauses,
-  { recovery, lost, writes, outages, probed }: Pick<DrillResult, 'recovery' | 'lost' | 'writes' | 'outages' | 'probed'>,
+  { recovery, lost, writes, outages, moves, probed }: Findings,
 ): readonly Objective[] {
   const { objectives: wanted } = course.begun.drill
   const takeovers = takeoversOf(course)
@@ -45,6 +47,10 @@ export function objectivesOf(
   const oldestMs = lost?.reduce((most, { ageMs }) => Math.max(most, ageMs), 0) ?? null
   const tenants = tenantMeasures(outages)
   const isHit = outages?.length !== 0
+  const tenantPauseMs = moves.reduce<number | null>(
+    (most, { longestFreezeMs: ms }) => (most === null || ms === null ? null : Math.max(most, ms)),
+    tenants.pauseMs,
+  )
   return [
     pause('recoveryTime', wanted.recoveryTime, recovery, predicted?.unavailableMs),
     ...(failback === undefined ? [] : [pause('failbackPause', wanted.recoveryTime, failback)]),
@@ -63,7 +69,9 @@ export function objectivesOf(
       : [row('lostAge', 'ms', wanted.lostAge, oldestMs, predicted?.lagMs)]),
     row('failedWrites', 'count', wanted.failedWrites, writes.failed + writes.unknown),
     row('takeovers', 'count', wanted.takeovers, takeovers),
-    ...(isHit ? [row('tenantPause', 'ms', wanted.recoveryTime, tenants.pauseMs, null, tenants.isStopped)] : []),
+    ...(isHit || moves.length > 0
+      ? [row('tenantPause', 'ms', wanted.recoveryTime, tenantPauseMs, null, tenants.isStopped)]
+      : []),
     // The quarantine also lists commits that nobody saw acknowledged. So a workload that knows its own is the better judge.
     ...(isHit || probed
       ? [row('lostTransactions', 'count', probed ? wanted.lostWrites : undefined, tenants.lost)]

@@ -88,6 +88,13 @@ const SHAPES: Partial<Record<EventKind, z.ZodType>> = {
       })
       .nullable(),
   }),
+  'drill.moves': z.object({
+    keyspace: text,
+    ranges: z.int(),
+    longestFreezeMs: figure,
+    tenants: z.array(z.object({ tenant: text, freezeMs: figure })),
+    gaps: texts,
+  }),
   'drill.end': z.object({ outcome: z.enum(['completed', 'failed', 'stopped']), why: text }),
 }
 

@@ -42,11 +42,32 @@ test.each<[string, Partial<OutageReport> | null, string, RegExp]>([
   expect([result.verdict, result.why]).toEqual([verdict, expect.stringMatching(why)])
 })
 
-test('a tenant stays text on the page', () => {
-  const page = reportPage(judgedWith({ kind: 'drill.outage', report: OUTAGE }))
-  expect(page).toContain('b&gt;007')
-  expect(page).not.toContain('<b>007')
+const moved = (freezeMs: number | null): HistoryEntry => ({
+  kind: 'drill.moves',
+  keyspace: 'shop',
+  ranges: 1,
+  longestFreezeMs: freezeMs,
+  tenants: [{ tenant: '<b>007', freezeMs }],
+  gaps: [],
 })
+
+test.each([
+  [900, 'passed', /paused for at most/],
+  [16_000, 'failed', /pause of a tenant was 16/],
+  [null, 'failed', /could not be measured/],
+])('a planned move that froze a tenant for %s ms', (freezeMs, verdict, why) => {
+  const result = judgedWith(moved(freezeMs))
+  expect([result.verdict, result.why]).toEqual([verdict, expect.stringMatching(why)])
+})
+
+test.each([{ kind: 'drill.outage', report: OUTAGE } as const, moved(900)])(
+  'a tenant of $kind stays text on the page',
+  (entry) => {
+    const page = reportPage(judgedWith(entry))
+    expect(page).toContain('b&gt;007')
+    expect(page).not.toContain('<b>007')
+  },
+)
 
 test.each([
   ['check', ['unsure', 'ok'], 'passed'],

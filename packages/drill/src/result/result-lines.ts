@@ -1,7 +1,7 @@
 import { outageReportLines, printable, tableLines, wrapText } from '@meridian/cli'
 import type { Layout, Tone } from '@meridian/cli'
 import type { DrillResult, Objective } from './drill-result.ts'
-import { worstTenants } from './real-tenants.ts'
+import { movedRows, movesSummary, worstTenants } from './real-tenants.ts'
 import {
   baselineWarnings,
   counted,
@@ -16,6 +16,9 @@ import {
 const TONES: Readonly<Record<Objective['status'], Tone>> = { met: 'good', missed: 'bad', unknown: 'bad', none: 'plain' }
 const SIGNS_SHOWN = 2
 const TENANTS_SHOWN = 10
+
+const restOf = ({ tenants: { length } }: { readonly tenants: readonly unknown[] }): string[] =>
+  length > TENANTS_SHOWN ? [`The report has ${length - TENANTS_SHOWN} more.`, ''] : ['']
 
 /** The result for a terminal. The verdict comes last, where the eye is. */
 export function resultLines(result: DrillResult, layout: Layout): string[] {
@@ -67,10 +70,20 @@ export function resultLines(result: DrillResult, layout: Layout): string[] {
     '',
     ...(result.outages ?? []).flatMap((report) => [
       ...outageReportLines(worstTenants(report, TENANTS_SHOWN), layout),
-      ...(report.tenants.length > TENANTS_SHOWN
-        ? [`The report has ${report.tenants.length - TENANTS_SHOWN} more.`]
-        : []),
+      ...restOf(report),
+    ]),
+    ...result.moves.flatMap((moved) => [
+      ...movesSummary(moved),
       '',
+      ...tableLines(
+        [
+          { title: 'tenant', wrap: true },
+          { title: 'frozen', align: 'right' },
+        ],
+        movedRows(moved, TENANTS_SHOWN),
+        layout,
+      ),
+      ...restOf(moved),
     ]),
     ...notes.flatMap(wrapped),
     '',

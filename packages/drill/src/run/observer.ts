@@ -5,6 +5,7 @@ import { isMeridianError, keyspaceName, regionStream } from '@meridian/topology'
 import type { KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { Workload } from '../workload/workload.ts'
 import type { Cluster } from './cluster.ts'
+import { Freezes } from './freezes.ts'
 
 const OFTEN_MS = 200
 const SELDOM_MS = 1000
@@ -18,6 +19,7 @@ const KINDS: readonly string[] = ['takeover', 'transfer', 'evacuate', 'return', 
 export class Observer implements AsyncDisposable {
   /** Those that ran at some time during the drill, as they were seen last. */
   readonly operations = new Map<string, Operation>()
+  readonly freezes = new Freezes()
   /** Of the workload's keyspace. */
   ranges: readonly RangeDescriptor[] = []
   readonly #seen = new Map<string, string>()
@@ -40,7 +42,7 @@ export class Observer implements AsyncDisposable {
     this.#recorder = recorder
     this.#clock = clock
     this.repeat(OFTEN_MS, (signal) => this.#lookAtRanges(signal))
-    this.repeat(OFTEN_MS, (signal) => this.#lookAtOperations(signal))
+    this.repeat(OFTEN_MS, (signal) => this.lookAtOperations(signal))
     this.repeat(2 * OFTEN_MS, (signal) => this.#lookAtRegions(signal))
     this.repeat(2 * OFTEN_MS, (signal) => this.#lookAtGlobalLeader(signal))
     for (const region of cluster.regions) this.repeat(SELDOM_MS, (signal) => this.#lookAtHealth(region, signal))
@@ -91,8 +93,10 @@ export class Observer implements AsyncDisposable {
     }
   }
 
-  async #lookAtOperations(signal: AbortSignal): Promise<void> {
+  async lookAtOperations(signal: AbortSignal): Promise<void> {
+    const sentMs = this.#clock.nowMs()
     const all = await this.#cluster.glance(signal, ({ operations }, call) => operations.list(true, call))
+    this.freezes.see(all, sentMs, this.#clock.nowMs())
     const earlier = (this.#earlier ??= new Set(all.flatMap(({ operation, ended }) => (ended ? [operation] : []))))
     for (const each of all) {
       if (earlier.has(each.operation) || !KINDS.includes(each.kind)) continue

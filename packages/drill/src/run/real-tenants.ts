@@ -7,7 +7,7 @@ import type { Outage } from '@meridian/protocol'
 import { isMeridianError } from '@meridian/topology'
 import type { Cluster } from './cluster.ts'
 
-const TENANTS_MAX = 10_000
+export const TENANTS_MAX = 10_000
 /** A region that has just returned may still list what it has lost. */
 const LISTING = { everyMs: 500, limitMs: 60_000 }
 
@@ -19,6 +19,17 @@ const listed = async (cluster: Cluster, signal: AbortSignal): Promise<Outage[]> 
       calls.of(OutageServiceDefinition, call).listOutages({ ongoingOnly: false }),
     )
   ).outages
+
+/** Pages come in key order. Tenants beyond the limit are added if they could not leave, or have lost transactions. */
+async function readWorstToo(get: Parameters<typeof readOutage>[0], outage: Outage): Promise<OutageReport> {
+  const report = await readOutage(get, outage, { limit: TENANTS_MAX })
+  if (!report.more) return report
+  const worst = await Promise.all(
+    ['stayed', 'lost'].map((only) => readOutage(get, outage, { only, limit: TENANTS_MAX })),
+  )
+  const byName = new Map([report, ...worst].flatMap(({ tenants }) => tenants.map((each) => [each.tenant, each])))
+  return { ...report, tenants: [...byName.values()] }
+}
 
 /** @returns records each outage that has begun since this call, with the tenants that it hit */
 export async function watchOutages(
@@ -39,7 +50,7 @@ export async function watchOutages(
       const outages = (await listed(cluster, signal)).filter((each) => !earlier.has(nameOf(each)))
       const get: Parameters<typeof readOutage>[0] = (page) =>
         cluster.ask(signal, ({ calls }, call) => calls.of(OutageServiceDefinition, call).getOutage(page))
-      return Promise.all(outages.toReversed().map((each) => readOutage(get, each, { limit: TENANTS_MAX })))
+      return Promise.all(outages.toReversed().map((each) => readWorstToo(get, each)))
     }
     const isFinal = ({ lostTransactions, longestPauseMs, gaps }: OutageReport): boolean =>
       lostTransactions !== null && longestPauseMs !== null && gaps.length === 0

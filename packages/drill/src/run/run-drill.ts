@@ -24,6 +24,8 @@ import { openWorkload, removeWorkload } from '../workload/open-workload.ts'
 import type { Workload } from '../workload/workload.ts'
 import { Cluster } from './cluster.ts'
 import { until } from './conditions.ts'
+import type { Freezes } from './freezes.ts'
+import { recordMoves } from './moved-tenants.ts'
 import { Observer } from './observer.ts'
 import { OpenFaults } from './open-faults.ts'
 import { underCheck } from './own-check.ts'
@@ -168,7 +170,7 @@ async function record(context: CommandContext, order: DrillOrder, begun: Begun):
   const places = [first, ...rest] as const
   await using workload = await openWorkload({ spec, id, places, from: [...new Set(clients)], seed, recorder, context })
   const recordOutages = await watchOutages(context, cluster, recorder)
-  await underLoad(context, order, begun, recorder, workload)
+  const freezes = await underLoad(context, order, begun, recorder, workload)
   if (signal.aborted) return recorder.events
   terminal.note('reading what is stored')
   try {
@@ -176,6 +178,7 @@ async function record(context: CommandContext, order: DrillOrder, begun: Begun):
       await workload.finish(signal)
     } finally {
       await recordOutages(signal)
+      await recordMoves({ ...context, signal }, cluster, recorder, freezes)
     }
     await witnesses?.finish(AbortSignal.any([signal, AbortSignal.timeout(WITNESS_END_MS_MAX)]))
   } catch (error) {
@@ -198,7 +201,7 @@ async function underLoad(
   begun: Begun,
   recorder: Recorder,
   workload: Workload,
-) {
+): Promise<Freezes> {
   const { drill, inLab } = order
   const { id, cluster, region } = begun
   const { clock, terminal } = context
@@ -237,4 +240,7 @@ async function underLoad(
   await clock.sleep(BASELINE_MS, signal)
   recorder.record(predictionOf(await whatIf(cluster, region, signal)))
   await underCheck(stage, stop, outside, () => playDrill(stage, stopping, outside))
+  // The last transfer may have ended since the last look. Without this one, its freeze stays unknown.
+  await observer.lookAtOperations(outside).catch(() => {})
+  return observer.freezes
 }

@@ -9,6 +9,7 @@ export type DrillEvent =
   | GlobalCommitEvent
   | ProgramEvent
   | OutageEvent
+  | MovesEvent
   | DrillEndedEvent
 
 export interface DrillBegunEvent {
@@ -131,6 +132,21 @@ interface OutageEvent {
   readonly kind: 'drill.outage'
   /** As `meridian outage show --json` has it. Null: they did not tell. */
   readonly report: object | null
+}
+
+/** The tenants of a keyspace whose ranges planned transfers froze. A freeze that had not ended is null. @internal */
+export interface MovedTenants {
+  readonly keyspace: string
+  readonly ranges: number
+  readonly longestFreezeMs: number | null
+  /** Each with the longest freeze of its range. */
+  readonly tenants: readonly { readonly tenant: string; readonly freezeMs: number | null }[]
+  /** Why tenants may be missing, for people. */
+  readonly gaps: readonly string[]
+}
+
+interface MovesEvent extends MovedTenants {
+  readonly kind: 'drill.moves'
 }
 
 /** The workload has stopped sending. Only the final reads follow. */

@@ -99,6 +99,7 @@ const KINDS: Readonly<Record<EventKind, true>> = {
   'drill.commit': true,
   'drill.program': true,
   'drill.outage': true,
+  'drill.moves': true,
   'drill.end': true,
 }
 

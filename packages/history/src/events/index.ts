@@ -41,3 +41,5 @@ export { parseToken } from './token-text.ts'
 export type { TxnEvent } from './transaction-event.ts'
 /** @internal */
 export { valueMark } from './value-mark.ts'
+/** @internal */
+export type { MovedTenants } from './drill-event.ts'

@@ -41,7 +41,8 @@ export async function getOutage(
   const of = tenantKeyspace(server, request.keyspace)
   const region = knownRegion(server, request.region)
   const { only, term } = request
-  if (!['', 'stopped', 'lost'].includes(only)) throw invalidField('only', 'only: stopped, lost or nothing')
+  if (!['', 'stopped', 'stayed', 'lost'].includes(only))
+    throw invalidField('only', 'only: stopped, stayed, lost or nothing')
   const size = chosenUpTo('pageSize', request.pageSize, 100, 1000)
   const [hex = ''] = readPageToken(request.pageToken, /^outage ((?:[0-9a-f]{2})+)$/) ?? []
   const from = keyOfBytes(Buffer.from(hex, 'hex'))
@@ -50,7 +51,10 @@ export async function getOutage(
     throw new MeridianError('OPERATION_UNKNOWN', `no such outage of ${region} is known: see meridian outage list`)
 
   const hit = await findHit(server, of, outage, signal)
-  const wanted = hit.keys.filter(({ state }) => only === '' || (only === 'stopped' && state === 'stopped'))
+  const wanted = hit.keys.filter(
+    ({ state, stayed }) =>
+      only === '' || (only === 'stopped' && state === 'stopped') || (only === 'stayed' && stayed !== ''),
+  )
   const homeKeys = keysAt(hit.keys, EMPTY_KEY)
   const [lost, { named, gaps }, tables] = await Promise.all([
     lostIn(server, outage, hit, { from, limit: size + 1 }, signal),
@@ -61,12 +65,13 @@ export async function getOutage(
   const homeKey = keyOfTenant(of.type, homeTenant(of.type))
   const hasHome = homeKeys !== undefined && (tables === undefined || hasGlobalRows(tables))
   // A tenant whose only rows were lost is in no database.
-  const losers = only === 'stopped' ? [] : lost.tenants.map(({ tenant }): Named => ({ tenant }))
+  const losing = only === '' || only === 'lost' ? lost.tenants : []
+  const losers = losing.map(({ tenant }): Named => ({ tenant }))
   const byKey = new Map([...losers, ...named].map((each) => [keyOfTenant(of.type, each.tenant), each]))
   if (hasHome && !named.some(({ tenant }) => keyOfTenant(of.type, tenant) === homeKey)) byKey.delete(homeKey)
   const inOrder = [...byKey].toSorted(([a], [b]) => (a < b ? -1 : 1))
   // The home may have taken a place among the counts.
-  const last = lost.tenants[size]
+  const last = losing[size]
   const next = [inOrder[size]?.[0], last && keyOfTenant(of.type, last.tenant)]
     .filter((key) => key !== undefined)
     .toSorted()[0]

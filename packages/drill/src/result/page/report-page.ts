@@ -13,7 +13,7 @@ import {
 import { lostSection, objectivesSection, pairsSection, phasesSection } from './measure-sections.ts'
 import { note, section, SYMBOLS } from './parts.ts'
 import { REPORT_STYLE } from './report-style.ts'
-import { tenantsSection } from './tenants-section.ts'
+import { movesSection, tenantsSection } from './tenants-section.ts'
 import { timeline } from './timeline.ts'
 
 const TITLES = { passed: 'Passed', failed: 'Failed', void: 'Void', stopped: 'Stopped' } as const
@@ -28,6 +28,7 @@ export function reportPage(raw: DrillResult): string {
     phasesSection(result),
     pairsSection(result),
     tenantsSection(raw),
+    movesSection(raw),
     result.probed ? null : lostSection(result),
     faultsSection(result),
     claimsSection(result),

@@ -2,11 +2,14 @@ import { OUTCOME_TITLES, outageSummary, outcomeRows } from '@meridian/cli'
 import { markup, table } from '@meridian/tax/page'
 import type { Markup } from '@meridian/tax/page'
 import type { DrillResult } from '../drill-result.ts'
-import { worstTenants } from '../real-tenants.ts'
+import { movedRows, movesSummary, worstTenants } from '../real-tenants.ts'
 import { countText, sentence } from '../words.ts'
 import { figures, longSection, note, words } from './parts.ts'
 
 const TENANTS_SHOWN = 200
+
+const restNote = ({ length }: readonly unknown[]): Markup | null =>
+  length > TENANTS_SHOWN ? note(`${countText(length - TENANTS_SHOWN)} more are in report.json.`) : null
 
 /** Null if no outage hit PostgreSQL. */
 export function tenantsSection({ outages }: DrillResult): Markup | null {
@@ -19,16 +22,31 @@ export function tenantsSection({ outages }: DrillResult): Markup | null {
     'Tenants',
     outages.map((report) => {
       const { tenants, more, region, term } = report
-      const rest = tenants.length - TENANTS_SHOWN
       return [
         markup`<p>${outageSummary(report).map(sentence).join(' ')}</p>`,
         table(columns, outcomeRows(worstTenants(report, TENANTS_SHOWN))),
-        rest > 0 ? note(`${countText(rest)} more are in report.json.`) : null,
+        restNote(tenants),
         more ? note(`It hit more tenants than these: meridian outage show ${region} --term ${term}`) : null,
       ]
     }),
     note(
-      "The tenants of the drill's own workload are among them. A pause is that of the takeover, without the move back.",
+      "The tenants of the drill's own workload are among them. A pause counts from the region's last sign of life. Clients that still reached its database paused less.",
+    ),
+  )
+}
+
+/** Null if no range on PostgreSQL moved by plan. */
+export function movesSection({ moves }: DrillResult): Markup | null {
+  if (moves.length === 0) return null
+  return longSection(
+    'Tenants in planned moves',
+    moves.map((moved) => [
+      markup`<p>${movesSummary(moved).map(sentence).join(' ')}</p>`,
+      table([words('Tenant'), figures('Frozen')], movedRows(moved, TENANTS_SHOWN)),
+      restNote(moved.tenants),
+    ]),
+    note(
+      'The longest freeze of its range, at most. Clients also wait until the new owner opens. Such a move loses nothing.',
     ),
   )
 }

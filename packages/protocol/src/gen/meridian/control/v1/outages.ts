@@ -38,7 +38,10 @@ export interface GetOutageRequest {
   region: string;
   /** 0: the newest. */
   term: number;
-  /** Empty: all tenants that were hit. "stopped": those that cannot write. "lost": those with lost transactions. */
+  /**
+   * Empty: all tenants that were hit. "stopped": those that cannot write. "stayed": those that could not leave.
+   * "lost": those with lost transactions.
+   */
   only: string;
   /** 0: 100. At most 1,000. */
   pageSize: number;
