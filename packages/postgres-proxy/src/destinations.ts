@@ -155,6 +155,12 @@ export class Destinations implements Disposable {
     })
   }
 
+  /** Calls `listener` whenever `changed` would wake. */
+  onChange(listener: () => void): Disposable {
+    this.#waiting.add(listener)
+    return { [Symbol.dispose]: () => void this.#waiting.delete(listener) }
+  }
+
   [Symbol.dispose](): void {
     this.#unsubscribe()
     this.closeWatches()

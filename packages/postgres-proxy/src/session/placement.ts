@@ -1,4 +1,4 @@
-import { systemClock, withTimeLimit } from '@meridian/loop'
+import { LinkedAbort, systemClock, withTimeLimit } from '@meridian/loop'
 import { formatMs, messageOf } from '@meridian/topology'
 import type { Key, Token } from '@meridian/topology'
 import type { Destination } from '../destinations.ts'
@@ -61,9 +61,17 @@ export class Placement {
 
   /** Logs in at the owner, also while it is frozen. @throws SqlError for the client; the reason of `signal` */
   static async open(options: PlacementOptions, signal: AbortSignal): Promise<Placement> {
-    const server = await hold(options, options.key, signal, ({ clientAddress }, step) =>
-      logIn(options, clientAddress, step),
-    )
+    const { destinations, key } = options
+    const server = await hold(options, key, signal, async ({ clientAddress }) => {
+      // A lost owner does not answer. To wait for it would add a whole step to the failover.
+      using left = new LinkedAbort(signal)
+      using _ = destinations.onChange(() => {
+        const found = destinations.find(key)
+        if (typeof found !== 'string' && found.clientAddress !== clientAddress)
+          left.abort(new Error('the tenant has left it'))
+      })
+      return await logIn(options, clientAddress, stepsOf(options, left.signal))
+    })
     return new Placement(server, options)
   }
 
