@@ -22,7 +22,7 @@ export function addConsole(program: Command): void {
     .summary('Open the web console.')
     .description(
       'Opens the console in your browser, with the identity of this command, until interrupted. It listens on loopback and ' +
-        'prints a link that counts once. If its server is lost, it goes on with another one, in any region.',
+        'prints a link that counts once. If its server is lost or cut off, it goes on with another one, in any region.',
     )
     .option('--port <port>', 'the port on 127.0.0.1; 0 takes a free one', '0')
     .option('--no-open', 'only print the link')

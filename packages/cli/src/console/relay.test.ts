@@ -8,10 +8,14 @@ import { ApiServer } from './servers.ts'
 
 /** Answers with its name and with what it got. */
 async function startServer(stack, name) {
-  const state = { seen: [], isSilent: false, dropsChanges: false }
+  const state = { seen: [], isSilent: false, dropsChanges: false, reachable: true, overviews: 0 }
   const answer = async (request, response) => {
     if (state.isSilent) return
     if (request.url === '/v1/identity') return void response.end('{}')
+    if (request.url === '/v1/overview') {
+      state.overviews += 1
+      return void response.end(JSON.stringify({ overview: { global: { reachable: state.reachable } } }))
+    }
     if (request.url === '/v1/stream') return void response.write('first')
     state.seen.push({ method: request.method, headers: request.headers, body: await text(request) })
     if (state.dropsChanges && request.method === 'POST') response.destroy()
@@ -72,6 +76,18 @@ it('ends the stream of a server that has become silent', async () => {
   const { a, call } = await open(stack)
   const stream = await call('/v1/stream')
   a.isSilent = true
+  await expect(stream.text()).rejects.toThrow()
+  expect(await (await call('/v1/x')).text()).toBe('b')
+})
+
+it('leaves a server that is cut off, but only for one that is not', { timeout: 60_000 }, async () => {
+  await using stack = new AsyncDisposableStack()
+  const { a, b, call } = await open(stack)
+  const stream = await call('/v1/stream')
+  a.reachable = b.reachable = false
+  await expect.poll(() => b.overviews, { timeout: 30_000 }).toBeGreaterThan(0)
+  expect(await (await call('/v1/x')).text()).toBe('a')
+  b.reachable = true
   await expect(stream.text()).rejects.toThrow()
   expect(await (await call('/v1/x')).text()).toBe('b')
 })

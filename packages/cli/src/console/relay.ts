@@ -10,6 +10,8 @@ import type { ApiServer } from './servers.ts'
 
 /** How often the server is asked whether it lives, while a request waits for it, ms. */
 const PROBE_EVERY_MS = 3000
+/** A server is left when so many probes in a row find it cut off. One that has just started is so for a moment. */
+const CUT_OFF_PROBES = 2
 /** A change waits for its server even if that seems silent, ms. */
 const CHANGE_MS_MAX = 90_000
 /** Neither cookies nor a browser's marks reach the server, and no header that names an identity. */
@@ -31,7 +33,7 @@ export interface RelayOptions {
 }
 
 /**
- * Listens on loopback, and passes the requests of an admitted browser to a region server that answers.
+ * Listens on loopback, and passes the requests of an admitted browser to a region server that answers. It leaves one that is cut off.
  *
  * @throws MeridianError PORT_IN_USE; as `firstAnswering`
  */
@@ -57,7 +59,7 @@ export async function startRelay(options: RelayOptions): Promise<AsyncDisposable
     if (!admission.hasSession(headers)) return refuse(request, response, 401, NO_SESSION)
     // The identity is that of the command line.
     if (asked.pathname === '/console/session')
-      return void response.writeHead(200, JSON_TYPE).end('{"canLogIn":false,"isLoggedIn":false}')
+      return void response.writeHead(200, JSON_TYPE).end('{"canLogIn":false,"isLoggedIn":false,"isRelayed":true}')
     upstream.pass(request, response).catch((error: unknown) => {
       if (response.headersSent) response.destroy()
       else refuse(request, response, isMeridianError(error, 'FORBIDDEN') ? 401 : 503, messageOf(error))
@@ -96,18 +98,16 @@ class Upstream {
   #choice: Promise<Chosen> | undefined
   #last: Chosen | undefined
   #openCount = 0
+  #cutOffCount = 0
 
   constructor(options: RelayOptions) {
     this.#options = options
   }
 
   current(): Promise<Chosen> {
-    const { servers, signal, onServer } = this.#options
+    const { servers, signal } = this.#options
     return (this.#choice ??= firstAnswering(servers, signal).then(
-      (server) => {
-        if (this.#last !== undefined && this.#last.server !== server) onServer(server.address)
-        return (this.#last = { server, left: new AbortController() })
-      },
+      (server) => this.#take(server),
       (error: unknown) => {
         this.#choice = undefined
         throw error
@@ -118,7 +118,31 @@ class Upstream {
   /** A silent server closes no stream, so the page would go on showing its last news. */
   async probe(): Promise<void> {
     const chosen = this.#last
-    if (this.#openCount > 0) await chosen?.server.probe(this.#options.signal).catch(() => this.#leave(chosen))
+    if (this.#openCount === 0 || chosen === undefined) return
+    await Promise.all([
+      chosen.server.probe(this.#options.signal).catch(() => this.#leave(chosen)),
+      this.#leaveIfCutOff(chosen),
+    ])
+  }
+
+  /** While no server reaches the global tier, none knows more than this one. */
+  async #leaveIfCutOff(chosen: Chosen): Promise<void> {
+    const { servers, signal } = this.#options
+    this.#cutOffCount = (await chosen.server.isCurrent(signal)) === false ? this.#cutOffCount + 1 : 0
+    if (this.#cutOffCount < CUT_OFF_PROBES) return
+    const others = servers.filter((server) => server !== chosen.server)
+    const better = await Promise.any(
+      others.map(async (server) => ((await server.isCurrent(signal)) ? server : Promise.reject(new Error('cut off')))),
+    ).catch(() => undefined)
+    if (better === undefined || chosen.left.signal.aborted) return
+    this.#leave(chosen)
+    this.#choice = Promise.resolve(this.#take(better))
+  }
+
+  #take(server: ApiServer): Chosen {
+    if (this.#last !== undefined && this.#last.server !== server) this.#options.onServer(server.address)
+    this.#cutOffCount = 0
+    return (this.#last = { server, left: new AbortController() })
   }
 
   /** A read is tried at a second server. A change is not, because the first may have made it. */

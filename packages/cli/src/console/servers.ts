@@ -1,9 +1,11 @@
 import { request as plainRequest } from 'node:http'
 import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import { request as secureRequest } from 'node:https'
+import { json } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { PeerCertificate } from 'node:tls'
 import { certificateComplaint } from '@meridian/loop'
+import type { GetOverviewResponse } from '@meridian/protocol'
 import { ACCESS_TOKEN_HEADER } from '@meridian/rpc'
 import { hasRole, hostOf, httpAddressOf, MeridianError, messageOf } from '@meridian/topology'
 
@@ -61,10 +63,23 @@ export class ApiServer {
 
   /** Resolves if it can say who calls it, or refuses to. */
   async probe(signal: AbortSignal): Promise<void> {
-    const limited = AbortSignal.any([signal, AbortSignal.timeout(ANSWER_MS_MAX)])
-    const sent = await this.request({ method: 'GET', path: '/v1/identity', headers: {}, signal: limited })
-    const { statusCode = 500 } = (await answerOf(sent.end())).resume()
+    const { statusCode = 500 } = (await this.#get('/v1/identity', signal)).resume()
     if (statusCode >= 500) throw new Error(`it answers with status ${statusCode}`)
+  }
+
+  /** Whether the global tier answers it. Undefined if it does not tell. */
+  async isCurrent(signal: AbortSignal): Promise<boolean | undefined> {
+    try {
+      const body = (await json(await this.#get('/v1/overview', signal))) as GetOverviewResponse
+      return body.overview?.global?.reachable
+    } catch {
+      return undefined
+    }
+  }
+
+  async #get(path: string, signal: AbortSignal): Promise<IncomingMessage> {
+    const limited = AbortSignal.any([signal, AbortSignal.timeout(ANSWER_MS_MAX)])
+    return answerOf((await this.request({ method: 'GET', path, headers: {}, signal: limited })).end())
   }
 
   readonly #check = (_: string, found: PeerCertificate): Error | undefined =>
