@@ -1,17 +1,22 @@
 import { once } from 'node:events'
 import { createServer, get } from 'node:http'
 import { text } from 'node:stream/consumers'
+import { setTimeout as delay } from 'node:timers/promises'
 import { HTTP_PORT_OFFSET } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { startRelay } from './relay.ts'
-import { ApiServer } from './servers.ts'
+import { ApiServer, firstAnswering } from './servers.ts'
 
 /** Answers with its name and with what it got. */
 async function startServer(stack, name) {
-  const state = { seen: [], isSilent: false, dropsChanges: false, reachable: true, overviews: 0 }
+  const state = { seen: [], isSilent: false, dropsChanges: false, reachable: true, overviews: 0, identities: 0 }
   const answer = async (request, response) => {
     if (state.isSilent) return
-    if (request.url === '/v1/identity') return void response.end('{}')
+    if (request.url === '/v1/identity') {
+      state.identities += 1
+      while (state.isSlow?.()) await delay(50)
+      return void response.end('{}')
+    }
     if (request.url === '/v1/overview') {
       state.overviews += 1
       return void response.end(JSON.stringify({ overview: { global: { reachable: state.reachable } } }))
@@ -58,6 +63,13 @@ it('admits a browser once for each link, and no page of another origin', async (
   await call('/v1/x', { method: 'POST', body: '{}', headers })
   expect(a.seen).toMatchObject([{ body: '{}', headers: { 'meridian-reason': 'why', host: a.api.address } }])
   for (const name of ['cookie', 'origin', 'authorization']) expect(a.seen[0].headers).not.toHaveProperty(name)
+})
+
+it('takes the preferred server although the next one answers sooner', async () => {
+  await using stack = new AsyncDisposableStack()
+  const [a, b, c] = await Promise.all(['a', 'b', 'c'].map((name) => startServer(stack, name)))
+  a.isSlow = () => c.identities === 0
+  expect(await firstAnswering([a.api, b.api, c.api], new AbortController().signal)).toBe(a.api)
 })
 
 it('repeats a read at another server, and never a change', async () => {

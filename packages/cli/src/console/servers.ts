@@ -90,32 +90,34 @@ export const answerOf = (sent: ClientRequest): Promise<IncomingMessage> =>
   new Promise((resolve, reject) => sent.on('response', resolve).on('error', reject))
 
 /**
- * The first server that answers; earlier ones get a head start.
+ * The first server of the list that answers in time. Order decides, and not speed: a server is slow at its first call.
  *
  * @throws MeridianError UNAVAILABLE; FORBIDDEN when the login has ended
  */
 export async function firstAnswering(servers: readonly ApiServer[], signal: AbortSignal): Promise<ApiServer> {
   const found = new AbortController()
   const either = AbortSignal.any([signal, found.signal])
-  try {
-    return await Promise.any(
-      servers.map(async (server, at) => {
-        await delay(at * HEAD_START_MS, undefined, { signal: either })
-        await server.probe(either)
-        return server
-      }),
-    )
-  } catch (error) {
-    signal.throwIfAborted()
-    const errors: unknown[] = error instanceof AggregateError ? error.errors : []
-    const refusal = errors.find((each) => each instanceof MeridianError)
-    if (refusal !== undefined) throw refusal
-    const tried = errors.slice(0, 3).map((each, at) => `${servers[at]?.address}: ${messageOf(each)}`)
-    throw new MeridianError(
-      'UNAVAILABLE',
-      `no region server answers by HTTP (${tried.join('; ')}); that port is 3000 above the one of gRPC, and must be open`,
-    )
-  } finally {
+  const errors: unknown[] = []
+  const probes = servers.map((server, at) =>
+    delay(at * HEAD_START_MS, undefined, { signal: either })
+      .then(() => server.probe(either))
+      .then(
+        () => server,
+        (error: unknown) => void (errors[at] = error),
+      ),
+  )
+  for (const probe of probes) {
+    const server = await probe
+    if (server === undefined) continue
     found.abort()
+    return server
   }
+  signal.throwIfAborted()
+  const refusal = errors.find((each) => each instanceof MeridianError)
+  if (refusal !== undefined) throw refusal
+  const tried = errors.slice(0, 3).map((each, at) => `${servers[at]?.address}: ${messageOf(each)}`)
+  throw new MeridianError(
+    'UNAVAILABLE',
+    `no region server answers by HTTP (${tried.join('; ')}); that port is 3000 above the one of gRPC, and must be open`,
+  )
 }
