@@ -34,7 +34,7 @@ export function Banners(): JSX.Element {
       {global?.reachable === false && (
         <Notice tone="warn" title={`The global tier does not answer ${server}.`}>
           It is cut off, or the tier is down, so it cannot know how other regions are. Owners and operations are as of{' '}
-          <span aria-live="off">{roughly(global.ageMs)}</span> ago.
+          <span aria-live="off">{roughly(global.ageMs)}</span> ago. Other regions may have taken over since.
           {!problem && others}
         </Notice>
       )}

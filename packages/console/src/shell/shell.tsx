@@ -1,3 +1,4 @@
+import { computed } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks'
 import { needsSignIn } from '../api/client.ts'
@@ -13,6 +14,9 @@ import { KeySearch } from './key-search.tsx'
 import { CurrentScreen, SCREENS } from './screens.tsx'
 import { Account, SignIn } from './session.tsx'
 import { ThemeButton } from './theme.tsx'
+
+/** A screen begins anew with another server, so that no answer of one that was cut off stays. */
+const server = computed(() => overview.value?.server)
 
 export function Shell(): JSX.Element {
   const { parts, query } = route.value
@@ -54,7 +58,7 @@ export function Shell(): JSX.Element {
         ) : (
           <>
             <Banners />
-            <Content key={path} />
+            <Content key={`${server.value} ${path}`} />
             {openDialog.value}
           </>
         )}

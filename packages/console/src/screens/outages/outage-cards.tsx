@@ -1,13 +1,13 @@
 import type { JSX } from 'preact'
 import type { Schemas } from '../../api/client.ts'
 import { useQuery } from '../../api/use-query.ts'
-import { manualHref, outageHref } from '../../route.ts'
+import { outageHref } from '../../route.ts'
 import { sentence } from '../../ui/format.ts'
 import { Card } from '../../ui/layout.tsx'
 import { Link } from '../../ui/link.tsx'
 import { Loaded } from '../../ui/status.tsx'
 import { Ago } from '../../ui/time.tsx'
-import { Answers, getSummary, HitTable, OUTAGE_EVERY_MS, worstOf } from './outage-parts.tsx'
+import { Answers, getSummary, HitTable, OUTAGE_EVERY_MS, WhatToDo, worstOf } from './outage-parts.tsx'
 
 type Outage = Schemas['Outage']
 
@@ -16,13 +16,12 @@ const PAST_MAX = 5
 
 /** An outage that lasts, for the first screen. */
 export function OutageCard({ outage }: { readonly outage: Outage }): JSX.Element {
-  const { keyspace, region, term, cause, rangesStopped } = outage
+  const { keyspace, region, term, cause } = outage
   const query = useQuery((signal) => getSummary(outage, signal), [keyspace, region, term], OUTAGE_EVERY_MS)
-  const runbook = rangesStopped > 0 ? 'failover.md#when-no-automatic-failover-happens' : 'failover.md#failback'
   const links = (
     <span class="inline">
       <Link href={outageHref(outage)}>All tenants that were hit</Link>
-      <Link href={manualHref(`operating/${runbook}`)}>What to do</Link>
+      <WhatToDo outage={outage} />
     </span>
   )
   return (

@@ -1,8 +1,10 @@
 import type { JSX } from 'preact'
 import { answer, api } from '../../api/client.ts'
 import type { Schemas } from '../../api/client.ts'
+import { manualHref } from '../../route.ts'
 import { count, counted, dateOf, duration, sentence, timeText } from '../../ui/format.ts'
 import { Stat, Stats } from '../../ui/layout.tsx'
+import { Link } from '../../ui/link.tsx'
 import { Badge, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import type { Column } from '../../ui/table.tsx'
@@ -46,11 +48,16 @@ export function Answers({ of: { all, stopped } }: { readonly of: Summary }): JSX
   const sinceWallMs = outage?.sinceWallMs ?? 0
   const [who, rules] = [stoppedText(stopped), brokenText(all)]
   const pause = `longest pause ${longestPauseMs === undefined ? 'not known' : duration(longestPauseMs)}`
+  // While somebody waits, the longest pause is that wait, and says nothing about the takeovers.
+  const whoHint =
+    who.tone === 'bad'
+      ? rangesTaken > 0 && `standbys took over ${counted(rangesTaken, 'other range')}`
+      : `${counted(rangesTaken, 'range')} taken over; ${pause}`
   const lostHint = lostTransactions ? 'the old owner lists them: meridian quarantine list' : sentence(lostUnknown)
   return (
     <>
       <Stats>
-        <Stat label="Cannot write" tone={who.tone} hint={`${counted(rangesTaken, 'range')} taken over; ${pause}`}>
+        <Stat label="Cannot write" tone={who.tone} hint={whoHint}>
           {who.text}
         </Stat>
         <Stat label="Began" hint={timeText(dateOf(sinceWallMs))}>
@@ -74,6 +81,11 @@ export function Answers({ of: { all, stopped } }: { readonly of: Summary }): JSX
       )}
     </>
   )
+}
+
+export function WhatToDo({ outage }: { readonly outage: Schemas['Outage'] }): JSX.Element {
+  const section = outage.rangesStopped > 0 ? 'when-no-automatic-failover-happens' : 'failback'
+  return <Link href={manualHref(`operating/failover.md#${section}`)}>What to do</Link>
 }
 
 function State({ hit: { state, owner } }: { readonly hit: Hit }): JSX.Element {
@@ -137,9 +149,15 @@ export function HitTable({
 export function worstOf({ all, stopped }: Summary): Hit[] {
   const isStopped = ({ state }: Hit): boolean => state === 'stopped'
   const rank = (hit: Hit): number =>
-    [hit.isHome, hit.brokenRule !== '', isStopped(hit), hit.state === 'unknown', hit.lostTransactions, true].findIndex(
-      Boolean,
-    )
+    [
+      hit.isHome && isStopped(hit),
+      hit.brokenRule !== '',
+      isStopped(hit),
+      hit.state === 'unknown',
+      hit.isHome,
+      hit.lostTransactions,
+      true,
+    ].findIndex(Boolean)
   return [...hitOf(stopped).filter(isStopped), ...hitOf(all).filter((hit) => !isStopped(hit))].toSorted(
     (a, b) => rank(a) - rank(b),
   )

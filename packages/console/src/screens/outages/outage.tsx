@@ -6,7 +6,7 @@ import { Card, Page } from '../../ui/layout.tsx'
 import { Link } from '../../ui/link.tsx'
 import { Empty, Loaded } from '../../ui/status.tsx'
 import { Pager, pageToken } from '../../ui/table.tsx'
-import { Answers, getOutage, getSummary, HitTable, OUTAGE_EVERY_MS } from './outage-parts.tsx'
+import { Answers, getOutage, getSummary, HitTable, OUTAGE_EVERY_MS, WhatToDo } from './outage-parts.tsx'
 import { hitOf } from './outage-words.ts'
 import type { Hit, Report } from './outage-words.ts'
 
@@ -59,7 +59,8 @@ export function OutageScreen({
     <Page
       above={<Link href={href([])}>World</Link>}
       title={`Outage of ${keyspace} in ${region}`}
-      lead={outage && `${sentence(outage.cause)} ${outage.ongoing ? 'It lasts.' : 'It is over.'}`}
+      lead={outage && `${sentence(outage.cause)} ${outage.ongoing ? 'The outage is not over.' : 'The outage is over.'}`}
+      actions={outage?.ongoing && <WhatToDo outage={outage} />}
     >
       <Loaded query={summary}>
         {(of) => (

@@ -54,7 +54,7 @@ export function MoveDialog({ keyspace, tenant, owner, residency = [], tax }: Mov
     const planned = await place({ validateOnly: true }, { signal })
     const saving = taxIn(owner) && taxIn(to) && `${taxIn(to)} in place of ${taxIn(owner)}, predicted`
     return {
-      view: <Planned planned={planned} tax={saving} />,
+      view: <Planned planned={planned} tax={saving} label={tenant === undefined ? 'Home' : 'Owner'} />,
       isBlocked: planned.obstacles.length > 0 || planned.changed === 0,
     }
   }
@@ -87,7 +87,13 @@ export function MoveDialog({ keyspace, tenant, owner, residency = [], tax }: Mov
   )
 }
 
-function Planned({ planned, tax }: { readonly planned: Placed; readonly tax: string | undefined }): JSX.Element {
+interface PlannedProps {
+  readonly planned: Placed
+  readonly tax: string | undefined
+  readonly label: string
+}
+
+function Planned({ planned, tax, label }: PlannedProps): JSX.Element {
   const { changed, changes, obstacles, warnings } = planned
   const { from, to } = changes[0] ?? {}
   return (
@@ -111,7 +117,7 @@ function Planned({ planned, tax }: { readonly planned: Placed; readonly tax: str
       {from && to && (
         <Facts
           of={{
-            Owner: <FromTo source={from.owner} target={to.owner} />,
+            [label]: <FromTo source={from.owner} target={to.owner} />,
             'Standbys then': to.standbys.join(', ') || 'none',
             'Tax then': tax,
           }}

@@ -47,7 +47,7 @@ export function Gaps({ gaps }: { readonly gaps: readonly Schemas['TaxGap'][] }):
   const texts = new Set(gaps.map(({ region, proxy, reason }) => sentence(`${proxy || region}: ${reason}`)))
   return (
     <Notice tone={gaps.some(({ ongoing }) => ongoing) ? 'warn' : 'info'} title="Some transactions may not be counted.">
-      {[...texts].join(' ')}
+      <span class="hint">{[...texts].join(' ')}</span>
     </Notice>
   )
 }

@@ -47,6 +47,7 @@ export function Elsewhere({ tax: { predictions, owner, best, usage, isHome } }: 
   const columns: Column<Schemas['TaxPrediction']>[] = [
     {
       title: 'Owner',
+      class: 'text',
       cell: ({ region }) => (
         <>
           <RegionName id={region} /> {region === owner && <Badge>now</Badge>}{' '}
@@ -55,7 +56,7 @@ export function Elsewhere({ tax: { predictions, owner, best, usage, isHome } }: 
       ),
     },
     {
-      title: 'Tax of a transaction',
+      title: 'Tax of each',
       class: 'number',
       cell: ({ region, cost }) =>
         cost === undefined ? (

@@ -34,6 +34,7 @@ export function TenantScreen({
   const found = useQuery((signal) => loadTenant(keyspace, tenant, signal), [keyspace, tenant], everyMs)
   const taxed = useQuery((signal) => loadTax(keyspace, tenant, sinceMs, signal), [keyspace, tenant, sinceMs], 5000)
   const of = found.data?.tenant
+  const outage = useOutageOf(keyspace)(of?.owner ?? '')
   const tax = taxed.data?.tenant?.usage?.transactions ? taxed.data.tenant : undefined
   const text = tenantText(tenant)
   const letters = Array.from(text)
@@ -58,9 +59,9 @@ export function TenantScreen({
         {({ unasked }) =>
           of && (
             <>
-              <Trouble keyspace={keyspace} of={of} />
+              <Trouble of={of} outage={outage} />
               <Unasked owners={unasked} lacks="So the size is not known." />
-              <Figures of={of} tax={tax} />
+              <Figures of={of} tax={tax} isOut={outage !== undefined} />
               <Card title="Placement">
                 <Facts
                   of={{
@@ -103,13 +104,18 @@ export function TenantScreen({
   )
 }
 
-function Trouble({ keyspace, of }: { readonly keyspace: string; readonly of: Schemas['Tenant'] }): JSX.Element {
-  const outage = useOutageOf(keyspace)(of.owner)
+interface TroubleProps {
+  readonly of: Schemas['Tenant']
+  readonly outage: Schemas['Outage'] | undefined
+}
+
+function Trouble({ of, outage }: TroubleProps): JSX.Element {
   return (
     <>
       {outage && (
         <Notice tone="bad" title="It cannot write." actions={<Link href={outageHref(outage)}>The outage</Link>}>
-          {sentence(outage.cause)} That began <Ago time={outage.sinceWallMs} />.
+          {sentence(outage.cause)} That began <Ago time={outage.sinceWallMs} />.{' '}
+          {of.standbys.length === 0 && 'It has no standby that could take over.'}
         </Notice>
       )}
       {of.size?.rows === 0 && (
@@ -135,14 +141,16 @@ function Trouble({ keyspace, of }: { readonly keyspace: string; readonly of: Sch
 interface FiguresProps {
   readonly of: Schemas['Tenant']
   readonly tax: Schemas['TenantTax'] | undefined
+  readonly isOut: boolean
 }
 
-function Figures({ of: { owner, status, size }, tax }: FiguresProps): JSX.Element {
+function Figures({ of: { owner, status, size }, tax, isOut }: FiguresProps): JSX.Element {
   const within = `in the last ${chosenWindow().name.replace(/^1 /, '')}`
   const least = tax?.estimated ? 'at least ' : ''
+  const work = status === 'active' ? 'writes its rows' : `its range is ${status}`
   return (
     <Stats>
-      <Stat label="Owner" hint={status === 'active' ? 'writes its rows' : `its range is ${status}`}>
+      <Stat label="Owner" hint={isOut ? 'cannot write now' : work}>
         <RegionName id={owner} />
       </Stat>
       <Stat label="Size" hint={size && rowsText(size)}>
