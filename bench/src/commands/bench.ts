@@ -9,11 +9,14 @@ import type { RegionBenchOptions } from '../scale/run-region.ts'
 import type { OutageBenchOptions } from './outage.ts'
 import { addConsoleBench } from './console.ts'
 import { addCoordinationBench } from './coordination.ts'
+import { addDistanceOptions } from './distance-options.ts'
+import { addPlacementBench } from './placement.ts'
 import { addPostgresBench } from './postgres.ts'
 import { addWaitBenches } from './waits.ts'
 
 export function addBenchCommands(program: Command): void {
   const bench = program.command('bench').summary('Run benchmarks and write their results.')
+  addPlacementBench(bench)
   const latencyTax = bench
     .command('latency-tax')
     .summary('Compare the time of a commit with the least that distance allows.')
@@ -221,11 +224,7 @@ function inWorld(command: Command, run: WorldBench): void {
 }
 
 function worldArguments(command: Command): Command {
-  return command
-    .option('--topology <name>', 'matrix of regions/wan and number of regions', 'aws-3')
-    .option('--matrix <file>', 'use your own round trips: CSV, Markdown, JSON, YAML or the output of ping')
-    .option('--one-way', 'the times in --matrix are one-way delays; they are doubled')
-    .option('--regions <region,...>', 'use only these regions of --matrix')
+  return addDistanceOptions(command)
     .option('--quick', 'short run; its results are not kept with the others')
     .option('--out <dir>', 'folder for results (default bench/results)')
     .option('--strict', 'exit with 6 unless every goal is met')

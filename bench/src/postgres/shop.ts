@@ -155,9 +155,7 @@ export class Shop implements AsyncDisposable {
   /** Waits until the region is a standby, and all its copies are complete. */
   async follows(region: ShopRegion): Promise<void> {
     const db = await this.connect(region)
-    const sql = `select bool_or(state = 'following') and bool_and(state in ('following', 'leading'))
-      from (select document ->> 'state' as state from meridian.copy) copies`
-    await this.until(`complete copies in ${region.id}`, async () => (await value(db, sql)) === true)
+    await this.until(`complete copies in ${region.id}`, () => hasCompleteCopies(db))
     await db.end()
   }
 
@@ -180,6 +178,13 @@ export class Shop implements AsyncDisposable {
   [Symbol.asyncDispose](): Promise<void> {
     return this.#open.disposeAsync()
   }
+}
+
+/** Whether the database is a standby, and all its copies are complete. */
+export async function hasCompleteCopies(db: Database): Promise<boolean> {
+  const sql = `select bool_or(state = 'following') and bool_and(state in ('following', 'leading'))
+    from (select document ->> 'state' as state from meridian.copy) copies`
+  return (await value(db, sql)) === true
 }
 
 export const keyOf = (tenant: number): Key => keyOfTenant('bigint', String(tenant))

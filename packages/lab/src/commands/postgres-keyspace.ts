@@ -20,14 +20,14 @@ import type { World } from '../world/world.ts'
 
 /**
  * Lets the proxies read the map, and creates and opens the keyspace of the databases, unless it exists. The first region owns it, and the
- * second is its standby. With global rows, all others are. Resolves when the owner's agent has claimed all keys.
+ * second is its standby. With global rows, a copied database or `isEverywhere`, all others are. Resolves when the owner's agent has claimed all keys.
  *
  * @param bounds keys at which its second and later ranges start
  */
 export async function openPostgresKeyspace(
   context: CommandContext,
   world: World,
-  postgres: { readonly tables: Pick<WorldPostgres['tables'], 'keyspace' | 'global'> },
+  postgres: { readonly tables: Pick<WorldPostgres['tables'], 'keyspace' | 'global'>; readonly isEverywhere?: boolean },
   bounds: readonly Key[] = [],
 ): Promise<void> {
   const { keyspace, global = [] } = postgres.tables
@@ -38,12 +38,13 @@ export async function openPostgresKeyspace(
   if (!(await awaitsKeyspace(database))) return
   const options = { ...context.options, data: world.dataDir, servers: [], nats: [], region: undefined }
   await using connection = await connect({ ...context, options }, { need: 'nothing' })
+  const isEverywhere = global.length > 0 || 'fill' in postgres || postgres.isEverywhere === true
   await openKeyspace(context, connection.client, {
     keyspace,
     pool: poolName(keyspace),
     owner: owner.id,
     database,
-    standbys: (global.length > 0 || 'fill' in postgres ? others : others.slice(0, 1)).map(({ id }) => id),
+    standbys: (isEverywhere ? others : others.slice(0, 1)).map(({ id }) => id),
     proxies: world.regions[0]?.tls === undefined ? [] : regions.map((region) => region.database.proxyId),
     bounds,
   })
