@@ -18,6 +18,7 @@ import { runSchemaChange } from '../postgres/schema-change.ts'
 import { Shop } from '../postgres/shop.ts'
 import type { ShopOptions } from '../postgres/shop.ts'
 import { BRANCHES, runStreamLag } from '../postgres/stream-lag.ts'
+import { runTaxCost } from '../postgres/tax-cost.ts'
 import { runTransferPause } from '../postgres/transfer-pause.ts'
 import type { SpeedLine } from '../speed-line.ts'
 import { common } from './outage.ts'
@@ -68,6 +69,7 @@ const PARTS = new Map<string, Part>([
   ['schema', { alone: runSchemaChange }],
   ['copy', { alone: runFirstCopy }],
   ['global', { alone: runGlobalWrites }],
+  ['tax', { alone: runTaxCost }],
   ['tenants', { alone: runManyTenants }],
   ['lag', { shared: runStreamLag }],
   ['fence', { shared: runFenceCost }],

@@ -9,6 +9,7 @@ import { untilDone } from '@meridian/drill/wait-until'
 import type { Waiting } from '@meridian/drill/wait-until'
 import { findProxies, programEnv } from '@meridian/drill/workload/postgres/proxies'
 import type { RegionProxy } from '@meridian/drill/workload/postgres/proxies'
+import { contextIn } from '@meridian/lab'
 import type { World, WorldRegion } from '@meridian/lab'
 import { systemClock } from '@meridian/loop'
 import { parseAddress, value, withDatabase } from '@meridian/postgres'
@@ -45,10 +46,9 @@ export class PlacementLab {
 
   /** @param open owns its connection */
   static async open(world: World, context: CommandContext, open: AsyncDisposableStack): Promise<PlacementLab> {
-    // Whatever cluster the user's environment names, this one is meant.
-    const options = { ...context.options, data: world.dataDir, servers: [], nats: [], region: undefined }
-    const { client } = open.use(await connect({ ...context, options }, { need: 'map', follow: true }))
-    return new PlacementLab(world, client, (await findProxies(options, {})).all, context.signal)
+    const own = contextIn(world, context)
+    const { client } = open.use(await connect(own, { need: 'map', follow: true }))
+    return new PlacementLab(world, client, (await findProxies(own.options, {})).all, context.signal)
   }
 
   /** What leads a program to the proxy of this region. */

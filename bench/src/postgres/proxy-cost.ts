@@ -8,7 +8,9 @@ import { startPgBouncer } from './pgbouncer.ts'
 import { ACCOUNTS, Shop, SHOP } from './shop.ts'
 import type { ShopOptions } from './shop.ts'
 
-const SELECT = `\\set id random(1, ${ACCOUNTS})\nselect balance from accounts where tenant = 0 and id = :id;\n`
+/** A script of pgbench. */
+export const selectOf = (tenant: number): string =>
+  `\\set id random(1, ${ACCOUNTS})\nselect balance from accounts where tenant = ${tenant} and id = :id;\n`
 /** Connections before the first look at the memory: the first ones load and compile code. */
 const WARM_UP = 20
 
@@ -48,7 +50,7 @@ export async function runProxyCost(
   const statementUs = async (contender: Contender, sslmode: string): Promise<number> => {
     const before = await cpuMs(contender.pid)
     const target = { ...contender, user: 'app', passwordFile: owner.passwordFile, sslmode }
-    const { transactions } = await pgbenchLoad(target, statements, signal, SELECT)
+    const { transactions } = await pgbenchLoad(target, statements, signal, selectOf(0))
     return (1000 * ((await cpuMs(contender.pid)) - before)) / transactions
   }
 

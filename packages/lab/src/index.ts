@@ -33,4 +33,6 @@ export { worldLines } from './commands/world-report.ts'
 export { ownDatabase } from './commands/own-database.ts'
 /** @internal */
 export { sampleShop } from './commands/sample-shop.ts'
+/** @internal */
+export { contextIn } from './commands/postgres-keyspace.ts'
 export * from './deprecated.ts'

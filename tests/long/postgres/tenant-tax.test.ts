@@ -130,7 +130,7 @@ it('keeps odd tenants text in the table, JSON, the page and metrics', async () =
   })
   const file = join(cluster.world.dataDir, 'tax.html')
   const text = await cluster.command(`tax tenants shop --html ${file}`, [0, 6])
-  expect(text).toMatch(/^two\\x0alines +us-east +eu-west +1 /m)
+  expect(text).toMatch(/^two\\x0alines +eu-west +1 /m)
   const page = await readFile(file, 'utf8')
   expect(page).toContain('&lt;script&gt;alert(1)')
   expect(page).not.toContain('<script')

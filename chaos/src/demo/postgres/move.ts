@@ -10,6 +10,7 @@ import { formatTable } from '../../report/table.ts'
 import type { Act, DemoContext } from '../demo-context.ts'
 import { showAnswer, showCommand } from '../user-commands.ts'
 import { waitUntil } from '@meridian/drill/wait-until'
+import { showAdvice, showTax } from './advice.ts'
 import {
   application,
   CUSTOMERS,
@@ -38,7 +39,7 @@ interface Span {
 
 export const moveAct: Act = {
   name: NAME,
-  shows: `Three applications use node-postgres, each through the proxy of its region. Each sends ${PER_SECOND} transactions/s: a resident moves to another place. Meanwhile one command moves every country to the region nearest to its people.`,
+  shows: `Three applications use node-postgres, each through the proxy of its region. Each sends ${PER_SECOND} transactions/s: a resident moves to another place. The proxies measure what distance costs each tenant, and the advice removes that tax. Then one command moves every other country to the region nearest to its people.`,
   play: async (context) => {
     const { printer, recorder } = context
     await using usa = application(context, NAME, USA)
@@ -47,8 +48,12 @@ export const moveAct: Act = {
     const all = [usa, ireland, indonesia]
     const { owner } = rangeOf(context, INDONESIA.country)
     await moreWrites(context, 'transactions before the moves', all)
+    await showTax(context, false)
+    const plan = await showAdvice(context)
     const from = recorder.now()
-    const moved = await moveCountries(context)
+    const advised = await moveCountries(context, misplaced(context).filter(isCustomer), plan)
+    await showTax(context, true)
+    const moved = advised + (await moveOthers(context))
     await moreWrites(context, 'transactions after the moves', all)
     const span = { from, to: recorder.now() }
     await Promise.all(all.map((each) => each.stop()))
@@ -84,14 +89,31 @@ export const moveAct: Act = {
   },
 }
 
-/** @returns how many have moved */
-async function moveCountries(context: DemoContext): Promise<number> {
-  const { world, keyspace, plan, recorder } = context
-  const moves = plan
+interface Move {
+  readonly tenant: string
+  readonly from: string
+  readonly to: string
+}
+
+const isCustomer = ({ tenant }: Move): boolean => CUSTOMERS.some(({ country }) => country === tenant)
+
+/** The countries whose owner is not the region nearest to their people. */
+const misplaced = (context: DemoContext): Move[] =>
+  context.plan
     .map(({ country, region }) => ({ tenant: country, from: rangeOf(context, country).owner, to: region }))
     .filter(({ from, to }) => from !== to)
-  const file = relative('.', join(world.dataDir, 'countries.csv'))
+
+async function moveOthers(context: DemoContext): Promise<number> {
+  const moves = misplaced(context)
+  if (moves.length === 0) return 0
+  const file = relative('.', join(context.world.dataDir, 'countries.csv'))
   await writeFile(file, ['tenant,region', ...moves.map(({ tenant, to }) => `${tenant},${to}`), ''].join('\n'))
+  return moveCountries(context, moves, file)
+}
+
+/** @param file has these moves @returns how many have moved */
+async function moveCountries(context: DemoContext, moves: readonly Move[], file: string): Promise<number> {
+  const { keyspace, recorder } = context
   const t0 = recorder.now()
   for (let attempt = 1; (await showCommand(context, `tenant move ${keyspace} --from-file "${file}"`)) !== 0; attempt++)
     if (attempt === ATTEMPTS_MAX)
@@ -99,8 +121,7 @@ async function moveCountries(context: DemoContext): Promise<number> {
   await waitUntil(context, 'the new owners in the map', () =>
     moves.every(({ tenant, to }) => rangeOf(context, tenant).owner === to),
   )
-  for (const move of moves.filter(({ tenant }) => CUSTOMERS.some(({ country }) => country === tenant)))
-    recorder.record({ kind: 'txn.owner', t0, how: 'transfer', ...move })
+  for (const move of moves.filter(isCustomer)) recorder.record({ kind: 'txn.owner', t0, how: 'transfer', ...move })
   return moves.length
 }
 

@@ -64,14 +64,19 @@ const ANSWER: ListTenantTaxResponse = {
 
 it('prints the ranking, the sums, and what is estimated or unknown', () => {
   expect(tenantTaxLines(ANSWER, LAYOUT).join('\n'))
-    .toBe(String.raw`tenant          owner    clients  transactions     lost  distance  standby  global  hold  in eu-west  in us-east  best
-<script>"'\x0a  us-east  eu-west           100   36.0 s       280     70.0    9.00  0.50           0         280  eu-west
-007             us-east  eu-west          ~100  ~14.0 s       140        0       0     0           -     unknown  unknown
-The causes, and the tax with the owner in each region, are ms per transaction.
+    .toBe(String.raw`Measured: the time lost, and its causes in ms per transaction
+tenant          clients  transactions     lost  distance  standby  global  hold
+<script>"'\x0a  eu-west           100   36.0 s       280     70.0    9.00  0.50
+007             eu-west          ~100  ~14.0 s       140        0       0     0
+
+Predicted: ms lost per transaction, with the owner in each region
+tenant          owner    in eu-west  in us-east  best
+<script>"'\x0a  us-east           0         280  eu-west
+007             us-east           -     unknown  unknown
 
 In the last 10.0 min, 200 transactions waited 80.0 s, and lost 50.0 s of it.
 Distance is 53 % of all database time.
-Moving 1 tenant would lower the tax from 42.0 s with the present owners to 14.0 s.
+With the present owners, the same transactions would lose 42.0 s. Moving 1 tenant would lower that to 14.0 s.
 2 of 3 tenants are listed. The sums cover all.
 9 transactions of smaller tenants are only in the sums. ~ marks a lower bound.
 the clients of eu-west at p1 are unknown since 1970-01-01T00:00:00Z: the proxy is silent`)

@@ -4,7 +4,7 @@ import { shortMs } from '@meridian/tax/page'
 import { counted, formatMs, formatTenant } from '@meridian/topology'
 import { printable } from '../printable.ts'
 import { tableLines } from './table.ts'
-import type { Layout } from './table.ts'
+import type { Column, Layout } from './table.ts'
 
 export const CAUSES = [
   ['distance', 'distanceMs'],
@@ -69,8 +69,8 @@ export function gapText({ region, proxy, reason, fromWallMs, toWallMs, ongoing }
 
 export function placementText({ presentMs, leastMs, misplaced }: TaxSummary): string {
   return misplaced === 0
-    ? `No move is known to lower the tax of ${formatMs(presentMs)} with the present owners.`
-    : `Moving ${counted(misplaced, 'tenant')} would lower the tax from ${formatMs(presentMs)} with the present owners to ${formatMs(leastMs)}.`
+    ? `With the present owners, the same transactions would lose ${formatMs(presentMs)}. No move is known to lower that.`
+    : `With the present owners, the same transactions would lose ${formatMs(presentMs)}. Moving ${counted(misplaced, 'tenant')} would lower that to ${formatMs(leastMs)}.`
 }
 
 /** What the list of tenants leaves out. */
@@ -95,39 +95,50 @@ export function tenantTaxLines(answer: ListTenantTaxResponse, layout: Layout): s
   const { usage = usageOf(), distanceShare, lostMs = 0 } = summary ?? {}
   if (summary === undefined || distanceShare === undefined)
     return [`no proxy has counted a transaction in the last ${formatMs(windowMs(answer))}`, ...gaps]
-  const regions = regionsOf(answer)
-  const figures = [
-    'transactions',
-    'lost',
-    ...CAUSES.map(([title]) => title),
-    ...regions.map((id) => `in ${printable(id)}`),
-  ]
-  const columns = [
-    ...['tenant', 'owner', 'clients'].map((title) => ({ title, wrap: title !== 'owner' })),
-    ...figures.map((title) => ({ title, align: 'right' as const })),
-    { title: 'best' },
-  ]
-  const rows = tenants.map((tenant) => {
-    const { usage: own = usageOf(), estimated, best, owner } = tenant
-    const about = estimated ? '~' : ''
-    return [
-      formatTenant(tenant.tenant),
-      printable(owner),
-      printable(clientsText(tenant)),
-      about + own.transactions,
-      about + formatMs(tenant.lostMs),
-      ...CAUSES.map(([, field]) => msEach(own[field], own)),
-      ...regions.map((region) => predictedText(tenant, region)),
-      best === owner ? 'stay' : printable(best) || 'unknown',
-    ]
-  })
-  const legend = 'The causes, and the tax with the owner in each region, are ms per transaction.'
   return [
-    ...(rows.length === 0 ? [] : [...tableLines(columns, rows, layout), legend, '']),
+    ...(tenants.length === 0 ? [] : [...measuredLines(answer, layout), '', ...predictedLines(answer, layout), '']),
     `In the last ${formatMs(windowMs(answer))}, ${counted(usage.transactions, 'transaction')} waited ${formatMs(usage.waitedMs)}, and lost ${formatMs(lostMs)} of it.`,
     `Distance is ${percent(distanceShare)} of all database time.`,
     placementText(summary),
     ...remarks(answer),
     ...gaps,
   ]
+}
+
+const figures = (...titles: readonly string[]): Column[] => titles.map((title) => ({ title, align: 'right' }))
+
+function measuredLines({ tenants }: ListTenantTaxResponse, layout: Layout): string[] {
+  const columns = [
+    ...['tenant', 'clients'].map((title) => ({ title, wrap: true })),
+    ...figures('transactions', 'lost', ...CAUSES.map(([title]) => title)),
+  ]
+  const rows = tenants.map((tenant) => {
+    const { usage = usageOf(), estimated } = tenant
+    const about = estimated ? '~' : ''
+    return [
+      formatTenant(tenant.tenant),
+      printable(clientsText(tenant)),
+      about + usage.transactions,
+      about + formatMs(tenant.lostMs),
+      ...CAUSES.map(([, field]) => msEach(usage[field], usage)),
+    ]
+  })
+  return ['Measured: the time lost, and its causes in ms per transaction', ...tableLines(columns, rows, layout)]
+}
+
+function predictedLines(answer: ListTenantTaxResponse, layout: Layout): string[] {
+  const regions = regionsOf(answer)
+  const columns = [
+    { title: 'tenant', wrap: true },
+    { title: 'owner' },
+    ...figures(...regions.map((id) => `in ${printable(id)}`)),
+    { title: 'best' },
+  ]
+  const rows = answer.tenants.map((tenant) => [
+    formatTenant(tenant.tenant),
+    printable(tenant.owner),
+    ...regions.map((region) => predictedText(tenant, region)),
+    tenant.best === tenant.owner ? 'stay' : printable(tenant.best) || 'unknown',
+  ])
+  return ['Predicted: ms lost per transaction, with the owner in each region', ...tableLines(columns, rows, layout)]
 }

@@ -36,8 +36,7 @@ export async function openPostgresKeyspace(
   if (owner === undefined) return
   const database = parseAddress(owner.database.url)
   if (!(await awaitsKeyspace(database))) return
-  const options = { ...context.options, data: world.dataDir, servers: [], nats: [], region: undefined }
-  await using connection = await connect({ ...context, options }, { need: 'nothing' })
+  await using connection = await connect(contextIn(world, context), { need: 'nothing' })
   const isEverywhere = global.length > 0 || 'fill' in postgres || postgres.isEverywhere === true
   await openKeyspace(context, connection.client, {
     keyspace,
@@ -48,6 +47,13 @@ export async function openPostgresKeyspace(
     proxies: world.regions[0]?.tls === undefined ? [] : regions.map((region) => region.database.proxyId),
     bounds,
   })
+}
+
+/** For commands to this world, whatever cluster, certificate and login the user's own context names. */
+export function contextIn({ dataDir: data }: World, context: CommandContext): CommandContext {
+  const { refusal: _, ...options } = context.options
+  const place = { data, servers: [], nats: [], region: undefined, tls: undefined, login: join(data, 'login.json') }
+  return { ...context, options: { ...options, ...place } }
 }
 
 /** What to try next. @param command makes a line that suggests a command */
