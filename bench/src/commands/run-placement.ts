@@ -101,7 +101,13 @@ export async function benchPlacement(
   })
   const files = (): Map<string, string> =>
     new Map([
-      ['placement.jsonl', resultsText(run, lines)],
+      [
+        'placement.jsonl',
+        resultsText(
+          run,
+          lines.map((line) => ({ bench: 'placement', ...line })),
+        ),
+      ],
       ['placement.html', placementPage({ ...run, lines })],
     ])
   try {
@@ -111,7 +117,7 @@ export async function benchPlacement(
     if (lines.length > 0) terminal.note(`results: ${(await writeResults(out, files())).join(', ')}`)
   }
   terminal.show(
-    () => ({ ...run, placements: lines.map(({ bench: _, ...line }) => line) }),
+    () => ({ ...run, placements: lines }),
     () => placementLines({ ...run, lines }, terminal.layout),
   )
   return lines.some((line) => 'error' in line) ? EXIT_CODES.findings : 0

@@ -51,7 +51,7 @@ it('stops after one run of a program that fails, or that goes to another databas
 it('goes on after a later failure, and shows it as text without a figure', async () => {
   const lines = await measure((clients) => clients === 'eu-west').lines
   expect(lines.filter((line) => 'error' in line).map(Object.keys)).toEqual(
-    Array(6).fill(['bench', 'clients', 'owner', 'standby', 'error']),
+    Array(6).fill(['clients', 'owner', 'standby', 'error']),
   )
   const report = { workload: '<script>', runs: 4, topology: 'aws-3', calibrated: false, lines }
   const text = placementLines(report, { width: Infinity, paint: (_, each) => each }).join('\n')

@@ -24,7 +24,7 @@ export interface Figures {
   readonly waitedMs: number
 }
 
-export type PlacementLine = Placement & { readonly bench: 'placement' } & (Figures | { readonly error: string })
+export type PlacementLine = Placement & (Figures | { readonly error: string })
 
 export interface MeasureOptions {
   readonly lab: Pick<PlacementLab, 'envOf' | 'moveTo' | 'synchronize' | 'traffic'>
@@ -87,7 +87,7 @@ async function fromEachRegion(
   }
   const after = await lab.traffic()
   return Array.from(outcomes, ([clients, outcome]) => {
-    const line = { bench: 'placement' as const, clients, owner, standby }
+    const line = { clients, owner, standby }
     if (typeof outcome === 'string') return { ...line, error: outcome }
     const usage = grown(before, after, clients)
     if (usage.transactions === 0) return { ...line, error: 'the proxy has counted no transaction' }
