@@ -99,7 +99,7 @@ function placementTable(lines: readonly PlacementLine[], mostMs: number): Markup
   const part = (look: string, partMs: number): Markup =>
     markup`<i class="${look}" style="width:${px((100 * Math.max(0, partMs)) / mostMs)}%"></i>`
   const rowsOf = (line: PlacementLine): MarkupPart[][] => {
-    const cells = [line.owner, line.standby ?? 'none', line.clients, ...figuresOf(line)]
+    const cells = [line.owner, line.standby ?? 'async', line.clients, ...figuresOf(line)]
     if ('error' in line) return [[...cells, null], [line.error]]
     const { floorMs, measuredMs } = line
     return [
