@@ -10,6 +10,7 @@ export type Flaw =
   | 'no outwait'
   | 'no patience'
   | 'no stop'
+  | 'any handover'
   | 'no versions'
   | 'endless leases'
   | 'no home at the barrier'
@@ -35,6 +36,7 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
   ['does not wait for the stream of the old owner', 'no needless stream', { flaw: 'no patience' }],
   ['overwrites what a worker has stored', 'no needless stream', { flaw: 'no versions' }],
   ['reads on after a thaw of keys that it has taken over', 'synchronous', { flaw: 'no stop' }],
+  ['takes a first copy that has passed its handover', 'planning ends', { flaw: 'any handover' }],
   [
     'resumes a stream right after a takeover',
     'synchronous',

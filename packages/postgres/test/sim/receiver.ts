@@ -60,7 +60,9 @@ function applyNews({ db, subscription, flaw }: Receiver, mark: Mark, { kind, ite
   const { name: own, source, tables } = subscription.stream
   const [state, temporary] = [db.observe(), mark.handover?.stream ?? '']
   const isWhole = isSound(state, own)
-  const isHanded = isWhole && isSound(state, temporary) && markOf(state, temporary)?.handover?.n === mark.handover?.n
+  const last = markOf(state, temporary)
+  const hasStopped = (last?.n === mark.n && !db.disk.subscriptions.get(temporary)?.enabled) || flaw === 'any handover'
+  const isHanded = isWhole && isSound(state, temporary) && last?.handover?.n === mark.handover?.n && hasStopped
   const isCompared = mark.compared === String(db.workers.get(own)?.pid)
   for (const item of items) {
     for (const had of partsOf(db, item)) {

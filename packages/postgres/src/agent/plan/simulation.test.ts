@@ -12,6 +12,8 @@ const traces = (seeds: number) => [
   ...STORY_TRACES,
   // A source is restored while its rows are fetched.
   traceOf(139),
+  // A standby is restored to the time of its first copy, and ends that after the handover.
+  traceOf(184),
   ...Array(seeds)
     .keys()
     .flatMap((seed) => [traceOf(seed), ...(seed % 3 === 0 ? [globalTraceOf(seed)] : [])]),

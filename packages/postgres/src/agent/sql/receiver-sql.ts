@@ -99,7 +99,10 @@ declare
   copy jsonb;
 begin
   if kind = 'handover' and is_sound and meridian.is_sound(m.handover ->> 'stream', m.tables) then
-    select handover ->> 'stream' into handed from meridian.mark where handover = m.handover and term = split_part(handover ->> 'stream', '_', 2);
+    -- It must have stopped at this very mark. Later marks name the handover too, and after a restore one of them can be its first.
+    select subname into handed from meridian.mark join pg_catalog.pg_subscription on subname = handover ->> 'stream'
+      where handover = m.handover and n = m.n and term = split_part(subname, '_', 2) and not subenabled
+        and subdbid = (select oid from pg_catalog.pg_database where datname = current_database());
   end if;
   for item in select jsonb_array_elements(news -> 'items') loop
     for part in select * from ${PARTS} loop
