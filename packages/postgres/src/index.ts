@@ -49,6 +49,8 @@ export { PAUSE_CHANNEL } from './agent/schema/pause.ts'
 export { check } from './check/check.ts'
 export type { Checked } from './check/check.ts'
 export type { Finding } from './check/finding.ts'
+/** @internal */
+export { generalOf } from './check/finding.ts'
 export { runSteps } from './install/steps.ts'
 export type { Step } from './install/steps.ts'
 export { uninstall, uninstallObjections, uninstallSteps } from './install/uninstall.ts'

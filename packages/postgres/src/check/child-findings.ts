@@ -5,7 +5,7 @@ import type { Database } from '../connection.ts'
 import { formatTable, quoteTable } from '../quoting.ts'
 import type { ShardedTable } from '../tables-file.ts'
 import type { Sharded } from './catalog.ts'
-import { refused, warning } from './finding.ts'
+import { inGeneral, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
 /** What `install` will do to a child table, and what would stop it. */
@@ -22,11 +22,11 @@ export async function childFindings(
   }
   if (!via.isPending) return []
   const parent = formatTable(via.parent)
-  const message =
+  const filling = (from: string): string =>
     via.present === undefined
-      ? `install adds the column ${tenant.name}, fills it from ${parent}, and keeps it filled. SELECT * then has one more column, and COPY needs a column list.`
-      : `install fills ${tenant.name} from ${parent} where it is NULL, and keeps it filled.`
-  const found = [warning('child', subject, message)]
+      ? `install adds the column ${tenant.name}, fills it from ${from}, and keeps it filled. SELECT * then has one more column, and COPY needs a column list.`
+      : `install fills ${tenant.name} from ${from} where it is NULL, and keeps it filled.`
+  const found = [inGeneral(warning('child', subject, filling(parent)), filling('the parent'), `from ${parent}`)]
   if (tenant.notNull && via.present?.notNull !== true && hasReadableTenant(table)) {
     const count = Number(
       await value(db, `select count(*) from ${quoteTable(table)} c where ${tenantOf(table, 'c')} is null`),

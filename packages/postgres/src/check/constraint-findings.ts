@@ -6,7 +6,7 @@ import { NO_TENANT } from '../keys.ts'
 import { formatTable, quoteTable } from '../quoting.ts'
 import type { Copied } from './catalog.ts'
 import { findDuplicates } from './duplicates.ts'
-import { asWarning, refused, warning } from './finding.ts'
+import { asWarning, inGeneral, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { formatRow, namingColumns, readUniqueRules, textsSql } from './unique-rules.ts'
 
@@ -28,8 +28,9 @@ export async function uniqueFindings(db: Database, table: Copied): Promise<Findi
     const effect = rule.isDeferrable
       ? 'both rows reach every database, because it is deferrable. Only check and verify show that'
       : 'standbys stop following these tenants'
-    const message = `${rule.name} lacks ${lack}, so it holds only within a region. If two regions write ${what}, ${effect}.`
-    return warning('unique-across-tenants', formatTable(rule.table), message)
+    const message = `lacks ${lack}, so it holds only within a region. If two regions write ${what}, ${effect}.`
+    const found = warning('unique-across-tenants', formatTable(rule.table), `${rule.name} ${message}`)
+    return inGeneral(found, `has a constraint or an index that ${message}`, rule.name)
   })
 }
 

@@ -40,3 +40,20 @@ export const needing = (found: Finding, ...needs: FixNeed[]): Finding =>
   found.fix.length === 0 ? found : { ...found, fixNeeds: [...found.fixNeeds, ...needs] }
 
 export const asWarning = (found: Finding): Finding => ({ ...found, severity: 'warning' })
+
+/** What findings of one kind share, so that a long report says it once. */
+interface General {
+  readonly message: string
+  /** What the finding's own message names besides, such as a constraint. */
+  readonly detail?: string
+}
+
+/** A symbol, so JSON does not have it. */
+const GENERAL = Symbol('general')
+
+/** For a message that names something of its subject. */
+export const inGeneral = (found: Finding, message: string, detail: string): Finding =>
+  Object.assign({ [GENERAL]: { message, detail } }, found)
+
+export const generalOf = (found: Finding): General =>
+  GENERAL in found ? (found[GENERAL] as General) : { message: found.message }

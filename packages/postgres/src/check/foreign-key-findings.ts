@@ -6,12 +6,17 @@ import type { QualifiedName } from '../quoting.ts'
 import type { Tables } from '../tables-file.ts'
 import { isSame } from './catalog.ts'
 import type { ForeignKey, Relation, Sharded } from './catalog.ts'
-import { refused, warning } from './finding.ts'
+import { inGeneral, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
 type Kind = 'tenant' | 'global' | 'local' | 'shared' | 'unlisted'
 
 const DANGLING = 'After a move, the reference points to nothing.'
+const KEEP_WITHIN = 'No row points to another tenant now, and the application must keep it so.'
+
+const withoutAction = (target: string): string =>
+  `So a row of ${target} cannot be deleted in one transaction with the rows of other regions that refer to it. ` +
+  'If you delete such rows, give it CASCADE or SET NULL, and let the application leave that work to the database.'
 
 /**
  * By the kinds of a table and of its target. Streams check no foreign key, so none stops them. A key is refused if rows
@@ -57,16 +62,21 @@ export async function foreignKeyFindings(
   for (const table of relations) {
     for (const key of table.foreignKeys) {
       const [subject, target] = [formatTable(table), formatTable(rootOf(key.target))]
-      const report = (finding: typeof refused, message: string): void => {
+      const add = (finding: Finding, general: string): void =>
+        void found.push(inGeneral(finding, `has a foreign key ${general}`, `${key.name} to ${target}`))
+      const orDrop = (finding: typeof refused, message: string): Finding => {
         const drop = `alter table ${quoteTable(table)} drop constraint ${quoteName(key.name)}`
-        found.push(finding('foreign-key', subject, `${key.name} ${message} Or drop the constraint: ${drop}`))
+        return finding('foreign-key', subject, `${key.name} ${message} Or drop the constraint: ${drop}`)
       }
       const kinds = `${kindOf(table)} ${kindOf(key.target)}` as const
-      const verdict = VERDICTS[kinds]?.(subject, target)
-      if (verdict !== undefined) report(verdict[0], `points to ${target}, ${verdict[1]}`)
+      const verdictOn = VERDICTS[kinds]
+      if (verdictOn !== undefined) {
+        const [[finding, verdict], [, general]] = [verdictOn(subject, target), verdictOn('this table', 'the target')]
+        add(orDrop(finding, `points to ${target}, ${verdict}`), `to a table ${general} Or drop the constraint.`)
+      }
       if (['tenant global', 'local global'].includes(kinds) && !key.hasDeleteAction) {
-        const message = `${key.name} has no ON DELETE action. So a row of ${target} cannot be deleted in one transaction with the rows of other regions that refer to it. If you delete such rows, give it CASCADE or SET NULL, and let the application leave that work to the database.`
-        found.push(warning('delete-action', subject, message))
+        const message = `${key.name} has no ON DELETE action. ${withoutAction(target)}`
+        add(warning('delete-action', subject, message), `without an ON DELETE action. ${withoutAction('the target')}`)
       }
       const [from, to] = [among(sharded, table), among(sharded, key.target)]
       if (from === undefined || to === undefined) continue
@@ -77,9 +87,12 @@ export async function foreignKeyFindings(
       if (crossing === undefined) {
         // Our trigger keeps that one within the tenant.
         if (key === from.via?.key) continue
-        const message = `${key.name} lacks ${from.tenant.name}. No row points to another tenant now, and the application must keep it so.`
-        found.push(warning('foreign-key', subject, message))
-      } else report(refused, `links a row of tenant ${crossing} to another tenant in ${target}. Change such rows.`)
+        const lack = `lacks ${from.tenant.name}. ${KEEP_WITHIN}`
+        add(warning('foreign-key', subject, `${key.name} ${lack}`), `that ${lack}`)
+      } else
+        found.push(
+          orDrop(refused, `links a row of tenant ${crossing} to another tenant in ${target}. Change such rows.`),
+        )
     }
   }
   return found

@@ -6,7 +6,7 @@ import type { QualifiedName } from '../quoting.ts'
 import type { Tables } from '../tables-file.ts'
 import { isSame, readRelations } from './catalog.ts'
 import type { Copied, Relation } from './catalog.ts'
-import { asWarning, needing, refused, warning } from './finding.ts'
+import { asWarning, inGeneral, needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { accessFindings } from './table-findings.ts'
 
@@ -143,8 +143,10 @@ export async function addSequenceFindings(
     }
     for (const { findings, max } of users) {
       const left = (max - top) / SEQUENCE_STEP
-      if (max > 0n && max < 2n ** 31n)
-        findings.push(warning('sequence-small', subject, `has ${left} values left for each region. Consider bigint.`))
+      if (max > 0n && max < 2n ** 31n) {
+        const has = (amount: string): string => `has ${amount} values left for each region. Consider bigint.`
+        findings.push(inGeneral(warning('sequence-small', subject, has(`${left}`)), has('few'), `${left}`))
+      }
       if (databases.length === 1)
         findings.push(
           warning(

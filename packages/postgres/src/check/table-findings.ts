@@ -8,7 +8,7 @@ import type { ShardedTable } from '../tables-file.ts'
 import { isSame, readRelations, WITH_PARTITIONS } from './catalog.ts'
 import type { Copied, Relation, Sharded } from './catalog.ts'
 import { rowFindings, uniqueFindings } from './constraint-findings.ts'
-import { needing, refused, warning } from './finding.ts'
+import { inGeneral, needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { identityFindings } from './identity-findings.ts'
 import { publicationFindings, readPublications } from './publications.ts'
@@ -93,9 +93,10 @@ export async function tableFindings(db: Database, table: Copied, role: string): 
     ...(isLocal && parts.every((part) => part.isReadable) ? await rowFindings(db, table) : []),
     ...table.columns
       .filter(({ builtIn, type }) => builtIn === 'oid' || /(^|\.)lo$/.test(type))
-      .map(({ name }) =>
-        warning('large-object', formatTable(table), `${name} may refer to large objects. They are not copied.`),
-      ),
+      .map(({ name }) => {
+        const risk = 'may refer to large objects. They are not copied.'
+        return inGeneral(warning('large-object', formatTable(table), `${name} ${risk}`), `a column ${risk}`, name)
+      }),
   ]
 }
 
@@ -120,10 +121,11 @@ async function partFindings(db: Database, part: Relation, role: string): Promise
         ),
       )
     else if (enabled === 'A' || enabled === 'R') {
-      const message = `the trigger ${name} runs for copied rows, so regions may differ.`
+      const risk = 'runs for copied rows, so regions may differ.'
       // One that ran only for copied rows must not begin to run for the application.
       const verb = enabled === 'A' ? 'enable' : 'disable'
-      found.push(needing(warning('replica-trigger', subject, message, fix(verb)), 'review'))
+      const finding = warning('replica-trigger', subject, `the trigger ${name} ${risk}`, fix(verb))
+      found.push(needing(inGeneral(finding, `a trigger ${risk}`, name), 'review'))
     }
   }
   return found

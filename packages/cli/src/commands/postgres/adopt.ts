@@ -17,7 +17,7 @@ import { printable } from '../../printable.ts'
 import type { CommandContext } from '../../program.ts'
 import { explained, findDatabases, loadTables } from './databases.ts'
 import { awaitsKeyspace, openKeyspace } from './open-keyspace.ts'
-import { findingLines } from './setup.ts'
+import { findingLines } from './finding-lines.ts'
 import type { SetupOptions } from './setup.ts'
 
 export interface AdoptOptions extends SetupOptions {
@@ -127,7 +127,7 @@ function planLines({ source, databases, warnings }: AdoptionPlan, { tables }: Ad
 function refusal({ terminal }: CommandContext, obstacles: readonly Obstacle[], changes: string): Outcome {
   const lines = [...Map.groupBy(obstacles, ({ database }) => database)].flatMap(([database, found]) => [
     printable(database),
-    ...found.flatMap((finding) => findingLines(terminal, finding)),
+    ...found.flatMap((finding) => findingLines(terminal.layout, finding)),
   ])
   const needs = obstacles.flatMap(({ fixNeeds }) => fixNeeds)
   const advice = [

@@ -59,7 +59,9 @@ it("adopts pgbench's tables by branch under writes, and leaves again without a f
 
   const refused = await postgres('install', ...args)
   expect(refused.exit).toBe(6)
-  expect(refused.stdout).toContain('refused  pgbench_accounts: bid is not in its replica identity')
+  expect(refused.stdout).toMatch(
+    /refused {2}each of these \d: bid is not in its replica identity.*\n +pgbench_accounts, /,
+  )
   const report: { databases: { findings: Finding[] }[] } = JSON.parse(
     (await postgres('check', ...args, '--json')).stdout,
   )

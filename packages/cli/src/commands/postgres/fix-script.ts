@@ -3,11 +3,7 @@ import type { DatabaseAddress, Finding } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
 import { printable } from '../../printable.ts'
 import type { CommandContext } from '../../program.ts'
-
-interface Report {
-  readonly database: string
-  readonly findings: readonly Finding[]
-}
+import type { DatabaseFindings } from './finding-lines.ts'
 
 /**
  * Prints the fixes as a script for psql. Those of warnings, and those that need a decision, are comments.
@@ -15,7 +11,7 @@ interface Report {
  */
 export function showFixScript(
   context: CommandContext,
-  reports: readonly Report[],
+  reports: readonly DatabaseFindings[],
   addresses: readonly DatabaseAddress[],
 ): void {
   const sections = reports.flatMap(({ database, findings }, at) => {

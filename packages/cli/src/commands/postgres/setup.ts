@@ -7,13 +7,13 @@ import {
   uninstallObjections,
   uninstallSteps,
 } from '@meridian/postgres'
-import type { Checked, Database, DatabaseAddress, Finding, Step } from '@meridian/postgres'
+import type { Checked, Database, DatabaseAddress, Step } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
 import { counted, MeridianError } from '@meridian/topology'
 import { confirm } from '../../confirm.ts'
 import { printable } from '../../printable.ts'
 import type { CommandContext } from '../../program.ts'
-import type { Terminal } from '../../terminal.ts'
+import { reportLines } from './finding-lines.ts'
 import { showFixScript } from './fix-script.ts'
 import { loadTables, withDatabases } from './databases.ts'
 import type { DatabaseOptions } from './databases.ts'
@@ -179,12 +179,7 @@ function showReports(context: CommandContext, reports: readonly Report[], stream
   terminal.show(
     () => ({ ok: refused === 0, refused, warnings, streamsTried, databases: reports }),
     () => [
-      ...reports.flatMap(({ database, findings }) => [
-        printable(database),
-        ...(findings.length === 0 ? ['  nothing found'] : []),
-        ...findings.flatMap((finding) => findingLines(terminal, finding)),
-        '',
-      ]),
+      ...reportLines(terminal.layout, reports),
       streamsTried
         ? 'A stream was tried from each database to each other one.'
         : 'No stream between the databases was tried.',
@@ -194,11 +189,6 @@ function showReports(context: CommandContext, reports: readonly Report[], stream
   )
   if (refused > 0) context.exitWith(EXIT_CODES.findings)
 }
-
-export const findingLines = (terminal: Terminal, { severity, code, subject, message, fix }: Finding): string[] => [
-  `  ${terminal.layout.paint(severity === 'refused' ? 'bad' : 'faint', severity)}  ${printable(`${subject}: ${message}`)} [${code}]`,
-  ...fix.map((statement) => `             ${printable(statement)};`),
-]
 
 function stepLines(plans: readonly Plan[]): string[] {
   const lines = plans.flatMap(({ database, steps }) =>
