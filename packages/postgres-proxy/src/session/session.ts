@@ -1,40 +1,38 @@
 import { systemClock } from '@meridian/loop'
-import { GLOBAL_WRITES } from '@meridian/postgres'
-import { keyBytes, messageOf } from '@meridian/topology'
+import { messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import { KEY_SETTING } from '../login/key-names.ts'
 import type { SessionMeter } from '../meter/session-meter.ts'
-import { closeStatement, statement } from '../server-connection.ts'
 import type { ServerConnection } from '../server-connection.ts'
 import { CLIENT, FAILED, fatal, FLUSH, IDLE, message, ready, SERVER } from '../wire/messages.ts'
 import { Outbox } from '../wire/outbox.ts'
 import { READ_AHEAD_BYTES } from '../wire/peer.ts'
 import type { Peer } from '../wire/peer.ts'
 import { SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
-import { AbortedTransaction, BEGIN_AND_FAIL, ROLLBACK, unlessRefused } from './aborted-transaction.ts'
+import { AbortedTransaction, BEGIN_AND_FAIL, unlessRefused } from './aborted-transaction.ts'
 import { awaitReaders, NOT_EVERYWHERE } from './await-readers.ts'
 import { detailOf, Exchange } from './exchange.ts'
-import { fenceRefusal, writtenGlobalTable } from './fence-words.ts'
+import { fenceRefusal } from './fence-words.ts'
 import type { Refusal } from './fence-words.ts'
+import { GlobalWrite } from './global-write.ts'
 import type { Permit, PermitEvents } from './permit.ts'
 import type { Ahead, Placement } from './placement.ts'
 import { Prelude } from './prelude.ts'
-import { failedReplay, isAftermath, plainBegin, Replay, withSetting } from './replay.ts'
+import { DETOURS_MAX, relocationOf, undoAttempt } from './relocation.ts'
+import type { Detour } from './relocation.ts'
+import { failedReplay, isAftermath, plainBegin, Replay } from './replay.ts'
 import { AHEAD_MAX, lostAhead, sendAhead } from './send-ahead.ts'
 import { readTenant, stateQuestion } from './session-state.ts'
 import { KEY_HINT, StatementWatch } from './statement-watch.ts'
 import type { Meaning, Naming } from './statement-watch.ts'
 import { namedTooLate, Tenancy } from './tenancy.ts'
-import { needsUnnamed, preparedBy, Transcript } from './transcript.ts'
+import { needsUnnamed, Transcript } from './transcript.ts'
 import type { Recording } from './transcript.ts'
 import { Translation } from './translation.ts'
 import { TypeOids } from './type-oids.ts'
 
 const PARAMETER_BYTES_MAX = 1024 * 1024
-
-/** How often one transaction is led elsewhere. A database that draws a random key may draw one of another owner again. */
-const DETOURS_MAX = 8
 
 /** For each type of message of a client: 1 if it needs the right database, 0 if any does. */
 const NEEDS_OWNER = new Int8Array(256).fill(-1)
@@ -93,18 +91,13 @@ export class Session {
   #aborted: AbortedTransaction | undefined
   /** A BEGIN that the proxy has answered, and not sent: the next statement may name the tenant. */
   #begun: Recording | undefined
-  /** The fence has refused the transaction's first write. Its answers are kept back, to play it again at that owner. */
-  #detour: { readonly key: Key; readonly isGlobal: boolean } | undefined
+  /** The answers of the transaction are kept back, to play it again there. */
+  #detour: Detour | undefined
   #detours = 0
   #replay: Replay | undefined
   /** A message has gone to the database since the last transaction ended. */
   #hasSent = false
-  /** The global table that the transaction has written. */
-  #globalTable: string | undefined
-  /** The last statement has failed or rolled back. */
-  #isUndone = false
-  /** The answer to a commit is kept back until the other regions have its global rows. */
-  #isAwaitingReaders = false
+  readonly #globalWrite = new GlobalWrite()
   #translation: Translation | undefined
   /** Ends the session after its transaction. */
   #stop: SqlError | undefined
@@ -191,14 +184,14 @@ export class Session {
 
   /** As the client sees it. */
   get #isBetweenTransactions(): boolean {
-    return this.#isIdle && (this.#begun ?? this.#replay) === undefined && !this.#isAwaitingReaders
+    return this.#isIdle && (this.#begun ?? this.#replay) === undefined && !this.#globalWrite.isAwaited
   }
 
   #noteWait(): void {
     if (this.#meter === undefined) return
     const exchange = this.#exchange
     if (!exchange.isAnswered && !exchange.isCopying) return this.#meter.wait(this.#isWithheld ? 'proxy' : 'database')
-    const isHeld = this.#isBlocked || this.#isAwaitingReaders || (this.#isSettling && this.#replay !== undefined)
+    const isHeld = this.#isBlocked || this.#globalWrite.isAwaited || (this.#isSettling && this.#replay !== undefined)
     this.#meter.wait(isHeld ? 'proxy' : 'nobody')
   }
 
@@ -352,25 +345,20 @@ export class Session {
     const { unnamed } = this.#transcript
     const isPlain = this.#tenancy.change === undefined && !this.#client.reader.isInMessage
     const taken = isPlain ? this.#transcript.take((name) => this.#watch.lone.isAtomic(name)) : undefined
-    const hex = visitor === undefined ? undefined : `x${Buffer.from(keyBytes(visitor)).toString('hex')}`
-    const recording = taken && hex !== undefined ? withSetting(taken, GLOBAL_WRITES.visitor, hex) : taken
-    const replay = recording && Replay.of(recording)
-    if (recording === undefined || replay === undefined) return false
+    const relocation = taken && relocationOf(taken, visitor)
+    if (relocation === undefined) return false
+    const { recording, replay } = relocation
     const server = this.#server
     const before = new Map(server.parameters)
     this.#toClient.clear()
     this.#permit?.end()
-    this.#permit = this.#globalTable = undefined
+    this.#permit = this.#globalWrite.table = undefined
     this.#tenancy.divert(key)
     this.#meter?.replays()
     this.#watch.unnamed = needsUnnamed(recording.sent) ? unnamed : undefined
     this.#play(recording, replay)
     void this.#aside(async () => {
-      // `currval` must not tell the ids of this attempt.
-      const undo = [ROLLBACK, statement('discard sequences', []), ...preparedBy(recording.sent).map(closeStatement)]
-      // A Sync would commit an open batch, unless that has failed.
-      const [first, second] = this.#exchange.isSkipping ? [[], Buffer.concat(undo)] : [undo, undefined]
-      await this.#step((signal) => server.ask(first, signal, second))
+      await this.#step((signal) => undoAttempt(server, recording, this.#exchange.isSkipping, signal))
       this.#exchange.restart(IDLE)
       this.#tellParameters(before)
       // It may read its tenant there.
@@ -421,7 +409,7 @@ export class Session {
   async #abort(why: string): Promise<void> {
     if (this.#replay?.isHeard === false) throw failedReplay(why, this.#replay.isChecking)
     const aborted = (this.#aborted = new AbortedTransaction(why))
-    this.#replay = this.#detour = this.#globalTable = undefined
+    this.#replay = this.#detour = this.#globalWrite.table = undefined
     const server = this.#server
     const before = new Map(server.parameters)
     this.#sendPrelude()
@@ -483,8 +471,8 @@ export class Session {
       tenancy.named = undefined
       return false
     }
-    if (!isHere && (this.#transcript.hasWritten || this.#globalTable !== undefined))
-      throw namedTooLate(this.#globalTable)
+    if (!isHere && (this.#transcript.hasWritten || this.#globalWrite.table !== undefined))
+      throw namedTooLate(this.#globalWrite.table)
     if (!this.#relocate(key)) {
       if (!isHere) throw namedTooLate(undefined)
       this.#permit.lose('its tenant is not open')
@@ -599,9 +587,7 @@ export class Session {
 
   /** The application then reads its own write in every region. */
   #awaitReaders(): void {
-    this.#globalTable = undefined
-    if (this.#isUndone) return
-    this.#isAwaitingReaders = true
+    if (!this.#globalWrite.end()) return
     this.#permit?.end()
     this.#permit = undefined
     void this.#aside(async () => {
@@ -611,7 +597,7 @@ export class Session {
       const rows = await this.#step((signal) => awaitReaders(server, signal, { more }))
       if (rows === undefined) this.#toClient.add(NOT_EVERYWHERE)
       else if (more.length > 0) this.#placement.stateRows = rows
-      this.#isAwaitingReaders = false
+      this.#globalWrite.isAwaited = false
     })
   }
 
@@ -652,9 +638,9 @@ export class Session {
     if (this.#detour !== undefined) this.#toServer.flush(server.peer.socket)
     // Without a Sync on its way, the client waits for the error.
     this.#isRefused &&= !this.#exchange.isInBatch
-    if (this.#globalTable !== undefined && !this.#isSettling && this.#isIdle) this.#awaitReaders()
+    if (this.#globalWrite.table !== undefined && !this.#isSettling && this.#isIdle) this.#awaitReaders()
     this.#noteWait()
-    if (!this.#isRefused && this.#detour === undefined && !this.#isAwaitingReaders && !this.#toClient.isEmpty) {
+    if (!this.#isRefused && this.#detour === undefined && !this.#globalWrite.isAwaited && !this.#toClient.isEmpty) {
       const bytes = this.#toClient.take()
       this.#watch.lone.forget()
       this.#transcript.told(bytes)
@@ -683,19 +669,16 @@ export class Session {
     const wasChecking = replay?.isChecking === true
     const isTold = replay?.isHeard === false ? replay.hear(reader, translated) : false
     if (isTold === undefined) return false
-    const globalTable =
-      type === SERVER.notice && detail === GLOBAL_WRITES.written ? writtenGlobalTable(reader) : undefined
-    this.#globalTable ??= globalTable
+    const isGlobalWrite = this.#globalWrite.heard(reader, detail)
     this.#hasError = type === SERVER.error
-    if (this.#hasError || type === SERVER.commandComplete) this.#isUndone = this.#hasError || detail === 'ROLLBACK'
     if (this.#hasError || detail === 'ROLLBACK') this.#tenancy.change &&= 'undone'
-    const passes = !isTold && globalTable === undefined && aborting?.passes(type, detail, isCovered) !== false
+    const passes = !isTold && !isGlobalWrite && aborting?.passes(type, detail, isCovered) !== false
     if (!passes || type === SERVER.notification) this.#watch.lone.forget()
     if (this.#detour !== undefined && !isAftermath(type, detail)) this.#detour = undefined
     const refusal = this.#hasError ? fenceRefusal(reader) : undefined
     if (refusal !== undefined) this.#refused(refusal, passes && aborting === undefined)
     this.#transcript.heard(type, detail, this.#detour !== undefined)
-    if (globalTable !== undefined || refusal?.isGlobal === true) this.#meter?.writesGlobalRows()
+    if (isGlobalWrite || refusal?.isGlobal === true) this.#meter?.writesGlobalRows()
     if (passes && this.#detour === undefined && !this.#isRefused) this.#meter?.heard(type, detail)
     this.#exchange.received(type, detail)
     if (passes && translated !== undefined) this.#toClient.add(translated)
@@ -716,7 +699,7 @@ export class Session {
     else this.#detour = { key, isGlobal }
   }
 
-  #takeDetour({ key, isGlobal }: { key: Key; isGlobal: boolean }): void {
+  #takeDetour({ key, isGlobal }: Detour): void {
     this.#detour = undefined
     this.#detours++
     this.#relocate(key, isGlobal ? this.#tenancy.current : undefined)

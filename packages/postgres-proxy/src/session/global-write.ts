@@ -1,0 +1,31 @@
+import { GLOBAL_WRITES } from '@meridian/postgres'
+import type { MessageReader } from '../wire/message-reader.ts'
+import { SERVER } from '../wire/messages.ts'
+import { writtenGlobalTable } from './fence-words.ts'
+
+/** Whether a transaction has written global rows, so that the answer to its commit must wait for the other regions. */
+export class GlobalWrite {
+  /** The global table that the transaction has written. */
+  table: string | undefined
+  /** The answer to a commit is kept back until the other regions have its global rows. */
+  isAwaited = false
+  /** The last statement has failed or rolled back. */
+  #isUndone = false
+
+  /** Takes note of the current message of the database. @returns whether it tells of a global write; no client gets that */
+  heard(reader: MessageReader, detail: string): boolean {
+    const { type } = reader
+    if (type === SERVER.error) this.#isUndone = true
+    else if (type === SERVER.commandComplete) this.#isUndone = detail === 'ROLLBACK'
+    const table = type === SERVER.notice && detail === GLOBAL_WRITES.written ? writtenGlobalTable(reader) : undefined
+    this.table ??= table
+    return table !== undefined
+  }
+
+  /** The transaction has ended. @returns whether it has committed, and its answer now waits */
+  end(): boolean {
+    this.table = undefined
+    if (!this.#isUndone) this.isAwaited = true
+    return !this.#isUndone
+  }
+}
