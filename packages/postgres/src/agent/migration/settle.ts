@@ -103,8 +103,9 @@ export async function settle(
       return { ...table, ...(via !== undefined && { via }) }
     }),
   )
-  if (!installation.hasTombstones && (await hasGlobalRows(db, { ...installation, tables: tenantTables })))
-    await run(listSql({ ...TOMBSTONES, kind: 'global' }))
+  const gainsTombstones =
+    !installation.hasTombstones && (await hasGlobalRows(db, { ...installation, tables: tenantTables }))
+  if (gainsTombstones) await run(listSql({ ...TOMBSTONES, kind: 'global' }))
   const redefined = await rows<ShardedTable & { isFenced: boolean }>(
     db,
     `select nspname as schema, relname as name, tenant_column as column,
@@ -118,7 +119,8 @@ export async function settle(
   if (tables.length > 0) await identify(db, keyType, tables, run)
   for (const table of tables) for (const { sql } of await fenceSteps(db, keyType, table)) await run(sql)
   await returnSequences(db, before, offset)
-  const settled = await readInstallation(db)
+  // Nothing else has changed the list of tables since it was read.
+  const settled: Installation = gainsTombstones ? { ...installation, hasTombstones: true } : installation
   await republish(db, before, settled)
   return { installation: settled, statements: children.length > 0 ? undefined : statements }
 }
@@ -203,7 +205,8 @@ async function identify(
   for (const table of tables) {
     const found = table.column === NO_TENANT ? findCopied(relations, table) : findSharded(relations, table)
     if ('severity' in found) {
-      const isLost = found.message.startsWith('has no column')
+      const columns = relations.find((each) => isSame(each, table))?.columns ?? []
+      const isLost = found.code === 'tenant-column' && !columns.some(({ name }) => name === table.column)
       throw refusal(table, isLost ? `it would lose its tenant column ${table.column}` : found.message)
     }
     if ('keyType' in found && found.keyType !== keyType)

@@ -22,7 +22,8 @@ export interface Comparing {
   readonly onPatch: (patch: string) => void
 }
 
-export const isSame = (all: readonly unknown[]): boolean => new Set(all.map((each) => JSON.stringify(each))).size <= 1
+export const areAllEqual = (all: readonly unknown[]): boolean =>
+  new Set(all.map((each) => JSON.stringify(each))).size <= 1
 
 const differs = (table: Written, why: string): MeridianError =>
   new MeridianError('INVALID_ARGUMENT', `the regions would have different rows in ${formatTable(table)}. ${why}`)
@@ -57,14 +58,14 @@ export async function equalize(comparing: Comparing, table: Written): Promise<st
   const parts = table.column === null ? [] : partsOf(members).filter(({ keys }) => within(keys) !== '(false)')
   const whole = await digests(members)
   if (parts.every(({ holders }) => holders.length === members.length)) {
-    if (isSame(whole)) return whole
+    if (areAllEqual(whole)) return whole
     await patch(comparing, table)
     const patched = await digests(members)
-    if (isSame(patched)) return patched
+    if (areAllEqual(patched)) return patched
     throw differs(table, 'Those of the lead could not be copied: look for a trigger that is enabled always')
   }
   for (const { keys, holders } of parts)
-    if (!isSame(await digests(holders, within(keys))))
+    if (!areAllEqual(await digests(holders, within(keys))))
       throw differs(
         table,
         'Not every database holds every tenant, so values must not depend on the time, chance or a sequence',
@@ -83,7 +84,7 @@ async function patch({ databases, inEach, doubtAbout, bytesLeft, onPatch }: Comp
   const [lead, ...others] = databases.members
   const found = await inEach(databases.members, (db) => value<Record<string, string>>(db, bucketsSql(table)))
   const buckets = [...new Set(found.flatMap((each) => Object.keys(each ?? {})))].filter(
-    (bucket) => !isSame(found.map((each) => each?.[bucket])),
+    (bucket) => !areAllEqual(found.map((each) => each?.[bucket])),
   )
   const [sql] = await inEach([lead], (db) => readPatch(db, table, buckets, bytesLeft()))
   if (sql === undefined)

@@ -20,7 +20,7 @@ import { formatTable, quoteTable } from '../../quoting.ts'
 import type { Classified } from './classify.ts'
 import { heldBy, inAll } from './databases.ts'
 import type { Databases, Member } from './databases.ts'
-import { equalize, isSame } from './equalize.ts'
+import { areAllEqual, equalize } from './equalize.ts'
 import { namedSql } from './named.ts'
 import type { Named } from './named.ts'
 import { digestOf, digestSql, readWritten } from './written.ts'
@@ -154,7 +154,7 @@ export class Transaction {
       const sql = aside(`select to_json(${digestOf(table.columns)}) from ${quoteTable(table)}`)
       const isEqual =
         this.#wasEqual.get(table.oid)?.isEqual ??
-        inAll(databases.members, (each) => this.#wireOf(each).ask(sql)).then(isSame)
+        inAll(databases.members, (each) => this.#wireOf(each).ask(sql)).then(areAllEqual)
       this.#wasEqual.set(table.oid, { name, isEqual })
       const advice = 'The tool would see only the rows of one. Change such a table with SQL that returns no rows'
       const check = isEqual.then(
@@ -284,7 +284,7 @@ export class Transaction {
     for (const [table, ...same] of Map.groupBy(all, quoteTable).values()) {
       if (table === undefined) continue
       const views = [table, ...same]
-      if (views.some(({ hasRows }) => hasRows) || !isSame(views.map(({ fallbacks }) => fallbacks)))
+      if (views.some(({ hasRows }) => hasRows) || !areAllEqual(views.map(({ fallbacks }) => fallbacks)))
         compared.push([table, await equalize(comparing, table)])
     }
     return compared
