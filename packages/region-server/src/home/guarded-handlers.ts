@@ -1,6 +1,6 @@
 import { knownRegion } from '@meridian/global'
 import { isMeridianError, keyOfBytes, keyspaceName, rangeContains, tenantTypeOf } from '@meridian/topology'
-import type { RangeDescriptor } from '@meridian/topology'
+import type { Key, RangeDescriptor } from '@meridian/topology'
 import type { TierHandlers } from '../features/feature.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { standbysUnder } from '../tenants/placement.ts'
@@ -9,20 +9,27 @@ import { checkHomeCopies } from './home-copies.ts'
 
 type Handlers = TierHandlers['global']
 
-/** @param after undefined for a range that stays as it is */
+/**
+ * @param keys only their ranges can change
+ * @param after undefined for a range that stays as it is
+ */
 async function check(
   server: ServerParts,
   name: string,
+  keys: readonly Key[],
   after: (range: RangeDescriptor) => Placement | undefined,
   signal: AbortSignal,
 ): Promise<void> {
   const { globalView, nodesOf } = server
   const nodes = [...globalView.regions.keys()].flatMap((region) => [...(nodesOf(region) ?? [])])
   const attempt = async (): Promise<void> => {
-    const [first, ...others] = globalView.ranges.list(keyspaceName(name))
+    const [{ ranges }, keyspace] = [globalView, keyspaceName(name)]
+    const [first] = ranges.list(keyspace)
     if (first === undefined || tenantTypeOf(nodes, first) === undefined) return
-    const changes = others.flatMap((from) => [after(from) ?? []].flat().map((to) => ({ from, to })))
-    const staying = others.filter((range) => after(range) === undefined)
+    const changes = [...new Set(keys.map((key) => ranges.find(keyspace, key)))].flatMap((from) =>
+      from === undefined || from === first ? [] : [after(from) ?? []].flat().map((to) => ({ from, to })),
+    )
+    const staying = () => ranges.list(keyspace).filter((range) => range !== first && after(range) === undefined)
     await checkHomeCopies(server, first, { home: after(first), changes, staying }, signal)
   }
   // Only a refusal pays for a round trip: this server may lack the caller's last change.
@@ -36,7 +43,7 @@ export function guardingHome(parts: () => ServerParts, handlers: Handlers): Hand
     const [key, owner] = [keyOfBytes(request.key), knownRegion(parts(), request.target)]
     const after = (range: RangeDescriptor): Placement | undefined =>
       rangeContains(range, key) ? { ...range, owner, standbys: standbysUnder(owner, range) } : undefined
-    return check(parts(), request.keyspace, after, signal)
+    return check(parts(), request.keyspace, [key], after, signal)
   }
   return {
     ...handlers,
@@ -49,7 +56,7 @@ export function guardingHome(parts: () => ServerParts, handlers: Handlers): Hand
           const to = wanted.get(range.start)
           return to && { ...range, owner: known(to.owner), standbys: to.standbys.map(known) }
         }
-        await check(parts(), request.keyspace, after, call.signal)
+        await check(parts(), request.keyspace, [...wanted.keys()].toSorted(), after, call.signal)
         return ownership.assignRanges(request, call)
       },
     },
@@ -60,7 +67,7 @@ export function guardingHome(parts: () => ServerParts, handlers: Handlers): Hand
         const rule = request.regions.map((name) => knownRegion(parts(), name)).toSorted()
         const after = (range: RangeDescriptor): Placement | undefined =>
           key !== undefined && rangeContains(range, key) ? { ...range, residency: rule } : undefined
-        if (key !== undefined && rule.length > 0) await check(parts(), request.keyspace, after, call.signal)
+        if (key !== undefined && rule.length > 0) await check(parts(), request.keyspace, [key], after, call.signal)
         return residency.setResidency(request, call)
       },
     },

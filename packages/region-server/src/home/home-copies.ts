@@ -12,8 +12,8 @@ export interface Outcome {
   readonly home: Placement | undefined
   /** Of other keys. */
   readonly changes: readonly { readonly from: Placement; readonly to: Placement }[]
-  /** Of the other keys that stay as they are. */
-  readonly staying: readonly Placement[]
+  /** Of the other keys that stay as they are. It walks all ranges. */
+  readonly staying: () => readonly Placement[]
 }
 
 /** The databases that the rule of the keyspace lets have tenants. */
@@ -46,8 +46,9 @@ function objectionTo(server: ServerParts, first: RangeDescriptor, outcome: Outco
         `Restrict the whole keyspace, or only the tenants from ${next} on`,
     )
   }
-  const used = new Set([...staying, ...changes.map(({ to }) => to)].flatMap(regionsOf))
-  const dropped = regionsOf(first).filter((region) => lacks(region) && used.has(region))
+  const isUsed = (region: RegionId): boolean =>
+    [...staying(), ...changes.map(({ to }) => to)].some((each) => regionsOf(each).includes(region))
+  const dropped = regionsOf(first).filter((region) => lacks(region) && isUsed(region))
   if (dropped.length > 0)
     return new MeridianError(
       'INVALID_ARGUMENT',

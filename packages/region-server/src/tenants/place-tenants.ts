@@ -143,7 +143,7 @@ function outcomeOf(
   return {
     home: home?.to,
     changes: goals.filter((goal) => goal !== home),
-    staying: ranges.filter(({ start }) => !whole.has(start)),
+    staying: () => ranges.filter(({ start }) => !whole.has(start)),
   }
 }
 
