@@ -407,6 +407,6 @@ export { tenantTypeOf } from './nodes/pools.ts'
 /** @internal */
 export { checkRegions } from './ranges/ownership-rules.ts'
 /** @internal */
-export { JOB_INPUT_PREFIX, jobInputKey, LAST_PLACEMENT_KEY } from './records/records.ts'
+export { followedKey, JOB_INPUT_PREFIX, jobInputKey, LAST_PLACEMENT_KEY } from './records/records.ts'
 /** @internal */
 export { formatBound, formatBounds, formatPlace } from './keys/integer-key.ts'

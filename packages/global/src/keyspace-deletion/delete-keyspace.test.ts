@@ -4,10 +4,12 @@ import {
   DELETED_PREFIX,
   EMPTY_KEY,
   encodeSettings,
+  followedKey,
   GlobalMap,
   incarnation,
   JOB_PREFIX,
   keyOfText,
+  keyspaceName,
   OPENING_PREFIX,
   operationId,
   RANGE_PREFIX,
@@ -108,6 +110,17 @@ test('a keyspace goes at one commit, and a later run waits for the budget of a r
   expect(server.events).toEqual(['remove', 'remove', 'remove', 'fence', '102271 ms', '500 ms', '500 ms', 'done'])
   expect([await keys(RANGE_PREFIX), await keys(OPENING_PREFIX)]).toEqual([[], []])
   expect((await mutate(CREATE)).ranges).toMatchObject([{ generation: 5n, rangeId: 122 }])
+})
+
+test('the moves of the policy that follows demand are forgotten, also if it records them late', async () => {
+  await using cluster = new MemoryCluster()
+  await using server = await startServer(cluster)
+  const [own, other] = [followedKey(CITIES), followedKey(keyspaceName(`${CITIES}2`))]
+  await server.remove()
+  const operations = [own, other].map((key) => ({ kind: 'put', key, value: Buffer.from('{}') }) as const)
+  await server.store.txn({ guards: [], operations }, server.signal)
+  await server.run()
+  expect(await server.keys(own)).toEqual([other])
 })
 
 test('an operation id of a deleted keyspace reports no success for the next one of its name', async () => {

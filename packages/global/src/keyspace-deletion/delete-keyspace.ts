@@ -5,6 +5,7 @@ import {
   decodeRange,
   deletedKey,
   encodeDeleted,
+  followedKey,
   formatMs,
   generation,
   keyspaceName,
@@ -99,7 +100,9 @@ export function keyspaceDeletion(options: DeletionOptions): JobKind {
         return job.commit({ phase: 'failed', note: `${deletedKey(keyspace)} is missing, or of another deletion` })
       const tombstone = await removeRanges(options, job, keyspace, stored)
       await outlastLeaders(options, job, fenceMs(view, keyspace, tombstone))
-      await job.commit({ phase: 'done', ...written(view, keyspace, { ...tombstone, finished: true }) })
+      // Only now: a policy that had not seen the tombstone may have written it after the first step.
+      const forget: Operation = { kind: 'delete', key: followedKey(keyspace) }
+      await job.commit({ phase: 'done', ...written(view, keyspace, { ...tombstone, finished: true }, [forget]) })
     },
   }
 }

@@ -2,6 +2,7 @@ import { hash } from 'node:crypto'
 import type { DutyReport } from '@meridian/loop'
 import {
   EMPTY_KEY,
+  followedKey,
   formatMs,
   isMeridianError,
   keyOfTenant,
@@ -15,7 +16,7 @@ import { tenantTaxes } from '../tenant-tax/tenant-taxes.ts'
 import { tenantKeyspace } from '../tenants/keyspace.ts'
 import { placeTenants, runningJobs } from '../tenants/place-tenants.ts'
 import { adviceFacts } from './facts.ts'
-import { followedCodec, followedKey, NOTHING_FOLLOWED } from './followed.ts'
+import { followedCodec, NOTHING_FOLLOWED } from './followed.ts'
 import { look, TIMES } from './policy.ts'
 import type { PolicyWorld, Streaks } from './policy.ts'
 

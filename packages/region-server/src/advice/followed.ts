@@ -1,7 +1,6 @@
 import { hash } from 'node:crypto'
 import type { AdvisedMove } from '@meridian/protocol'
 import { integer, list, object, RecordCodec, text } from '@meridian/topology'
-import type { KeyspaceName } from '@meridian/topology'
 
 /** They fit into one record. */
 const REMEMBERED_MAX = 30_000
@@ -15,8 +14,6 @@ export interface Followed {
 }
 
 export const NOTHING_FOLLOWED: Followed = { left: [], jobs: [] }
-
-export const followedKey = (keyspace: KeyspaceName): string => `/followed/${keyspace}`
 
 export const followedCodec = new RecordCodec<Followed>('followed tenants', {
   left: list(text()),

@@ -101,6 +101,7 @@ export const JOB_INPUT_PREFIX = '/job-input/'
 export const jobInputKey = (operation: OperationId): string => JOB_INPUT_PREFIX + operation
 /** Each job of tenants compares and writes it when it begins, so none overlooks another. */
 export const LAST_PLACEMENT_KEY = '/last-placement'
+export const followedKey = (keyspace: KeyspaceName): string => `/followed/${keyspace}`
 export const DELETED_PREFIX = '/deleted/'
 export const deletedKey = (keyspace: KeyspaceName): string => DELETED_PREFIX + keyspace
 export const EVENTS_PREFIX = '/events/'
