@@ -1,5 +1,5 @@
-import { keyOfBytes, MeridianError } from '@meridian/topology'
-import type { Key, KeyRange } from '@meridian/topology'
+import { keyOfHex, MeridianError } from '@meridian/topology'
+import type { KeyRange } from '@meridian/topology'
 import type { Database } from '../connection.ts'
 import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { readGates } from '../fence/fence.ts'
@@ -95,8 +95,6 @@ select json_build_object(
     where pubname ~ '^meridian_([0-9a-f]{12}|all)$' and p.oid not in (select prpubid from ${OLD_PUBLICATIONS})`)},
   'unclaimed', ${all(`select encode(start_key, 'hex') as start, encode(end_key, 'hex') as end from meridian.shard where id is null order by start_key`)}
 ) as state from meridian.installation`
-
-const keyOfHex = (hex: string): Key => keyOfBytes(Buffer.from(hex, 'hex'))
 
 const rangeOfHex = ({ start, end }: KeyRange): KeyRange => ({ start: keyOfHex(start), end: keyOfHex(end) })
 

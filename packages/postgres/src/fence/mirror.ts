@@ -1,5 +1,5 @@
-import { keyOfBytes, token } from '@meridian/topology'
-import type { Key, KeyRange, ShardId, Token } from '@meridian/topology'
+import { keyOfHex, token } from '@meridian/topology'
+import type { KeyRange, ShardId, Token } from '@meridian/topology'
 import { byStart } from '../key-sets.ts'
 import type { KeyType } from '../keys.ts'
 import { LEASES } from './lease-groups.ts'
@@ -92,8 +92,6 @@ export function mirrorFence(before: FenceMirror | undefined, json: string): Fenc
   const gone = new Set([...removed, ...changed.map(({ opening }) => opening)])
   return { ...head, shards: [...known.filter(({ opening }) => !gone.has(opening)), ...changed].toSorted(byStart) }
 }
-
-const keyOfHex = (hex: string): Key => keyOfBytes(Buffer.from(hex, 'hex'))
 
 export function parseToken(text: string): Token {
   const [generation = '', epoch = ''] = text.slice(1).split('.e')

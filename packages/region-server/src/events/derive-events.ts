@@ -4,7 +4,7 @@ import {
   formatKey,
   JOB_PREFIX,
   JOURNAL_PREFIX,
-  keyOfBytes,
+  keyOfHex,
   leaderChanges,
   MEMBER_PREFIX,
   NODE_PREFIX,
@@ -91,7 +91,7 @@ function ownerEvents({ key, about, before, after }: AuditChange, record: AuditRe
   const [from, to] = [before?.['owner'], after?.['owner']]
   if (from === undefined || to === undefined) return []
   const [, , keyspace = '', hex = ''] = key.split('/')
-  const start = formatKey(keyOfBytes(Buffer.from(hex, 'hex')))
+  const start = formatKey(keyOfHex(hex))
   // Transfers may share a commit.
   const journals = record.changes.filter((each) => each.key.startsWith(JOURNAL_PREFIX))
   const journal = journals.find((each) => each.about?.['rangeId'] === about?.['rangeId']) ?? journals[0]

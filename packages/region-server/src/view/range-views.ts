@@ -21,6 +21,7 @@ import {
   isLostRange,
   keyBytes,
   keyOfBytes,
+  keyOfHex,
   keyspaceName,
   MeridianError,
   packedOf,
@@ -107,7 +108,7 @@ export function searchRanges(server: ViewParts, request: SearchRangesRequest): S
   const place =
     name === undefined
       ? keyspace && server.globalView.ranges.find(keyspace, keyOfBytes(request.key))
-      : { keyspace: name as KeyspaceName, start: keyOfBytes(Buffer.from(hex, 'hex')) }
+      : { keyspace: name as KeyspaceName, start: keyOfHex(hex) }
   const from = place === undefined ? 0 : firstFrom(ranges, place)
   const next = ranges[from + size]
   return {

@@ -1,6 +1,6 @@
 import { JOURNAL_PREFIX } from '../records/records.ts'
 import { formatBound } from '../keys/integer-key.ts'
-import { keyOfBytes } from '../keys/key.ts'
+import { keyOfHex } from '../keys/key.ts'
 import { PAGE_PREFIX } from '../records/records.ts'
 import type { AuditGap } from './audit-gaps.ts'
 import type { AuditChange, AuditFields, AuditRecord } from './audit-record.ts'
@@ -59,9 +59,7 @@ function subjectOf(key: string, about: AuditFields | undefined): string {
   if (kind === 'page') return `page of range ${Number(name)}`
   if (kind !== 'range') return [kind, name].join(' ').trim()
   const from =
-    start === ''
-      ? ''
-      : ` from ${formatBound({ integerKeys: about?.['integerKeys'] === 'true' }, keyOfBytes(Buffer.from(start, 'hex')))}`
+    start === '' ? '' : ` from ${formatBound({ integerKeys: about?.['integerKeys'] === 'true' }, keyOfHex(start))}`
   return `range ${about?.['rangeId'] ?? ''} of ${name}${from}`
 }
 

@@ -20,6 +20,9 @@ export function keyOfText(text: string): Key {
   return keyOfBytes(Buffer.from(text, 'utf8'))
 }
 
+/** For digits that a program has written. It does not check them. */
+export const keyOfHex = (hex: string): Key => keyOfBytes(Buffer.from(hex, 'hex'))
+
 /** @throws MeridianError KEY_TOO_LARGE beyond KEY_BYTES_MAX */
 export function keyOfBytes(bytes: Uint8Array): Key {
   if (bytes.length > KEY_BYTES_MAX) {

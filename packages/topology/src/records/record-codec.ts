@@ -3,7 +3,7 @@ import type { Timestamp } from '@meridian/hlc'
 import { keyspaceName, nodeId, operationId, parseShardId, poolName, rangeId, regionId, zoneId } from '../ids.ts'
 import { counter, flag, integer, list, object, oneOf, optional, RecordCodec, text, textsByName } from './json-record.ts'
 import type { Field } from './json-record.ts'
-import { keyBytes, keyOfBytes } from '../keys/key.ts'
+import { keyBytes, keyOfHex } from '../keys/key.ts'
 import type { Key } from '../keys/key.ts'
 import { NODE_DUTIES, NODE_STATUSES, nodeComplaint, regionComplaint } from '../nodes/node-record.ts'
 import type { NodeRecord, RegionRecord, ServerRelease } from '../nodes/node-record.ts'
@@ -18,7 +18,7 @@ export const keyField: Field<Key> = {
   write: (key) => Buffer.from(keyBytes(key)).toString('hex'),
   read: (value) => {
     if (typeof value !== 'string' || !/^(?:[0-9a-f]{2})*$/.test(value)) throw new Error('is no key in hex')
-    return keyOfBytes(Buffer.from(value, 'hex'))
+    return keyOfHex(value)
   },
 }
 
