@@ -1,5 +1,5 @@
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
-import { minus, overlapping } from '../../key-sets.ts'
+import { holds, minus, overlapping } from '../../key-sets.ts'
 import { memo } from '../memo.ts'
 import { isBefore, isDoubted, positionOf, stillKnows } from '../state-queries.ts'
 import type { Position } from '../state.ts'
@@ -9,7 +9,7 @@ import type { Duty, Facts, Planned } from './step.ts'
 interface Ahead {
   readonly node: NodeId | null
   readonly position: Position
-  /** The shard that it follows with a complete copy. */
+  /** The shard that it follows with a complete copy of all the keys. */
   readonly follows: ShardId | undefined
 }
 
@@ -18,13 +18,15 @@ const ACCEPT = 'run `meridian postgres rejoin URL --accept-loss`'
 /** The database with the most writes to these keys that this one once made, and has no more. */
 export function furthestAhead(facts: Facts, keys: KeyRange): Ahead | undefined {
   return reachable(facts)
-    .flatMap((state) =>
-      overlapping(state.copies, keys).flatMap((copy) => {
-        if (copy.state === 'void') return []
-        const follows = copy.state === 'following' && !isDoubted(state, copy) ? copy.shard : undefined
-        return [{ node: state.node, position: positionOf(state, copy), follows }]
-      }),
-    )
+    .flatMap((state) => {
+      const copies = overlapping(state.copies, keys)
+      const shard = copies[0]?.shard
+      const sound = copies.filter((it) => it.state === 'following' && it.shard === shard && !isDoubted(state, it))
+      const follows = holds(sound, keys) ? shard : undefined
+      return copies.flatMap((copy) =>
+        copy.state === 'void' ? [] : [{ node: state.node, position: positionOf(state, copy), follows }],
+      )
+    })
     .filter(({ position }) => position.node === facts.self && stillKnows(facts.local, position) === false)
     .reduce<Ahead | undefined>((a, b) => (a === undefined || isBefore(a.position, b.position) ? b : a), undefined)
 }

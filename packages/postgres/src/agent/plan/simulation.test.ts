@@ -14,6 +14,8 @@ const traces = (seeds: number) => [
   traceOf(139),
   // A standby is restored to the time of its first copy, and ends that after the handover.
   traceOf(184),
+  // The standby that is ahead of a restored owner lacks the global rows of the range, so no transfer can help.
+  globalTraceOf(378),
   ...Array(seeds)
     .keys()
     .flatMap((seed) => [traceOf(seed), ...(seed % 3 === 0 ? [globalTraceOf(seed)] : [])]),
