@@ -72,6 +72,16 @@ it('takes the preferred server although the next one answers sooner', async () =
   expect(await firstAnswering([a.api, b.api, c.api], new AbortController().signal)).toBe(a.api)
 })
 
+it('asks a second time at its start, and then says that the server is silent', async () => {
+  await using stack = new AsyncDisposableStack()
+  const a = await startServer(stack, 'a')
+  const start = () => startRelay({ servers: [a.api], port: 0, signal: new AbortController().signal, onLink: () => {} })
+  a.isSlow = () => a.identities < 2
+  stack.use(await start())
+  a.isSilent = true
+  await expect(start()).rejects.toThrow(`${a.api.address}: no answer within 3 s`)
+})
+
 it('repeats a read at another server, and never a change', async () => {
   await using stack = new AsyncDisposableStack()
   const { a, b, call } = await open(stack)

@@ -39,7 +39,8 @@ export interface RelayOptions {
  */
 export async function startRelay(options: RelayOptions): Promise<AsyncDisposable> {
   const upstream = new Upstream(options)
-  await upstream.current()
+  // On a busy machine, the first call of every server can be too slow.
+  await upstream.current().catch(() => upstream.current())
   const listener = createServer().listen(options.port, '127.0.0.1')
   await once(listener, 'listening').catch((cause: unknown) => {
     throw new MeridianError('PORT_IN_USE', `${messageOf(cause)}: name another port with --port`, { cause })

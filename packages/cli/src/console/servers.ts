@@ -79,7 +79,10 @@ export class ApiServer {
 
   async #get(path: string, signal: AbortSignal): Promise<IncomingMessage> {
     const limited = AbortSignal.any([signal, AbortSignal.timeout(ANSWER_MS_MAX)])
-    return answerOf((await this.request({ method: 'GET', path, headers: {}, signal: limited })).end())
+    const sent = await this.request({ method: 'GET', path, headers: {}, signal: limited })
+    return answerOf(sent.end()).catch((cause: unknown) => {
+      throw limited.aborted ? new Error(`no answer within ${ANSWER_MS_MAX / 1000} s`, { cause }) : cause
+    })
   }
 
   readonly #check = (_: string, found: PeerCertificate): Error | undefined =>
