@@ -1,11 +1,11 @@
-# Chromium, for the tests and the benchmark of the console: an installed one, else Debian's headless shell. conda-forge
+# Chromium, for the tests and the benchmarks of the console: an installed one, else Debian's headless shell. conda-forge
 # has none. Nothing is installed on the system. The program gets the path in MERIDIAN_CHROMIUM.
 
 # needs_chromium ARGUMENT...
 needs_chromium() {
   if [ "$(needs_of "$@")" != servers ]; then return 1; fi
   command_of "$@"
-  case $command-$subcommand in test-* | bench-console) return 0 ;; esac
+  case $command-$subcommand in test-* | bench-console | bench-postgres) return 0 ;; esac
   return 1
 }
 

@@ -1,12 +1,11 @@
 import { globSync, readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { HOME, wholeNumber } from '@meridian/cli'
 import { BASE_PORT_MAX, BASE_PORT_MIN, makeFolder, PORTS_PER_REGION } from '@meridian/deploy'
 import { systemClock } from '@meridian/loop'
 import { httpAddressOf, MeridianError, nodeEpoch, nodeId } from '@meridian/topology'
-import type { Browser, BrowserContext, BrowserType, Page } from 'playwright-core'
+import type { Browser, Page } from 'playwright-core'
 import { resultsText, writeResults } from '../commands/results.ts'
 import { RESULTS_DIR } from '../commands/world-options.ts'
 import { distributionOf } from '../distribution.ts'
@@ -16,6 +15,7 @@ import { startLargeRegion } from '../scale/region.ts'
 import type { LargeRegion } from '../scale/region.ts'
 import { figure, speedLine } from '../speed-line.ts'
 import type { SpeedLine } from '../speed-line.ts'
+import { show, startChromium, timeToDraw, WAIT_MS_MAX } from './chromium.ts'
 
 export interface ConsoleBenchOptions {
   readonly json?: boolean
@@ -29,7 +29,6 @@ export interface ConsoleBenchOptions {
 const FEW = 400
 const NODES = 30
 const LOADS = { warmUp: 2, counted: 9 }
-const WAIT_MS_MAX = 180_000
 const PERCENT = '% of a core'
 /** What the ten consoles show. */
 const VIEWS = [
@@ -55,16 +54,9 @@ export async function benchConsole(
   const rounds = wholeNumber('--rounds', given.rounds, 1, 100)
   const periodMs = 1000 * wholeNumber('--seconds', given.seconds, 1, 3600)
   const basePort = wholeNumber('--base-port', given.basePort, BASE_PORT_MIN, BASE_PORT_MAX - PORTS_PER_REGION)
-  const executablePath = process.env['MERIDIAN_CHROMIUM']
-  if (!executablePath)
-    throw new MeridianError('UNAVAILABLE', 'there is no Chromium: install it, or set MERIDIAN_CHROMIUM')
   await makeFolder(out)
   await using open = new AsyncDisposableStack()
-  // Not imported, because Playwright cannot be joined into the compiled program.
-  const { chromium } = createRequire(join(HOME, 'bench/package.json'))('playwright-core') as { chromium: BrowserType }
-  const args = ['--disable-gpu', '--no-proxy-server']
-  const signals = { handleSIGINT: false, handleSIGTERM: false, handleSIGHUP: false }
-  const browser = open.use(await chromium.launch({ executablePath, args, ...signals }))
+  const browser = open.use(await startChromium())
   const large = await regionWith(ranges, basePort, open, signal)
   await using beside = new AsyncDisposableStack()
   const small = await regionWith(FEW, basePort + PORTS_PER_REGION, beside, signal)
@@ -127,24 +119,11 @@ async function regionWith(
   return region
 }
 
-async function show(context: BrowserContext, { address }: LargeRegion, view: string): Promise<Page> {
-  const page = await context.newPage()
-  page.setDefaultTimeout(WAIT_MS_MAX)
-  await page.goto(`http://${httpAddressOf(address)}/console/${view}`, { waitUntil: 'commit' })
-  return page
-}
-
-/** Notes the time of the page's own clock at which the map is there. */
-const STOPWATCH = `globalThis.drawnMs = new Promise((resolve) =>
-  new MutationObserver(() => document.querySelector('.map-marker') && resolve(performance.now()))
-    .observe(document, { childList: true, subtree: true }))`
+const urlOf = ({ address }: LargeRegion, view: string): string => `http://${httpAddressOf(address)}/console/${view}`
 
 async function firstScreenMs(browser: Browser, region: LargeRegion): Promise<number> {
   await using context = await browser.newContext()
-  await context.addInitScript(STOPWATCH)
-  const page = await show(context, region, '')
-  await page.locator('.map-marker').waitFor()
-  return await page.evaluate<number>('drawnMs')
+  return (await timeToDraw(context, urlOf(region, ''), '.map-marker')).drawnMs
 }
 
 function scriptBytes(): number {
@@ -169,7 +148,7 @@ async function openConsoles(
     await using contexts = new AsyncDisposableStack()
     const pages: Page[] = []
     for (const view of VIEWS) {
-      const page = await show(contexts.use(await browser.newContext({ reducedMotion: 'reduce' })), region, view)
+      const page = await show(contexts.use(await browser.newContext({ reducedMotion: 'reduce' })), urlOf(region, view))
       await page.locator('main:has(h1):not(:has(.loading))').waitFor()
       pages.push(page)
     }
