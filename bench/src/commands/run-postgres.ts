@@ -6,6 +6,7 @@ import type { CommandContext } from '@meridian/cli'
 import { openPostgresKeyspace } from '@meridian/lab'
 import { findPostgres } from '@meridian/postgres'
 import { MeridianError } from '@meridian/topology'
+import { findChromium } from '../console/chromium.ts'
 import { speedFigures, speedTable } from '../documents/speed-figures.ts'
 import { runFenceCost } from '../postgres/fence-cost.ts'
 import { runFirstCopy } from '../postgres/first-copy.ts'
@@ -19,6 +20,7 @@ import { Shop } from '../postgres/shop.ts'
 import type { ShopOptions } from '../postgres/shop.ts'
 import { BRANCHES, runStreamLag } from '../postgres/stream-lag.ts'
 import { runTaxCost } from '../postgres/tax-cost.ts'
+import { runTenantList } from '../postgres/tenant-list.ts'
 import { runTransferPause } from '../postgres/transfer-pause.ts'
 import type { SpeedLine } from '../speed-line.ts'
 import { common } from './outage.ts'
@@ -71,6 +73,7 @@ const PARTS = new Map<string, Part>([
   ['global', { alone: runGlobalWrites }],
   ['tax', { alone: runTaxCost }],
   ['tenants', { alone: runManyTenants }],
+  ['list', { alone: runTenantList }],
   ['lag', { shared: runStreamLag }],
   ['fence', { shared: runFenceCost }],
   ['transfer', { shared: runTransferPause }],
@@ -87,6 +90,7 @@ export async function benchPostgres(options: PostgresBenchOptions, context: Comm
       `${JSON.stringify(unknown)} is no part; --only takes ${[...PARTS.keys()].join(', ')}`,
     )
   if (names.includes('proxy')) findPgBouncer()
+  if (names.includes('list')) findChromium()
   const run = { commit: await checkout(), load: loadavg()[0], postgres: findPostgres()[0].major }
   const usual = options.quick === true ? QUICK : FULL
   const tenants = wholeNumber('--tenants', options.tenants ?? String(usual.tenants), 20, 20_000)
