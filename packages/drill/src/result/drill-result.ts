@@ -117,6 +117,8 @@ export interface Change extends Omit<SeenEvent, 'kind'> {
 export interface ClientLoad {
   readonly region: string
   readonly sent: readonly number[]
+  /** An estimate of those that were due in a pause, and not sent because all sessions were busy. */
+  readonly skipped: readonly number[]
   /** Those that were acknowledged within `promptMs`. */
   readonly prompt: readonly number[]
 }

@@ -100,6 +100,17 @@ describe('the loss of a region', () => {
     ])
   })
 
+  test('shows writes that a client skips in the outage as not served', () => {
+    const { intervalMs, clients } = judged(
+      lossWith(({ range, at }) => (range === 'eu' && at >= 6 && at <= 9 ? 'unsent' : undefined)),
+    ).load
+    const { sent, skipped } = clients.find(({ region }) => region === 'us') ?? {}
+    expect([1000, 8000].map((ms) => [sent?.[ms / intervalMs], skipped?.[ms / intervalMs]])).toEqual([
+      [3, 0],
+      [2, 1],
+    ])
+  })
+
   test('names the claims about stores that nobody watched', () => {
     expect(result.notJudged.map(({ claim }) => claim)).toContain('one-owner')
   })

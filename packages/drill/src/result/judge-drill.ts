@@ -13,7 +13,7 @@ import { decide } from './drill-verdict.ts'
 import { NS_PER_MS } from './gaps.ts'
 import type { Gap } from './gaps.ts'
 import { objectivesOf } from './objectives.ts'
-import { pausesOf, quantile, worstOf } from './pauses.ts'
+import { pausesOf, quantile, sendingIntervalMs, worstOf } from './pauses.ts'
 import type { Pauses } from './pauses.ts'
 import { phasesOf } from './phases.ts'
 import { movesOf, outagesOf } from './real-tenants.ts'
@@ -83,7 +83,7 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
     claims: [...workload.claims, ...stores.claims],
     notJudged: [...(probed ? [UNREAD] : []), ...stores.notJudged],
     changes: course.seen.map(({ t, what, subject, from, to }) => ({ atMs: msAt(t), what, subject, from, to })),
-    load: loadOf(course),
+    load: loadOf(course, pauses),
   }
   const head = { format: RESULT_FORMAT, version: RESULT_VERSION } as const
   return { ...head, ...decide(course, { ...head, ...findings }), ...findings }
@@ -176,19 +176,26 @@ function stepsOf({ begun, steps, msAt }: Course): readonly StepResult[] {
   })
 }
 
-function loadOf({ writes, baseline, measured, msAt }: Course): DrillResult['load'] {
+function loadOf({ writes, baseline, measured, msAt }: Course, { pairs, noiseMs }: Pauses): DrillResult['load'] {
   const usual = writes
     .filter(({ status, t }) => status === 'ok' && t <= baseline.to)
     .map(({ t0, t }) => (t - t0) / NS_PER_MS)
   const promptMs = Math.max(1, Math.ceil((quantile(usual, 0.99) ?? 0) / PROMPT_MS_MIN)) * PROMPT_MS_MIN
   const durationMs = Math.max(1, msAt(measured.to))
   const intervalMs = Math.ceil(durationMs / INTERVALS_MAX / INTERVAL_MS_MIN) * INTERVAL_MS_MIN
+  const due = Math.max(1, Math.round(intervalMs / (sendingIntervalMs(writes) || intervalMs)))
   const clients = [...Map.groupBy(writes, ({ client }) => client)].map(([region, own]) => {
     const sentIn = Map.groupBy(own, ({ t0 }) => Math.floor(msAt(t0) / intervalMs))
     const intervals = Array.from({ length: Math.ceil(durationMs / intervalMs) }, (_, at) => sentIn.get(at) ?? [])
     const isPrompt = ({ status, t0, t }: TimedWrite): boolean => status === 'ok' && t - t0 <= promptMs * NS_PER_MS
+    const pauses = pairs.flat().filter(({ client, ms }) => client === region && ms > noiseMs)
+    const skippedIn = (sent: readonly TimedWrite[], at: number): number =>
+      pauses
+        .filter(({ from, to }) => msAt(from) <= at * intervalMs && (at + 1) * intervalMs <= msAt(to))
+        .reduce((sum, pause) => sum + Math.max(0, due - sent.filter(({ range }) => range === pause.range).length), 0)
     return {
       region,
+      skipped: intervals.map(skippedIn),
       sent: intervals.map(({ length }) => length),
       prompt: intervals.map((sent) => sent.filter(isPrompt).length),
     }

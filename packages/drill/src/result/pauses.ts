@@ -52,7 +52,7 @@ export function pausesOf(course: Course): Pauses {
 }
 
 /** The usual time between two writes of the slowest pair. A short baseline does not show it. */
-function sendingIntervalMs(writes: readonly TimedWrite[]): number {
+export function sendingIntervalMs(writes: readonly TimedWrite[]): number {
   const usual = [...byPair(writes).values()].map((own) => {
     const sent = own.map(({ t0 }) => t0).toSorted((a, b) => a - b)
     return (

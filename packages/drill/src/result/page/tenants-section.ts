@@ -8,6 +8,10 @@ import { figures, longSection, note, words } from './parts.ts'
 
 const TENANTS_SHOWN = 200
 
+/** The first line begins with the name of a keyspace, which must keep its case. */
+const paragraph = ([first, ...rest]: readonly string[]): string =>
+  [`keyspace ${first}`, ...rest].map(sentence).join(' ')
+
 const restNote = ({ length }: readonly unknown[]): Markup | null =>
   length > TENANTS_SHOWN ? note(`${countText(length - TENANTS_SHOWN)} more are in report.json.`) : null
 
@@ -23,7 +27,7 @@ export function tenantsSection({ outages }: DrillResult): Markup | null {
     outages.map((report) => {
       const { tenants, more, region, term } = report
       return [
-        markup`<p>${outageSummary(report).map(sentence).join(' ')}</p>`,
+        markup`<p>${paragraph(outageSummary(report))}</p>`,
         table(columns, outcomeRows(worstTenants(report, TENANTS_SHOWN))),
         restNote(tenants),
         more ? note(`It hit more tenants than these: meridian outage show ${region} --term ${term}`) : null,
@@ -41,7 +45,7 @@ export function movesSection({ moves }: DrillResult): Markup | null {
   return longSection(
     'Tenants in planned moves',
     moves.map((moved) => [
-      markup`<p>${movesSummary(moved).map(sentence).join(' ')}</p>`,
+      markup`<p>${paragraph(movesSummary(moved))}</p>`,
       table([words('Tenant'), figures('Frozen')], movedRows(moved, TENANTS_SHOWN)),
       restNote(moved.tenants),
     ]),

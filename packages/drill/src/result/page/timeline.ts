@@ -137,10 +137,11 @@ function drawBand({ fromMs, toMs, labels, look }: Band, x: Scale, y: number): Ma
   return markup`<g><title>${labels[0] ?? ''}</title><rect class="${look}" x="${px(x(fromMs))}" y="${y}" width="${px(width)}" height="${BAND}"/>${text}</g>`
 }
 
-/** An interval in which nothing was sent keeps the share of the one before it. */
-function drawShare({ sent, prompt }: ClientLoad, intervalMs: number, x: Scale, y: number): readonly Markup[] {
+/** An interval in which nothing was due keeps the share of the one before it. */
+function drawShare({ sent, skipped, prompt }: ClientLoad, intervalMs: number, x: Scale, y: number): readonly Markup[] {
   const first = firstSent(sent)
-  const steps = sent.map((count, at) =>
+  const due = sent.map((count, at) => count + (skipped[at] ?? 0))
+  const steps = due.map((count, at) =>
     at < first
       ? ''
       : `${count === 0 ? '' : `V${px(y + CHART * (1 - (prompt[at] ?? 0) / count))}`}H${px(x((at + 1) * intervalMs))}`,
