@@ -58,6 +58,8 @@ it('loses the home under pgbench, reports each tenant, and makes no table', asyn
   // The client also waits for its proxy, and the servers may count from the last renewal.
   expect(tenants[0]?.pauseMs).toBeGreaterThan(6000)
   expect(tenants[0]?.pauseMs).toBeLessThan((result.recoveryMs ?? 0) + 2500)
+  // The return pauses them again.
+  expect(result.moves[0]?.tenants[0]).toEqual({ tenant: '007', freezeMs: expect.any(Number) })
   expect(await readFile(join(result.folder, 'report.html'), 'utf8')).toMatch(/<h2>Tenants<.*b&gt;&amp;/s)
 })
 
@@ -118,6 +120,7 @@ it('tells who cannot write during a real outage, and afterwards who lost what', 
   const waited = after.tenants.filter(({ state }) => state === 'resumed')
   expect(waited.map(({ tenant, stayed }) => `${tenant} ${stayed}`)).toEqual(['alone no-standby', 'kept residency'])
   expect(waited[0]?.pauseMs).toBeGreaterThan(9000)
+  expect((await outage('--only', 'stayed')).tenants).toEqual(waited)
   const { tenants } = await outage('--only', 'lost')
   expect(tenants.map(({ tenant, lostTransactions }) => `${tenant} ${lostTransactions}`)).toEqual(['t0007 2', 't9999 1'])
 })

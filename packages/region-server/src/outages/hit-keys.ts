@@ -113,10 +113,17 @@ export async function findHit(
       const why = `${owner} has not opened it yet${trouble?.state === 'stopped' ? `: ${trouble.why}` : ''}`
       return { start, end, state, stayed: '', why: state === 'stopped' ? why : '', taken }
     })
-  const setAside = [...told.values()].flatMap((answer) => answer.setAside)
+  const setAside: SetAside = new Map(
+    [...told.values()]
+      .flatMap((answer) => answer.setAside)
+      .map((tenant) => [
+        server.globalView.ranges.find(keyspace, keyOfTenant(of.type, tenant))?.rangeId,
+        `tenant ${formatTenant(tenant)} is set aside`,
+      ]),
+  )
   const stayed = outage.ongoing
-    ? stillThere(server, of, outage, setAside)
-    : await waitedThere(server, outage, told.get(lost)?.kept.map(keysOf) ?? [], signal)
+    ? stillThere(server, outage, setAside)
+    : await waitedThere(server, outage, told.get(lost)?.kept.map(keysOf) ?? [], setAside, signal)
   const rest = [...unopened, ...stayed].filter(({ start }) => keysAt(opened, start) === undefined)
   // The last mark tells better than the last renewal when a database died. But streams go on while a region is only silent.
   const lastMarkMs = opened.reduce((last, { taken }) => Math.max(last, taken?.markWallMs ?? 0), 0)
@@ -124,6 +131,9 @@ export async function findHit(
   if (entry?.left === 0 && !outage.ongoing) silent.delete(lost)
   return { keys: [...opened, ...rest].toSorted(byStart), sinceWallMs, silent }
 }
+
+/** For each range with such a tenant: the words for it. */
+type SetAside = ReadonlyMap<RangeDescriptor['rangeId'] | undefined, string>
 
 function whyStayed(range: RangeDescriptor): Pick<HitKeys, 'stayed' | 'why'> | undefined {
   const allowed = allowedRegions(range)
@@ -134,23 +144,15 @@ function whyStayed(range: RangeDescriptor): Pick<HitKeys, 'stayed' | 'why'> | un
     : { stayed: 'no-standby', why: 'it has no standby' }
 }
 
-function stillThere(
-  server: ServerParts,
-  { type }: TenantKeyspace,
-  { keyspace, region }: FoundOutage,
-  setAside: readonly string[],
-): HitKeys[] {
+function stillThere(server: ServerParts, { keyspace, region }: FoundOutage, setAside: SetAside): HitKeys[] {
   const forecast = server.authority.forecast(region)
   const verdicts = new Map(forecast?.plan.verdicts.map(({ range, verdict }) => [range.rangeId, verdict]))
-  const aside = new Map(
-    setAside.map((tenant) => [server.globalView.ranges.find(keyspace, keyOfTenant(type, tenant))?.rangeId, tenant]),
-  )
   const reasonOf = (range: RangeDescriptor): Pick<HitKeys, 'stayed' | 'why'> => {
-    const [verdict, tenant] = [verdicts.get(range.rangeId), aside.get(range.rangeId)]
+    const [verdict, aside] = [verdicts.get(range.rangeId), setAside.get(range.rangeId)]
     if (verdict?.kind === 'take' && forecast?.brake === undefined)
       return { stayed: '', why: `${verdict.target} will take it over` }
-    if (verdict?.kind === 'leave' && tenant !== undefined)
-      return { stayed: 'set-aside', why: `tenant ${formatTenant(tenant)} is set aside, and ${verdict.why}` }
+    if (verdict?.kind === 'leave' && aside !== undefined)
+      return { stayed: 'set-aside', why: `${aside}, and ${verdict.why}` }
     return { stayed: 'other', why: forecast?.brake ?? verdict?.why ?? '' }
   }
   return ownedBy(server, keyspace, region).map((range) => {
@@ -164,6 +166,7 @@ async function waitedThere(
   server: ServerParts,
   outage: FoundOutage,
   kept: readonly KeyRange[],
+  setAside: SetAside,
   signal: AbortSignal,
 ): Promise<HitKeys[]> {
   const { keyspace, region, entry } = outage
@@ -173,9 +176,12 @@ async function waitedThere(
   })
   if (entry === undefined || entry.left === 0 || ranges.length === 0) return []
   const resumedWallMs = entry.phase === 'stopped' ? entry.updatedWallMs : await returnOf(server, outage, signal)
-  const other = { stayed: 'other', why: entry.plan ?? entry.note }
+  // The journal has no reason for each range.
+  const noted = { stayed: 'other', why: `of all ranges, the takeover noted: ${entry.plan ?? entry.note}` }
   return ranges.map((range) => {
     const { start, end } = range
+    const aside = setAside.get(range.rangeId)
+    const other = aside === undefined ? noted : { stayed: 'set-aside', why: aside }
     return { start, end, state: 'resumed', resumedWallMs, ...(whyStayed(range) ?? other) }
   })
 }
