@@ -11,7 +11,7 @@ export type { Environment, GlobalOptions } from './global-options.ts'
 export { Interrupts } from './interrupts.ts'
 export type { InterruptName } from './interrupts.ts'
 /** @internal */
-export { readOutage } from './outage-report.ts'
+export { isFinal, readOutage } from './outage-report.ts'
 /** @internal */
 export type { OutageReport } from './outage-report.ts'
 /** @internal */

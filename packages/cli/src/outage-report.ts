@@ -25,6 +25,10 @@ const outcomeOf = (hit: HitTenant): TenantOutcome => ({
   lostTransactions: hit.lostTransactions ?? null,
 })
 
+/** Whether nothing is unknown. Pauses and losses are known some seconds after the region is back. @internal */
+export const isFinal = ({ lostTransactions, longestPauseMs, gaps }: OutageReport): boolean =>
+  lostTransactions !== null && longestPauseMs !== null && gaps.length === 0
+
 /** Reads the pages of an outage, up to `limit` tenants. @internal */
 export async function readOutage(
   get: (request: GetOutageRequest) => Promise<GetOutageResponse>,

@@ -6,7 +6,7 @@ import type { KeyspaceName, RegionId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
 import { persistently } from '../following.ts'
-import { readOutage } from '../outage-report.ts'
+import { isFinal, readOutage } from '../outage-report.ts'
 import type { OutageReport } from '../outage-report.ts'
 import { outageLines, outageReportLines, STALE } from '../print/outages.ts'
 import { contextOf } from '../program.ts'
@@ -105,6 +105,5 @@ async function showOutage(context: CommandContext, region: RegionId | undefined,
   )
   if (reports.some(({ more }) => more))
     terminal.note(`there are more tenants: raise --limit${options.only ? '' : ', or choose some with --only'}`)
-  if (stale || reports.some((each) => each.ongoing || each.lostTransactions === null || each.gaps.length > 0))
-    context.exitWith(EXIT_CODES.findings)
+  if (stale || reports.some((each) => each.ongoing || !isFinal(each))) context.exitWith(EXIT_CODES.findings)
 }

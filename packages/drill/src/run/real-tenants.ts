@@ -1,4 +1,4 @@
-import { readOutage } from '@meridian/cli'
+import { isFinal, readOutage } from '@meridian/cli'
 import type { CommandContext, OutageReport } from '@meridian/cli'
 import type { Recorder } from '@meridian/history'
 import { pollUntil } from '@meridian/loop'
@@ -52,8 +52,6 @@ export async function watchOutages(
         cluster.ask(signal, ({ calls }, call) => calls.of(OutageServiceDefinition, call).getOutage(page))
       return Promise.all(outages.toReversed().map((each) => readWorstToo(get, each)))
     }
-    const isFinal = ({ lostTransactions, longestPauseMs, gaps }: OutageReport): boolean =>
-      lostTransactions !== null && longestPauseMs !== null && gaps.length === 0
     const reports = await pollUntil(read, (seen) => seen.every(isFinal), { clock, signal, ...LISTING }).catch(
       (error: unknown) => {
         recorder.record({ kind: 'drill.outage', report: null })
