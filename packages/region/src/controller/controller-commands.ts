@@ -85,12 +85,13 @@ export class ControllerCommands {
       const leader = shard.status === 'assigned' ? shard.leader : undefined
       const range = this.#options.ranges.get(stored.page.rangeId) ?? stored.page
       const fit = fitToLead(shard.replicas, nodesById(nodes), range)
-      const chosen = target ?? chooseLeader(fit, nodes, view.load, leader)?.nodeId
+      // A draining node leads only if a shard has lost its leader.
+      const chosen = target ?? chooseLeader(fit, nodes.filter(canGetReplicas), view.load, leader)?.nodeId
       const node = chosen && view.nodes.get(chosen)?.node
       if (chosen === undefined)
         throw new MeridianError(
           'NOT_ENOUGH_NODES',
-          `Shard ${id} has no other replica that is up${fit.length < shard.replicas.length ? ' and has its schema version' : ''}.`,
+          `Shard ${id} has no other replica that serves${fit.length < shard.replicas.length ? ' and has its schema version' : ''}.`,
         )
       if (node === undefined) throw new MeridianError('NODE_UNKNOWN', `There is no node ${chosen}.`)
       if (!shard.replicas.includes(chosen)) {

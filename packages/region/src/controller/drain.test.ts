@@ -104,6 +104,9 @@ describe('draining a node (R16)', () => {
     await expect(duty('c', 'draining')).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES' })
     const handing = server.controller.handOver(shardId(rangeId(1), 2), A, rig.signal)
     await expect(handing).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+    await rig.pass(10_000)
+    const toAny = server.controller.handOver(shardId(rangeId(1), 2), undefined, rig.signal)
+    await expect(toAny).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES' })
   })
 })
 
