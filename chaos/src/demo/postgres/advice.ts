@@ -7,6 +7,8 @@ import { CUSTOMERS, tenantOf } from './tenants.ts'
 
 /** Long enough for a report of each proxy, and short enough to leave out the time before the moves. */
 const RECENT = '--since 6s'
+/** For each transaction. Above it, the window still has the pause of a move. */
+const HOLD_MS_MAX = 10
 
 /** Shows the tax once the proxies have reported all customers. @param isMoved only when none has a distant owner any more */
 export async function showTax(context: DemoContext, isMoved: boolean): Promise<void> {
@@ -14,10 +16,11 @@ export async function showTax(context: DemoContext, isMoved: boolean): Promise<v
   await untilDone(context, 'the counts of the proxies', async () => {
     const { tenants } = await askCommand<ListTenantTaxResponse>(context, line)
     for (const { country } of CUSTOMERS) {
-      const { usage, flows = [] } = tenants.find(({ tenant }) => tenant === country) ?? {}
+      const { usage, flows = [], lostMs = 0 } = tenants.find(({ tenant }) => tenant === country) ?? {}
       if (!usage?.transactions) throw new Error(`no transaction of ${country} is counted`)
       if (isMoved && flows.some(({ clientRegion, owner }) => clientRegion !== owner))
         throw new Error(`transactions of ${country} still cross regions`)
+      if (isMoved && lostMs > HOLD_MS_MAX * usage.transactions) throw new Error(`${country} was held a moment ago`)
     }
   })
   await showAnswer(context, line)

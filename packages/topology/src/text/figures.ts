@@ -3,9 +3,10 @@ export function counted(count: number | bigint, noun: string, plural = `${noun}s
   return `${count} ${Number(count) === 1 ? noun : plural}`
 }
 
-/** For people: `950 ms`, `7.9 s`, `3.2 min`. */
+/** For people: `950 ms`, `7.9 s`, `3.2 min`, `78.5 h`. */
 export function formatMs(ms: number): string {
   if (ms < 1000) return `${Math.round(ms)} ms`
   if (ms < 120_000) return `${(ms / 1000).toFixed(1)} s`
-  return `${(ms / 60_000).toFixed(1)} min`
+  if (ms < 7_200_000) return `${(ms / 60_000).toFixed(1)} min`
+  return `${(ms / 3_600_000).toFixed(1)} h`
 }
