@@ -11,7 +11,7 @@ export type Condition = Trouble | 'works'
 /** An obstacle may end with SQL, which must stay whole. */
 const CHARS_MAX = 2000
 
-export const NOT_ASKED: Trouble = { state: 'unknown', why: 'its node has not been asked yet' }
+export const NOT_ASKED: Trouble = { state: 'unknown', why: 'its node has not answered yet' }
 const SILENT: Trouble = { state: 'unknown', why: 'its node gives no answer' }
 
 /** What the nodes of a range have told about the copy of each region. */
