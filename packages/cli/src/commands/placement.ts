@@ -74,7 +74,10 @@ export function addPlacement(program: Command): void {
         ],
       )
       for (const pool of pools)
-        if (nodes.some((node) => node.pool === pool && !nodeCan(node, 'load')))
+        if (
+          !withTenants.some((range) => range.pool === pool) &&
+          nodes.some((node) => node.pool === pool && !nodeCan(node, 'load'))
+        )
           terminal.note(`the load of pool ${pool} is not known: its nodes do not tell it`)
     })
   withExamples(command, 'meridian placement explain', 'meridian placement explain cities --json')

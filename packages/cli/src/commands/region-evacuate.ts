@@ -87,7 +87,7 @@ export function addRegionReturn(group: Command): void {
       const context = contextOf(self)
       if (options.dryRun === true) return dryRun(context, { kind: 'return', region })
       const order = { region, verb: 'return', target: undefined } as const
-      await evacuate(context, order, options, `${region} is no longer drained`)
+      await evacuate(context, order, options, `${region} may own ranges again`)
     })
   withExamples(command, 'meridian region return us-east --dry-run', 'meridian region return us-east')
 }

@@ -91,7 +91,9 @@ export function adviceLines(advice: AdviseTenantsResponse, layout: Layout): stri
 }
 
 export const policyLines = (keyspace: string, advice: AdviseTenantsResponse, layout: Layout): string[] => [
-  `tenants of ${keyspace} that move by themselves if their demand lasts:`,
+  advice.withheld === ''
+    ? `tenants of ${keyspace} that move by themselves if their demand lasts:`
+    : `no tenant of ${keyspace} moves by itself now:`,
   ...adviceLines(advice, layout),
 ]
 
@@ -113,11 +115,16 @@ export function savingJson(saving: Saving) {
 export function savingLines(saving: Saving): string[] {
   if (typeof saving === 'string') return [printable(`moved    unknown: ${saving}`)]
   if (saving.move === undefined) return []
-  const { from, to, predictedMs, measuredMs, transactionsAfter } = saving.move
-  const text = (ms: number | undefined): string => (ms === undefined ? 'unknown' : `${ms.toFixed(1)} ms`)
+  const { from, to, predictedMs, measuredMs, transactionsBefore, transactionsAfter } = saving.move
+  const text = (ms: number | undefined): string => (ms === undefined ? 'unknown' : `${ms.toFixed(1)} ms each`)
+  const measured =
+    transactionsAfter === 0
+      ? 'not measured: no transaction is counted since'
+      : `measured ${text(measuredMs)}, by ${counted(transactionsAfter, 'transaction')} since`
   return [
     `moved    ${from} -> ${to}`,
-    `saving   predicted ${text(predictedMs)}, measured ${text(measuredMs)} for each of ${counted(transactionsAfter, 'transaction')} since`,
+    `saving   predicted ${text(predictedMs)}, by ${counted(transactionsBefore, 'transaction')} in the hour before`,
+    `         ${measured}`,
     ...doubtsOf(saving).map((doubt) => `         ${doubt}`),
   ].map(printable)
 }

@@ -9,7 +9,7 @@ const told = (more) => ({
 
 it.each([
   [{}, 'All is well in 1 region. For past losses, see: meridian quarantine list'],
-  [told({ ok: false }), 'Needs attention: no answer from eu.'],
+  [told({ ok: false }), 'Needs attention: no answer from eu. Writes may have stopped there: meridian outage list'],
   [told({ health: { impaired: ['a copy has stopped'] } }), 'Needs attention: problems in eu.'],
   [told({ status: { ...status, global: undefined } }), 'Needs attention: problems in eu.'],
   [told({ status: { ...status, takeoverPause: {} } }), 'Needs attention: takeovers are paused.'],

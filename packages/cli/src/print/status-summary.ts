@@ -15,18 +15,17 @@ export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout):
   )
   const named = (what: string, some: readonly { readonly region: string }[]): string | false =>
     some.length > 0 && `${what} ${some.map(({ region }) => region).join(', ')}`
+  const silent = regions.filter(({ answer }) => !answer.ok)
   const problems = [
-    named(
-      'no answer from',
-      regions.filter(({ answer }) => !answer.ok),
-    ),
+    named('no answer from', silent),
     named('problems in', impaired),
     answers.some(({ status }) => status.takeoverPause !== undefined) && 'takeovers are paused',
     (halts ?? []).length > 0 && 'a rollout has halted',
     tables.length > 0 && 'tables are not copied',
     overdueLines(backups ?? [], wallMs, layout).length > 0 && 'a backup is overdue',
   ].filter((text) => text !== false)
-  if (problems.length > 0) return layout.paint('bad', printable(`Needs attention: ${problems.join('; ')}.`))
+  const hint = silent.length === 0 ? '' : ' Writes may have stopped there: meridian outage list'
+  if (problems.length > 0) return layout.paint('bad', printable(`Needs attention: ${problems.join('; ')}.${hint}`))
   if (answers.length === 0 || [operations, backups, halts, ...answers.map(({ health }) => health)].includes(undefined))
     return layout.paint('bad', 'Not known: a server has answered only in part.')
   return layout.paint(

@@ -63,7 +63,7 @@ export async function postgresLines(
   command: (purpose: string, args: string) => string,
 ): Promise<string[]> {
   const { programs, tables } = postgres
-  const [first, second] = world.regions
+  const [first, ...others] = world.regions
   const { pgpass, password } = secretFiles(world.dataDir)
   const port = first?.database?.proxyPort
   const isCopy = 'fill' in postgres
@@ -79,7 +79,8 @@ export async function postgresLines(
       : []),
     `Connect to tenant ${printable(tenant)} through the proxy of ${first?.id}:`,
     `  PGPASSFILE=${shellWord(pgpass)} ${shellWord(join(programs.bin, 'psql'))} -h 127.0.0.1 -p ${port} -U app ${path}`,
-    command('Move the tenant meanwhile', `tenant move ${path} --to ${second?.id}`),
+    `Clients in other regions use their own proxy: ${others.map(({ id, database }) => `port ${database?.proxyPort} in ${id}`).join(', ')}`,
+    command('Move the tenant meanwhile', `tenant move ${path} --to ${others[0]?.id}`),
   ]
 }
 

@@ -72,7 +72,7 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
       },
     ]
   })
-  if (moves.length === 0) refuse(1, 'no tenant is named: write lines such as 42,eu-west')
+  if (moves.length === 0) refuse(1, 'no tenant is named, so nothing moves. A line is like 42,eu-west')
   const excess = moves[TENANT_ORDERS_MAX]
   if (excess !== undefined) refuse(excess.line, `a job takes at most ${TENANT_ORDERS_MAX} tenants: split the file here`)
   return moves
