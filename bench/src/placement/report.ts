@@ -21,8 +21,8 @@ const STYLE = `${PAGE_STYLE}
 .floor{background:var(--light)}.above{background:var(--meridian)}td.reason{white-space:pre-wrap}code{overflow-wrap:anywhere}`
 const FIGURES = ['round trips', 'commits', 'floor', 'measured', 'above']
 const FLOOR =
-  'The floor is round trips times distance, and the way to a synchronous standby for each commit. ' +
-  'What is above it is the work of the client, the proxy and the database, on this machine.'
+  'The floor is round trips times distance. A commit adds the way to a synchronous standby, and a global write that to the farthest region. ' +
+  'Above the floor are the work of the client, the proxy and the database, and the logins of a command that name no tenant.'
 const BUSY = 'This machine was busy at the start, so the figures are too high.'
 
 const measured = (lines: readonly PlacementLine[]): (Placement & Figures)[] =>

@@ -279,6 +279,10 @@ function addSet(group: Command): void {
       )
       for (const text of warnings) context.terminal.note(`warning: ${text}`)
       if (leaders !== undefined) for (const text of emptyZoneNotes(router.map, leaders)) context.terminal.note(text)
+      if (followDemand !== undefined && place.key !== undefined)
+        context.terminal.note(
+          'this holds for the whole range of that key. To give a tenant its own: meridian shard split',
+        )
       if (changed.size === 0 || dryRun) return
       if ((splitSize ?? splitRequests ?? mergeSize ?? followDemand) !== undefined)
         context.terminal.note(`see what follows from it: meridian explain range ${place.keyspace}/KEY`)

@@ -60,6 +60,14 @@ it('takes the second best region if the best is full', async () => {
   expect((await advised({ a: { ap: 1000 } }, { rooms })).moves).toMatchObject([{ to: 'eu', savingMs: 50 }])
 })
 
+it('says what keeps moving tenants from their best region', async () => {
+  const judge = (_, region) => (region === 'ap' ? { reason: 'home-copy', why: 'it has no copy' } : { copies: [] })
+  expect(await advised({ a: { ap: 1000 }, b: { ap: 900 }, c: { eu: 900 } }, { judge })).toMatchObject({
+    moves: [{ to: 'eu' }, { to: 'eu' }, { to: 'eu' }],
+    warnings: ['2 moving tenants would save more in ap, but it has no copy'],
+  })
+})
+
 it('never takes a gap as zero', async () => {
   const counts = { clear: { eu: 1000 }, close: { eu: 510, us: 490 } }
   expect((await advised(counts)).moves).toHaveLength(2)

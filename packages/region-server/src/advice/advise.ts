@@ -14,6 +14,7 @@ import type { Gain } from './gains.ts'
 /** What a move is taken to cost: a pause, and the time to compare the rows and to make each new copy. */
 const MOVE = { pauseMs: 1000, bytesPerMs: (20 * 2 ** 20) / 1000 }
 const STAYS_MAX = 1000
+const REASONS_MAX = 5
 
 export type Objection = Pick<AdvisedStay, 'reason' | 'why'>
 export type Room = Omit<DatabaseRoom, 'addedBytes'>
@@ -115,12 +116,21 @@ export async function advise(
     }
   })
   const unpriced = tax.tenants.filter(({ predictions }) => predictions.some(({ cost }) => cost === undefined)).length
-  const warnings = [...facts.warnings]
+  const warnings = [...facts.warnings, ...secondBest(candidates.filter((each) => moving.has(each.tax.tenant)))]
   if (unpriced > 0)
     warnings.push(
       `some regions were not compared for ${counted(unpriced, 'tenant')}: a round trip or a commit mode is not known`,
     )
   return { window, moves, stays, staying: staying.length, rooms, unknown, withheld, warnings }
+}
+
+/** What keeps moving tenants from their best region. A few lines at most: the most common reasons. */
+function secondBest(moving: readonly Candidate[]): string[] {
+  const kept = moving.filter(({ objection }) => objection !== undefined && objection.reason !== 'policy')
+  return Array.from(Map.groupBy(kept, ({ best, objection }) => `${best.region}, but ${objection?.why}`))
+    .toSorted(([, a], [, b]) => b.length - a.length)
+    .slice(0, REASONS_MAX)
+    .map(([why, { length }]) => `${counted(length, 'moving tenant')} would save more in ${why}`)
 }
 
 const costMsOf = (bytes: number, copies: readonly string[]): number =>

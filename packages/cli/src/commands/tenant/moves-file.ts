@@ -1,5 +1,5 @@
 import { readConfig } from '@meridian/deploy'
-import type { TenantOrder } from '@meridian/protocol'
+import type { TenantChange, TenantOrder } from '@meridian/protocol'
 import { MeridianError, messageOf, quoted, TENANT_ORDERS_MAX } from '@meridian/topology'
 import { CsvError, parse } from 'csv-parse/sync'
 import { parseTenant } from './tenant-path.ts'
@@ -11,8 +11,12 @@ const TITLE_LINES_MAX = 10
 /** Headings, the best first, as `headingOf` gives them. */
 const TENANT = ['tenant', 'tenantid', 'tenants', 'escapedtenant']
 const REGION = ['to', 'target', 'destination', 'newowner', 'newregion', 'targetregion', 'region', 'owner']
+const REGION_ID = /^[a-z][a-z\d-]*$/
 
-type Move = Pick<TenantOrder, 'tenant' | 'owner' | 'line'>
+export interface Move extends Pick<TenantOrder, 'tenant' | 'owner' | 'line'> {
+  /** The owner for which it was planned. */
+  readonly from?: string
+}
 interface Row {
   readonly cells: readonly string[]
   readonly line: number
@@ -40,6 +44,7 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
   const named = headings.flatMap((cell, at) => (cell === '' ? [] : at))
   const other = (than: number): number => (named.length === 2 ? (named.find((at) => at !== than) ?? -1) : -1)
   const regionAt = columnOf(headings, REGION)
+  const fromAt = columnOf(headings, ['from'])
   const tenantAt = columnOf(headings, TENANT) < 0 ? other(regionAt) : columnOf(headings, TENANT)
   if (tenantAt < 0) refuse(header?.line ?? 1, 'no column has the heading "tenant"')
   if (regionAt < 0 && to === undefined)
@@ -53,10 +58,7 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
   }
   const moves = rows.flatMap(({ cells, line }): Move[] => {
     const [tenant = '', region = ''] = [cells[tenantAt], cells[regionAt]?.trim().toLowerCase()]
-    if (
-      header !== undefined &&
-      (cells.join() === headings.join() || (line < header.line && !/^[a-z][a-z\d-]*$/.test(region)))
-    )
+    if (header !== undefined && (cells.join() === headings.join() || (line < header.line && !REGION_ID.test(region))))
       return []
     if (cells.slice(headings.length).some((cell) => cell !== ''))
       refuse(
@@ -64,8 +66,10 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
         `there are more columns than ${headings.join(', ')}: name them in a header, or put the tenant in quotes`,
       )
     if (region !== '' && to !== undefined && region !== to) refuse(line, `${quoted(region)} differs from --to ${to}`)
+    const from = cells[fromAt]?.toLowerCase() ?? ''
     return [
       {
+        ...(REGION_ID.test(from) && { from }),
         tenant: tenantOf(tenant, line),
         owner: region || (to ?? refuse(line, `${quoted(tenant)} has no region: add one, or use --to`)),
         line,
@@ -76,6 +80,17 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
   const excess = moves[TENANT_ORDERS_MAX]
   if (excess !== undefined) refuse(excess.line, `a job takes at most ${TENANT_ORDERS_MAX} tenants: split the file here`)
   return moves
+}
+
+/** An old plan must not undo a later decision. @throws MeridianError CONFIG_INVALID with the line */
+export function refuseOutdated(moves: readonly Move[], changes: readonly TenantChange[], file: string): void {
+  const planned = new Map(moves.map((move) => [move.tenant, move]))
+  for (const { tenant, from: now, to } of changes) {
+    const { from = now?.owner, line } = planned.get(tenant) ?? {}
+    if (now === undefined || now.owner === from || now.owner === to?.owner) continue
+    const what = `${quoted(tenant)} has moved from ${from} to ${now.owner} since this plan. Make a new one, or empty its column "from"`
+    throw new MeridianError('CONFIG_INVALID', `${file}:${line} ${what}`, { details: { file } })
+  }
 }
 
 const headingOf = (cell: string): string => cell.toLowerCase().replace(/[\s_-]/g, '')

@@ -20,6 +20,7 @@ import { requester } from '../../requester.ts'
 import { regionList } from '../../standby-options.ts'
 import { untilDone } from '../ops-wait.ts'
 import { callOptions } from '../range-results.ts'
+import type { Move } from './moves-file.ts'
 import { parseTenantPath, tenantIn } from './tenant-path.ts'
 import type { TenantPath } from './tenant-path.ts'
 
@@ -71,12 +72,28 @@ export function addTenantMove(group: Command): void {
       const { to, fromFile } = options
       if (fromFile !== undefined && path.tenant !== undefined)
         misused(`with --from-file, name only the keyspace: ${path.keyspace}`)
-      const moves =
-        fromFile === undefined
-          ? [{ tenant: tenantIn(path), owner: to ?? misused('name the new owner: --to REGION'), line: 0 }]
-          : await (await import('./moves-file.ts')).readMoves(fromFile, to)
-      const orders = moves.map((move) => ({ ...move, standbys: orderedList(options.standbys), residency: [] }))
-      await place(contextOf(self), path.keyspace, orders, options)
+      const context = contextOf(self)
+      const ordersOf = (moves: readonly Move[]): TenantOrder[] =>
+        moves.map(({ tenant, owner, line }) => ({
+          tenant,
+          owner,
+          line,
+          standbys: orderedList(options.standbys),
+          residency: [],
+        }))
+      if (fromFile === undefined) {
+        const move = { tenant: tenantIn(path), owner: to ?? misused('name the new owner: --to REGION'), line: 0 }
+        return place(context, path.keyspace, ordersOf([move]), options)
+      }
+      const { readMoves, refuseOutdated } = await import('./moves-file.ts')
+      const moves = await readMoves(fromFile, to)
+      if (moves.some(({ from }) => from !== undefined)) {
+        await using connection = await connect(context, { need: 'nothing' })
+        // The real call tells of any other refusal, or finds its earlier job.
+        const plan = await sendOrders(context, connection.client, path.keyspace, ordersOf(moves)).catch(() => undefined)
+        refuseOutdated(moves, plan?.changes ?? [], fromFile)
+      }
+      return place(context, path.keyspace, ordersOf(moves), options)
     },
   )
   withExamples(
