@@ -17,7 +17,7 @@ import {
   regionLeaseKey,
   timeOf,
 } from '@meridian/topology'
-import type { Key, KeyRange, RangeDescriptor, RegionId } from '@meridian/topology'
+import type { AuditRecord, Key, KeyRange, RangeDescriptor, RegionId } from '@meridian/topology'
 import { databasesOf } from '../home/database-tables.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { spanOf } from '../residency/find-copies.ts'
@@ -186,6 +186,10 @@ async function waitedThere(
   })
 }
 
+/** A region that was cut off may not have seen that it was silent. Then its record changes only the term. */
+export const isReturn = ({ changes }: AuditRecord, region: RegionId): boolean =>
+  changes.some(({ key, about, after }) => key === regionLeaseKey(region) && { ...about, ...after }['status'] === 'live')
+
 /** When the region had its lease again. Only the audit log has that. */
 async function returnOf(
   { audit }: ServerParts,
@@ -197,8 +201,7 @@ async function returnOf(
     signal.throwIfAborted()
     if (!text.includes(leaseKey)) continue
     const { record } = parseAuditLine(text)
-    const isReturn = record.changes.some(({ key, after }) => key === leaseKey && after?.['status'] === 'live')
-    if (isReturn && timeOf(record) > sinceWallMs) return timeOf(record)
+    if (isReturn(record, region) && timeOf(record) > sinceWallMs) return timeOf(record)
   }
   return undefined
 }
