@@ -58,9 +58,12 @@ export async function runTenantList(options: ShopOptions & { readonly tenants: n
 /** Runs `meridian console`. @returns its link */
 async function startConsole({ binaries }: ShopOptions, shop: Shop, open: AsyncDisposableStack): Promise<string> {
   const args = [binaries.main, '--data', shop.cluster.world.dataDir, 'console', '--json']
-  const command = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
+  const command = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] })
+  command.stderr.pipe(process.stderr)
   const ended = once(command, 'exit')
   open.defer(async () => {
+    // It tells of its end as of an error.
+    command.stderr.unpipe()
     command.kill()
     await ended
   })

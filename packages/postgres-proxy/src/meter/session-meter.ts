@@ -22,6 +22,13 @@ class Waits {
   standbyMs = 0
   globalMs = 0
   holdMs = 0
+
+  /** Cheaper than a new one, whose times each take an allocation. */
+  clear(): void {
+    this.transactions = this.roundTrips = this.switchRoundTrips = this.tenantChanges = this.commits = 0
+    this.globalWrites = this.globalRoundTrips = this.globalEarlyRoundTrips = 0
+    this.waitedMs = this.distanceMs = this.standbyMs = this.globalMs = this.holdMs = 0
+  }
 }
 
 /**
@@ -32,8 +39,8 @@ class Waits {
 export interface ProxyMeter {
   /** Of the proxy. */
   readonly region: string
-  /** @param tenant undefined: the session has none @param owner a region */
-  count(tenant: Key | undefined, owner: string, waits: Readonly<Waits>): void
+  /** @param tenant undefined: the session has none @param owner a region @param waits valid only during the call */
+  count(tenant: Key | undefined, owner: string, waits: Readonly<Omit<Waits, 'clear'>>): void
 }
 
 /** For whom a client waits. */
@@ -54,7 +61,7 @@ export class SessionMeter {
   #login: Login | undefined
   #waiting: Waiting = 'nobody'
   #sinceMs = 0
-  #waits = new Waits()
+  readonly #waits = new Waits()
   #hasWritten = false
   #isUndone = false
   /** A commit is among the answers of the present round trip. */
@@ -91,7 +98,7 @@ export class SessionMeter {
     if (type === SERVER.commandComplete) {
       this.#isUndone = detail === 'ROLLBACK'
       if (detail === 'COMMIT') this.#commit()
-      else this.#hasWritten ||= WROTE_ROWS.test(detail)
+      else if (detail[0] !== 'S') this.#hasWritten ||= WROTE_ROWS.test(detail)
     } else if (type === SERVER.error) this.#isUndone = true
     else if (type === SERVER.ready && detail === 'I') {
       this.#waits.transactions++
@@ -157,9 +164,9 @@ export class SessionMeter {
     this.#lastTenant = tenant
     this.#lastOwner = (globalAt ?? this.#link).region
     this.#wasLedHome = globalAt !== undefined && globalAt !== this.#link
-    this.#waits = new Waits()
     this.#globalAt = this.#replay = undefined
     this.#meter.count(tenant, this.#lastOwner, waits)
+    waits.clear()
   }
 
   #commit(): void {
