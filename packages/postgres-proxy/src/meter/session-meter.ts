@@ -1,4 +1,5 @@
-import { systemClock } from '@meridian/loop'
+// The global of that name is a getter, which costs half as much again as the clock.
+import { performance } from 'node:perf_hooks'
 import type { Key } from '@meridian/topology'
 import { SERVER } from '../wire/messages.ts'
 import type { Link } from './link.ts'
@@ -178,9 +179,9 @@ export class SessionMeter {
   }
 
   #lap(): number {
-    const [sinceMs, nowMs] = [this.#sinceMs, systemClock.nowMs()]
-    this.#sinceMs = nowMs
-    return nowMs - sinceMs
+    const sinceMs = this.#sinceMs
+    this.#sinceMs = performance.now()
+    return this.#sinceMs - sinceMs
   }
 
   #endWait(): void {
