@@ -40,8 +40,8 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
     if (name === 'start' || name === 'router') return speedFigures(name, texts.get(name))
     if (['api', 'contention', 'definitions', 'map', 'region', 'idle', 'console', 'postgres'].includes(name))
       return speedFigures(name, texts.get(name))
-    if (name === 'postgres-schema' || name === 'postgres-global')
-      return speedFigures(name.replace('-', ' --only '), texts.get(name))
+    if (name.startsWith('postgres-'))
+      return speedFigures(name.replace('-', ' --only ').replace('tax-', 'tax,'), texts.get(name))
     return resultsBlock(name, texts.get(name))
   }
   for (const page of PAGES) rendered.set(page, withBlocks(await readFile(page, 'utf8'), blockOf))
