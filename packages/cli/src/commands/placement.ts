@@ -73,12 +73,12 @@ export function addPlacement(program: Command): void {
           ...tenants.flatMap(({ name, advice }) => policyLines(name, advice, terminal.layout)),
         ],
       )
-      for (const pool of pools)
-        if (
-          !withTenants.some((range) => range.pool === pool) &&
-          nodes.some((node) => node.pool === pool && !nodeCan(node, 'load'))
-        )
-          terminal.note(`the load of pool ${pool} is not known: its nodes do not tell it`)
+      for (const pool of pools) {
+        if (!nodes.some((node) => node.pool === pool && !nodeCan(node, 'load'))) continue
+        const hasTenants = withTenants.some((range) => range.pool === pool)
+        const why = hasTenants ? 'tenants do not need it, because their proxies count' : 'its nodes do not tell it'
+        terminal.note(`the load of pool ${pool} is not known: ${why}`)
+      }
     })
   withExamples(command, 'meridian placement explain', 'meridian placement explain cities --json')
 }
