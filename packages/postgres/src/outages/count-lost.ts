@@ -46,7 +46,7 @@ export async function countLost(
     () =>
       rows<{ before: number; after: number; tenant: string | null; ids: string[] }>(
         db,
-        `select generation::float8 as before, superseded_by::float8 as after, tenant, array_agg(id) as ids
+        `select generation::float8 as before, superseded_by::float8 as after, tenant, array_agg(distinct id) as ids
          from (select ${COLUMNS} from (${LOST_TENANTS}) lost union select ${COLUMNS} from meridian.lost_dropped) every
          group by 1, 2, 3`,
       ),

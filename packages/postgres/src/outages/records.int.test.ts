@@ -31,11 +31,12 @@ it('remembers the first opening after a takeover, and counts what it lost for ea
   const { taken } = await listTakenKeys(db, facts, { keyspace: 'shop', fromWallMs: 0, untilWallMs: undefined })
   expect(taken).toMatchObject([{ generation: 3n, node: 'old', markWallMs: 5 }])
 
+  let committedMs = Date.now()
   const lose = (generation: number, id: string, ...tenants: string[]) =>
     db.query(
       `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, document, statements)
        values ('1.0', $1::int, $1::int + 1, $2, $3, $4, '')`,
-      [generation, id, Date.now(), JSON.stringify({ changes: tenants.map((tenant) => ({ tenant })) })],
+      [generation, id, committedMs++, JSON.stringify({ changes: tenants.map((tenant) => ({ tenant })) })],
     )
   const count = (first = '0') =>
     countLost(db, local, { keyspace: 'shop', taken, from: Buffer.from(keyBytes(from(first).start)), limit: 1 })
