@@ -14,7 +14,7 @@ import type { World, WorldRegion } from '@meridian/lab'
 import { systemClock } from '@meridian/loop'
 import { parseAddress, value, withDatabase } from '@meridian/postgres'
 import { TenantTaxServiceDefinition } from '@meridian/protocol'
-import { USAGE_EVERY_MS, USAGE_KEPT_MS } from '@meridian/tax'
+import { sumOfFlows, USAGE_EVERY_MS, USAGE_KEPT_MS } from '@meridian/tax'
 import type { Flow } from '@meridian/tax'
 import { EMPTY_KEY, operationId, regionId } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
@@ -98,15 +98,14 @@ export class PlacementLab {
     const { clock, signal } = this.#waiting
     const calls = this.#client.calls.of(TenantTaxServiceDefinition, { signal })
     const read = () => calls.getTraffic({ keyspace: this.#keyspace, sinceMs: USAGE_KEPT_MS })
-    const count = (flows: readonly Flow[]): number =>
-      flows.reduce((sum, { usage }) => sum + (usage?.transactions ?? 0), 0)
     return untilDone(this.#waiting, 'the counts of the proxies', async () => {
       const before = await read()
       await clock.sleep(QUIET_MS, signal)
       const { traffic, unknown } = await read()
       const gap = unknown.find(({ ongoing }) => ongoing)
       if (gap !== undefined) throw new Error(`${gap.region}: ${gap.reason}`)
-      if (count(traffic) !== count(before.traffic)) throw new Error('a client still runs')
+      if (sumOfFlows(traffic).transactions !== sumOfFlows(before.traffic).transactions)
+        throw new Error('a client still runs')
       return traffic
     })
   }

@@ -1,5 +1,6 @@
 import { FROZEN_PHASES } from '@meridian/cli'
 import type { Operation } from '@meridian/protocol'
+import { getOrInsert } from '@meridian/topology'
 
 type Seen = Pick<Operation, 'operation' | 'kind' | 'phase' | 'ended' | 'keyspace' | 'rangeId'>
 
@@ -44,9 +45,9 @@ export class Freezes {
     for (const { keyspace, rangeId, isFrozen, longestMs } of this.#transfers.values()) {
       const ms = isFrozen ? null : longestMs
       if (ms === undefined) continue
-      const ranges = keyspaces.get(keyspace) ?? new Map<number, number | null>()
+      const ranges = getOrInsert(keyspaces, keyspace, () => new Map<number, number | null>())
       const before = ranges.get(rangeId)
-      keyspaces.set(keyspace, ranges.set(rangeId, ms === null || before === null ? null : Math.max(ms, before ?? 0)))
+      ranges.set(rangeId, ms === null || before === null ? null : Math.max(ms, before ?? 0))
     }
     return keyspaces
   }

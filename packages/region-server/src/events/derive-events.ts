@@ -72,7 +72,7 @@ function eventsOf(change: AuditChange, record: AuditRecord, leases: Map<string, 
 }
 
 /** The record as it is after the change, as far as the log tells. */
-const fieldsOf = ({ about, after }: AuditChange): AuditFields => ({ ...about, ...after })
+export const fieldsOf = ({ about, after }: AuditChange): AuditFields => ({ ...about, ...after })
 const numberOf = (text: string | undefined): number | undefined => (text === undefined ? undefined : Number(text))
 
 function leaseEvents(region: string, change: AuditChange, record: AuditRecord, leases: Map<string, string>): Derived[] {

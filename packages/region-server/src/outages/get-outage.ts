@@ -8,7 +8,7 @@ import {
   homeTenant,
   invalidField,
   keyBytes,
-  keyOfBytes,
+  keyOfHex,
   keyOfTenant,
   mayHold,
   MeridianError,
@@ -45,7 +45,7 @@ export async function getOutage(
     throw invalidField('only', 'only: stopped, stayed, lost or nothing')
   const size = chosenUpTo('pageSize', request.pageSize, 100, 1000)
   const [hex = ''] = readPageToken(request.pageToken, /^outage ((?:[0-9a-f]{2})+)$/) ?? []
-  const from = keyOfBytes(Buffer.from(hex, 'hex'))
+  const from = keyOfHex(hex)
   const outage = outagesOf(server, of.keyspace, region).find((each) => term === 0 || each.term === term)
   if (outage === undefined)
     throw new MeridianError('OPERATION_UNKNOWN', `no such outage of ${region} is known: see meridian outage list`)

@@ -18,6 +18,7 @@ import {
   timeOf,
 } from '@meridian/topology'
 import type { AuditRecord, Key, KeyRange, RangeDescriptor, RegionId } from '@meridian/topology'
+import { fieldsOf } from '../events/derive-events.ts'
 import { databasesOf } from '../home/database-tables.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { spanOf } from '../residency/find-copies.ts'
@@ -188,7 +189,7 @@ async function waitedThere(
 
 /** A region that was cut off may not have seen that it was silent. Then its record changes only the term. */
 export const isReturn = ({ changes }: AuditRecord, region: RegionId): boolean =>
-  changes.some(({ key, about, after }) => key === regionLeaseKey(region) && { ...about, ...after }['status'] === 'live')
+  changes.some((change) => change.key === regionLeaseKey(region) && fieldsOf(change)['status'] === 'live')
 
 /** When the region had its lease again. Only the audit log has that. */
 async function returnOf(
