@@ -11,7 +11,7 @@ import { readOverview } from '../observe.ts'
 import type { Peer } from '../peers.ts'
 import { copiesOn } from '../plan/copy-index.ts'
 import type { Session } from '../session.ts'
-import { isAheadOf, isSound, markOf, subscriptionOf } from '../state-queries.ts'
+import { isAheadOf, isSound, markOf, stillKnows, subscriptionOf } from '../state-queries.ts'
 import { UNFENCED } from '../state.ts'
 import type { DatabaseState, Overview, Stream, StreamCopy } from '../state.ts'
 import { durably } from '../steps/context.ts'
@@ -75,10 +75,13 @@ function workerOf(local: Overview, stream: string): string {
  * Marks show no hole that lies between two of them. But whatever makes one, another reader of the slot, a skipped transaction
  * or a changed publication, also changes this. Undefined: the rows cannot be compared now.
  */
-function sourceOf(local: Overview, stream: Stream, owner: Overview | string | undefined): string | undefined {
+export function sourceOf(local: Overview, stream: Stream, owner: Overview | string | undefined): string | undefined {
   const { node, columns } = local
   if (typeof owner !== 'object' || formOf(owner) !== formOf(local) || columns === UNFENCED || node === null)
     return undefined
+  // A restored owner lacks rows. That difference would bar the one copy that has them from taking over.
+  const mark = markOf(local, stream.name)
+  if (mark && owner.standing !== 'resumed' && stillKnows(owner, mark) !== true) return undefined
   const publication = owner.publications.find(({ name, current }) => current && name === publicationOf(stream, node))
   if (publication === undefined || !isSound(local, stream.name) || !subscriptionOf(local, stream.name)?.running)
     return undefined
@@ -276,7 +279,7 @@ export class Comparer {
     )
     const [theirs, ours] = await Promise.all([readOverview(owner), session.observe()])
     if (sourceOf(ours, stream, theirs) !== source || formOf(ours) !== form)
-      throw new MeridianError('UNAVAILABLE', 'the stream began anew meanwhile')
+      throw new MeridianError('UNAVAILABLE', 'the stream or its source began anew meanwhile')
     for (const [copy, difference] of differences) if (isCurrent(copy)) answers.set(copy, difference)
     await session.forSteps.use((db) =>
       durably(db, async () => {
