@@ -2,8 +2,7 @@ import { randomUUID } from 'node:crypto'
 import type { Clock } from '@meridian/loop'
 import type { ProxyMeter, ServedKeyspace } from '@meridian/postgres-proxy'
 import type { ReportUsageRequest, UsageRow } from '@meridian/protocol'
-import { USAGE_EVERY_MS, UsageTable } from '@meridian/tax'
-import type { Usage } from '@meridian/tax'
+import { countsOf, USAGE_EVERY_MS, UsageTable } from '@meridian/tax'
 import { isMeridianError, tenantAtOrAbove } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 
@@ -58,8 +57,8 @@ export class UsageReporter implements ProxyMeter {
     )
   }
 
-  count(tenant: Key | undefined, owner: string, waits: Readonly<Usage>): void {
-    this.#table.addUsage(tenant, owner, waits)
+  count(...[tenant, owner, waits]: Parameters<ProxyMeter['count']>): void {
+    this.#table.add(tenant, owner, countsOf(waits))
   }
 
   /** Why no server has taken a report for half a minute. */

@@ -1,6 +1,3 @@
-import { addUsage, countsOf } from './usage.ts'
-import type { Usage } from './usage.ts'
-
 /** Rows of one table. With their names, they fit into one message. */
 const USAGE_ROWS_MAX = 20_000
 const NAME_CHARS_MAX = 1_000_000
@@ -67,13 +64,6 @@ export class UsageTable {
   add(tenant: string | undefined, owner: string, counts: readonly number[]): void {
     this.#add(tenant, owner, counts)
     if (this.#size >= 2 * USAGE_ROWS_MAX) this.cut()
-  }
-
-  /** As `add`. It allocates nothing for a tenant that the table has with this owner. */
-  addUsage(tenant: string | undefined, owner: string, usage: Readonly<Usage>): void {
-    const entry = this.#entries.get(tenant)
-    if (entry?.owner === owner) addUsage(entry.counts, usage)
-    else this.add(tenant, owner, countsOf(usage))
   }
 
   /** It does not cut: which tenants are the largest shows only after the last table. */

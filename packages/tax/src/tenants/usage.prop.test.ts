@@ -11,9 +11,6 @@ const waitedIn = (rows: readonly UsageRow[]): number => rows.reduce((sum, row) =
 it('has the same order of counts in both directions', () => {
   const counts = countsOf(usageOf()).map((_, at) => at + 1)
   expect(countsOf(usageOf(counts))).toEqual(counts)
-  const table = new UsageTable()
-  for (const owner of ['us', 'eu', 'us']) table.addUsage('a', owner, usageOf(counts))
-  expect(table.rows().map((row) => row.counts)).toEqual([counts.map((count) => 2 * count), counts])
 })
 
 it('keeps sums exact through cuts, merges and messages, and a tenant exact unless it says otherwise', () => {

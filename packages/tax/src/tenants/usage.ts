@@ -56,23 +56,6 @@ export function sumOfFlows(flows: readonly Pick<Flow, 'usage'>[]): Usage {
   return sum
 }
 
-/** As a sum with `countsOf(usage)`, without making that list: a proxy does this for each transaction. */
-export function addUsage(counts: number[], usage: Readonly<Usage>): void {
-  counts[0] = (counts[0] ?? 0) + usage.transactions
-  counts[1] = (counts[1] ?? 0) + usage.roundTrips
-  counts[2] = (counts[2] ?? 0) + usage.switchRoundTrips
-  counts[3] = (counts[3] ?? 0) + usage.tenantChanges
-  counts[4] = (counts[4] ?? 0) + usage.commits
-  counts[5] = (counts[5] ?? 0) + usage.globalWrites
-  counts[6] = (counts[6] ?? 0) + usage.globalRoundTrips
-  counts[7] = (counts[7] ?? 0) + usage.globalEarlyRoundTrips
-  counts[8] = (counts[8] ?? 0) + usage.waitedMs
-  counts[9] = (counts[9] ?? 0) + usage.distanceMs
-  counts[10] = (counts[10] ?? 0) + usage.standbyMs
-  counts[11] = (counts[11] ?? 0) + usage.globalMs
-  counts[12] = (counts[12] ?? 0) + usage.holdMs
-}
-
 /** @internal */
 export const lostMsOf = ({ distanceMs, standbyMs, globalMs, holdMs }: Usage): number =>
   distanceMs + standbyMs + globalMs + holdMs
