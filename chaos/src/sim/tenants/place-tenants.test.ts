@@ -143,6 +143,14 @@ test('wrong orders are refused by line, and nothing moves', async () => {
   expect([world.ranges.length, world.server().globalView.jobs.size]).toEqual([1, 0])
 })
 
+test('an order of a plan is refused once a third region has its tenant', async () => {
+  const { a, b, c, begin, end } = await shop(6)
+  const planned = { tenant: 'FR', owner: b, from: a }
+  expect(await end(await begin([{ ...planned, owner: c }]))).toMatch(/^done/)
+  await expect(begin([planned])).rejects.toThrow(`"FR" has moved from "${a}" to ${c} since this plan`)
+  await begin([{ ...planned, owner: c }])
+})
+
 test('the repeat of a failed move gives up no standby for a broken copy', async () => {
   const { a, b, c, begin, end, regions, stall } = await shop(7)
   stall('FR')

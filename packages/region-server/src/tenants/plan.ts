@@ -66,6 +66,11 @@ export function planGoals(
     const wish = wishOf(server, order)
     const goal = goalOf(type, { tenant, from: placementOf(range), to: place(range, wish) })
     checkGoal(server, range, goal, busy.get(key))
+    // An old plan must not undo a later decision.
+    if (order.from && ![order.from, goal.to.owner].includes(range.owner))
+      refuse(
+        `${quoted(tenant)} has moved from ${quoted(order.from)} to ${range.owner} since this plan. Make a new one, or empty its "from"`,
+      )
     return samePlacement(goal.from, goal.to) && (wish.residency ?? []).length === 0 ? [] : [goal]
   }
   const refused: { error: MeridianError; text: string; at: number }[] = []

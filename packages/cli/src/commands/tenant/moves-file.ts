@@ -1,5 +1,5 @@
 import { readConfig } from '@meridian/deploy'
-import type { TenantChange, TenantOrder } from '@meridian/protocol'
+import type { TenantOrder } from '@meridian/protocol'
 import { MeridianError, messageOf, quoted, TENANT_ORDERS_MAX } from '@meridian/topology'
 import { CsvError, parse } from 'csv-parse/sync'
 import { parseTenant } from './tenant-path.ts'
@@ -13,10 +13,7 @@ const TENANT = ['tenant', 'tenantid', 'tenants', 'escapedtenant']
 const REGION = ['to', 'target', 'destination', 'newowner', 'newregion', 'targetregion', 'region', 'owner']
 const REGION_ID = /^[a-z][a-z\d-]*$/
 
-export interface Move extends Pick<TenantOrder, 'tenant' | 'owner' | 'line'> {
-  /** The owner for which it was planned. */
-  readonly from?: string
-}
+export type Move = Pick<TenantOrder, 'tenant' | 'owner' | 'line' | 'from'>
 interface Row {
   readonly cells: readonly string[]
   readonly line: number
@@ -80,17 +77,6 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
   const excess = moves[TENANT_ORDERS_MAX]
   if (excess !== undefined) refuse(excess.line, `a job takes at most ${TENANT_ORDERS_MAX} tenants: split the file here`)
   return moves
-}
-
-/** An old plan must not undo a later decision. @throws MeridianError CONFIG_INVALID with the line */
-export function refuseOutdated(moves: readonly Move[], changes: readonly TenantChange[], file: string): void {
-  const planned = new Map(moves.map((move) => [move.tenant, move]))
-  for (const { tenant, from: now, to } of changes) {
-    const { from = now?.owner, line } = planned.get(tenant) ?? {}
-    if (now === undefined || now.owner === from || now.owner === to?.owner) continue
-    const what = `${quoted(tenant)} has moved from ${from} to ${now.owner} since this plan. Make a new one, or empty its column "from"`
-    throw new MeridianError('CONFIG_INVALID', `${file}:${line} ${what}`, { details: { file } })
-  }
 }
 
 const headingOf = (cell: string): string => cell.toLowerCase().replace(/[\s_-]/g, '')

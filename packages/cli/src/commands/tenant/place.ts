@@ -74,26 +74,13 @@ export function addTenantMove(group: Command): void {
         misused(`with --from-file, name only the keyspace: ${path.keyspace}`)
       const context = contextOf(self)
       const ordersOf = (moves: readonly Move[]): TenantOrder[] =>
-        moves.map(({ tenant, owner, line }) => ({
-          tenant,
-          owner,
-          line,
-          standbys: orderedList(options.standbys),
-          residency: [],
-        }))
+        moves.map((move) => ({ ...move, standbys: orderedList(options.standbys), residency: [] }))
       if (fromFile === undefined) {
         const move = { tenant: tenantIn(path), owner: to ?? misused('name the new owner: --to REGION'), line: 0 }
         return place(context, path.keyspace, ordersOf([move]), options)
       }
-      const { readMoves, refuseOutdated } = await import('./moves-file.ts')
-      const moves = await readMoves(fromFile, to)
-      if (moves.some(({ from }) => from !== undefined)) {
-        await using connection = await connect(context, { need: 'nothing' })
-        // The real call tells of any other refusal, or finds its earlier job.
-        const plan = await sendOrders(context, connection.client, path.keyspace, ordersOf(moves)).catch(() => undefined)
-        refuseOutdated(moves, plan?.changes ?? [], fromFile)
-      }
-      return place(context, path.keyspace, ordersOf(moves), options)
+      const { readMoves } = await import('./moves-file.ts')
+      return place(context, path.keyspace, ordersOf(await readMoves(fromFile, to)), options)
     },
   )
   withExamples(

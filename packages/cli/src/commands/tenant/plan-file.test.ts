@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { parseMoves, refuseOutdated } from './moves-file.ts'
+import { parseMoves } from './moves-file.ts'
 import { planFile } from './plan-file.ts'
 
 const MOVE = { from: 'us', to: 'eu', savingMs: 70, dailySavingMs: 9000, bytes: 10, copies: [], estimated: false }
@@ -48,12 +48,9 @@ it('is read back as it was meant', () => {
   fc.assert(property, { seed: 48, numRuns: 500 })
 })
 
-it('is refused once a tenant has moved elsewhere', () => {
-  const check = (text: string, owner: string) => () =>
-    refuseOutdated(parseMoves(text, 'plan.csv'), [{ tenant: 'b', from: { owner }, to: { owner: 'eu' } }], 'plan.csv')
-  expect(check(fileOf(['a', 'b']), 'ap')).toThrow(/^plan.csv:3 "b" has moved from us to ap/)
-  for (const owner of ['us', 'eu']) expect(check(fileOf(['a', 'b']), owner)).not.toThrow()
-  expect(check('tenant,to,from\nb,eu,\n', 'ap')).not.toThrow()
+it('has the owner for which each move was planned, unless that cell was emptied', () => {
+  expect(parseMoves(fileOf(['a']), 'plan.csv')).toMatchObject([{ from: 'us' }])
+  expect(parseMoves('tenant,to,from\nb,eu,\n', 'plan.csv')).toEqual([{ tenant: 'b', owner: 'eu', line: 2 }])
 })
 
 it('names the line of a wrong escape', () => {

@@ -106,6 +106,8 @@ export interface TenantOrder {
   residency: string[];
   /** Its line in the caller's file, for refusals. 0: they name its index. */
   line: number;
+  /** The owner when this was planned. The order is refused if a third region has the tenant by now. */
+  from?: string | undefined;
 }
 
 export interface PlaceTenantsResponse {
@@ -1009,7 +1011,7 @@ export const PlaceTenantsRequest: MessageFns<PlaceTenantsRequest> = {
 };
 
 function createBaseTenantOrder(): TenantOrder {
-  return { tenant: "", owner: "", standbys: [], residency: [], line: 0 };
+  return { tenant: "", owner: "", standbys: [], residency: [], line: 0, from: undefined };
 }
 
 export const TenantOrder: MessageFns<TenantOrder> = {
@@ -1028,6 +1030,9 @@ export const TenantOrder: MessageFns<TenantOrder> = {
     }
     if (message.line !== 0) {
       writer.uint32(40).uint32(message.line);
+    }
+    if (message.from !== undefined) {
+      writer.uint32(50).string(message.from);
     }
     return writer;
   },
@@ -1083,6 +1088,14 @@ export const TenantOrder: MessageFns<TenantOrder> = {
             }
 
             message.line = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.from = reader.string();
             continue;
           }
         }
