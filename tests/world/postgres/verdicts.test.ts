@@ -113,8 +113,10 @@ describe('and the server has just started', () => {
   })
   walkAll('restarted')
 
-  it('status names a dead NATS', async () => {
+  it('status names a dead NATS, and the dead voter', async () => {
     await scene.cluster.kill('us-east/nats')
-    expect(await walk('restarted', [['status', ['NATS does not answer']]], scene.command, 1)).toEqual([])
+    expect(
+      await walk('restarted', [['status', ['NATS does not answer', 'etcd is down at ap-southeast']]], scene.command, 1),
+    ).toEqual([])
   })
 })

@@ -1,6 +1,12 @@
 import type { Command } from 'commander'
-import type { BackupPlace, Operation, Problem } from '@meridian/protocol'
-import { ERROR_TABLE, EXIT_CODES, JobServiceDefinition, ViewServiceDefinition } from '@meridian/protocol'
+import type { BackupPlace, GetStatusResponse, Operation, Problem } from '@meridian/protocol'
+import {
+  ERROR_TABLE,
+  EXIT_CODES,
+  JobServiceDefinition,
+  RegionServiceDefinition,
+  ViewServiceDefinition,
+} from '@meridian/protocol'
 import { isMeridianError } from '@meridian/topology'
 import { regionsToAsk } from '../asked-regions.ts'
 import type { AskedRegion } from '../asked-regions.ts'
@@ -105,12 +111,26 @@ async function answerOf(context: CommandContext, asked: AskedRegion): Promise<Re
       ]),
     )
     const health = regions.find((each) => each.region === status.region)
-    return { region, displayName, answer: { ok: true, status, health } }
+    return { region, displayName, answer: { ok: true, status, health, membersDown: await membersDown(asked, status) } }
   } catch (error) {
     context.signal.throwIfAborted()
     if (!isMeridianError(error)) throw error
     return { region, displayName, answer: { ok: false, code: error.code, message: error.message } }
   }
+}
+
+/** A tier that has given no status is not asked again. Undefined as for `backupPlaces`. */
+function membersDown(asked: AskedRegion, status: GetStatusResponse): Promise<string[] | undefined> {
+  const lists = [false, true]
+    .filter((regional) => (regional ? status.regional : status.global)?.error === '')
+    .map((regional) =>
+      asked.ask(({ calls }, from, call) => calls.of(RegionServiceDefinition, call, from).listMembers({ regional })),
+    )
+  return Promise.all(lists).then(
+    (told) =>
+      told.flatMap(({ members }) => members.flatMap(({ name, peerUrl, works }) => (works ? [] : name || peerUrl))),
+    () => undefined,
+  )
 }
 
 function conclude(context: CommandContext, regions: readonly RegionStatus[]): void {

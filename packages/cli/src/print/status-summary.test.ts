@@ -4,7 +4,7 @@ import { summaryLine } from './status-summary.ts'
 
 const status = { global: { error: '' }, regional: { error: '' }, failingDuties: [], unreadable: [] }
 const told = (more) => ({
-  regions: [{ region: 'eu', answer: { ok: true, status, health: { impaired: [] }, ...more } }],
+  regions: [{ region: 'eu', answer: { ok: true, status, health: { impaired: [] }, membersDown: [], ...more } }],
 })
 
 it.each([
@@ -13,6 +13,8 @@ it.each([
   [told({ health: { impaired: ['a copy has stopped'] } }), 'Needs attention: problems in eu.'],
   [told({ status: { ...status, global: undefined } }), 'Needs attention: problems in eu.'],
   [told({ status: { ...status, takeoverPause: {} } }), 'Needs attention: takeovers are paused.'],
+  [told({ membersDown: ['eu-2'] }), 'Needs attention: etcd is down at eu-2.'],
+  [told({ membersDown: undefined }), 'Not known: a server has answered only in part.'],
   [{ halts: ['shop'] }, 'Needs attention: a rollout has halted.'],
   [told({ health: undefined }), 'Not known: a server has answered only in part.'],
   [{ halts: undefined }, 'Not known: a server has answered only in part.'],

@@ -16,9 +16,11 @@ export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout):
   const named = (what: string, some: readonly { readonly region: string }[]): string | false =>
     some.length > 0 && `${what} ${some.map(({ region }) => region).join(', ')}`
   const silent = regions.filter(({ answer }) => !answer.ok)
+  const down = new Set(answers.flatMap(({ membersDown = [] }) => membersDown))
   const problems = [
     named('no answer from', silent),
     named('problems in', impaired),
+    down.size > 0 && `etcd is down at ${[...down].join(', ')}`,
     answers.some(({ status }) => status.takeoverPause !== undefined) && 'takeovers are paused',
     (halts ?? []).length > 0 && 'a rollout has halted',
     tables.length > 0 && 'tables are not copied',
@@ -26,7 +28,8 @@ export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout):
   ].filter((text) => text !== false)
   const hint = silent.length === 0 ? '' : ' Writes may have stopped there: meridian outage list'
   if (problems.length > 0) return layout.paint('bad', printable(`Needs attention: ${problems.join('; ')}.${hint}`))
-  if (answers.length === 0 || [operations, backups, halts, ...answers.map(({ health }) => health)].includes(undefined))
+  const isPartial = answers.some(({ health, membersDown }) => !health || !membersDown)
+  if (answers.length === 0 || isPartial || !operations || !backups || !halts)
     return layout.paint('bad', 'Not known: a server has answered only in part.')
   return layout.paint(
     'good',

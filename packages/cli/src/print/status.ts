@@ -21,6 +21,8 @@ export interface RegionStatus {
         readonly status: GetStatusResponse
         /** What works in the region, as it reports it; undefined when its server did not answer this. */
         readonly health: RegionHealth | undefined
+        /** Members of either etcd that do not answer this region, or know no leader; undefined as `health`. */
+        readonly membersDown?: readonly string[] | undefined
       }
     | { readonly ok: false; readonly code: string; readonly message: string }
 }
@@ -82,6 +84,7 @@ function regionJson({ region, displayName, answer }: RegionStatus) {
       positions: status.positions.map(positionJson),
       unreadable: status.unreadable,
       failingDuties: status.failingDuties,
+      membersDown: answer.membersDown ?? null,
       processes: status.processes,
       rangesOwned: status.rangesOwned,
       shards: status.shards,
@@ -155,7 +158,7 @@ function regionLines({ region, displayName, answer }: RegionStatus, layout: Layo
   return [
     ...title,
     ...(health === undefined ? [] : healthFacts(health, layout)),
-    ...factLines(status, health, layout),
+    ...factLines(answer, layout),
     ...nodeLines(status, layout),
     ...unreadableLines(status, layout),
     ...failingDutyLines(status, layout),
@@ -179,7 +182,10 @@ function unreadableLines({ unreadable }: GetStatusResponse, { width, paint }: La
 }
 
 /** What a person acts on. Terms, epochs and revisions are only in the JSON. */
-function factLines(status: GetStatusResponse, health: RegionHealth | undefined, { paint, width }: Layout): string[] {
+function factLines(
+  { status, health, membersDown = [] }: Extract<RegionStatus['answer'], { ok: true }>,
+  { paint, width }: Layout,
+): string[] {
   const fact = (name: string, text: string, isBad = false): string[] =>
     wrapText(printable(text), width - FACT_INDENT).map(
       (line, at) => (at === 0 ? `  ${name}` : '').padEnd(FACT_INDENT) + paint(isBad ? 'bad' : 'plain', line),
@@ -194,6 +200,7 @@ function factLines(status: GetStatusResponse, health: RegionHealth | undefined, 
         ? 'the controller'
         : `the controller is ${controller}`
   const tiers = [tierText('global', status.global), tierText('regional', status.regional)]
+  if (membersDown.length > 0) tiers.push(`down: ${membersDown.join(', ')}`)
   return [
     ...fact(
       'owns',
@@ -202,7 +209,7 @@ function factLines(status: GetStatusResponse, health: RegionHealth | undefined, 
     ),
     ...(health === undefined ? [] : fact('standby', standbyText(health))),
     ...fact('lease', (leaseMs > 0 ? `${formatMs(leaseMs)} left` : 'none left') + beyondLease(health), leaseMs <= 0),
-    ...fact('etcd', tiers.join('; '), !hasLeader(status.global) || !hasLeader(status.regional)),
+    ...fact('etcd', tiers.join('; '), membersDown.length > 0 || ![status.global, status.regional].every(hasLeader)),
     ...fact('server', `${server} (${role})`, controller === ''),
     ...(followers.length === 0 ? [] : fact('routers', followersText(status))),
   ]
