@@ -160,7 +160,6 @@ it('prints the fixes of several databases as one script for psql, and the reason
   await writeFile(script, (await postgres('check', ...urls, '--tables', file, '--sql')).out)
   await client(server, 'psql', 'postgres', '--no-psqlrc', '--file', script)
   const checked = await postgres('check', ...urls, '--tables', file)
-  expect(checked.out.match(/(?<=refused {2}).*/g)).toEqual(
-    urls.map(() => expect.stringMatching(/^loose: .*\[no-key\]$/)),
-  )
+  expect(checked.out.match(/(?<=refused {2}).*/g)).toEqual([expect.stringMatching(/^loose: .*\[no-key\]$/)])
+  expect(checked.out).toMatch(/each of the 2 databases\n +refused {2}loose/)
 }, 120_000)
