@@ -23,13 +23,6 @@ class Waits {
   standbyMs = 0
   globalMs = 0
   holdMs = 0
-
-  /** Cheaper than a new one, whose times each take an allocation. */
-  clear(): void {
-    this.transactions = this.roundTrips = this.switchRoundTrips = this.tenantChanges = this.commits = 0
-    this.globalWrites = this.globalRoundTrips = this.globalEarlyRoundTrips = 0
-    this.waitedMs = this.distanceMs = this.standbyMs = this.globalMs = this.holdMs = 0
-  }
 }
 
 /**
@@ -40,8 +33,8 @@ class Waits {
 export interface ProxyMeter {
   /** Of the proxy. */
   readonly region: string
-  /** @param tenant undefined: the session has none @param owner a region @param waits valid only during the call */
-  count(tenant: Key | undefined, owner: string, waits: Readonly<Omit<Waits, 'clear'>>): void
+  /** @param tenant undefined: the session has none @param owner a region */
+  count(tenant: Key | undefined, owner: string, waits: Readonly<Waits>): void
 }
 
 /** For whom a client waits. */
@@ -62,7 +55,7 @@ export class SessionMeter {
   #login: Login | undefined
   #waiting: Waiting = 'nobody'
   #sinceMs = 0
-  readonly #waits = new Waits()
+  #waits = new Waits()
   #hasWritten = false
   #isUndone = false
   /** A commit is among the answers of the present round trip. */
@@ -165,9 +158,9 @@ export class SessionMeter {
     this.#lastTenant = tenant
     this.#lastOwner = (globalAt ?? this.#link).region
     this.#wasLedHome = globalAt !== undefined && globalAt !== this.#link
+    this.#waits = new Waits()
     this.#globalAt = this.#replay = undefined
     this.#meter.count(tenant, this.#lastOwner, waits)
-    waits.clear()
   }
 
   #commit(): void {
