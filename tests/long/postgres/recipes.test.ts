@@ -64,6 +64,9 @@ it.for(RECIPES)('the recipe for $name writes each row once while its tenant move
       Promise.all(databases.map(async (database) => (await database.session('meridian')).query(SCHEMA))),
     ),
   )
+  // Otherwise a move takes a transaction that waits for this test as busy, for as long as Prisma's timeout.
+  for (const { database } of regions.sites)
+    await (await database.connect('postgres')).query('grant pg_read_all_stats to meridian')
   const proxy = await startProxy(stack, regions, cwd)
   const url = urlOf('app', recipe.isPooled ? await startPgBouncer(stack, proxy) : proxy, 'shop')
   const program = spawn('sh', ['-c', recipe.line], { cwd, env: { ...process.env, ...env, DATABASE_URL: url } })
