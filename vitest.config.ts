@@ -9,8 +9,27 @@ const PURE =
 const ALONE = [`${FOLDERS}/**/*.alone.test.ts`, 'tests/unit/**/*.alone.test.ts']
 const WORLDS = ['{packages/lab/src,tools/released}/**/*.int.test.ts', 'tests/world/**/*.test.ts']
 const LONG = [`${FOLDERS}/**/*.long{,.int}.test.ts`, 'tests/long/**/*.test.ts']
+/** The parts of the stage `long`. `cluster` has the rest. */
+const LONG_PARTS = {
+  unit: [`${FOLDERS}/**/*.long.test.ts`],
+  int: [`${FOLDERS}/**/*.long.int.test.ts`, 'tests/long/int/*.test.ts'],
+  timed: ['tests/long/{timed,hosts}/*.test.ts'],
+  postgres: ['tests/long/postgres/*.test.ts'],
+}
 const UNIT_MS_MAX = 180_000
 const WITH_SERVERS = { maxWorkers: 1, testTimeout: 120_000, hookTimeout: 120_000 }
+const OTHER_PORTS = { env: { MERIDIAN_TEST_PORT_HALF: '1' } }
+
+const long = (part: string, test: object) => ({
+  extends: true as const,
+  test: {
+    name: `long-${part}`,
+    provide: { isLong: true },
+    globalSetup: 'tools/bundle/compile-for-tests.ts',
+    ...WITH_SERVERS,
+    ...test,
+  },
+})
 
 // `unit` holds tables, properties and simulations: no process, no port. `int` starts a few real servers. `world`
 // starts whole regions, one file at a time: the processes of two worlds do not keep their timers on two cores.
@@ -54,7 +73,7 @@ export default defineConfig({
           name: 'int',
           include: [`${FOLDERS}/**/*.int.test.ts`, 'tests/int/**/*.test.ts'],
           exclude: [...WORLDS, ...LONG],
-          env: { MERIDIAN_TEST_PORT_HALF: '1' },
+          ...OTHER_PORTS,
           ...WITH_SERVERS,
         },
       },
@@ -68,16 +87,11 @@ export default defineConfig({
           ...WITH_SERVERS,
         },
       },
-      {
-        extends: true,
-        test: {
-          name: 'long',
-          include: LONG,
-          provide: { isLong: true },
-          globalSetup: 'tools/bundle/compile-for-tests.ts',
-          ...WITH_SERVERS,
-        },
-      },
+      long('unit', { include: LONG_PARTS.unit, globalSetup: [] }),
+      long('int', { include: LONG_PARTS.int, ...OTHER_PORTS }),
+      long('timed', { include: LONG_PARTS.timed }),
+      long('postgres', { include: LONG_PARTS.postgres, ...OTHER_PORTS }),
+      long('cluster', { include: LONG, exclude: Object.values(LONG_PARTS).flat() }),
     ],
   },
 })

@@ -25,7 +25,7 @@ const SLOWEST_SHOWN_COUNT = 5
 const USAGE = `usage: meridian test [--all | --only STAGE,...]
        meridian test [PATH...] [--changed[=COMMIT]] [--unit] [--watch]
 
-The first form runs everything, stage by stage. int runs beside unit, and world beside all others:
+The first form runs everything, stage by stage. Those with real servers run in two lanes, beside the others:
 ${STAGES.map((stage) => `  ${stage.name.padEnd(7)} ${stage.purpose}`).join('\n')}
 
 The second form checks the types and runs some tests:
@@ -85,24 +85,25 @@ type Summarized = StageOutcome & { readonly summary: string }
 /** Undefined if it was interrupted. */
 async function runStage(stage: Stage, root: string, signal: AbortSignal): Promise<Summarized | undefined> {
   if (signal.aborted) return undefined
-  print(`\n== ${stage.name}: ${stage.purpose}`)
+  const name = stage.part === undefined ? stage.name : `${stage.name} ${stage.part}`
+  print(`\n== ${name}: ${stage.purpose}`)
   const beganMs = performance.now()
   const outcome = await stage.run({ root, signal })
   if (signal.aborted) {
-    print(`== ${stage.name}: interrupted`)
+    print(`== ${name}: interrupted`)
     return undefined
   }
-  for (const complaint of outcome.complaints) print(`== ${stage.name}: ${complaint}`)
+  for (const complaint of outcome.complaints) print(`== ${name}: ${complaint}`)
   const elapsed = ((performance.now() - beganMs) / 1000).toFixed(1)
   const verdict = outcome.failed > 0 ? 'FAILED' : outcome.passed === 0 && outcome.skipped > 0 ? 'skipped' : 'ok'
   const skipped = outcome.skipped === 0 ? '' : `, ${outcome.skipped} skipped`
-  const summary = `== ${stage.name}: ${verdict} in ${elapsed} s (${totalsLine(outcome)}${skipped})`
+  const summary = `== ${name}: ${verdict} in ${elapsed} s (${totalsLine(outcome)}${skipped})`
   print(summary)
   return { ...outcome, summary }
 }
 
 async function runStages(stages: readonly Stage[], root: string, signal: AbortSignal): Promise<number> {
-  const overlap = stages.length > 1 && stages.some(({ runsBeside }) => runsBeside !== undefined)
+  const overlap = stages.length > 1 && stages.some(({ lane }) => lane !== undefined)
   // Otherwise two runs of vitest would draw over each other in a terminal.
   if (overlap) process.env['CI'] = '1'
   const ended = await runScheduled(stages, (stage) => runStage(stage, root, signal))

@@ -2,13 +2,13 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { runScheduled } from './schedule.ts'
 
-it('a stage starts after those before it, or at once; a long one after all others', async () => {
+it('a stage starts after those before it in its lane', async () => {
   const stages = [
     { name: 'lint' },
     { name: 'unit' },
-    { name: 'int', runsBeside: true },
-    { name: 'world', runsBeside: true },
-    { name: 'last', isLong: true },
+    { name: 'int', lane: 'servers' },
+    { name: 'world', lane: 'clusters' },
+    { name: 'last', lane: 'servers' },
   ] as const
   const running = new Map<string, () => void>()
   const results = runScheduled(stages, ({ name }) => new Promise((resolve) => running.set(name, () => resolve(name))))
@@ -20,11 +20,9 @@ it('a stage starts after those before it, or at once; a long one after all other
     await turn()
     return [...running.keys()]
   }
-  expect(await runningAfter()).toEqual(['int', 'world', 'lint'])
+  expect(await runningAfter()).toEqual(['lint', 'int', 'world'])
   expect(await runningAfter('lint')).toEqual(['int', 'world', 'unit'])
-  expect(await runningAfter('int')).toEqual(['world', 'unit'])
-  expect(await runningAfter('unit')).toEqual(['world'])
-  expect(await runningAfter('world')).toEqual(['last'])
-  expect(await runningAfter('last')).toEqual([])
+  expect(await runningAfter('int')).toEqual(['world', 'unit', 'last'])
+  expect(await runningAfter('unit', 'world', 'last')).toEqual([])
   expect(await results).toEqual(stages.map(({ name }) => name))
 })

@@ -1,23 +1,15 @@
 import type { Stage } from './stages.ts'
 
-/** Runs one stage after the other, except those that run beside others. The results are in the order of `stages`. */
-export function runScheduled<S extends Pick<Stage, 'runsBeside' | 'isLong'>, T>(
+/** Runs the lanes side by side, and in each one stage after the other. The results are in the order of `stages`. */
+export function runScheduled<S extends Pick<Stage, 'lane'>, T>(
   stages: readonly S[],
   run: (stage: S) => Promise<T>,
 ): Promise<T[]> {
-  const inTurn: Promise<T>[] = []
-  const beside: Promise<T>[] = []
-  let turn: Promise<unknown> = Promise.resolve()
+  const last = new Map<S['lane'], Promise<T>>()
   return Promise.all(
     stages.map((stage) => {
-      if (stage.runsBeside) {
-        const running = run(stage)
-        beside.push(running)
-        return running
-      }
-      turn = Promise.all(stage.isLong ? [...inTurn, ...beside] : inTurn)
-      const ended = turn.then(() => run(stage))
-      inTurn.push(ended)
+      const ended = Promise.resolve(last.get(stage.lane)).then(() => run(stage))
+      last.set(stage.lane, ended)
       return ended
     }),
   )

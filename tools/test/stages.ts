@@ -28,9 +28,11 @@ export interface StageOutcome extends Tally {
 export interface Stage {
   readonly name: string
   readonly purpose: string
-  /** It waits much of its time, so it starts at once. */
-  readonly runsBeside?: true
-  /** It runs only if it is named, or with `--all`; and alone. */
+  /** Of a stage that runs in several lanes. */
+  readonly part?: string
+  /** Such stages wait much of their time, so they run beside the others. Each lane has its own ports. */
+  readonly lane?: 'servers' | 'clusters'
+  /** It runs only if it is named, or with `--all`. */
   readonly isLong?: true
   readonly run: (context: StageContext) => Promise<StageOutcome>
 }
@@ -53,16 +55,27 @@ export const STAGES: readonly Stage[] = [
   { name: 'audit', purpose: 'no package of the program has a severe known weakness', run: auditPackages },
   { name: 'model', purpose: 'the models hold, and each of their mutants is refuted', run: checkModels },
   { name: 'unit', purpose: 'tables, properties, simulations', run: vitest('--project', 'unit*') },
-  { name: 'int', purpose: 'against real servers', runsBeside: true, run: vitest('--project', 'int') },
-  { name: 'world', purpose: 'whole regions on real processes', runsBeside: true, run: vitest('--project', 'world') },
-  { name: 'oldest', purpose: `with --all: the agent on PostgreSQL ${MAJOR_MIN}`, isLong: true, run: onOldestPostgres },
+  { name: 'int', purpose: 'against real servers', lane: 'servers', run: vitest('--project', 'int') },
+  { name: 'world', purpose: 'whole regions on real processes', lane: 'clusters', run: vitest('--project', 'world') },
   {
-    name: 'long',
-    purpose: 'with --all: kills, drivers, demo, mutants, hosts, upgrades',
+    name: 'oldest',
+    purpose: `with --all: the agent on PostgreSQL ${MAJOR_MIN}`,
+    lane: 'servers',
     isLong: true,
-    run: vitest('--project', 'long'),
+    run: onOldestPostgres,
   },
+  long('unit', 'mutants, many ranges'),
+  long('int', 'kills, drivers, migrations, restores', 'servers'),
+  // It ends before the other lane starts whole clusters, which would take the processors from what it measures.
+  long('timed', 'demo, drills, the latency tax, hosts', 'clusters'),
+  long('postgres', 'clusters with PostgreSQL', 'servers'),
+  long('cluster', 'clusters of reference nodes, API, console', 'clusters'),
 ]
+
+function long(part: string, what: string, lane?: Stage['lane']): Stage {
+  const run = vitest('--project', `long-${part}`)
+  return { name: 'long', part, purpose: `with --all, part ${part}: ${what}`, ...(lane && { lane }), isLong: true, run }
+}
 
 /**
  * For use during development: checks the types and runs the tests that `filters` select.

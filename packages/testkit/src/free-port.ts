@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
 
 // Below the range that systems use for outgoing connections (Linux: 32768 and above). So no client socket can take the
-// port between our check and the server's bind. The stages `int` and `world` run side by side, each with its own half: a
+// port between our check and the server's bind. Two lanes of tests run side by side, each with its own half: a
 // server that one of them stops and starts again must find its port free.
 const PORT_COUNT = 8_500
 const PORT_MIN = 15_000 + Number(process.env['MERIDIAN_TEST_PORT_HALF'] ?? 0) * PORT_COUNT
