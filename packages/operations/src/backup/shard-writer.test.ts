@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 import { FolderPlace } from './folder-place.ts'
 import { PartWriter } from './part.ts'
 import { within } from './shard-reader.ts'
-import { countKeys } from './shard-writer.ts'
+import { countKeys, joinedWrites } from './shard-writer.ts'
 
 const bytes = (text: string) => Buffer.from(text)
 const values = (...keys: string[]) => keys.map((key) => ({ key: bytes(key), value: bytes('v'), index: 1n }))
@@ -56,4 +56,20 @@ it('shards that are merged while they are read have each key once', async () => 
       state: within(merged, { start: keyOfText(start), end: keyOfText(end) }),
     })
   expect(await countKeys(files, await writer.end())).toBe(2)
+})
+
+it.each([
+  ['a1 a2 - a3', 'a1,2,3'],
+  ['a1 b1 a2', 'a1 b1 a2'],
+  ['a1 a2 a1 a3', 'a1,2 a1,3'],
+])('the entries %s are written as %s', (log, expected) => {
+  const entries = log
+    .split(' ')
+    .map(([session, sequence]) =>
+      sequence ? { session, items: [{ sequence: BigInt(sequence) }] } : { session: '', items: [] },
+    )
+  const writes = joinedWrites(entries).map(
+    ({ session, items }) => session + items.map(({ sequence }) => sequence).join(),
+  )
+  expect(writes.join(' ')).toBe(expected)
 })

@@ -60,12 +60,30 @@ export async function writeRange(
     sequences.set(shardId, last)
     await values.add(shardId, async () => {
       await writeItems(options, range, start, session, items)
-      // Barriers and trim marks have no session.
-      for (const entry of state.entries)
-        if (entry.session !== '') await writeItems(options, range, start, entry.session, entry.items)
+      for (const write of joinedWrites(state.entries))
+        await writeItems(options, range, start, write.session, write.items)
     })
   }
   await values.ended()
+}
+
+interface Write {
+  readonly session: string
+  readonly items: Item[]
+}
+
+/** Each write costs a round trip to the leader. So successive entries of a session become one, in which no sequence repeats. */
+export function joinedWrites(entries: readonly Write[]): Write[] {
+  const writes: Write[] = []
+  let highest = -1n
+  // Barriers and trim marks have no session.
+  for (const { session, items } of entries.filter((entry) => entry.session !== '' && entry.items.length > 0)) {
+    const last = writes.at(-1)
+    if (last?.session === session && items.every(({ sequence }) => sequence > highest)) last.items.push(...items)
+    else writes.push({ session, items: [...items] })
+    highest = items.reduce((most, { sequence }) => (sequence > most ? sequence : most), -1n)
+  }
+  return writes
 }
 
 /** The number of keys that a range has after it was restored. */
