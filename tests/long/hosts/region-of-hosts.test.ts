@@ -245,26 +245,42 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
       'ReplicaService/fetchLog',
       'ReplicaService/fetchMergePiece',
       'ReplicaService/hasEntry',
+      'TextService/getTexts',
     ]
     const ofServers = [
+      'BackupService/cutTier',
+      'BackupService/readTier',
+      'EventService/copyEvents',
       'FaultTargetService/applyFault',
+      'HoldingService/findCopies',
       'MapService/getSnapshot',
+      'ProcessService/endProcess',
+      'ProcessService/getProcess',
       'RegionService/confirmSilence',
       'RegionService/probeRegion',
+      'RelayService/relay',
       'ReplicaService/absorbShard',
       'ReplicaService/checkMergeSize',
+      'ReplicaService/confirmToken',
       'ReplicaService/dropMergedShard',
+      'ReplicaService/fetchState',
       'ReplicaService/getBarriers',
       'ReplicaService/getLoad',
       'ReplicaService/getPositions',
       'ShardService/getBarriers',
       'ShardService/getLoad',
       'ShardService/getPositions',
+      'StatusService/getStatus',
+      'SurveyService/surveyRegion',
       'TaxService/explainLeader',
       'TaxService/getRtt',
       'TaxService/getTax',
+      'TextService/getTexts',
+      'UsageService/readUsage',
     ]
-    expect(stolen.map(({ possible }) => possible)).toEqual([
+    // A reference node does not know these services, so it cannot forbid them.
+    const ofAgents = /^(CommitMode|TakeoverRecord|TenantRows)Service/
+    expect(stolen.map(({ possible }) => possible.filter((method) => !ofAgents.test(method)))).toEqual([
       [...asked, ...ofNodes].toSorted(),
       [...asked, ...ofServers].toSorted(),
       asked,
