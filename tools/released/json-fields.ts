@@ -72,10 +72,10 @@ certs status --dir $/certs`
 /** The keys of these objects are data: they depend on what the servers happened to change last. */
 const AUDITED_VALUE = /\.changes\[\]\.(before|after)\./
 
-export async function commandFields(run: Run, scratch: string): Promise<string[]> {
+export async function commandFields(run: Run, folder: string, commands = COMMANDS): Promise<string[]> {
   const lines: string[] = []
-  for (const line of COMMANDS.trim().split('\n')) {
-    const document = await run(...line.split(' ').map((word) => word.replace('$', scratch)))
+  for (const line of commands.trim().split('\n')) {
+    const document = await run(...line.split(' ').map((word) => word.replace('$', folder)))
     lines.push(...fieldsOf(document, `json ${line} `))
   }
   return lines.filter((line) => !AUDITED_VALUE.test(line))

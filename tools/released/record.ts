@@ -2,21 +2,20 @@
  * `node tools/released/record.ts [CHECKOUT]`: adds what a release offers to the snapshots, and stores a cluster and a
  * backup of its format if there is none yet. Default: this checkout.
  */
-import { execFile, execFileSync, spawn } from 'node:child_process'
-import { once } from 'node:events'
+import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { brotliCompressSync, constants } from 'node:zlib'
-import { tempDir, waitFor } from '../../packages/testkit/src/index.ts'
+import { tempDir } from '../../packages/testkit/src/index.ts'
 import { commandFields, routeFields } from './json-fields.ts'
+import { whileUp } from './lab-of.ts'
 import { isPromised, namesOf } from './names.ts'
-import { persistently } from './persistently.ts'
+import { postgresFields } from './postgres-fields.ts'
 import { BASE_PORT, writeSample } from './sample-data.ts'
 import { addToSnapshot, STORED } from './snapshots.ts'
 
 const ROOT = join(import.meta.dirname, '..', '..')
 const home = resolve(process.argv[2] ?? ROOT)
-const launcher = join(home, 'meridian')
 const releaseFile = join(home, 'packages/topology/src/release.ts')
 const format = existsSync(releaseFile) ? Number(/ format: (\d+),/.exec(readFileSync(releaseFile, 'utf8'))?.[1]) : 1
 /** Earlier formats have neither TLS nor backups, and lack most of the commands. */
@@ -24,16 +23,10 @@ const isRecent = format >= 3
 
 await using folder = await tempDir('release-')
 const data = join(folder.path, 'cluster')
-const run = persistently(
-  (...args) =>
-    new Promise((ended) => {
-      const child = execFile(launcher, ['--data', data, ...args], (_, out, err) =>
-        ended({ code: child.exitCode, out, err }),
-      )
-    }),
-)
+/** Without TLS: private keys do not belong into a repository, and certificates expire. */
+const flags = ['--base-port', String(BASE_PORT), ...(isRecent ? ['--insecure'] : [])]
 
-await whileUp(async () => {
+await whileUp(home, data, flags, async (run) => {
   await writeSample(run)
   if (isRecent) await run('backup', 'create', '--to', join(folder.path, 'backup'))
 })
@@ -49,7 +42,7 @@ if (!existsSync(archive)) {
 }
 if (isRecent) {
   addToSnapshot('names', (await namesOf(home)).filter(isPromised))
-  await whileUp(async () => {
+  await whileUp(home, data, flags, async (run) => {
     addToSnapshot('fields', [...(await routeFields(home, data)), ...(await commandFields(run, folder.path))])
   })
   const image = join(import.meta.dirname, 'proto.binpb')
@@ -61,17 +54,4 @@ if (isRecent) {
     image,
   ])
 }
-
-/** Without TLS: private keys do not belong into a repository, and certificates expire. */
-async function whileUp(work: () => Promise<void>): Promise<void> {
-  const args = ['--data', data, 'up', '--base-port', String(BASE_PORT), ...(isRecent ? ['--insecure'] : [])]
-  const up = spawn(launcher, args, { stdio: ['ignore', 'inherit', 'inherit'] })
-  const ended = once(up, 'close')
-  try {
-    await waitFor('the cluster', () => existsSync(join(data, 'world.json')), { timeoutMs: 180_000 })
-    await work()
-  } finally {
-    up.kill()
-    await ended
-  }
-}
+if (format >= 5) addToSnapshot('postgres-fields', await postgresFields(home))

@@ -17,7 +17,9 @@ import { BASE_PORT, SAMPLE } from './sample-data.ts'
 import type { Run } from './sample-data.ts'
 import { readSnapshot, STORED } from './snapshots.ts'
 
-const NEWEST = 4
+const NEWEST = 5
+/** Its events are in the global tier, and move when it is finalized. */
+const GLOBAL_EVENTS = 4
 const SLOW = { timeout: 400_000 }
 
 /** Starts the stored cluster with this source, and with the topology file of the release that wrote it. */
@@ -64,7 +66,7 @@ it.each([1, 2])(
   },
 )
 
-it.each([3, NEWEST])('a cluster and a backup of format %i open whole', SLOW, async (format) => {
+it.each([3, GLOBAL_EVENTS, NEWEST])('a cluster and a backup of format %i open whole', SLOW, async (format) => {
   await using cluster = await openStored(format)
   const { run, folder, data } = cluster
   await expectSample(run)
@@ -76,8 +78,8 @@ it.each([3, NEWEST])('a cluster and a backup of format %i open whole', SLOW, asy
   }
 
   const events = async () => ((await run('events', '--limit', '2000')) as { events: unknown[] }).events
-  const earlier = format === NEWEST ? await events() : []
-  if (format === NEWEST) {
+  const earlier = format === GLOBAL_EVENTS ? await events() : []
+  if (format === GLOBAL_EVENTS) {
     expect(earlier).not.toEqual([])
     await run('upgrade', 'finalize')
   }

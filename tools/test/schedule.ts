@@ -5,7 +5,7 @@ export function runScheduled<S extends Pick<Stage, 'lane'>, T>(
   stages: readonly S[],
   run: (stage: S) => Promise<T>,
 ): Promise<T[]> {
-  const last = new Map<S['lane'], Promise<T>>()
+  const last = new Map<Stage['lane'], Promise<T>>()
   return Promise.all(
     stages.map((stage) => {
       const ended = Promise.resolve(last.get(stage.lane)).then(() => run(stage))
