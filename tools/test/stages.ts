@@ -66,7 +66,7 @@ export const STAGES: readonly Stage[] = [
   },
   long('unit', 'mutants, many ranges'),
   long('int', 'kills, drivers, migrations, restores', 'servers'),
-  // It ends before the other lane starts whole clusters, which would take the processors from what it measures.
+  // A second cluster would take the processors from what it measures. Only the length of the part `int` keeps that away.
   long('timed', 'demo, drills, the latency tax, hosts', 'clusters'),
   long('postgres', 'clusters with PostgreSQL', 'servers'),
   long('cluster', 'clusters of reference nodes, API, console', 'clusters'),

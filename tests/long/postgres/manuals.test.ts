@@ -1,26 +1,17 @@
-import { execFile, spawn } from 'node:child_process'
-import { once } from 'node:events'
+import { execFile } from 'node:child_process'
 import { readFile, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { freeBasePort, tempDir, waitFor } from '@meridian/testkit'
+import { tempDir } from '@meridian/testkit'
 import { expect, it } from 'vitest'
 import { MAIN, THIS_SOURCE } from '../../support/program.ts'
+import { upPostgres } from '../../support/running-lab.ts'
 
 it('the sections "Try ..." of the manual work with the compiled program', async () => {
   await using folder = await tempDir('meridian-manual-')
   const { path: cwd } = folder
   const env = { ...process.env, MERIDIAN_DATA: join(cwd, 'world') }
-  const up = spawn(process.execPath, [MAIN, 'up', '--postgres', '--base-port', String(await freeBasePort())], { env })
-  const ended = once(up, 'exit')
-  await using _ = { [Symbol.asyncDispose]: async () => void (up.kill(), await ended) }
-  let said = ''
-  for (const stream of [up.stdout, up.stderr]) stream.on('data', (chunk) => (said += chunk))
-  await waitFor('the sample shop', () => said.includes('regions are running'), {
-    timeoutMs: 300_000,
-    giveUp: () => (up.exitCode === null ? undefined : `ended with ${up.exitCode}`),
-    diagnose: () => said,
-  })
+  await using _ = await upPostgres(env.MERIDIAN_DATA)
   await symlink(join(THIS_SOURCE.home, 'examples'), join(cwd, 'examples'))
   const follow = async (page: string): Promise<string> => {
     const [section = ''] = /^## Try .*?^## /ms.exec(await readFile(join(THIS_SOURCE.home, page), 'utf8')) ?? []
