@@ -32,6 +32,8 @@ export interface Stage {
   readonly part?: string
   /** Such stages wait much of their time, so they run beside the others. Each lane has its own ports. */
   readonly lane?: 'servers' | 'clusters'
+  /** An earlier part of another lane, whose end it awaits. */
+  readonly afterPart?: string
   /** It runs only if it is named, or with `--all`. */
   readonly isLong?: true
   readonly run: (context: StageContext) => Promise<StageOutcome>
@@ -64,17 +66,17 @@ export const STAGES: readonly Stage[] = [
     isLong: true,
     run: onOldestPostgres,
   },
-  long('unit', 'mutants, many ranges'),
+  long('unit', 'mutants, many ranges', 'clusters'),
   long('int', 'kills, drivers, migrations, restores', 'servers'),
-  // A second cluster would take the processors from what it measures. Only the length of the part `int` keeps that away.
   long('timed', 'demo, drills, the latency tax, hosts', 'clusters'),
-  long('postgres', 'clusters with PostgreSQL', 'servers'),
+  // A second cluster would take the processors from what `timed` measures.
+  { ...long('postgres', 'clusters with PostgreSQL', 'servers'), afterPart: 'timed' },
   long('cluster', 'clusters of reference nodes, API, console', 'clusters'),
 ]
 
-function long(part: string, what: string, lane?: Stage['lane']): Stage {
+function long(part: string, what: string, lane: NonNullable<Stage['lane']>): Stage {
   const run = vitest('--project', `long-${part}`)
-  return { name: 'long', part, purpose: `with --all, part ${part}: ${what}`, ...(lane && { lane }), isLong: true, run }
+  return { name: 'long', part, purpose: `with --all, part ${part}: ${what}`, lane, isLong: true, run }
 }
 
 /**
