@@ -14,7 +14,7 @@ import { startRegionServer } from '@meridian/region-server'
 import type { RegionServerPorts } from '@meridian/region-server'
 import { grpcTransport } from '@meridian/rpc'
 import { MemoryCluster, MemoryStore } from '@meridian/store/memory'
-import { freePort, startTcpCutter, tempDir, waitFor } from '@meridian/testkit'
+import { freePort, onFreePorts, startTcpCutter, tempDir, waitFor } from '@meridian/testkit'
 import type { NotYet, TcpCutter } from '@meridian/testkit'
 import { messageOf, nodeId, poolName, regionId, RELEASE, zoneId } from '@meridian/topology'
 import type { NodeId, Release } from '@meridian/topology'
@@ -134,8 +134,27 @@ export async function dropSlots(site: Site, condition: string): Promise<void> {
 
 let databases = 0
 
-export async function startPostgresRegions(options: RegionsOptions): Promise<PostgresRegions> {
+/** The databases, with their tables and the fence. */
+async function fencedDatabases(options: RegionsOptions): Promise<readonly TestDatabase[]> {
   const { servers, prepare, schema = prepare ? '' : BANK.schema, tables = BANK.tables, keyType = 'bigint' } = options
+  const made = await Promise.all(
+    servers.map((server) => server.createDatabase(options.database ?? `shop_${++databases}`, schema)),
+  )
+  const { global, local, setting } = options
+  const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables, global, local, setting })
+  const fence = (database: TestDatabase, i: number): Promise<void> =>
+    withDatabase(database.address(), (db) => install(db, file, { keyType, adopt: options.adopt === NAMES[i] }))
+  await (prepare?.(made) ?? Promise.all(made.map(fence)))
+  return made
+}
+
+export async function startPostgresRegions(options: RegionsOptions): Promise<PostgresRegions> {
+  const made = await fencedDatabases(options)
+  return onFreePorts(() => startAround(made, options))
+}
+
+async function startAround(made: readonly TestDatabase[], options: RegionsOptions): Promise<PostgresRegions> {
+  const { servers } = options
   await using stack = new AsyncDisposableStack()
   const lines: string[] = []
   const logger = (name: string, on: (fields: object, event: string) => void = () => {}): Logger => {
@@ -151,10 +170,7 @@ export async function startPostgresRegions(options: RegionsOptions): Promise<Pos
     return log
   }
   const broken: string[] = []
-  const [control, made] = await Promise.all([
-    startControlPlane(stack, logger, broken, options.release),
-    Promise.all(servers.map((server) => server.createDatabase(options.database ?? `shop_${++databases}`, schema))),
-  ])
+  const control = await startControlPlane(stack, logger, broken, options.release)
   const cut = { streams: new Set<Name>(), regions: new Set<Name>() }
   const membersOf = (name: Name): Pick<PostgresServer, 'port'>[] =>
     [servers[NAMES.indexOf(name)] ?? [], options.members?.[name] ?? []].flat()
@@ -170,58 +186,53 @@ export async function startPostgresRegions(options: RegionsOptions): Promise<Pos
     return { ...database.address(), hosts: await Promise.all(hosts) }
   }
   const placed = made.map((database, at) => ({ database, name: NAMES[at] ?? 'us' }))
-  const { global, local, setting } = options
-  const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables, global, local, setting })
-  const fence = ({ database, name }: (typeof placed)[number]): Promise<void> =>
-    withDatabase(database.address(), (db) => install(db, file, { keyType, adopt: options.adopt === name }))
-  await (prepare?.(made) ?? Promise.all(placed.map(fence)))
-  const sites = await Promise.all(
-    placed.map(async ({ database, name }): Promise<Site> => {
-      // Refused writes would fill the log.
-      const admin = await database.connect('postgres')
-      await admin.query('alter role app set log_min_messages = panic')
-      await admin.end()
-      const others = placed.filter((other) => other.name !== name)
-      const peers = others.map(async (to) => [nodeOf(to.name), await addressOf(to.name, to.database, name)] as const)
-      const own = await addressOf(name, database, name)
-      const config: PostgresAgentConfig = {
-        nodeId: nodeOf(name),
-        zone: zoneId('a'),
-        pool: poolName('shop'),
-        listen: control.agentOf(name),
-        clientAddress: `127.0.0.1:${own.hosts[0]?.port}`,
-        database: own,
-        peers: new Map(await Promise.all(peers)),
-        regionServers: [control.addressOf(name)],
-        clock: systemClock,
-        log: logger(nodeOf(name), (fields, event) => {
-          if (event === 'step begun') site.onStep?.(String(Reflect.get(fields, 'step')))
-          if (event === 'step done') site.onStepDone?.(String(Reflect.get(fields, 'step')))
-          if (event === 'step done') site.steps.push(String(Reflect.get(fields, 'step')))
-        }),
-        onBroken: (error) => void broken.push(messageOf(error)),
-        ...options.agent?.(name),
-      }
-      const sessions = reconnecting(() => connectDirectly(own))
-      const site = {
-        name,
-        database,
-        address: own,
-        agent: await (options.firstAgent ?? PostgresAgent).start(config),
-        sql: sessions.sql,
-        connectApp: () => connectDirectly({ ...own, user: 'app' }),
-        startAgent: async () => void (site.agent = await PostgresAgent.start(config)),
-        stopAgent: (): Promise<void> => site.agent[Symbol.asyncDispose](),
-        steps: [] as string[],
-        onStep: undefined as Site['onStep'],
-        onStepDone: undefined as Site['onStepDone'],
-        count: (step: string): number => site.steps.filter((each) => each === step).length,
-        positions: (): readonly ShardPosition[] => site.agent.status().positions,
-      }
-      stack.defer(() => sessions.end())
-      return site
-    }),
-  )
+  // One after the other: if a port is taken, no agent may start after the others were stopped.
+  const sites = await Array.fromAsync(placed, async ({ database, name }): Promise<Site> => {
+    // Refused writes would fill the log.
+    const admin = await database.connect('postgres')
+    await admin.query('alter role app set log_min_messages = panic')
+    await admin.end()
+    const others = placed.filter((other) => other.name !== name)
+    const peers = others.map(async (to) => [nodeOf(to.name), await addressOf(to.name, to.database, name)] as const)
+    const own = await addressOf(name, database, name)
+    const config: PostgresAgentConfig = {
+      nodeId: nodeOf(name),
+      zone: zoneId('a'),
+      pool: poolName('shop'),
+      listen: control.agentOf(name),
+      clientAddress: `127.0.0.1:${own.hosts[0]?.port}`,
+      database: own,
+      peers: new Map(await Promise.all(peers)),
+      regionServers: [control.addressOf(name)],
+      clock: systemClock,
+      log: logger(nodeOf(name), (fields, event) => {
+        if (event === 'step begun') site.onStep?.(String(Reflect.get(fields, 'step')))
+        if (event === 'step done') site.onStepDone?.(String(Reflect.get(fields, 'step')))
+        if (event === 'step done') site.steps.push(String(Reflect.get(fields, 'step')))
+      }),
+      onBroken: (error) => void broken.push(messageOf(error)),
+      ...options.agent?.(name),
+    }
+    const sessions = reconnecting(() => connectDirectly(own))
+    const site = {
+      name,
+      database,
+      address: own,
+      agent: await (options.firstAgent ?? PostgresAgent).start(config),
+      sql: sessions.sql,
+      connectApp: () => connectDirectly({ ...own, user: 'app' }),
+      startAgent: async () => void (site.agent = await PostgresAgent.start(config)),
+      stopAgent: (): Promise<void> => site.agent[Symbol.asyncDispose](),
+      steps: [] as string[],
+      onStep: undefined as Site['onStep'],
+      onStepDone: undefined as Site['onStepDone'],
+      count: (step: string): number => site.steps.filter((each) => each === step).length,
+      positions: (): readonly ShardPosition[] => site.agent.status().positions,
+    }
+    stack.defer(() => sessions.end())
+    stack.defer(() => site.stopAgent())
+    return site
+  })
   // The servers go on for the next test, so nothing of this one may run in them.
   stack.defer(async () => {
     await Promise.all(sites.map((site) => site.stopAgent()))
