@@ -62,7 +62,8 @@ export class DataNode implements AsyncDisposable {
   readonly #nodeLease = new LeaseClock()
   readonly #regionLeases = new RegionLeases()
   readonly #leases: DoorLeases = { node: this.#nodeLease, region: this.#regionLeases }
-  readonly #leadershipStarts = new LeadershipStartLimiter(NODE_LIMITS)
+  readonly #lag: LagMeter
+  readonly #leadershipStarts: LeadershipStartLimiter
   readonly #guard: ClockGuardLoop
   readonly #loops: LoopScope
   /** Ends before all else. */
@@ -85,6 +86,8 @@ export class DataNode implements AsyncDisposable {
       physical,
       ...(maxClockOffsetMs === undefined ? {} : { maxOffsetMs: maxClockOffsetMs }),
     })
+    this.#lag = new LagMeter(clock, NODE_LIMITS.lagSampleMs)
+    this.#leadershipStarts = new LeadershipStartLimiter(NODE_LIMITS, this.#lag)
     const hold = (): void => {
       this.#regionLeases.drop()
       this.#confirmRegionLease()
@@ -257,11 +260,10 @@ export class DataNode implements AsyncDisposable {
     })
     this.#server = server
     server.setServing(false)
-    const lag = new LagMeter(clock, NODE_LIMITS.lagSampleMs)
-    const membership = this.#joinRegion(lag, server.address)
+    const membership = this.#joinRegion(server.address)
     this.#membership = membership
     this.#loops.start('clock guard', (signal) => this.#guard.run(signal))
-    this.#loops.start('lag', (signal) => lag.run(signal))
+    this.#loops.start('lag', (signal) => this.#lag.run(signal))
     this.#loops.start('ticks', (signal) => this.#tick(signal))
     this.#region.start('membership', (signal) => membership.run(signal))
     this.#startSideDuty('leftovers', (signal, report) => this.#leftovers.run(signal, report))
@@ -279,7 +281,7 @@ export class DataNode implements AsyncDisposable {
     this.#region.start(name, (signal) => this.#sideDuties.run(name, duty, signal))
   }
 
-  #joinRegion(lag: LagMeter, address: string): Membership {
+  #joinRegion(address: string): Membership {
     const { nodeId, zone, capacity, clock, log, regionServers } = this.#config
     return new Membership({
       nodeId,
@@ -293,7 +295,7 @@ export class DataNode implements AsyncDisposable {
       log,
       random: this.#config.random ?? Math.random,
       newAttempt: this.#config.newAttempt ?? randomUUID,
-      lag,
+      lag: this.#lag,
       identity: () => this.#storage.identity,
       storeIdentity: (identity, signal) => unlessAborted(this.#storage.storeIdentity(identity), signal),
       probe: (signal) => unlessAborted(this.#storage.probe(clock.nowMs()), signal),

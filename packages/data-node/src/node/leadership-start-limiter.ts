@@ -1,4 +1,5 @@
 import type { ShardId } from '@meridian/topology'
+import type { LagMeter } from '@meridian/agent'
 import type { ShardRecord } from '@meridian/agent/fence'
 
 export interface AscentBounds {
@@ -6,6 +7,14 @@ export interface AscentBounds {
   readonly startingMax: number
   /** A shard that takes longer no longer counts: its replicas may never come back. */
   readonly startingMsMax: number
+}
+
+export interface StartBounds extends AscentBounds {
+  /**
+   * The limits for `forMs` after the event loop lagged more than `lagMs`. Starts are then slow because the node is, and
+   * more of them would make it slower.
+   */
+  readonly whenBusy: AscentBounds & { readonly lagMs: number; readonly forMs: number }
 }
 
 /**
@@ -17,13 +26,16 @@ export interface AscentBounds {
  * A late start is always safe: it is the same as a record that arrived late.
  */
 export class LeadershipStartLimiter {
-  readonly #bounds: AscentBounds
+  readonly #bounds: StartBounds
+  readonly #lag: Pick<LagMeter, 'lagMs'>
   /** In order of arrival, with the newest record of each. */
   readonly #waiting = new Map<ShardId, ShardRecord>()
   readonly #startingSinceMs = new Map<ShardId, number>()
+  #busyUntilMs = -Infinity
 
-  constructor(bounds: AscentBounds) {
+  constructor(bounds: StartBounds, lag: Pick<LagMeter, 'lagMs'>) {
     this.#bounds = bounds
+    this.#lag = lag
   }
 
   get waiting(): number {
@@ -65,7 +77,9 @@ export class LeadershipStartLimiter {
   }
 
   #room(nowMs: number): number {
-    const { startingMax, startingMsMax } = this.#bounds
+    const { whenBusy } = this.#bounds
+    if (this.#lag.lagMs(nowMs) > whenBusy.lagMs) this.#busyUntilMs = nowMs + whenBusy.forMs
+    const { startingMax, startingMsMax } = nowMs < this.#busyUntilMs ? whenBusy : this.#bounds
     let starting = 0
     for (const sinceMs of this.#startingSinceMs.values()) if (nowMs - sinceMs < startingMsMax) starting += 1
     return Math.max(0, startingMax - starting)

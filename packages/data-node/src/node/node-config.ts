@@ -81,6 +81,7 @@ export const NODE_LIMITS = {
   /** Limit for leaderships that start at the same time, and how long one counts if it does not become ready. */
   startingMax: 64,
   startingMsMax: 2_000,
+  whenBusy: { lagMs: 200, forMs: 3_000, startingMax: 16, startingMsMax: 10_000 },
   /** For this long after a leadership began, writes wait until it serves. Later they are refused: it may have no quorum. */
   holdWritesMs: 300,
   /** Limits for requests that wait for a change of one shard: see `HeldRequests`. */
