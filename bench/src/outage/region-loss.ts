@@ -1,8 +1,9 @@
+import type { MeridianClient } from '@meridian/client'
 import { Scene } from '@meridian/drill/run/scene'
-import { waitUntil } from '@meridian/drill/wait-until'
+import { untilKnown, waitUntil } from '@meridian/drill/wait-until'
 import { SlotWriter } from '@meridian/drill/workload/slot-writer'
 import { globalLeader } from '@meridian/lab'
-import { MeridianError, regionId } from '@meridian/topology'
+import { regionId } from '@meridian/topology'
 import { round } from './failover.ts'
 import { KEYSPACE, keyIn, OutageWorld } from './outage-world.ts'
 import type { OutageOptions } from './outage-world.ts'
@@ -38,6 +39,7 @@ export interface RegionLossResult {
 /** Number of ranges that get writes, evenly selected. */
 const WRITTEN_MAX = 40
 const WAIT_MS = 9431
+const PREDICT_EVERY_MS = 5000
 
 /** Kills (SIGKILL) everything in a region with many ranges, and measures when other regions accept writes to them. */
 export async function runRegionLoss(options: RegionLossOptions): Promise<RegionLossResult> {
@@ -65,7 +67,7 @@ export async function runRegionLoss(options: RegionLossOptions): Promise<RegionL
     if (led < ranges) await clock.sleep(1000, signal)
     return led === ranges
   })
-  await followed(options, world, heir.id, ranges)
+  await copied(options, client, lost.id)
   const step = Math.max(1, Math.floor(ranges / WRITTEN_MAX))
   const written = all.filter((range) => range % step === 0)
   await using writer = new SlotWriter({
@@ -117,16 +119,14 @@ export async function runRegionLoss(options: RegionLossOptions): Promise<RegionL
   }
 }
 
-/** A region without copies cannot take over anything. */
-async function followed(options: RegionLossOptions, world: OutageWorld, heir: string, ranges: number): Promise<void> {
-  const { clock, signal, progress } = options
-  const client = world.client(heir)
-  const region = [...client.router.map.global.regions.keys()].find((id) => id === heir)
-  if (region === undefined) throw new MeridianError('REGION_UNKNOWN', `${heir} has not joined`)
-  await waitUntil(options, `${heir} to copy every range`, async () => {
-    const standby = [...client.router.map.region(region).pages.values()].filter(({ role }) => role === 'standby').length
-    progress(`${heir} has copies of ${standby} of ${ranges} ranges`)
-    if (standby < ranges) await clock.sleep(1000, signal)
-    return standby >= ranges
+/** A range is not taken over before its standby has finished its copy. Without a lag, no node has told of that copy yet. */
+async function copied(options: RegionLossOptions, client: MeridianClient, lost: string): Promise<void> {
+  const { ranges, clock, signal, progress } = options
+  await waitUntil(options, 'the standby to copy every range', async () => {
+    await clock.sleep(PREDICT_EVERY_MS, signal)
+    const loss = await untilKnown(clock, signal, () => client.operations.predictLoss(regionId(lost), { signal }))
+    const ready = loss.ranges.filter(({ target, lagEntries }) => target !== '' && lagEntries !== undefined).length
+    progress(`${ready} of ${ranges} ranges could be taken over`)
+    return ready === ranges
   })
 }
