@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { tenantAtOrAbove } from '@meridian/topology'
 import type { Client } from 'pg'
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest'
@@ -33,8 +34,9 @@ afterAll(() => started.disposeAsync())
 const forget = (): void => void ([counts, times] = [{}, {}])
 beforeEach(forget)
 
+/** The driver rejects at the error, but the round trip ends with the server's ReadyForQuery. `drain` follows that. */
 async function run(client: Client, ...statements: readonly string[]): Promise<void> {
-  for (const sql of statements) await client.query(sql).catch(() => {})
+  for (const sql of statements) await Promise.all([once(client, 'drain'), client.query(sql).catch(() => {})])
 }
 /** Past its login. */
 async function session(database: string): Promise<Client> {
