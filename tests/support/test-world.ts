@@ -67,6 +67,12 @@ export function processesOf(world: World, region: string): string[][] {
   return [/\/etcd-/, /\/nats$/, /-s\d+$/, /-n\d+$/].map((kind) => names.filter((name) => kind.test(name)))
 }
 
+/**
+ * What `predictLoss` says of a region with one range, once the standby has all of it. A range is not taken over before its first copy
+ * is finished. A transfer would wait for that copy, so its plan names no obstacle.
+ */
+export const copiedTo = (target: string): object => ({ ranges: [{ target, lagEntries: '0' }] })
+
 export async function killRegion(world: World, region: string): Promise<void> {
   await Promise.all(
     processesOf(world, region)

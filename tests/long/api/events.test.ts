@@ -14,7 +14,7 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { startApiWorld } from '../../support/api-world.ts'
 import { httpApi } from '../../support/http-api.ts'
 import { startMemoryRegion } from '../../support/memory-region.ts'
-import { killRegion } from '../../support/test-world.ts'
+import { copiedTo, killRegion } from '../../support/test-world.ts'
 
 // Events as programs outside get them: curl, and receivers with TLS.
 
@@ -83,8 +83,7 @@ it('curl resumes on another server when its region is lost, and a slow receiver 
   await post('/v1/keyspaces/shop/ranges:assign', { assignments: [{ owner: 'eu-west', standbys: ['us-east'] }] })
   await post('/v1/keyspaces/shop/ranges:open', { openings: [{}] })
   await expect.poll(() => first.events, PATIENCE).toMatchObject([{ type: 'owner.changed', data: { to: 'eu-west' } }])
-  const plan = () => api.curl('/v1/transfers:plan?keyspace=shop&key=a')
-  await expect.poll(plan, PATIENCE).toMatchObject({ transfers: [{ obstacles: [] }] })
+  await expect.poll(() => api.curl('/v1/regions/eu-west:predictLoss'), PATIENCE).toMatchObject(copiedTo('us-east'))
 
   await killRegion(api.world, 'eu-west')
   await first.ended

@@ -3,7 +3,7 @@ import { createServer } from 'node:http'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { describeInChromium, loaded, seriousFindings } from '../../support/browser.ts'
 import { startConsoleWorld } from '../../support/console-world.ts'
-import { killRegion } from '../../support/test-world.ts'
+import { copiedTo, killRegion } from '../../support/test-world.ts'
 
 const MARKUP = `it's <img src=x id=injected> & <b>bold</b>`
 const PATIENCE = { timeout: 60_000, interval: 200 }
@@ -53,6 +53,8 @@ describeInChromium('the console in Chromium', () => {
   })
 
   it('has no serious finding of axe on any screen, and keeps markup as text', async () => {
+    const loss = () => lab.send('GET /v1/regions/ap-southeast:predictLoss')
+    await expect.poll(loss, PATIENCE).toMatchObject(copiedTo('eu-west'))
     // The takeover of the last test takes ten seconds. They pass meanwhile.
     await killRegion(lab.world, 'ap-southeast')
     const { page } = admin
