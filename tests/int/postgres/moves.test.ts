@@ -69,7 +69,11 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
       await regions.until('the transfer', () => regions.command(`range transfer shop/${bound} --to eu`))
       await regions.until('the new owner takes writes', () => order(eu, moves))
       await regions.until('the old one keeps its part', () => order(us, stays))
-      await expect(order(us, moves)).rejects.toThrow('NOT_LEADER')
+      const refusal = await regions.until('the old one has heard of the commit', async () => {
+        const outcome = await order(us, moves).then(() => 'written', String)
+        return !outcome.includes('RANGE_FROZEN') && outcome
+      })
+      expect(refusal).toContain('NOT_LEADER')
       await expect(order(eu, stays)).rejects.toThrow('NOT_LEADER')
       // Rows change their partition, and a delete cascades.
       await regions.until('the new owner changes rows', () =>
