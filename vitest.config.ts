@@ -15,6 +15,7 @@ const LONG_PARTS = {
   int: [`${FOLDERS}/**/*.long.int.test.ts`, 'tests/long/int/*.test.ts'],
   timed: ['tests/long/{timed,hosts}/*.test.ts'],
   postgres: ['tests/long/postgres/*.test.ts'],
+  quiet: ['tests/long/quiet/*.test.ts'],
 }
 const UNIT_MS_MAX = 180_000
 const WITH_SERVERS = { maxWorkers: 1, testTimeout: 120_000, hookTimeout: 120_000 }
@@ -92,6 +93,7 @@ export default defineConfig({
       long('timed', { include: LONG_PARTS.timed }),
       long('postgres', { include: LONG_PARTS.postgres, ...OTHER_PORTS }),
       long('cluster', { include: LONG, exclude: Object.values(LONG_PARTS).flat() }),
+      long('quiet', { include: LONG_PARTS.quiet }),
     ],
   },
 })

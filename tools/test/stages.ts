@@ -72,6 +72,8 @@ export const STAGES: readonly Stage[] = [
   // A second cluster would take the processors from what `timed` measures.
   { ...long('postgres', 'clusters with PostgreSQL', 'servers'), afterPart: 'timed' },
   long('cluster', 'clusters of reference nodes, API, console', 'clusters'),
+  // It compares two measured times. So it waits for the end of the other lane.
+  { ...long('quiet', 'the RTO of a drill beside that of an application', 'clusters'), afterPart: 'postgres' },
 ]
 
 function long(part: string, what: string, lane: NonNullable<Stage['lane']>): Stage {
