@@ -146,7 +146,9 @@ const change = fc.oneof(
   fc.tuple(fc.constant('read' as const), fc.nat(6)),
 )
 
-function apply(world: World, step: Exclude<typeof change extends fc.Arbitrary<infer T> ? T : never, ['read', number]>) {
+type Step = typeof change extends fc.Arbitrary<infer T> ? T : never
+
+function apply(world: World, step: Exclude<Step, ['read', number]>) {
   if (step[0] === 'cut') world.cut(step[1], step[2], step[3] ? 'active' : 'vacant')
   else if (step[0] === 'page') world.page(step[1], step[2])
   else if (step[0] === 'address')
@@ -154,35 +156,57 @@ function apply(world: World, step: Exclude<typeof change extends fc.Arbitrary<in
   else world.forgetAll()
 }
 
+function expectSameRoutes(steps: readonly Step[]): void {
+  const world = new World()
+  const changes = new RouteChanges(world.map)
+  const reader = new Reader()
+  let open = changes.next()
+  for (const step of steps) {
+    if (step[0] !== 'read') apply(world, step)
+    else {
+      for (let left = step[1]; left > 0; left -= 1) {
+        const told = open.next()
+        if (told.done === true) open = changes.next()
+        else reader.take(told.value)
+      }
+    }
+  }
+  for (const told of open) reader.take(told)
+  for (const told of changes.next()) reader.take(told)
+  for (const key of KEYS) {
+    // Of a keyspace that never was, nothing is told.
+    const told = reader.route(key) ?? { ok: false, reason: 'keyspace-unknown', region: undefined }
+    expect(factsOf(told)).toEqual(factsOf(world.map.route(CITIES, key)))
+  }
+  expect([...changes.next()]).toEqual([])
+}
+
 describe('RouteChanges', () => {
   it('a reader that applies the changes routes as the map does, however slowly it reads', () => {
-    fc.assert(
-      fc.property(fc.array(change, { maxLength: 30 }), (steps) => {
-        const world = new World()
-        const changes = new RouteChanges(world.map)
-        const reader = new Reader()
-        let open = changes.next()
-        for (const step of steps) {
-          if (step[0] !== 'read') apply(world, step)
-          else {
-            for (let left = step[1]; left > 0; left -= 1) {
-              const told = open.next()
-              if (told.done === true) open = changes.next()
-              else reader.take(told.value)
-            }
-          }
-        }
-        for (const told of open) reader.take(told)
-        for (const told of changes.next()) reader.take(told)
-        for (const key of KEYS) {
-          // Of a keyspace that never was, nothing is told.
-          const told = reader.route(key) ?? { ok: false, reason: 'keyspace-unknown', region: undefined }
-          expect(factsOf(told)).toEqual(factsOf(world.map.route(CITIES, key)))
-        }
-        expect([...changes.next()]).toEqual([])
-      }),
-      { numRuns: 200 },
-    )
+    fc.assert(fc.property(fc.array(change, { maxLength: 30 }), expectSameRoutes), { numRuns: 200 })
+  })
+
+  it('a keyspace comes and goes again while the reader is told that it is gone', () => {
+    expectSameRoutes([
+      ['cut', ['g', 's'].map(keyOfText), 0, false],
+      ['read', 3],
+      ['forget'],
+      ['read', 2],
+      ['cut', [], 0, false],
+      ['read', 1],
+      ['forget'],
+    ])
+  })
+
+  it('a node has another address while one of its shards is told, and then the first again', () => {
+    expectSameRoutes([
+      ['cut', [], 0, true],
+      ['page', 0, 0],
+      ['read', 1],
+      ['address', 0, 0, 5],
+      ['read', 1],
+      ['address', 0, 0, 0],
+    ])
   })
 
   it('one new leader is one change, and a keyspace that is not asked for gives none', () => {

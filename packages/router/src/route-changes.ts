@@ -25,7 +25,7 @@ export class RouteChanges {
   readonly #map: RouteMap
   readonly #keyspace: KeyspaceName | undefined
   readonly #told = new Map<RangeId, Told>()
-  readonly #addresses = new Map<RegionId, ReadonlyMap<NodeId, string>>()
+  readonly #addresses = new Map<RegionId, Map<NodeId, string>>()
 
   /** @param keyspace undefined: all */
   constructor(map: RouteMap, keyspace?: KeyspaceName) {
@@ -45,8 +45,11 @@ export class RouteChanges {
     for (const [id, { range }] of this.#told) {
       if (present.has(id)) continue
       this.#told.delete(id)
+      const { keyspace, start, end } = range
       // After a merge, another range has these keys and was told above.
-      if (ranges.find(range.keyspace, range.start) === undefined) yield this.#at(range.keyspace, range.start, range.end)
+      if (ranges.find(keyspace, start) !== undefined) continue
+      // The map may have the keyspace again by now. That is left to the next call, which notes it in `#told`.
+      yield { keyspace, start, end, result: { ok: false, reason: 'keyspace-unknown', region: undefined } }
     }
   }
 
@@ -61,11 +64,18 @@ export class RouteChanges {
       return
     }
     const before = told?.range.generation === range.generation ? told.page : undefined
-    for (const [index, { start }] of page.shards.entries()) {
-      if (before === undefined || isOther(before, page, index, moved)) {
-        yield this.#at(range.keyspace, start, shardEnd(page, index))
-      }
+    for (const [index, shard] of page.shards.entries()) {
+      if (before !== undefined && !isOther(before, page, index, moved)) continue
+      if (shard.status === 'assigned') this.#noteIfMoved(range.owner, shard.leader)
+      yield this.#at(range.keyspace, shard.start, shardEnd(page, index))
     }
+  }
+
+  /** A node that has moved since this call of `next` began counts as moved in the next one, even if it is back by then. */
+  #noteIfMoved(region: RegionId, id: NodeId): void {
+    const noted = this.#addresses.get(region)
+    const node = this.#map.region(region).nodes.get(id)
+    if (noted?.get(id) !== (node && addressesOf(node))) noted?.set(id, '')
   }
 
   #at(keyspace: KeyspaceName, start: Key, end: Key): IntervalRoute {
