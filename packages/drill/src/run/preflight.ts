@@ -1,5 +1,6 @@
 import type { CommandContext } from '@meridian/cli'
 import type { PredictedEvent } from '@meridian/history'
+import { pollUntil } from '@meridian/loop'
 import type { PredictRegionLossResponse, RangeLoss } from '@meridian/protocol'
 import { counted, isMeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
@@ -10,6 +11,8 @@ import { findProxies, PROXIES_ADVICE } from '../workload/postgres/proxies.ts'
 import type { Cluster } from './cluster.ts'
 
 const CRASHING: readonly unknown[] = [undefined, 'server', 'controller', 'node', 'leader']
+/** A lab that has just started is still making its first copies, and a server may not see its own lease in the map yet, ms. */
+const SETTLE_MS_MAX = 20_000
 
 export const DRILL_ID = /^drill-[0-9a-f]{8}$/
 
@@ -98,6 +101,21 @@ export async function obstaclesTo(
   const evacuated = regionsHit({ steps: drill.steps.filter(({ name }) => name === 'evacuate') }, cluster, region)
   for (const each of evacuated) obstacles.push(...(await stayingIn(cluster, each, signal)))
   return obstacles
+}
+
+/** As `obstaclesTo`, but a lab gets some time to settle. */
+export function lastingObstaclesTo(
+  context: CommandContext,
+  cluster: Cluster,
+  drill: Drill,
+  region: RegionId,
+  terms: Terms,
+): Promise<string[]> {
+  return pollUntil(
+    () => obstaclesTo(context, cluster, drill, region, terms),
+    (found) => found.length === 0 || !terms.isLab,
+    { clock: context.clock, signal: context.signal, everyMs: 1000, limitMs: SETTLE_MS_MAX },
+  )
 }
 
 /** Why the servers of a lab would refuse. Until the runner turns drills on, they would only say that these are off. */

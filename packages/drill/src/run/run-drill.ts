@@ -6,7 +6,6 @@ import { eventsOf, hostClock, Recorder } from '@meridian/history'
 import type { HistoryEvent } from '@meridian/history'
 import { WorldWitnesses } from '@meridian/history/witness'
 import type { RegionStores } from '@meridian/history/witness'
-import { pollUntil } from '@meridian/loop'
 import { keyspaceName, MeridianError, messageOf, RELEASE } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
 import { deploymentFaults } from '../faults/deployment-faults.ts'
@@ -31,15 +30,13 @@ import { OpenFaults } from './open-faults.ts'
 import { underCheck } from './own-check.ts'
 import { keepProbing, playDrill } from './play-drill.ts'
 import { stepFor } from './play-step.ts'
-import { obstaclesTo, predictionOf, regionsHit, regionUnderTest, whatIf } from './preflight.ts'
+import { lastingObstaclesTo, predictionOf, regionsHit, regionUnderTest, whatIf } from './preflight.ts'
 import { Pulse } from './pulse.ts'
 import { watchOutages } from './real-tenants.ts'
 import type { Stage } from './stage.ts'
 
 /** Writes without a fault, to compare with, ms. */
 const BASELINE_MS = 3000
-/** A lab that has just started is still making its first copies, ms. */
-const SETTLE_MS_MAX = 20_000
 const FLUSH_EVERY_MS = 1000
 const RENEWAL_MS_MAX = 8000
 const WITNESS_END_MS_MAX = 30_000
@@ -73,11 +70,7 @@ export async function runDrill(context: CommandContext, given: DrillOrder): Prom
   cluster.avoid(region)
   const isLab = inLab !== undefined
   const terms = { isLab, acceptLoss, isOwnLab: order.stores !== undefined }
-  const obstacles = await pollUntil(
-    () => obstaclesTo(context, cluster, drill, region, terms),
-    (found) => found.length === 0 || !isLab || terms.isOwnLab,
-    { clock: context.clock, signal: context.signal, everyMs: 1000, limitMs: SETTLE_MS_MAX },
-  )
+  const obstacles = await lastingObstaclesTo(context, cluster, drill, region, terms)
   if (obstacles.length > 0) throw new MeridianError('REGION_BUSY', `the drill cannot begin:\n${obstacles.join('\n')}`)
   if (isLab) await allowDrills(context, cluster.places[0])
   const id = keyspaceName(`drill-${randomBytes(4).toString('hex')}`)
