@@ -86,7 +86,7 @@ export async function run(context: CommandContext, given: readonly string[], opt
     } catch (error) {
       if ((await readdir(folder)).length === 0) await rmdir(folder)
       if (only !== undefined || signal.aborted || venue !== 'new lab') throw error
-      terminal.note(`${drill.name} did not run: ${messageOf(error)}`)
+      for (const line of `${drill.name} did not run: ${messageOf(error)}`.split('\n')) terminal.note(line)
       outcomes.push({ name: drill.name, verdict: 'not run', why: messageOf(error), recoveryMs: null, folder })
     }
     if (signal.aborted) break
