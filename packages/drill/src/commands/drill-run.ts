@@ -173,7 +173,7 @@ function showAll({ terminal }: CommandContext, drills: readonly Outcome[], asked
           name,
           { text: verdict, tone: verdict === 'passed' ? 'good' : 'bad' },
           recoveryMs === null ? '' : formatMs(recoveryMs),
-          verdict === 'passed' ? '' : printable(why),
+          verdict === 'passed' ? '' : printable(why.replaceAll('\n', ' ')),
         ]),
         terminal.layout,
       ),
