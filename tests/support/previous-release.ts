@@ -7,14 +7,15 @@ import { HOME } from '@meridian/cli'
 
 const run = promisify(execFile)
 const git = async (...args: readonly string[]) => (await run('git', ['-C', HOME, ...args])).stdout.trim()
-const commitOf = async () => (await readFile(join(HOME, 'tools/previous-release'), 'utf8')).trim()
+const PREVIOUS = (await readFile(join(HOME, 'tools/previous-release'), 'utf8')).trim()
+/** Its agents have a stream for each shard. */
+export const RELEASE_0_4 = '151a536d5cc9949874bcb2b8b1262a259a3e69c0'
 
 /**
  * Why the previous release cannot be used, as text to append to the title of a test: ` (skipped: ...)`. Empty if it can
  * be used. Only a shallow clone may lack its commit.
  */
-export async function whyNoPreviousRelease(): Promise<string> {
-  const commit = await commitOf()
+export async function whyNoPreviousRelease(commit = PREVIOUS): Promise<string> {
   const [isThere, isShallow] = await Promise.all([
     git('cat-file', '-e', `${commit}^{commit}`).then(
       () => true,
@@ -33,8 +34,7 @@ export async function whyNoPreviousRelease(): Promise<string> {
  *
  * @returns its folder
  */
-export async function previousRelease(): Promise<string> {
-  const commit = await commitOf()
+export async function previousRelease(commit = PREVIOUS): Promise<string> {
   const { stdout: cache } = await run(join(HOME, 'meridian'), ['cache', 'path'])
   const releases = join(cache.trim(), 'release')
   const home = join(releases, commit)

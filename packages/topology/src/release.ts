@@ -25,8 +25,9 @@ export interface Release {
  * - Format 4: a keyspace may have a tombstone; nodes and ranges may name a pool; a range may limit the lag of its successor,
  *   and name the regions that may hold it.
  * - Format 5: PostgreSQL agents share their streams among ranges; events and the state of webhooks are in the regions' stores.
+ * - Format 6: the global tier records which synchronous standby is in step, and only that one takes over by itself.
  */
-export const RELEASE: Release = { version: '0.5.0', format: 5, oldestFormat: 1 }
+export const RELEASE: Release = { version: '0.6.0', format: 6, oldestFormat: 1 }
 
 /** The cluster version from which on a shard can be cut in two, and two can be merged. */
 export const CUT_SHARDS_VERSION = 3
@@ -45,8 +46,11 @@ export const WEBHOOKS_VERSION = 4
 /** The cluster version from which on PostgreSQL agents share streams. Older agents know only a stream for each range. */
 export const SHARED_STREAMS_VERSION = 5
 
+/** The cluster version from which on synchronous standbys are recorded. Older servers would take over without regard to that. */
+export const IN_STEP_VERSION = 6
+
 /** The first version that writes each format, from format 1 on. */
-const WRITTEN_SINCE = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0']
+const WRITTEN_SINCE = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0']
 
 /** Whether a version can run in a world with this cluster version, as far as this release knows. */
 export function canRun(version: string, clusterVersion: number): boolean {

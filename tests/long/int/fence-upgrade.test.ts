@@ -4,16 +4,18 @@ import { startPostgres } from '@meridian/postgres/testing'
 import { EVERY_KEY, parseShardId, token } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { outcome, write } from '../../../packages/postgres/src/testing/fenced-notes.ts'
-import { previousRelease, whyNoPreviousRelease } from '../../support/previous-release.ts'
+import { previousRelease, RELEASE_0_4, whyNoPreviousRelease } from '../../support/previous-release.ts'
 
 const SHARD = { id: parseShardId('1.0'), range: EVERY_KEY, token: token(1, 1) }
 const HOUR = (): number => 3_600_000
-const skipped = await whyNoPreviousRelease()
+const skipped = await whyNoPreviousRelease(RELEASE_0_4)
 
 it.skipIf(skipped)(
   `the fence serves agents and proxies of both releases, and is converted under writes${skipped}`,
   async () => {
-    const previous = (await import(join(await previousRelease(), 'packages/postgres/src/index.ts'))) as typeof present
+    const previous = (await import(
+      join(await previousRelease(RELEASE_0_4), 'packages/postgres/src/index.ts')
+    )) as typeof present
     const { READ_LEASE, value } = present
     await using server = await startPostgres()
     const database = await server.createDatabase(

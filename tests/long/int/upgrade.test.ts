@@ -5,13 +5,13 @@ import { at, BANK, ledgerIds, startBank } from '../../support/postgres-bank.ts'
 import type { Bank } from '../../support/postgres-bank.ts'
 import { nodeOf, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { PostgresRegions, RegionsOptions, Site } from '../../support/postgres-regions.ts'
-import { previousRelease, whyNoPreviousRelease } from '../../support/previous-release.ts'
+import { previousRelease, RELEASE_0_4, whyNoPreviousRelease } from '../../support/previous-release.ts'
 
-const missing = await whyNoPreviousRelease()
+const missing = await whyNoPreviousRelease(RELEASE_0_4)
 
 /** Agents of the previous release. `us` owns a range for each tenant. */
 async function startOld(options: RegionsOptions, tenants = [1, 42]) {
-  const home = await previousRelease()
+  const home = await previousRelease(RELEASE_0_4)
   const old = await import(join(home, 'packages/postgres/src/index.ts'))
   const { RELEASE } = await import(join(home, 'packages/topology/src/index.ts'))
   const file = old.tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: BANK.tables })

@@ -8,18 +8,18 @@ import { RELEASE } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { at, ledgerIds, lostIn, startBank } from '../../support/postgres-bank.ts'
 import { startPostgresCluster } from '../../support/postgres-cluster.ts'
-import { previousRelease, whyNoPreviousRelease } from '../../support/previous-release.ts'
+import { previousRelease, RELEASE_0_4, whyNoPreviousRelease } from '../../support/previous-release.ts'
 import { MAIN, sourceMainOf } from '../../support/program.ts'
 
 // Follows "From 0.4.0" in docs/operating/upgrade.md. Applications write through the proxies all the time.
 
-const missing = await whyNoPreviousRelease()
+const missing = await whyNoPreviousRelease(RELEASE_0_4)
 
 it.skipIf(missing !== '')(
   `a cluster of the previous release is upgraded by the manual${missing}`,
   { timeout: 1_500_000 },
   async () => {
-    const home = await previousRelease()
+    const home = await previousRelease(RELEASE_0_4)
     await using folder = await tempDir('postgres-upgrade-')
     const [main, migrations] = [join(folder.path, 'main'), join(folder.path, 'migrations')]
     await symlink(sourceMainOf(home), main)

@@ -64,3 +64,16 @@ test.each<[string, Partial<NodeRecord>, boolean]>([
   if (holdsBack) expect(() => nextClusterVersion(4, processes)).toThrow('node n1 of eu (0.4.0)')
   else expect(nextClusterVersion(4, processes)).toBe(5)
 })
+
+test.each<[string, Partial<NodeRecord>, boolean]>([
+  ['the reference node', {}, true],
+  ['the PostgreSQL agent', { pool, capacity: 1000, abilities: ['split', 'relabel', 'lag', 'uuid-keys'] }, true],
+  ['another data plane', { pool, capacity: 1000, abilities: ['split'] }, false],
+  ['another data plane of format 4', { pool, version: '0.4.0', format: 4 }, false],
+])('whether format 5 holds cluster version 6 back: %s', (_, declared, holdsBack) => {
+  const releases = [{ server: 's:1', version: '0.6.0', format: 6 }]
+  const region = { region: EU, displayName: 'EU', servers: ['s:1'], releases }
+  const processes = processesOf(region, [node('n1', { version: '0.5.0', format: 5, ...declared })])
+  if (holdsBack) expect(() => nextClusterVersion(5, processes)).toThrow('node n1 of eu (0.5.0)')
+  else expect(nextClusterVersion(5, processes)).toBe(6)
+})

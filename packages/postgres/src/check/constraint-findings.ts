@@ -53,7 +53,7 @@ export async function rowFindings(db: Database, table: Copied): Promise<Finding[
     const message = `the row ${formatRow(columns, key)} breaks ${name}, which is NOT VALID. A first copy would stop there. Correct such rows, or drop the constraint.`
     found.push(refused('not-valid', subject, message))
   }
-  const isUpgrade = found.length > 0 && (await findInstallation(db))?.isOutdated === true
+  const isUpgrade = found.length > 0 && (await findInstallation(db))?.isFirstRelease === true
   return isUpgrade ? found.map(asWarning) : found
 }
 

@@ -28,7 +28,7 @@ export async function addJoiningFindings(all: readonly Joined[]): Promise<void> 
   const databases = []
   for (const each of all.filter(({ copied }) => copied.length > 0)) {
     const installation = await findInstallation(each.db)
-    const owned = installation === undefined || installation.isOutdated ? [] : await ownedRanges(each.db)
+    const owned = installation === undefined || installation.isFirstRelease ? [] : await ownedRanges(each.db)
     databases.push({ ...each, installation, owned })
   }
   const adoptable = all.some(({ installed, hasRows }) => installed && hasRows) ? [] : databases
@@ -40,7 +40,7 @@ export async function addJoiningFindings(all: readonly Joined[]): Promise<void> 
     const { db, installation, owned, findings } = each
     for (const table of each.copied.filter(hasReadableTenant)) {
       if (table.tenant !== undefined) {
-        if (installation?.isOutdated === false)
+        if (installation !== undefined && !installation.isFirstRelease)
           findings.push(...(await strangerFindings(db, installation, table, owned)))
       } else if (each !== home && !installation?.global?.some((global) => isSame(global, table)))
         findings.push(...(await secondCopyFindings(db, table, home)))

@@ -9,7 +9,9 @@ import { TOMBSTONES } from '../tables-file.ts'
 import type { Tables } from '../tables-file.ts'
 
 /** Version of the schema `meridian`. `install` upgrades earlier ones. */
-export const SCHEMA_VERSION = 3
+export const SCHEMA_VERSION = 4
+/** The first with local tables, the setting of the tenant, and streams that ranges share. */
+const SHARED_STREAMS_SCHEMA = 3
 
 export const OUTDATED =
   'has the fence of an earlier Meridian. Run `meridian postgres install` for the databases of all regions'
@@ -21,6 +23,8 @@ export interface Installation extends Tables {
   readonly complete: boolean
   /** An earlier release has made it. */
   readonly isOutdated: boolean
+  /** 0.4.0 has made it. */
+  readonly isFirstRelease?: true
 }
 
 const isOurs = ({ schema, name }: QualifiedName): boolean => schema === TOMBSTONES.schema && name === TOMBSTONES.name
@@ -46,7 +50,8 @@ export async function findInstallation(db: Database): Promise<Installation | und
      order by 1, 2`,
   )
   const isOutdated = head.version < SCHEMA_VERSION
-  const [more] = isOutdated
+  const isFirstRelease = head.version < SHARED_STREAMS_SCHEMA
+  const [more] = isFirstRelease
     ? []
     : await rows<{ local: QualifiedName[]; setting: string | null }>(
         db,
@@ -59,6 +64,7 @@ export async function findInstallation(db: Database): Promise<Installation | und
     keyType: head.key_type,
     complete: head.complete,
     isOutdated,
+    ...(isFirstRelease && { isFirstRelease }),
     tables: listed.flatMap(({ column, ...table }) =>
       column === null || column === NO_TENANT ? [] : [{ ...table, column }],
     ),

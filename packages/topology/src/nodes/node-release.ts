@@ -1,20 +1,26 @@
-import { POOLS_VERSION, reportedRelease, SHARED_STREAMS_VERSION } from '../release.ts'
+import { IN_STEP_VERSION, POOLS_VERSION, reportedRelease } from '../release.ts'
 import type { ReportedRelease } from '../release.ts'
 import type { NodeRecord } from './node-record.ts'
 
 type Declared = Pick<NodeRecord, 'version' | 'format' | 'capacity' | 'abilities' | 'pool'>
 
 /**
- * The release of a node, with the highest cluster version at which it may run as `format`. Format 5 changes nothing in the
- * contract of data planes. So a node of a pool that declares format 4 fits it too, unless it is Meridian's own agent.
+ * The release of a node, with the highest cluster version at which it may run as `format`. Formats 5 and 6 change nothing in the
+ * contract of data planes. So a node of a pool that declares format 4 or 5 fits them too, unless it is Meridian's own agent.
  */
 export function nodeRelease(node: Declared): ReportedRelease {
   const release = reportedRelease(node)
-  const isUnaffected = node.pool !== undefined && release.format === POOLS_VERSION && !isFirstPostgresAgent(node)
-  return isUnaffected ? { ...release, format: SHARED_STREAMS_VERSION } : release
+  const isUnaffected = node.pool !== undefined && release.format >= POOLS_VERSION && !isOldPostgresAgent(node)
+  return isUnaffected ? { ...release, format: Math.max(release.format, IN_STEP_VERSION) } : release
 }
 
-/** The agent of 0.4.0 does not tell what it is, but it always registers with these values. */
-function isFirstPostgresAgent({ version, capacity, abilities = [] }: Declared): boolean {
-  return version === '0.4.0' && capacity === 1000 && ['split,lag', 'split,lag,integer-keys'].includes(abilities.join())
+/** The abilities with which the agent of each release registers. */
+const OLD_AGENTS = new Map([
+  ['0.4.0', /^split,lag(,integer-keys)?$/],
+  ['0.5.0', /^split,relabel,lag(,integer-keys|,uuid-keys)?$/],
+])
+
+/** An agent does not tell what it is, but it always registers with these values. */
+function isOldPostgresAgent({ version = '', capacity, abilities = [] }: Declared): boolean {
+  return capacity === 1000 && OLD_AGENTS.get(version)?.test(abilities.join()) === true
 }
