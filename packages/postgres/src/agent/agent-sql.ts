@@ -7,6 +7,7 @@ import { SCHEMA_SQL } from './schema/schema-sql.ts'
 import { COPY_SQL } from './sql/copy-sql.ts'
 import { FILTER_SQL } from './sql/filter-sql.ts'
 import { guardSql } from './sql/guard-sql.ts'
+import { IDENTITY_SQL } from './sql/identity-sql.ts'
 import { MARK_SQL } from './sql/mark-sql.ts'
 import { PROXY_SQL } from './sql/proxy-sql.ts'
 import { RECEIVER_SQL } from './sql/receiver-sql.ts'
@@ -57,7 +58,7 @@ exception when others or query_canceled then
   raise exception using errcode = sqlstate, message = sqlerrm;
 end $$;
 revoke all on function meridian.secretly from public;
-${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${RECEIVER_SQL}${PROXY_SQL}${deletesSql(type)}${PIN_OLD_MARKS}`
+${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${RECEIVER_SQL}${PROXY_SQL}${deletesSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
 
 /**
  * Makes the fence's unlogged sequences again if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was

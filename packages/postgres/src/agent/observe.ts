@@ -9,6 +9,7 @@ import { memo } from './memo.ts'
 import { MIGRATION_PAUSES } from './migration/migration-sql.ts'
 import { SPARE_SQL } from './names.ts'
 import { BOOT_ID_SQL } from './proof/proof-sql.ts'
+import { errorCountSql } from './sql/error-count.ts'
 import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
 import { UNFENCED } from './state.ts'
 import type { Copy, DatabaseState, Filter, Overview } from './state.ts'
@@ -81,7 +82,7 @@ select json_build_object(
       w.pid is not null as running, w.pid as worker, w.received_lsn - '0/0' as "receivedLsn", w.latest_end_lsn - '0/0' as "passedLsn",
       (select count(*) from streamed where oid not in (select srrelid from pg_subscription_rel where srsubid = s.oid)) as missing,
       (select count(*) from pg_subscription_rel where srsubid = s.oid and srsubstate <> 'r') as unready,
-      (select apply_error_count + sync_error_count from pg_stat_get_subscription_stats(s.oid)) as errors,
+      ${errorCountSql('s.oid')} as errors,
       (select json_object_agg(w.relid, p.bytes_processed)
        from pg_stat_get_subscription(null) w join pg_stat_progress_copy p using (pid)
        where w.subid = s.oid and w.relid is not null) as copying

@@ -4,12 +4,17 @@ import { freePort, waitFor } from '@meridian/testkit'
 import { codeOf, nodeId, poolName, zoneId } from '@meridian/topology'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { check } from '../check/check.ts'
-import { value } from '../connection.ts'
+import { CHILD_SQL } from '../children/child-sql.ts'
+import { rows, value } from '../connection.ts'
 import { install } from '../install/install.ts'
+import { PARAMETERS_SQL } from '../parameters/held.ts'
 import { tablesFile } from '../tables-file.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer, TestDatabase } from '../testing/index.ts'
+import { agentSql } from './agent-sql.ts'
+import { readOverview } from './observe.ts'
 import { PostgresAgent } from './postgres-agent.ts'
+import { missingStreamSettings, pinStreamSettings, unpinStreamSettings } from './stream-settings.ts'
 
 let server: PostgresServer
 beforeAll(async () => void (server = await startPostgres()))
@@ -97,6 +102,52 @@ it('can make each unlogged sequence again, since nothing depends on one', async 
   )
   expect(names).toContain('meridian.paused_until')
   await db.query(`drop sequence ${names}`)
+})
+
+it('can delete from each of its tables under a publication of all tables, also after an upgrade', async () => {
+  const database = await installed('captured')
+  const [db, admin] = [await database.connect(), await database.connect('postgres')]
+  await db.query(CHILD_SQL + PARAMETERS_SQL)
+  await admin.query('create publication capture for all tables')
+  const refused = async (): Promise<string[]> => {
+    const published = `select tablename as name from pg_publication_tables where schemaname = 'meridian' order by 1`
+    const names: string[] = []
+    for (const { name } of await rows<{ name: string }>(db, published))
+      await db.query(`delete from meridian.${name} where false`).catch(() => names.push(name))
+    return names
+  }
+  expect(await refused()).toEqual([])
+  // As 0.5.0 has left it.
+  await db.query('alter table meridian.signal replica identity default')
+  expect(await refused()).toEqual(['signal'])
+  await db.query(agentSql('text'))
+  expect(await refused()).toEqual([])
+})
+
+it('counts the errors of a subscription under the names of PostgreSQL 19 too', async () => {
+  const db = await (await installed('renamed')).connect('postgres')
+  await db.query(`update pg_proc set proargnames = array_replace(proargnames, 'sync_error_count', 'sync_table_error_count')
+    where proname = 'pg_stat_get_subscription_stats'`)
+  await db.query(`create subscription idle connection '' publication none with (connect = false, slot_name = none)`)
+  expect((await readOverview(db)).subscriptions).toMatchObject([{ name: 'idle', errors: 0 }])
+})
+
+it.each([
+  ['5s', '60000'],
+  ['10min', '600000'],
+  ['0', '0'],
+])('gives its senders at least a minute where the database says %s', async (given, expected) => {
+  const database = await server.createDatabase(`timeouts ${given}`)
+  const admin = await database.connect('postgres')
+  for (const name of ['wal_sender_timeout', 'tcp_user_timeout'])
+    await admin.query(`alter database "${database.name}" set ${name} = '${given}'`)
+  const timeouts = `select array_agg(reset_val) from pg_settings where name in ('wal_sender_timeout', 'tcp_user_timeout')`
+  const db = await database.connect()
+  await pinStreamSettings(db)
+  expect(await missingStreamSettings(db)).toEqual([])
+  expect(await value(await database.session('meridian'), timeouts)).toEqual([expected, expected])
+  await unpinStreamSettings(db)
+  expect(await value(await database.session('meridian'), timeouts)).toEqual(await value(db, timeouts))
 })
 
 it('waits until `install` has upgraded the tables of version 1', async () => {
