@@ -206,8 +206,10 @@ function nullableFindings(table: Copied): Finding[] {
   const message =
     `${tenant.name} may be NULL. Such rows are global: every region has them, only the home writes them, and they cannot get a tenant later. ` +
     'If rows must gain or lose their tenant, list the table as global.'
-  const action = key === undefined ? '' : ` ${key.name} sets it to NULL, so the fence refuses that action.`
-  return [warning('tenant-nullable', formatTable(table), message + action)]
+  const found = (more: string): Finding => warning('tenant-nullable', formatTable(table), message + more)
+  if (key === undefined) return [found('')]
+  const action = 'sets it to NULL, so the fence refuses that action.'
+  return [inGeneral(found(` ${key.name} ${action}`), `${message} A foreign key ${action}`, key.name)]
 }
 
 async function negativeFindings(db: Database, table: Copied): Promise<Finding[]> {

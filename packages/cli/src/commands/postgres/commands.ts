@@ -108,6 +108,7 @@ function addSetupCommands(postgres: Command): void {
   check
     .option(...TABLES)
     .option(...NO_STREAMS)
+    .option('--all', 'print every finding, also if that takes more than a screen')
     .option('--sql', 'print only the fixes, as a script for psql')
     .action(running('runCheck'))
   withExamples(check, 'meridian postgres check postgres://agent@db/shop --tables shop.yaml')

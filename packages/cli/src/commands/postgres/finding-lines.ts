@@ -4,35 +4,42 @@ import { counted } from '@meridian/topology'
 import { wrapText } from '../../print/table.ts'
 import type { Layout } from '../../print/table.ts'
 import { printable } from '../../printable.ts'
+import { byDanger } from './finding-order.ts'
 
 export interface DatabaseFindings {
   readonly database: string
   readonly findings: readonly Finding[]
 }
 
-const INDENT = ' '.repeat(11)
-const WIDTH_MAX = 120
+export const INDENT = ' '.repeat(11)
+export const WIDTH_MAX = 120
 /** Of a kind with more statements, only the first fix is printed. */
 const STATEMENTS_MAX = 10
 
-const headLine = ({ paint }: Layout, { severity, code }: Finding, text: string): string =>
+export const headLine = ({ paint }: Layout, { severity, code }: Finding, text: string): string =>
   `  ${paint(severity === 'refused' ? 'bad' : 'faint', severity)}  ${printable(text)} [${code}]`
 
-const statementLine = (statement: string): string => `${INDENT}  ${printable(statement)};`
+export const statementLine = (statement: string): string => `${INDENT}  ${printable(statement)};`
 
 export const findingLines = (layout: Layout, finding: Finding): string[] => [
   headLine(layout, finding, `${finding.subject}: ${finding.message}`),
   ...finding.fix.map(statementLine),
 ]
 
+/** Findings with equal keys say the same about their subjects. */
+export const kindOf = (finding: Finding): string => `${finding.severity} ${finding.code} ${generalOf(finding).message}`
+
+/** Its name in the list of a kind. */
+export function subjectOf(finding: Finding): string {
+  const { detail } = generalOf(finding)
+  return detail === undefined ? finding.subject : `${finding.subject} (${detail})`
+}
+
 /** @param kind findings that say the same about their subjects */
 function kindLines(layout: Layout, kind: readonly Finding[]): string[] {
   const [first] = kind
   if (first === undefined || kind.length === 1) return kind.flatMap((finding) => findingLines(layout, finding))
-  const subjects = kind.map((finding) => {
-    const { detail } = generalOf(finding)
-    return detail === undefined ? finding.subject : `${finding.subject} (${detail})`
-  })
+  const subjects = kind.map(subjectOf)
   const all = [...new Set(kind.flatMap(({ fix }) => fix))]
   const shown = all.length > STATEMENTS_MAX ? (kind.find(({ fix }) => fix.length > 0)?.fix ?? []) : all
   const more = all.length - shown.length
@@ -45,12 +52,9 @@ function kindLines(layout: Layout, kind: readonly Finding[]): string[] {
   ]
 }
 
-/** The lines of each kind, the refused ones first. Equal keys mean equal findings and fixes. */
+/** The lines of each kind, the worst first. Equal keys mean equal findings and fixes. */
 function kindsOf(layout: Layout, findings: readonly Finding[]): Map<string, string[]> {
-  const kinds = Map.groupBy(
-    findings.toSorted((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning')),
-    (finding) => `${finding.severity} ${finding.code} ${generalOf(finding).message}`,
-  )
+  const kinds = Map.groupBy(findings.toSorted(byDanger), kindOf)
   return new Map(kinds.values().map((kind) => [JSON.stringify(kind), kindLines(layout, kind)]))
 }
 

@@ -14,6 +14,7 @@ import { confirm } from '../../confirm.ts'
 import { printable } from '../../printable.ts'
 import type { CommandContext } from '../../program.ts'
 import { reportLines } from './finding-lines.ts'
+import { screenLines } from './finding-screen.ts'
 import { showFixScript } from './fix-script.ts'
 import { loadTables, withDatabases } from './databases.ts'
 import type { DatabaseOptions } from './databases.ts'
@@ -23,6 +24,7 @@ export interface SetupOptions extends DatabaseOptions {
   readonly dryRun?: boolean
   readonly streams?: boolean
   readonly sql?: boolean
+  readonly all?: boolean
   readonly adopt?: boolean
   readonly force?: boolean
   readonly yes?: boolean
@@ -47,7 +49,7 @@ export async function runCheck(
     const checked = await check([...databases.values()], file, trialOf(context, options, addresses))
     const reports = reportsOf(databases, checked.databases)
     if (options.sql === true && !context.terminal.json) showFixScript(context, reports, addresses)
-    else showReports(context, reports, checked.streamsTried)
+    else showReports(context, reports, checked.streamsTried, options.all)
   })
 }
 
@@ -173,13 +175,13 @@ const withTitles = <T extends Plan>(plan: T): object => ({
   steps: plan.steps.map(({ title, sql }) => ({ title, sql })),
 })
 
-function showReports(context: CommandContext, reports: readonly Report[], streamsTried: boolean): void {
+function showReports(context: CommandContext, reports: readonly Report[], streamsTried: boolean, all = false): void {
   const { terminal } = context
   const [refused, warnings] = [countOf(reports, 'refused'), countOf(reports, 'warning')]
   terminal.show(
     () => ({ ok: refused === 0, refused, warnings, streamsTried, databases: reports }),
     () => [
-      ...reportLines(terminal.layout, reports),
+      ...(all ? reportLines : screenLines)(terminal.layout, reports),
       streamsTried
         ? 'A stream was tried from each database to each other one.'
         : 'No stream between the databases was tried.',

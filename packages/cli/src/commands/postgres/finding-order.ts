@@ -1,0 +1,39 @@
+import type { Finding } from '@meridian/postgres'
+
+/** Warnings under which rows can be lost, differ or stop a stream, the worst first. One that no list has comes before them. */
+const HARMFUL = [
+  'unlisted',
+  'fence-missing',
+  'replica-trigger',
+  'large-object',
+  'unique-across-tenants',
+  'foreign-key',
+  'delete-action',
+  'tenant-nullable',
+  'ddl-guard',
+  'two-phase',
+  'failover',
+  'new-partitions',
+]
+/** Warnings that ask for care, or tell what to expect. */
+const ROUTINE = [
+  'agent-exposed',
+  'setting',
+  'publication',
+  'no-key',
+  'sequence-small',
+  'shared',
+  'child',
+  'search-path',
+  'sequence-alone',
+]
+const ORDER = [...HARMFUL, ...ROUTINE]
+
+/** 0 is refused, 1 can harm rows, 2 is routine. */
+export const gradeOf = ({ severity, code }: Finding): number =>
+  severity === 'refused' ? 0 : ROUTINE.includes(code) ? 2 : 1
+
+/** Refusals keep their order, in which their fixes work. */
+const rankOf = ({ severity, code }: Finding): number => (severity === 'refused' ? -2 : ORDER.indexOf(code))
+
+export const byDanger = (a: Finding, b: Finding): number => rankOf(a) - rankOf(b)
