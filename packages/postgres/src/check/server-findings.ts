@@ -95,6 +95,11 @@ async function settingFindings(db: Database, provider: Provider | undefined): Pr
       '200ms',
       `is ${retryMs} ms. A stream may wait that long before it starts.`,
     )
+  const silenceMs = number('wal_receiver_timeout')
+  if (silenceMs > 0 && silenceMs < 60_000) {
+    const why = `is ${silenceMs} ms. A stream begins again and again while its sender skips a large transaction of other tenants.`
+    change(warning, 'wal_receiver_timeout', '60s', why)
+  }
   if (number('idle_replication_slot_timeout') > 0)
     change(
       warning,
