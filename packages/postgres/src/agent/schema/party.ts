@@ -4,6 +4,7 @@ import type { Client } from 'pg'
 import type { Database } from '../../connection.ts'
 import { GATE_LOCKS } from '../../fence/fence-sql.ts'
 import { AGENT_LOCK } from '../session.ts'
+import { errorCountSql } from '../sql/error-count.ts'
 import type { Mark, Stream } from '../state.ts'
 import type { SchemaContext } from './context.ts'
 
@@ -34,7 +35,7 @@ select ${AGENT_LOCK} in (table held) as "hasAgent", ${READY_LOCK} in (table held
   coalesce(pg_sequence_last_value('meridian.willing_until'), 0) > meridian.now_ms() as "isWilling",
   (coalesce(pg_sequence_last_value('meridian.paused_until'), 0) - meridian.now_ms())::float8 as "pauseLeftMs",
   (select json_build_object('n', n, 'barrier', barrier, 'frozenAt', frozen_at) from meridian.mark where term = '') as mark,
-  array(select document || jsonb_build_object('n', coalesce(n, 0), 'fails', apply_error_count + sync_error_count > 0
+  array(select document || jsonb_build_object('n', coalesce(n, 0), 'fails', ${errorCountSql('subid')} > 0
           and (document ->> 'kind' <> 'steady' or exists (select from pg_subscription_rel where srsubid = subid and srsubstate <> 'r')))
         from meridian.stream join pg_stat_subscription_stats on subname = name left join meridian.mark on term = split_part(name, '_', 2)
         where exists (select from meridian.copy where stream = name)) as streams,
