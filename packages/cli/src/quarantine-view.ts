@@ -1,6 +1,6 @@
 import type { MeridianClient } from '@meridian/client'
-import { isMeridianError } from '@meridian/topology'
-import type { RegionId } from '@meridian/topology'
+import { EMPTY_KEY, isMeridianError, MeridianError, tenantTypeOf } from '@meridian/topology'
+import type { KeyspaceName, NodeId, PoolName, RegionId } from '@meridian/topology'
 import type { PendingList, QuarantinedShard, SilentNode } from './print/quarantine.ts'
 import type { CommandContext } from './program.ts'
 import { debtOf } from './quarantine-debts.ts'
@@ -16,18 +16,25 @@ export interface Quarantine {
   readonly complete: boolean
 }
 
-/** What the nodes of these regions have in quarantine. @param keyspace leaves out shards that are known to be of another one */
+/**
+ * What the nodes of these regions have in quarantine.
+ *
+ * @param keyspace leaves out shards that are known to be of another one
+ * @param pool only its nodes are asked. Each serves one keyspace
+ */
 export async function quarantineIn(
   context: CommandContext,
   client: MeridianClient,
   regions: readonly RegionId[],
   keyspace?: string,
+  pool?: PoolName,
 ): Promise<Quarantine> {
   const { map } = client.router
   const nodes = regions.flatMap((region) =>
     map
       .region(region)
       .nodes.values()
+      .filter((node) => pool === undefined || node.pool === pool)
       .map(({ nodeId: node, address, duty }) => ({ region, node, address, duty })),
   )
   const shards: QuarantinedShard[] = []
@@ -38,7 +45,10 @@ export async function quarantineIn(
   await Promise.all(
     nodes.map(async ({ region, node, address, duty }) => {
       try {
-        for (const position of await client.nodes.allPositions(address, nodeCall(context))) {
+        const positions = await client.nodes.allPositions(address, nodeCall(context))
+        if (pool !== undefined && positions.some(({ losses }) => losses?.keyspace && losses.keyspace !== keyspace))
+          return
+        for (const position of positions) {
           const { shardId, quarantinedEntries, losses } = position
           if (keyspace !== undefined && ![keyspace, ''].includes(losses?.keyspace ?? '')) continue
           const why = debtOf(position, map.global.ranges)
@@ -64,4 +74,27 @@ export async function quarantineIn(
 
 export function nodeCall({ options, signal }: CommandContext) {
   return { timeoutMs: Math.min(options.timeoutMs, ANSWER_MS_MAX), signal }
+}
+
+/** All, or the one of --region. */
+export const regionsOf = ({ options }: CommandContext, { router }: MeridianClient): readonly RegionId[] =>
+  options.region === undefined ? [...router.map.global.regions.keys()] : [options.region]
+
+/** @throws MeridianError NODE_UNKNOWN */
+export function addressOf({ router }: MeridianClient, region: RegionId, node: NodeId): string {
+  const address = router.map.region(region).nodes.get(node)?.address
+  if (address === undefined) throw new MeridianError('NODE_UNKNOWN', `${node} has left the map of ${region}`)
+  return address
+}
+
+/** The keyspaces on PostgreSQL whose databases keep these shards. */
+export function keyspacesWith(
+  { router: { map } }: MeridianClient,
+  shards: readonly QuarantinedShard[],
+): KeyspaceName[] {
+  const { ranges } = map.global
+  const nodes = shards.flatMap(({ region, node }) => map.region(region).nodes.get(node) ?? [])
+  return ranges
+    .keyspaces()
+    .filter((keyspace) => tenantTypeOf(nodes, ranges.get(keyspace, EMPTY_KEY) ?? {}) !== undefined)
 }

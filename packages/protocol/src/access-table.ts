@@ -140,6 +140,7 @@ export const ACCESS: AccessTable = {
   TakeoverRecordService: {
     listTakenKeys: { processes: servers },
     countLost: { processes: servers },
+    dropLost: inOwnRegion('quarantine:drop'),
   },
   HoldingService: {
     findCopies: { processes: servers },

@@ -81,7 +81,11 @@ describe('a takeover', () => {
     expect([entry?.document.unlisted, more]).toEqual([expect.stringContaining('limit of WAL'), []])
     await regions.noted(us, /old rows are kept/)
     expect(await us.sql('select id from ledger')).toHaveLength(bank.acknowledged.size)
-    await regions.command(`quarantine drop ${entry?.shardId} --yes`)
+    expect(await regions.command('quarantine list shop/1 --sql', [6])).toMatch(/^-- us: .*limit of WAL/m)
+    // The kept rows are those of all tenants.
+    await regions.command('quarantine drop shop/1 --yes', [6])
+    expect(await regions.lost()).toHaveLength(1)
+    await regions.command('quarantine drop shop --yes')
     await regions.settled()
     expect(await bank.missing()).not.toEqual([])
   })
@@ -135,10 +139,56 @@ describe('the SQL of the lost transactions', () => {
     expect(await us.sql(read)).not.toEqual(expected)
     const lost = await regions.lost()
     expect(new Set(lost.map(({ id }) => id)).size).toBe(4)
-    for (const shard of new Set(lost.map(({ shardId }) => shardId))) {
-      const sql = await regions.command(`quarantine list --shard ${shard} --sql`)
-      await eu.sql(sql)
-    }
+    const sql = await regions.command('quarantine list shop --sql')
+    expect(sql.match(/^BEGIN;$/gm)).toHaveLength(4)
+    await eu.sql(sql)
     expect(await eu.sql(read)).toEqual(expected)
+  })
+
+  it('has the transactions of a tenant or an outage whole and in order, and a tenant drops only its own', async () => {
+    const seats = 'create table seats (tenant bigint, id int, seat int unique, primary key (tenant, id))'
+    await using regions = await startPostgresRegions({ servers, schema: seats, tables: ['seats'] })
+    const { us, eu } = regions
+    await regions.open()
+    await regions.until('the range takes writes', () => us.sql('insert into seats values (1, 1, 1), (42, 1, 2)'))
+    await regions.until('the split', () => regions.command(`shard split ${at(42)}`))
+    await regions.settled()
+    regions.cutStreams('us', true)
+    const seat = (tenant: number, n: number) => `update seats set seat = ${n} where tenant = ${tenant} and id = 1`
+    await us.sql('insert into seats values (42, 2, 3)')
+    // Shard by shard, this swap would break the unique index.
+    await us.sql([seat(1, 9), seat(42, 1), seat(1, 2)].join(';'))
+    await us.sql('insert into seats values (1, 2, 4)')
+    await us.sql('insert into seats values (42, 3, 5)')
+    const read = 'select * from seats order by tenant, id'
+    const expected = await us.sql(read)
+    regions.cutOff('us', true)
+    await regions.failOver('us')
+    expect(await regions.command('quarantine list shop/42 --timeout 3s', [6])).toContain('not known yet')
+    regions.cutOff('us', false)
+    await regions.settled()
+    await regions.lost()
+
+    const tenantsIn = async (line: string, exits = [0]) => {
+      const told = await regions.command(`quarantine ${line} --json`, exits)
+      return (JSON.parse(told) as { transactions: { tenants: string[] }[] }).transactions.map(({ tenants }) =>
+        tenants.join(),
+      )
+    }
+    const all = ['42', '1,42', '1', '42']
+    expect(await tenantsIn('list --outage us')).toEqual(all)
+    expect(await tenantsIn('list shop/042')).toEqual(['42', '1,42', '42'])
+    expect(await tenantsIn('list shop/7')).toEqual([])
+    expect(await tenantsIn('list shop --owner us')).toEqual([])
+    await eu.sql(await regions.command('quarantine list --outage us --sql --owner eu'))
+    expect(await eu.sql(read)).toEqual(expected)
+
+    expect(await regions.command('quarantine drop shop/42', [2])).toContain('2 transactions in us of shop will be')
+    await regions.command('quarantine drop shop/ --yes', [2])
+    expect(await tenantsIn('drop --outage us --dry-run')).toEqual(all)
+    expect(await tenantsIn('drop shop/42 --yes', [6])).toEqual(['42', '42'])
+    expect(await tenantsIn('list shop')).toEqual(['1,42', '1'])
+    expect(await tenantsIn('drop shop/42 shop/1 --yes')).toEqual(['1,42', '1'])
+    expect(await regions.lost()).toEqual([])
   })
 })

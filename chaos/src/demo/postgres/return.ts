@@ -42,11 +42,10 @@ export const returnAct: Act = {
     printer.progress(`starting the processes of ${lost}`)
     await world.faults.start({ region: regionId(lost) })
     await tryFormerOwner(context, INDONESIA, lost)
-    const { shards, ids } = await untilDone(context, 'the list of lost transactions', () => readList(context))
+    const ids = await untilDone(context, 'the list of lost transactions', () => readList(context))
     recorder.record({ kind: 'txn.listed', ids, complete: true })
     const listMs = clock.nowMs() - begunMs
-    await showAnswer(context, 'quarantine list')
-    for (const shard of shards) await showAnswer(context, `quarantine list --shard ${shard} --sql`, SCRIPT_LINES)
+    await showAnswer(context, `quarantine list --outage ${lost} --sql`, SCRIPT_LINES)
     await standbysCopied(context)
     const followMs = clock.nowMs() - begunMs
     await far.stop()
@@ -62,7 +61,7 @@ export const returnAct: Act = {
 }
 
 /** @throws Error while the list is not complete */
-async function readList(context: DemoContext): Promise<{ shards: string[]; ids: string[] }> {
+async function readList(context: DemoContext): Promise<string[]> {
   const overview = await askCommand<Overview>(context, 'quarantine list')
   if (!overview.complete) throw new Error('it is not complete')
   const shards = [...new Set(overview.shards.map(({ shardId }) => shardId))]
@@ -72,5 +71,5 @@ async function readList(context: DemoContext): Promise<{ shards: string[]; ids: 
     if (!list.complete || list.more) throw new Error(`that of shard ${shard} is not complete`)
     ids.push(...list.entries.map(({ transaction }) => relocationOf(transaction)))
   }
-  return { shards, ids }
+  return ids
 }

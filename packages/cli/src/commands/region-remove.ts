@@ -8,7 +8,7 @@ import { connect } from '../connection.ts'
 import { persistently } from '../following.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
-import { quarantineIn } from '../quarantine-view.ts'
+import { keyspacesWith, quarantineIn } from '../quarantine-view.ts'
 import { callOptions } from './range-results.ts'
 
 export function addRegionRemove(group: Command): void {
@@ -64,10 +64,12 @@ async function checkQuarantine(context: CommandContext, client: MeridianClient, 
   const { shards, silent, pending } = await quarantineIn(context, client, [region])
   if (shards.length > 0) {
     const ids = [...new Set(shards.map(({ shardId }) => shardId))]
+    const [keyspace] = keyspacesWith(client, shards)
     throw new MeridianError(
       'REGION_BUSY',
       `nodes of ${region} have writes of ${counted(ids.length, 'shard')} in quarantine that no other region has: look at them with ` +
-        `"meridian quarantine list", and delete them with "meridian quarantine drop ${ids[0]}"`,
+        `"meridian quarantine list${keyspace ? ` ${keyspace}` : ''}", and delete them with ` +
+        `"meridian quarantine drop ${keyspace ? `${keyspace} --region ${region}` : ids[0]}"`,
     )
   }
   const owing = pending.find(({ node }) => node !== null)

@@ -8,7 +8,7 @@ const CHANGES_CHARS_MAX = 400
 /** The first lines of a script, which change no row. */
 const PREAMBLE = /^((--|SET|SELECT) .*\n)+/
 
-function timeOf({ committedWallMs }: LostTransaction): string | null {
+export function timeOf({ committedWallMs }: LostTransaction): string | null {
   const time = new Date(committedWallMs)
   return committedWallMs > 0 && !Number.isNaN(time.getTime()) ? time.toISOString() : null
 }
@@ -33,16 +33,16 @@ function documentOf(text: string): unknown {
   }
 }
 
+export function changesText({ sql, document }: LostTransaction): string {
+  const text = sql.replace(PREAMBLE, '') || document
+  const cut = text.length > CHANGES_CHARS_MAX ? `${text.slice(0, CHANGES_CHARS_MAX).toWellFormed()} ...` : text
+  return printable(cut.replaceAll('\n', ' '))
+}
+
 export function transactionLines(transactions: readonly LostTransaction[], layout: Layout): string[] {
-  const cut = (text: string): string =>
-    text.length > CHANGES_CHARS_MAX ? `${text.slice(0, CHANGES_CHARS_MAX).toWellFormed()} ...` : text
   return tableLines(
     [{ title: 'committed' }, { title: 'transaction', wrap: true }, { title: 'changes', wrap: true }],
-    transactions.map((each) => [
-      timeOf(each) ?? 'not known',
-      printable(each.id),
-      printable(cut(each.sql.replace(PREAMBLE, '') || each.document).replaceAll('\n', ' ')),
-    ]),
+    transactions.map((each) => [timeOf(each) ?? 'not known', printable(each.id), changesText(each)]),
     layout,
   )
 }
@@ -59,13 +59,14 @@ export function transactionScript(transactions: readonly LostTransaction[], isCu
     if (last?.[0]?.id === each.id) last.push(each)
     else blocks.push([each])
   }
-  return (isCut ? blocks.slice(0, -1) : blocks).flatMap(blockOf)
+  return (isCut ? blocks.slice(0, -1) : blocks).flatMap((parts) => blockOf(parts))
 }
 
-function blockOf(parts: readonly LostTransaction[]): string[] {
+/** @param remark ends the comment above the block */
+export function blockOf(parts: readonly LostTransaction[], remark = ''): string[] {
   const [first] = parts
   if (first === undefined) return []
-  const head = `-- transaction ${printable(first.id)}, committed ${timeOf(first) ?? 'at an unknown time'}`
+  const head = `-- transaction ${printable(first.id)}, committed ${timeOf(first) ?? 'at an unknown time'}${printable(remark)}`
   if (parts.some(({ sql }) => sql === '')) return [head, '-- Its node gives no SQL: see it with --json.', '']
   const lines = parts.flatMap(({ sql }) => sql.trimEnd().split('\n'))
   if (lines.every((line) => printable(line) === line)) return [head, 'BEGIN;', ...lines, 'COMMIT;', '']

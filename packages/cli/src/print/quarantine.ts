@@ -72,7 +72,7 @@ export function quarantineLines(
   ]
 }
 
-const nothingLine = (complete: boolean): string =>
+export const nothingLine = (complete: boolean): string =>
   complete ? 'the quarantine is empty' : 'not known yet: writes may be lost that no node has listed so far'
 
 /** Who still owes a list: one line for each node and reason. */

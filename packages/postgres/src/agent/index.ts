@@ -7,3 +7,5 @@ export { rejoin } from './proof/boots.ts'
 export { recopy, standbyCopies } from './proof/recopy.ts'
 /** @internal */
 export type { StandbyCopy } from './proof/recopy.ts'
+/** @internal */
+export { shardsOfTenant } from './tenant-shards.ts'

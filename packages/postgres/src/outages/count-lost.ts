@@ -1,6 +1,6 @@
 import type { CountLostRequest, CountLostResponse } from '@meridian/protocol'
 import { isMeridianError, keyOfBytes, lastAtOrBelow, rangeContains } from '@meridian/topology'
-import type { Key, ShardId } from '@meridian/topology'
+import type { Key } from '@meridian/topology'
 import { UNLISTED } from '../agent/lost/list-lost.ts'
 import { ownTerms } from '../agent/plan/copy-index.ts'
 import { stillKnows } from '../agent/state-queries.ts'
@@ -16,12 +16,12 @@ import { KEPT_SINCE_MS, LOST_TENANTS } from './outage-sql.ts'
 const COLUMNS = 'generation, superseded_by, id, committed_ms, tenant'
 const INCOMPLETE = 'its list is not complete: see meridian quarantine list'
 
-/** Call it before the quarantine of a shard is deleted, so that a report still tells who lost how much. */
-export async function keepLostCounts(db: Database, shard: ShardId): Promise<void> {
+/** Call it before entries of the quarantine are deleted, so that a report still tells who lost how much. @param condition with $1 */
+export async function keepLostCounts(db: Database, condition: string, value: unknown): Promise<void> {
   await db.query(`delete from meridian.lost_dropped where committed_ms < ${KEPT_SINCE_MS}`)
   await db.query(
-    `insert into meridian.lost_dropped (${COLUMNS}) select ${COLUMNS} from (${LOST_TENANTS}) lost where shard = $1`,
-    [shard],
+    `insert into meridian.lost_dropped (${COLUMNS}) select distinct ${COLUMNS} from (${LOST_TENANTS}) lost where ${condition}`,
+    [value],
   )
 }
 

@@ -4,9 +4,9 @@ const KEPT_DAYS = 30
 export const NOW_MS = 'extract(epoch from clock_timestamp()) * 1000'
 export const KEPT_SINCE_MS = `${NOW_MS} - ${KEPT_DAYS} * 86400000.0`
 
-/** A row for each lost transaction and tenant. The tenant is null if it is not known, also in an entry that says that the list is incomplete. */
+/** A row for each entry of the quarantine and tenant. The tenant is null if it is not known, also in an entry that says that the list is incomplete. */
 export const LOST_TENANTS = `
-  select distinct shard, generation, superseded_by, id, committed_ms, change ->> 'tenant' as tenant
+  select distinct shard, n, generation, superseded_by, id, committed_ms, change ->> 'tenant' as tenant
   from meridian.lost left join json_array_elements(document::json -> 'changes') change on true`
 
 export const OUTAGE_SQL = `

@@ -3,6 +3,7 @@ import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
 import type { AgentRun } from '../agent/agent-run.ts'
+import { dropEntries } from '../agent/lost/quarantine.ts'
 import type { Facts } from '../agent/plan/step.ts'
 import type { Database } from '../connection.ts'
 import { failed } from '../tenants/tenant-service.ts'
@@ -20,5 +21,11 @@ export function takeoverRecordService(current: () => AgentRun): Service {
   return implement(TakeoverRecordServiceDefinition, {
     listTakenKeys: (request) => answer(request.keyspace, (db, facts) => listTakenKeys(db, facts, request)),
     countLost: (request) => answer(request.keyspace, (db, { local }) => countLost(db, local, request)),
+    dropLost: ({ keyspace, indexes }) =>
+      answer(keyspace, async (db) => {
+        const entries = await dropEntries(db, indexes)
+        current().reconciler.wake()
+        return { entries }
+      }),
   })
 }

@@ -1,7 +1,7 @@
 import { EVERY_KEY, keyBytes, keyOfTenant, parseShardId } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
 import { expect, it } from 'vitest'
-import { dropQuarantine } from '../agent/lost/quarantine.ts'
+import { dropEntries, dropQuarantine } from '../agent/lost/quarantine.ts'
 import { observeOwn } from '../agent/observe.ts'
 import type { ActionOf, Facts } from '../agent/plan/step.ts'
 import type { StepContext } from '../agent/steps/context.ts'
@@ -47,7 +47,9 @@ it('remembers the first opening after a takeover, and counts what it lost for ea
   for (const id of ['b', 'b']) await lose(2, id, '9')
   const counted = { unknown: '', transactions: 2, ofHome: 0, tenants: [{ tenant: '9', transactions: 2 }] }
   expect(await count()).toEqual(counted)
-  await dropQuarantine(db, parseShardId('1.0'))
+  expect(await dropEntries(db, [3n, 99n])).toBe(1)
+  expect(await count()).toEqual(counted)
+  expect(await dropQuarantine(db, parseShardId('1.0'))).toBe(4)
   expect(await count()).toEqual(counted)
   expect((await count('10')).tenants).toEqual([{ tenant: '10', transactions: 1 }])
   await lose(2, 'unlisted')

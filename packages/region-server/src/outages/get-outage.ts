@@ -127,6 +127,9 @@ export async function getOutage(
         .map(([each, reason]) => `the database of ${each} does not answer: ${reason}`),
       ...gaps,
     ],
+    taken: request.withTaken
+      ? { items: hit.keys.flatMap(({ taken }) => taken ?? []), silentRegions: [...hit.silent.keys()] }
+      : undefined,
     nextPageToken: next === undefined ? '' : pageToken('outage', Buffer.from(keyBytes(next)).toString('hex')),
   }
 }

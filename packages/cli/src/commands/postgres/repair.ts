@@ -1,10 +1,11 @@
-import { readInstallation, recopy, rejoin, standbyCopies, value } from '@meridian/postgres'
+import { readInstallation, recopy, rejoin, shardsOfTenant, shardsText, standbyCopies, value } from '@meridian/postgres'
 import type { Database, StandbyCopy } from '@meridian/postgres'
-import { MeridianError } from '@meridian/topology'
+import { formatTenant, MeridianError } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import { confirm } from '../../confirm.ts'
 import { printable } from '../../printable.ts'
 import type { CommandContext } from '../../program.ts'
+import { parseTenantPath, tenantIn } from '../tenant/tenant-path.ts'
 import { withDatabases } from './databases.ts'
 import type { DatabaseOptions } from './databases.ts'
 import { DRY_RUN } from './setup.ts'
@@ -20,6 +21,9 @@ export interface RejoinOptions extends RepairOptions {
 
 export interface RecopyOptions extends RepairOptions {
   readonly shard?: ShardId
+  /** As `shop/42`. */
+  readonly tenant?: string
+  readonly all?: boolean
 }
 
 export function runRejoin(context: CommandContext, named: readonly string[], options: RejoinOptions): Promise<void> {
@@ -50,35 +54,50 @@ export function runRejoin(context: CommandContext, named: readonly string[], opt
   })
 }
 
-export function runRecopy(context: CommandContext, named: readonly string[], options: RecopyOptions): Promise<void> {
-  const { shard, dryRun = false, yes = false } = options
-  return withDatabases(context, named, options, async (databases) => {
+export async function runRecopy(
+  context: CommandContext,
+  named: readonly string[],
+  options: RecopyOptions,
+): Promise<void> {
+  const { shard, all = false, dryRun = false, yes = false } = options
+  const path = options.tenant === undefined ? undefined : parseTenantPath(options.tenant)
+  const tenant = path && { keyspace: path.keyspace, name: tenantIn(path) }
+  const ways = [shard !== undefined, tenant !== undefined, all].filter(Boolean).length
+  if (ways > 1) throw new MeridianError('INVALID_ARGUMENT', 'give only one of --tenant, --all and --shard')
+  const isWhole = ways === 1
+  const what = tenant ? ` of ${tenant.keyspace}/${formatTenant(tenant.name)}` : shard ? ` of shard ${shard}` : ''
+  await withDatabases(context, named, options, async (databases) => {
     const chosen: { readonly database: string; readonly db: Database; readonly copy: StandbyCopy }[] = []
     for (const [database, db] of databases) {
-      for (const copy of await standbyCopies(db))
-        if (shard === undefined ? copy.differs : copy.shard === shard) chosen.push({ database, db, copy })
+      const copies = await standbyCopies(db)
+      const wanted = tenant ? await shardsOfTenant(db, tenant.keyspace, tenant.name) : [shard]
+      for (const copy of copies)
+        if (isWhole ? all || wanted.includes(copy.shard) : copy.differs) chosen.push({ database, db, copy })
     }
     if (chosen.length === 0) {
       throw new MeridianError(
         'INVALID_ARGUMENT',
-        shard === undefined
-          ? 'no copy in these databases is known to differ. If `status` or `postgres verify` names one, add its --shard'
-          : `none of these databases has a standby copy of shard ${shard}. See: meridian replication list`,
+        isWhole
+          ? `none of these databases has a standby copy${what}. See: meridian replication list`
+          : 'no copy in these databases is known to differ. If `status` or `postgres verify` names one, add its --tenant, or --all',
       )
     }
+    const neighbours = tenant ? ', with any other tenants in it' : ''
     if (!dryRun) {
-      await confirm(context, yes, 'Rows that only these copies have are deleted.', 'recopy')
-      for (const { db, copy } of chosen) await recopy(db, copy, shard !== undefined)
+      const question = `Rows that only these copies have are deleted${tenant ? ', also of other tenants in their shard' : ''}.`
+      await confirm(context, yes, question, 'recopy')
+      for (const { db, copy } of chosen) await recopy(db, copy, isWhole)
     }
     const copies = chosen.map(({ database, copy }) => ({ database, shard: copy.shard }))
     context.terminal.show(
       () => ({ dryRun, copies }),
       () => [
-        ...copies.map((each) =>
-          printable(
-            `${each.database} is to copy ${shard === undefined ? 'the faulty parts of ' : ''}shard ${each.shard} again.`,
-          ),
-        ),
+        ...[...Map.groupBy(copies, ({ database }) => database)].map(([database, own]) => {
+          const shards = shardsText(own.map((each) => each.shard))
+          return printable(
+            `${database} is to copy ${isWhole ? '' : 'the faulty parts of '}${shards} again${neighbours}.`,
+          )
+        }),
         dryRun ? DRY_RUN : 'A copy cannot take over until `meridian replication list` shows it in sync.',
       ],
     )

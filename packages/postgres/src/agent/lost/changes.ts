@@ -15,6 +15,8 @@ export interface Change {
   readonly table: string
   /** The lowest one for a global row. Null if it is not known. */
   readonly tenant: string | null
+  /** Only if an update gives the row to another tenant. */
+  readonly newTenant?: string
   /** Finds the row of an update or a delete. */
   readonly key?: Row
   /** Only with `REPLICA IDENTITY FULL`. */
@@ -84,12 +86,14 @@ export function changeOf(
     : (column) => column.isKey
   const known = before?.values ?? after ?? []
   const isGlobal = table !== DROPPED && table.tenant === NO_TENANT
-  const tenant = isGlobal ? null : known[relation.columns.findIndex(({ name }) => name === table.tenant)]
+  const column = relation.columns.findIndex(({ name }) => name === table.tenant)
+  const [tenant, next] = isGlobal ? [null] : [known[column], after?.[column]]
   return {
     operation: kind,
     schema: relation.schema,
     table: relation.name,
     tenant: tenant === null ? homeTenant(type) : (tenant ?? null),
+    ...(next !== undefined && next !== tenant && { newTenant: next ?? homeTenant(type) }),
     ...(kind !== 'insert' && { key: rowOf(known, isKey) }),
     ...(before?.isWhole === true && { old: rowOf(before.values) }),
     ...(after !== undefined && { new: rowOf(after) }),

@@ -12,8 +12,8 @@ import type { Position, Term, VoidCopy } from '../state.ts'
 import { durably } from '../steps/context.ts'
 import type { StepContext } from '../steps/context.ts'
 import { storeCopies, voided } from '../steps/copies.ts'
-import { UNLISTED, unlistedText } from './list-lost.ts'
-import { releaseKept } from './quarantine.ts'
+import { UNLISTED, unlistedDocument, unlistedText } from './list-lost.ts'
+import { releaseIfListed } from './quarantine.ts'
 
 /** More rows than this stay in their tables instead, characters. */
 const SAVED_CHARS_MAX = 32 * 2 ** 20
@@ -53,7 +53,7 @@ async function store({ db, local, log }: StepContext, { copy, successor, documen
 export async function noteUnlisted(context: StepContext, actions: readonly ActionOf<'unlisted'>[]): Promise<void> {
   for (const action of actions) {
     const where = action.keeps ? ` The database of ${context.self} keeps its rows, which have them.` : ''
-    await store(context, { ...action, documents: [JSON.stringify({ unlisted: unlistedText(action.why) + where })] })
+    await store(context, { ...action, documents: [unlistedDocument(unlistedText(action.why) + where, action.copy)] })
   }
 }
 
@@ -110,7 +110,7 @@ async function saveCopy(context: StepContext, owner: Database, { copy, term, at 
           new: row,
         }))
         const unlisted = `${why} These are its rows that the owner lacks, or has with other values.`
-        const document = JSON.stringify({ unlisted, changes })
+        const document = unlistedDocument(unlisted, copy, changes)
         documents.push(document)
         chars += document.length
         if (chars > SAVED_CHARS_MAX) return undefined
@@ -119,7 +119,7 @@ async function saveCopy(context: StepContext, owner: Database, { copy, term, at 
     return documents
   }
   const saved = await collect()
-  const documents = saved ?? [JSON.stringify({ unlisted: `${why} It keeps its rows.` })]
+  const documents = saved ?? [unlistedDocument(`${why} It keeps its rows.`, copy)]
   await store(context, { copy, successor: term, documents, keeps: saved === undefined, at })
 }
 
@@ -128,7 +128,6 @@ export function settleSaved(db: Database, shard: ShardId, at: string, isKnown: b
   const change = isKnown ? 'delete from meridian.lost' : 'update meridian.lost set saved_at = null'
   return durably(db, async () => {
     await db.query(`${change} where shard = $1 and saved_at = $2`, [shard, at])
-    const left = await db.query('select from meridian.lost where shard = $1 and id = $2 limit 1', [shard, UNLISTED])
-    if (left.rowCount === 0) await releaseKept(db, shard)
+    await releaseIfListed(db, [shard])
   })
 }

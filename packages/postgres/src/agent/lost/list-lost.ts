@@ -1,4 +1,4 @@
-import { getOrInsert, isMeridianError, lastAtOrBelow, rangeContains } from '@meridian/topology'
+import { getOrInsert, isMeridianError, keyBytes, lastAtOrBelow, rangeContains } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
 import { rows } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
@@ -31,6 +31,12 @@ interface Entry {
 export const UNLISTED = 'unlisted'
 
 export const unlistedText = (why: string): string => `Transactions may be missing from this list: ${why}.`
+
+/** The document of such an entry. Its keys, in hex, tell whom it concerns after its shard is gone. */
+export function unlistedDocument(unlisted: string, { start, end }: KeyRange, changes?: readonly object[]): string {
+  const keys = [start, end].map((key) => Buffer.from(keyBytes(key)).toString('hex'))
+  return JSON.stringify({ unlisted, keys, changes })
+}
 
 /** An entry ends after this many characters. A character has up to three bytes. */
 const ENTRY_CHARS_MAX = 256 * 1024
@@ -70,7 +76,7 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
     for await (const entry of earliest === undefined ? [] : decode(db, slot, parts)) await store(entry.part.list, entry)
     for (const list of lists) {
       if (list.gap === undefined) continue
-      const document = JSON.stringify({ unlisted: unlistedText(list.gap) })
+      const document = unlistedDocument(unlistedText(list.gap), list.copy)
       await store(list, { id: UNLISTED, committedMs: local.nowMs, document, statements: '' })
     }
     await storeCopies(
@@ -104,7 +110,10 @@ interface Part extends KeyRange {
   readonly lsn: number
 }
 
-/** The transactions that changed rows of these parts, in the order of their commits. It needs a transaction. */
+/**
+ * The transactions that changed rows of these parts, in the order of their commits. It needs a transaction. A document has the LSN of
+ * its commit, and the place of each change in the transaction. With these, a reader puts the entries of several shards together.
+ */
 export async function* decode<P extends Part>(
   db: Database,
   slot: string,
@@ -119,28 +128,32 @@ export async function* decode<P extends Part>(
     [slot, ALL_ROWS],
   )
   let head = { commitLsn: 0, committedMs: 0, xid: 0 }
-  const found = new Map<P, Change[]>()
+  const found = new Map<P, Map<number, Change>>()
+  let place = 0
   let chars = 0
   for (let isLast = false; !isLast;) {
     const fetched = await rows<{ data: Buffer }>(db, `fetch ${MESSAGES_PER_FETCH} from messages`)
     isLast = fetched.length < MESSAGES_PER_FETCH
     for (const message of fetched.map(({ data }) => parseMessage(data))) {
-      if (message.kind === 'begin') head = message
+      if (message.kind === 'begin') [head, place] = [message, 0]
       else if (message.kind === 'relation') relations.set(message.relation.oid, message.relation)
       else if ('oid' in message) {
         const [relation, table = DROPPED] = [relations.get(message.oid), tables.get(message.oid)]
         if (relation === undefined) continue
         const change = changeOf(message, relation, table, keyType)
+        place += 1
         for (const part of partsOf(change, keyType, parts)) {
           if (head.commitLsn < part.lsn) continue
-          getOrInsert(found, part, () => []).push(change)
+          getOrInsert(found, part, () => new Map()).set(place, change)
           // Its statement is about as long.
           chars += 2 * JSON.stringify(change).length
         }
       }
       if (message.kind !== 'commit' && chars < ENTRY_CHARS_MAX) continue
-      for (const [part, changes] of found) {
-        const [document, statements] = [JSON.stringify({ changes }), scriptOf(changes, [...tables.values()])]
+      for (const [part, byPlace] of found) {
+        const changes = [...byPlace.values()]
+        const document = JSON.stringify({ changes, lsn: head.commitLsn, places: [...byPlace.keys()] })
+        const statements = scriptOf(changes, [...tables.values()])
         yield { part, id: String(head.xid), committedMs: head.committedMs, document, statements }
       }
       found.clear()

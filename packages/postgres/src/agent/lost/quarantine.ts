@@ -8,6 +8,7 @@ import { isKept } from '../state-queries.ts'
 import { durably } from '../steps/context.ts'
 import { changeCopies, voided } from '../steps/copies.ts'
 import { tableFacts } from './changes.ts'
+import { UNLISTED } from './list-lost.ts'
 import { currentScript } from './script.ts'
 
 const ENTRIES_MAX = 1_000
@@ -66,15 +67,36 @@ export async function listQuarantine(db: Database, request: ListQuarantineReques
 /** Also gives up the rows that were kept because their list is not complete. */
 export function dropQuarantine(db: Database, shard: ShardId): Promise<number> {
   return durably(db, async () => {
-    await keepLostCounts(db, shard)
-    const { rowCount } = await db.query('delete from meridian.lost where shard = $1', [shard])
-    await releaseKept(db, shard)
-    return rowCount ?? 0
+    const dropped = await dropWhere(db, 'shard = $1', shard)
+    await releaseIfListed(db, [shard])
+    return dropped.length
   })
 }
 
-/** Call it last in a transaction. */
-export const releaseKept = (db: Database, shard: ShardId): Promise<void> =>
-  changeCopies(db, ({ copies }) =>
-    copies.filter((copy) => isKept(copy) && copy.shard === shard).map((copy) => voided(copy)),
+/** Drops the entries with these indexes, all or none. Kept rows go with the last entry of their shard that tells of them. */
+export function dropEntries(db: Database, indexes: readonly bigint[]): Promise<number> {
+  return durably(db, async () => {
+    const dropped = await dropWhere(db, 'n = any($1::bigint[])', indexes.map(String))
+    await releaseIfListed(db, [...new Set(dropped.flatMap(({ shard, id }) => (id === UNLISTED ? shard : [])))])
+    return dropped.length
+  })
+}
+
+async function dropWhere(db: Database, condition: string, value: unknown): Promise<{ shard: ShardId; id: string }[]> {
+  await keepLostCounts(db, condition, value)
+  return rows(db, `delete from meridian.lost where ${condition} returning shard, id`, [value])
+}
+
+/** Gives up the kept rows of those shards that have no entry `unlisted` left. Call it last in a transaction. */
+export async function releaseIfListed(db: Database, shards: readonly ShardId[]): Promise<void> {
+  const free = await rows<{ shard: ShardId }>(
+    db,
+    'select unnest($1::text[]) as shard except select shard from meridian.lost where id = $2',
+    [shards, UNLISTED],
   )
+  if (free.length === 0) return
+  const released = new Set(free.map(({ shard }) => shard))
+  await changeCopies(db, ({ copies }) =>
+    copies.filter((copy) => isKept(copy) && released.has(copy.shard)).map((copy) => voided(copy)),
+  )
+}

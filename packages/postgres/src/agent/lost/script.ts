@@ -11,7 +11,7 @@ interface Redo {
   readonly sql: string
 }
 
-/** The statements for the changes of a transaction, or of a part of one. They need a transaction block. */
+/** The statements for the changes of a transaction, or of a part of one. They need a transaction block. It ends with one line for each change. */
 export function scriptOf(
   changes: readonly Change[],
   tables: readonly TableFacts[],
@@ -19,7 +19,7 @@ export function scriptOf(
 ): string {
   const facts = new Map<string, TableFacts>()
   const tenants = new Map<string, Set<string>>()
-  const statements = changes.flatMap((change) => {
+  const statements = changes.map((change) => {
     const table = { schema: change.schema, name: change.table }
     const id = quoteTable(table)
     const known = facts.get(id) ?? tables.find((each) => isSame(each, table)) ?? DROPPED
@@ -27,9 +27,10 @@ export function scriptOf(
     const redos = redosOf(change, known)
     for (const operation of redos.flatMap(({ operations }) => operations)) {
       const call = `${constant(id)}, '${operation}'`
-      tenants.set(call, (tenants.get(call) ?? new Set<string>()).add(constant(change.tenant)))
+      const own = (tenants.get(call) ?? new Set<string>()).add(constant(change.tenant))
+      tenants.set(call, change.newTenant === undefined ? own : own.add(constant(change.newTenant)))
     }
-    return redos.map(({ sql }) => sql)
+    return redos.map(({ sql }) => sql).join(' ')
   })
   const calls = [...tenants].map(([call, own]) => `SELECT meridian.replay(${call}, ARRAY[${[...own].join(', ')}]);`)
   const encoding = statements.some((sql) => /\P{ASCII}/u.test(sql)) ? [`SET LOCAL client_encoding = 'UTF8';`] : []

@@ -47,6 +47,8 @@ export interface GetOutageRequest {
   pageSize: number;
   /** `next_page_token` of the page before. Empty: the first page. */
   pageToken: string;
+  /** Asks for `taken`. */
+  withTaken?: boolean | undefined;
 }
 
 export interface GetOutageResponse {
@@ -73,6 +75,15 @@ export interface GetOutageResponse {
   gaps: string[];
   /** Empty: this is the last page. */
   nextPageToken: string;
+  /** Only if asked for: the keys that standbys took over. Their generations tell which entries of the quarantine are of this outage. */
+  taken?: AllTakenKeys | undefined;
+}
+
+export interface AllTakenKeys {
+  /** In key order, without overlaps. */
+  items: TakenKeys[];
+  /** Regions whose database does not tell what it took over. */
+  silentRegions: string[];
 }
 
 export interface HitTenant {
@@ -157,6 +168,16 @@ export interface CountLostResponse {
 export interface LostOfTenant {
   tenant: string;
   transactions: number;
+}
+
+export interface DropLostRequest {
+  keyspace: string;
+  /** As `ListQuarantine` tells them. One that is gone already is skipped. */
+  indexes: bigint[];
+}
+
+export interface DropLostResponse {
+  entries: number;
 }
 
 function createBaseOutage(): Outage {
@@ -375,7 +396,7 @@ export const ListOutagesResponse: MessageFns<ListOutagesResponse> = {
 };
 
 function createBaseGetOutageRequest(): GetOutageRequest {
-  return { keyspace: "", region: "", term: 0, only: "", pageSize: 0, pageToken: "" };
+  return { keyspace: "", region: "", term: 0, only: "", pageSize: 0, pageToken: "", withTaken: undefined };
 }
 
 export const GetOutageRequest: MessageFns<GetOutageRequest> = {
@@ -397,6 +418,9 @@ export const GetOutageRequest: MessageFns<GetOutageRequest> = {
     }
     if (message.pageToken !== "") {
       writer.uint32(50).string(message.pageToken);
+    }
+    if (message.withTaken !== undefined) {
+      writer.uint32(56).bool(message.withTaken);
     }
     return writer;
   },
@@ -462,6 +486,14 @@ export const GetOutageRequest: MessageFns<GetOutageRequest> = {
             message.pageToken = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.withTaken = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -487,6 +519,7 @@ function createBaseGetOutageResponse(): GetOutageResponse {
     longestPauseMs: undefined,
     gaps: [],
     nextPageToken: "",
+    taken: undefined,
   };
 }
 
@@ -521,6 +554,9 @@ export const GetOutageResponse: MessageFns<GetOutageResponse> = {
     }
     if (message.nextPageToken !== "") {
       writer.uint32(82).string(message.nextPageToken);
+    }
+    if (message.taken !== undefined) {
+      AllTakenKeys.encode(message.taken, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -616,6 +652,71 @@ export const GetOutageResponse: MessageFns<GetOutageResponse> = {
             }
 
             message.nextPageToken = reader.string();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.taken = AllTakenKeys.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAllTakenKeys(): AllTakenKeys {
+  return { items: [], silentRegions: [] };
+}
+
+export const AllTakenKeys: MessageFns<AllTakenKeys> = {
+  encode(message: AllTakenKeys, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.items) {
+      TakenKeys.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.silentRegions) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AllTakenKeys {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAllTakenKeys();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.items.push(TakenKeys.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.silentRegions.push(reader.string());
             continue;
           }
         }
@@ -1265,6 +1366,126 @@ export const LostOfTenant: MessageFns<LostOfTenant> = {
   },
 };
 
+function createBaseDropLostRequest(): DropLostRequest {
+  return { keyspace: "", indexes: [] };
+}
+
+export const DropLostRequest: MessageFns<DropLostRequest> = {
+  encode(message: DropLostRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    if (message.indexes.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.indexes) {
+        if (BigInt.asUintN(64, v) !== v) {
+          throw new globalThis.Error("a value provided in array field indexes of type uint64 is too large");
+        }
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DropLostRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDropLostRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag === 16) {
+              message.indexes.push(reader.uint64() as bigint);
+
+              continue;
+            }
+
+            if (tag === 18) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.indexes.push(reader.uint64() as bigint);
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDropLostResponse(): DropLostResponse {
+  return { entries: 0 };
+}
+
+export const DropLostResponse: MessageFns<DropLostResponse> = {
+  encode(message: DropLostResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.entries !== 0) {
+      writer.uint32(8).uint32(message.entries);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DropLostResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDropLostResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.entries = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 /** What the loss of a region or its database means for the tenants of PostgreSQL. It needs no global tier. Times are in ms since 1970. */
 export type OutageServiceDefinition = typeof OutageServiceDefinition;
 export const OutageServiceDefinition = {
@@ -1347,7 +1568,7 @@ export const OutageServiceDefinition = {
   },
 } as const;
 
-/** Region servers ask this of the agents of PostgreSQL. */
+/** Region servers and commands ask this of the agents of PostgreSQL. */
 export type TakeoverRecordServiceDefinition = typeof TakeoverRecordServiceDefinition;
 export const TakeoverRecordServiceDefinition = {
   name: "TakeoverRecordService",
@@ -1366,6 +1587,15 @@ export const TakeoverRecordServiceDefinition = {
       requestType: CountLostRequest as typeof CountLostRequest,
       requestStream: false,
       responseType: CountLostResponse as typeof CountLostResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Drops some entries of the quarantine for good, all or none. */
+    dropLost: {
+      name: "DropLost",
+      requestType: DropLostRequest as typeof DropLostRequest,
+      requestStream: false,
+      responseType: DropLostResponse as typeof DropLostResponse,
       responseStream: false,
       options: {},
     },

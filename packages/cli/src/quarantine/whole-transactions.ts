@@ -1,0 +1,149 @@
+import type { LostTransaction, QuarantinedEntry } from '@meridian/protocol'
+import { EVERY_KEY, isMeridianError, keyOfHex, spanOfTenant } from '@meridian/topology'
+import type { KeyRange, KeyType, NodeId, RegionId } from '@meridian/topology'
+
+/** The id of an entry that says that transactions are missing from the list. */
+const UNLISTED = 'unlisted'
+
+/** What the agent of one database has in quarantine, in all its shards. */
+export interface NodeEntries {
+  readonly region: RegionId
+  readonly node: NodeId
+  readonly entries: readonly QuarantinedEntry[]
+}
+
+/** Keys that a transaction has changed, in the term that lost them. */
+export interface LostKeys extends KeyRange {
+  readonly generation: bigint
+  readonly supersededBy: bigint
+}
+
+/** A lost transaction with its rows of all shards, or an entry `unlisted`. */
+export interface WholeTransaction extends LostTransaction {
+  readonly region: RegionId
+  readonly node: NodeId
+  /** Of its entries. */
+  readonly indexes: readonly bigint[]
+  /** Null stands for tenants that are not known. Global rows are those of the lowest tenant. */
+  readonly tenants: readonly (string | null)[]
+  /** Where its tenant is not known: all keys that it may have changed. */
+  readonly keys: readonly LostKeys[]
+  /** Why transactions are missing from the list. Present only in such an entry. */
+  readonly unlisted: string | undefined
+  readonly lsn: number | undefined
+}
+
+/** As the agent writes it. Before 0.6.0 it had no `lsn`, `places` and `keys`. */
+interface Document {
+  readonly changes?: readonly { readonly tenant: string | null; readonly newTenant?: string }[]
+  readonly lsn?: number
+  readonly places?: readonly number[]
+  readonly unlisted?: string
+  readonly keys?: readonly [string, string]
+}
+
+interface Part {
+  readonly entry: QuarantinedEntry
+  readonly index: bigint
+  readonly transaction: LostTransaction
+  readonly document: Document
+}
+
+/** Each transaction once, in the order of the commits. Entries `unlisted` come first. */
+export function wholeTransactions(nodes: readonly NodeEntries[], type: KeyType): WholeTransaction[] {
+  const ofNodes = nodes.map((node) => transactionsOf(node, type))
+  const timed = ofNodes.flatMap((all) => {
+    const listed = all.filter(({ unlisted }) => unlisted === undefined)
+    // In one database, the log has the order even if its clock was set back. Between databases, only the clocks have.
+    const hasLog = listed.every(({ lsn }) => lsn !== undefined)
+    const rank = ({ lsn = 0, committedWallMs }: WholeTransaction): number => (hasLog ? lsn : committedWallMs)
+    let latestMs = 0
+    return listed
+      .toSorted((a, b) => rank(a) - rank(b))
+      .map((each) => ({ each, atMs: (latestMs = Math.max(latestMs, each.committedWallMs)) }))
+  })
+  return [
+    ...ofNodes.flat().filter(({ unlisted }) => unlisted !== undefined),
+    ...timed.toSorted((a, b) => a.atMs - b.atMs).map(({ each }) => each),
+  ]
+}
+
+function transactionsOf({ region, node, entries }: NodeEntries, type: KeyType): WholeTransaction[] {
+  const all = entries
+    .flatMap((entry): Part[] => {
+      const { transaction } = entry
+      const index = entry.entry?.index ?? 0n
+      return transaction ? [{ entry, index, transaction, document: documentOf(transaction) }] : []
+    })
+    .toSorted((a, b) => Number(a.index - b.index))
+  // PostgreSQL uses the id of a transaction again after a wraparound or a restore.
+  const groups = Map.groupBy(all, ({ index, transaction: { id, committedWallMs } }) =>
+    id === UNLISTED ? index : `${id} ${committedWallMs}`,
+  )
+  return [...groups.values()].flatMap((parts) => {
+    const [first] = parts
+    if (first === undefined) return []
+    const { transaction, document } = first
+    return {
+      ...(parts.length === 1 ? transaction : { ...transaction, ...joined(parts) }),
+      region,
+      node,
+      indexes: parts.map(({ index }) => index),
+      tenants: [...new Set(parts.flatMap(tenantsOf))],
+      keys: parts.flatMap((part) => keysOf(part, type)),
+      unlisted: transaction.id === UNLISTED ? (document.unlisted ?? 'Transactions may be missing.') : undefined,
+      lsn: document.lsn,
+    }
+  })
+}
+
+function documentOf({ document }: LostTransaction): Document {
+  try {
+    return (JSON.parse(document) as Document | null) ?? {}
+  } catch {
+    return {}
+  }
+}
+
+const tenantsOf = ({ document: { changes } }: Part): (string | null)[] =>
+  changes?.flatMap(({ tenant, newTenant }) => (newTenant === undefined ? [tenant] : [tenant, newTenant])) ?? [null]
+
+function keysOf(part: Part, type: KeyType): LostKeys[] {
+  const { entry, transaction, document } = part
+  const term = { generation: entry.entry?.token?.generation ?? 0n, supersededBy: entry.supersededBy }
+  if (transaction.id !== UNLISTED)
+    return [...new Set(tenantsOf(part))].map((each) => ({ ...spanOf(type, each), ...term }))
+  const [start = '', end = ''] = document.keys ?? []
+  return [{ start: keyOfHex(start), end: keyOfHex(end), ...term }]
+}
+
+function spanOf(type: KeyType, tenant: string | null): KeyRange {
+  try {
+    return tenant === null ? EVERY_KEY : spanOfTenant(type, tenant)
+  } catch (error) {
+    if (isMeridianError(error)) return EVERY_KEY
+    throw error
+  }
+}
+
+/** The changes in the order in which the transaction made them. One that several shards list comes once. */
+function joined(parts: readonly Part[]): Pick<LostTransaction, 'document' | 'sql'> {
+  const hasPlaces = parts.every(({ document }) => document.places !== undefined)
+  const inOrder = <T>(itemsOf: (part: Part) => readonly T[]): T[] => {
+    if (!hasPlaces) return parts.flatMap(itemsOf)
+    const placed = parts.flatMap((part) =>
+      itemsOf(part).map((item, at) => [part.document.places?.[at] ?? 0, item] as const),
+    )
+    return [...new Map(placed)].toSorted(([a], [b]) => a - b).map(([, item]) => item)
+  }
+  const unread = parts.flatMap(({ document }) => (document.changes === undefined ? document : []))
+  const changes = inOrder(({ document }) => document.changes ?? [])
+  const document = JSON.stringify({ changes, ...(unread.length > 0 && { unread }) })
+  if (parts.some(({ transaction }) => transaction.sql === '')) return { document, sql: '' }
+  if (!hasPlaces) return { document, sql: parts.map(({ transaction }) => transaction.sql.trimEnd()).join('\n') }
+  // A script ends with one line for each change. The lines before prepare the session for them.
+  const linesOf = ({ transaction }: Part): string[] => transaction.sql.split('\n')
+  const count = (part: Part): number => part.document.places?.length ?? 0
+  const preamble = new Set(parts.flatMap((part) => linesOf(part).slice(0, -count(part))))
+  return { document, sql: [...preamble, ...inOrder((part) => linesOf(part).slice(-count(part)))].join('\n') }
+}
