@@ -4,6 +4,7 @@ import type { Obstacle } from '../obstacles.ts'
 import { copiesOn } from '../plan/copy-index.ts'
 import { markOf, subscriptionOf } from '../state-queries.ts'
 import type { DatabaseState, Stream, Subscription } from '../state.ts'
+import { Blockers, STREAM_WAIT_MS } from './blockers.ts'
 import { heldLock } from './diagnose.ts'
 import { afterPause, withSides } from './examiner.ts'
 import type { Examiner } from './examiner.ts'
@@ -13,6 +14,8 @@ import type { Stop } from './set-aside.ts'
 
 /** A stream is examined after it has stood still for so long, with and without a failure, ms. */
 const STILL_MS = { failing: 500, waiting: 3_000 }
+/** A stream whose last mark is older may be waiting for a lock, ms. */
+const BEHIND_MS = 1_000
 /** One failure may be a broken connection. */
 const FAILURES_MIN = 2
 
@@ -45,11 +48,13 @@ const textOf = ({ reason, remedy }: Stop): string => (remedy === undefined ? rea
 export class Stalls {
   readonly #examiner: Examiner
   readonly #refusals: Refusals
+  readonly #blockers: Blockers
   #stays: readonly Stay[] = []
 
   constructor(examiner: Examiner) {
     this.#examiner = examiner
     this.#refusals = new Refusals(examiner)
+    this.#blockers = new Blockers(examiner)
   }
 
   /** Adds its own obstacles. A shard shows its first, so what is known to stop a whole stream comes before all others. */
@@ -91,6 +96,19 @@ export class Stalls {
       if (nowMs >= Math.max(stay.dueMs, stay.sinceMs + STILL_MS[hasFailed(stay) ? 'failing' : 'waiting']))
         void this.#examine(stay)
     this.#refusals.look(local)
+    // A change of the schema holds its locks on purpose, and has its own limit.
+    void this.#blockers.look(
+      new Map(local.schema.isPaused ? [] : this.#stays.flatMap((stay) => this.#patience(local, stay))),
+    )
+  }
+
+  /** For a stream that is behind: its subscription, and how long that may wait. */
+  #patience(local: DatabaseState, { stream, subscription }: Stay): [number, number][] {
+    const mark = markOf(local, stream.name)
+    if (mark !== undefined && subscription.unready === 0 && local.nowMs - mark.wallMs < BEHIND_MS) return []
+    return [
+      [subscription.oid, STREAM_WAIT_MS[mark?.synchronous === this.#examiner.self ? 'synchronous' : 'asynchronous']],
+    ]
   }
 
   #stayOf(local: DatabaseState, stream: Stream): Stay | undefined {
