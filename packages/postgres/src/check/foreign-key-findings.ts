@@ -1,6 +1,7 @@
 import { hasReadableTenant, tenantOf } from '../children/tenant-of.ts'
-import { value } from '../connection.ts'
+import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { hasPeriodSql, isEnforcedSql } from '../global/key-sql.ts'
 import { formatTable, quoteName, quoteTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import type { Tables } from '../tables-file.ts'
@@ -17,6 +18,25 @@ const KEEP_WITHIN = 'No row points to another tenant now, and the application mu
 const withoutAction = (target: string): string =>
   `So a row of ${target} cannot be deleted in one transaction with the rows of other regions that refer to it. ` +
   'If you delete such rows, give it CASCADE or SET NULL, and let the application leave that work to the database.'
+
+const WITH_PERIOD =
+  'The home checks a delete or a shorter period only against the rows that it has. `meridian status` names a tenant whose rows are no longer covered.'
+
+interface KeyFacts {
+  readonly isEnforced: boolean
+  readonly hasPeriod: boolean
+  /** For each column, between the target's value and its own. Those of extensions are not on the search path. */
+  readonly operators: readonly string[]
+}
+
+const KEY_FACTS = `select ${isEnforcedSql('k')} as "isEnforced", ${hasPeriodSql('k')} as "hasPeriod",
+    array(select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
+          from unnest(conpfeqop) with ordinality u (id, n) join pg_operator o on o.oid = id order by n) as operators
+  from pg_constraint k join pg_class c on c.oid = conrelid join pg_namespace s on s.oid = relnamespace
+  where nspname = $1 and relname = $2 and conname = $3`
+
+const factsOf = async (db: Database, { schema, name }: QualifiedName, key: ForeignKey): Promise<KeyFacts | undefined> =>
+  (await rows<KeyFacts>(db, KEY_FACTS, [schema, name, key.name]))[0]
 
 /**
  * By the kinds of a table and of its target. Streams check no foreign key, so none stops them. A key is refused if rows
@@ -75,8 +95,14 @@ export async function foreignKeyFindings(
         add(orDrop(finding, `points to ${target}, ${verdict}`), `to a table ${general} Or drop the constraint.`)
       }
       if (['tenant global', 'local global'].includes(kinds) && !key.hasDeleteAction) {
-        const message = `${key.name} has no ON DELETE action. ${withoutAction(target)}`
-        add(warning('delete-action', subject, message), `without an ON DELETE action. ${withoutAction('the target')}`)
+        const { isEnforced = true, hasPeriod = false } = (await factsOf(db, table, key)) ?? {}
+        const [message, general] = hasPeriod
+          ? [`has a period, and so no ON DELETE action. ${WITH_PERIOD}`, `with a period. ${WITH_PERIOD}`]
+          : [
+              `has no ON DELETE action. ${withoutAction(target)}`,
+              `without an ON DELETE action. ${withoutAction('the target')}`,
+            ]
+        if (isEnforced) add(warning('delete-action', subject, `${key.name} ${message}`), general)
       }
       const [from, to] = [among(sharded, table), among(sharded, key.target)]
       if (from === undefined || to === undefined) continue
@@ -107,7 +133,10 @@ async function crossingTenant(
 ): Promise<string | undefined> {
   // These are refused already, and could not be read.
   if (!table.isReadable || ![from, to].every(hasReadableTenant)) return undefined
-  const on = key.columns.map((column, at) => `a.${quoteName(column)} = b.${quoteName(key.targetColumns[at] ?? '')}`)
+  const { operators = [] } = (await factsOf(db, table, key)) ?? {}
+  const on = key.columns.map(
+    (column, at) => `b.${quoteName(key.targetColumns[at] ?? '')} ${operators[at] ?? '='} a.${quoteName(column)}`,
+  )
   const [mine, theirs] = [`${tenantOf(from, 'a')}::text`, `${tenantOf(to, 'b')}::text`]
   return value<string>(
     db,

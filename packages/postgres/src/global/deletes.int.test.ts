@@ -1,10 +1,15 @@
+import { silentLogger, systemClock } from '@meridian/loop'
 import { waitFor } from '@meridian/testkit'
 import { EMPTY_KEY, parseShardId, token } from '@meridian/topology'
 import type { Client } from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { Connections } from '../agent/connections.ts'
+import { readRelations } from '../check/catalog.ts'
+import { foreignKeyFindings } from '../check/foreign-key-findings.ts'
 import { rows, value } from '../connection.ts'
-import { endLeases, freezeShard, openShard } from '../fence/fence.ts'
+import { closeShard, endLeases, freezeShard, openShard, removeShard } from '../fence/fence.ts'
 import { install } from '../install/install.ts'
+import { readInstallation } from '../install/installation.ts'
 import { uninstall } from '../install/uninstall.ts'
 import { keyOfTenant } from '../keys.ts'
 import { findPostgres } from '../local/programs.ts'
@@ -12,7 +17,11 @@ import { tablesFile } from '../tables-file.ts'
 import { outcome } from '../testing/fenced-notes.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer, TestDatabase } from '../testing/index.ts'
+import { findOpenCascades } from '../verify/cascades.ts'
+import { findOrphans } from '../verify/orphans.ts'
 import { raiseSequences } from './new-tenants.ts'
+import { stuckLines } from './stuck-cascades.ts'
+import { Sweeper } from './sweeper.ts'
 import { ASSERT_TOMBSTONES } from './tombstone-sql.ts'
 
 const TEN = keyOfTenant('bigint', '10')
@@ -134,6 +143,114 @@ describe.each(findPostgres())('global rows on PostgreSQL $major', (programs) => 
     expect([await rowsOf(app, 1), await rowsOf(app, 20)]).toEqual([before(1), before(20)])
     expect(await outcome(app, `update keys set realm = 'b'`)).toBe('0A000')
     expect(await value(agent, `select ${GRAVES}`)).toBeUndefined()
+  })
+
+  it('refuses a delete whose cascade would write global rows away from the home', async () => {
+    const { agent, app } = await owning(HOME)
+    await app.query(
+      'delete from members where user_id = 2 and tenant = 1; insert into users (id) values (3); insert into members values (1, 3)',
+    )
+    await agent.query(`create function public.visit() returns trigger language plpgsql as
+        'begin update users set visits = visits + 1 where id = 0; return old; end';
+      create trigger visit before delete on public.members for each row execute function public.visit()`)
+    await expect(app.query('delete from users where id = 2')).rejects.toMatchObject({
+      code: '0A000',
+      message: expect.stringContaining('writes global rows of public.users for tenant 20') as string,
+    })
+    await app.query('delete from users where id = 3')
+    // The remedy of the hint.
+    await openShard(agent, AWAY, HOUR)
+    await app.query('delete from users where id = 2')
+    expect(await value(app, 'select visits from users where id = 0')).toBe(2)
+  })
+
+  it('finishes the cascades that can end, and names each other one with its cause', async () => {
+    const { database, agent, app } = await owning(HOME)
+    await app.query(
+      'begin; insert into users (id) select generate_series(3, 7); delete from users where id > 2; commit',
+    )
+    // These rows had not reached the home.
+    await agent.query(`begin; set local session_replication_role = replica;
+      insert into public.members values (20, 3), (20, 4), (21, 5), (22, 6), (23, 7), (24, 7); commit;
+      create schema logs; create table logs.gone (tenant int); alter database ${database.name} set search_path = logs, public;
+      create function public.act() returns trigger language plpgsql as $$ begin
+        case old.user_id when 3 then update users set visits = 1; when 5 then raise 'secret'; when 6 then return null;
+        else null; end case; return old; end $$;
+      create function public.note() returns trigger language plpgsql as 'begin insert into gone values (old.tenant); return null; end';
+      create trigger act before delete on public.members for each row execute function public.act();
+      create constraint trigger note after delete on public.members initially deferred for each row execute function public.note()`)
+    await openShard(agent, AWAY, HOUR)
+    await closeShard(agent, HOME.id)
+    await removeShard(agent, HOME.id)
+    await agent.query(`insert into meridian.mark (shard, term, generation, epoch, n, wall_ms, tables, columns) values ('', 'a', 1, 1, 1, 1e15, '', '');
+      select meridian.put_copy('', '\\x01', '{"state": "following", "stream": "meridian_a_b"}', 1)`)
+    expect(await findOpenCascades(agent, 0)).toMatchObject({
+      length: 5,
+      0: { reason: expect.stringContaining('has not ended in 0 ms') as string },
+    })
+    const holder = await database.session()
+    await holder.query('begin; select from members where tenant = 23 for update')
+
+    const stop = new AbortController()
+    const forSteps = new Connections(() => database.connect())
+    // Only what may pass by itself needs time to be named.
+    const clock = {
+      ...systemClock,
+      nowMs: () => 10 * systemClock.nowMs(),
+      sleep: (_: number, signal?: AbortSignal) => systemClock.sleep(20, signal),
+    }
+    const sweeper = new Sweeper({ session: { forSteps }, peers: new Map(), clock, log: silentLogger })
+    const running = sweeper.run(stop.signal).catch(() => {})
+    const open = await findOpenCascades(agent, 60_000)
+    const fails = 'the cascade of a deleted global row fails:'
+    expect(open.map(({ table, reason }) => `${table} ${reason}`)).toEqual([
+      `public.members tenant 20: ${fails} a trigger or foreign key writes global rows of users, which only the home may. Move the tenant to the home, or change that trigger or foreign key`,
+      `public.members tenant 21: ${fails} secret. Change the rows or the trigger that stand in its way`,
+      `public.members tenant 22: ${fails} a trigger or rule keeps the rows of public.members. Let it pass the delete, or change these rows`,
+      `public.members tenant 23: ${fails} another transaction holds a lock. End that transaction (see pg_stat_activity)`,
+    ])
+    const lines = await stuckLines(agent)
+    expect([lines.length, lines[1]]).toEqual([4, expect.stringContaining(`tenant 21: ${fails} SQLSTATE P0001`)])
+    expect(await value(agent, 'select array_agg(tenant order by tenant) from logs.gone')).toEqual([20, 24])
+
+    await holder.query('rollback')
+    await agent.query('drop trigger act on public.members')
+    await waitFor('all have ended', async () => (await stuckLines(agent)).length === 0)
+    expect(await findOpenCascades(agent, 60_000)).toEqual([])
+    stop.abort()
+    await running
+  })
+
+  it.runIf(programs.major >= 18)('leaves keys that are not enforced alone, and lets a period change', async () => {
+    const { agent, app } = await owning(
+      HOME,
+      `create extension btree_gist; create table users (id int primary key);
+       create table members (tenant int primary key, user_id int references users on delete cascade);
+       create table visits (tenant int primary key, a int references users not enforced, b int references users on delete cascade not enforced);
+       create table prices (plan int, valid int4range, primary key (plan, valid without overlaps));
+       create table deals (tenant int primary key, plan int, valid int4range, foreign key (plan, period valid) references prices);
+       insert into users values (1); insert into visits values (1, 1, 1), (20, 1, 1);
+       insert into prices values (1, '[0,)'); insert into deals values (20, 1, '[5,15)')`,
+      { tables: ['members', 'visits', 'deals'], global: ['users', 'prices'] },
+    )
+    await app.query('delete from users')
+    expect(await rows(agent, `select * from meridian.referrers(${GRAVES})`)).toEqual([])
+    expect(await outcome(app, `update prices set valid = '[0,10)'`)).toBe('23503')
+    expect(await outcome(app, `update prices set valid = '[0,20)'; insert into prices values (1, '[20,30)')`)).toBe(
+      'ok',
+    )
+    // These had not reached the home. Two periods together cover the first.
+    await agent.query(
+      `set session_replication_role = replica; insert into public.deals values (21, 1, '[15,25)'), (22, 1, '[25,35)')`,
+    )
+    expect(await rows(agent, `select tenant, acts from meridian.referrers(${GRAVES})`)).toEqual([
+      { tenant: '22', acts: false },
+    ])
+    const [installation, relations] = [await readInstallation(agent), await readRelations(agent)]
+    expect(await findOrphans(agent, installation, relations, [AWAY.range], 9)).toMatchObject([{ key: '(tenant)=(22)' }])
+    expect(await foreignKeyFindings(agent, relations, installation, [])).toMatchObject([
+      { subject: 'deals', message: expect.stringContaining('has a period') as string },
+    ])
   })
 
   it('does not commit if the lease ends while it tries the cascade', async () => {

@@ -1,12 +1,15 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { Clock, Logger } from '@meridian/loop'
-import { codeOf, messageOf } from '@meridian/topology'
+import { messageOf } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
+import pg from 'pg'
 import { Connections, connectUntil } from '../agent/connections.ts'
 import type { Peer } from '../agent/peers.ts'
 import type { Session } from '../agent/session.ts'
-import { isLockFailure } from '../agent/schema/locks.ts'
 import { rows, transaction, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { failureOf, HOME_UNHEARD, passes, storeStuck, withoutAction } from './stuck-cascades.ts'
+import type { Failure, Stuck } from './stuck-cascades.ts'
 
 const LOOK_EVERY_MS = 500
 /** Tombstones that stay are looked at again and again. That may take a fifth of the time. */
@@ -18,13 +21,14 @@ const PEER_MS_MAX = 60_000
 const NOTES_MAX = 5
 /** Tombstones that wait for longer are noted. */
 const PATIENCE_MS = 10_000
+const BRIEFLY = { lock_timeout: '2s' }
 
 /** JSON of rows of `meridian.tombstone`. It is never parsed here: a key may be too large for a number. */
 type Graves = string
 const NONE: Graves = '[]'
 
 export interface SweeperOptions {
-  readonly session: Session
+  readonly session: Pick<Session, 'forSteps'>
   readonly peers: ReadonlyMap<NodeId, Peer>
   readonly clock: Clock
   readonly log: Logger
@@ -32,11 +36,14 @@ export interface SweeperOptions {
 
 /**
  * Finishes deletes of global rows. Each agent runs the cascades of its own tenants, as fenced writes that reach their
- * standbys. The agent of the home removes a tombstone when no database has a referring row. Neither keeps any state.
+ * standbys. The agent of the home removes a tombstone when no database has a referring row. Neither needs any state.
  */
 export class Sweeper {
   readonly #options: SweeperOptions
-  #obstacles: readonly string[] = []
+  /** As stored in the database. Undefined: that may have those of an earlier agent. */
+  #stuck: readonly Stuck[] | undefined
+  /** By tenant. */
+  #failingSinceMs = new Map<string | null, number>()
   #awaited: { readonly node: NodeId; readonly sinceMs: number } | undefined
 
   constructor(options: SweeperOptions) {
@@ -46,7 +53,8 @@ export class Sweeper {
   get notes(): string[] {
     const { node, sinceMs = Infinity } = this.#awaited ?? {}
     const waits = `the keys of deleted global rows cannot be used again until ${node} answers, and has no row that refers to them`
-    return [...this.#obstacles, ...(this.#options.clock.nowMs() - sinceMs > PATIENCE_MS ? [waits] : [])]
+    const stuck = (this.#stuck ?? []).slice(0, NOTES_MAX).map(({ whole }) => whole)
+    return [...stuck, ...(this.#options.clock.nowMs() - sinceMs > PATIENCE_MS ? [waits] : [])]
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -74,11 +82,22 @@ export class Sweeper {
   }
 
   async #sweep(): Promise<void> {
-    const obstacles = new Set<string>()
-    await this.#options.session.forSteps.use(async (db) => {
-      for await (const graves of batches(db)) for (const text of await sweepTenants(db, graves)) obstacles.add(text)
-    })
-    this.#obstacles = [...obstacles].slice(0, NOTES_MAX)
+    const { session, clock } = this.#options
+    const failures: Failure[] = []
+    try {
+      await session.forSteps.use(async (db) => {
+        for await (const graves of batches(db)) failures.push(...(await sweepTenants(db, graves)))
+      })
+    } catch (error) {
+      failures.push(failureOf(null, error))
+    }
+    const nowMs = clock.nowMs()
+    const sinceMs = (tenant: string | null): number => this.#failingSinceMs.get(tenant) ?? nowMs
+    const lasting = failures.filter(({ tenant, mayPass }) => !mayPass || nowMs - sinceMs(tenant) > PATIENCE_MS)
+    this.#failingSinceMs = new Map(failures.map(({ tenant }) => [tenant, sinceMs(tenant)]))
+    const stuck = [...new Map(lasting.map((each) => [each.whole, each])).values()]
+    if (!isDeepStrictEqual(stuck, this.#stuck)) await session.forSteps.use((db) => storeStuck(db, stuck))
+    this.#stuck = stuck
   }
 
   async #remove(others: ReadonlyMap<NodeId, Connections>, signal: AbortSignal): Promise<void> {
@@ -122,9 +141,6 @@ const IS_BEHIND = `select true from (select distinct stream from meridian.copy w
 const REMOVE = `delete from meridian.tombstone
   where (relation, key) in (select * from jsonb_to_recordset($1) g (relation text, key jsonb))`
 
-/** A freeze, an ended lease or a lock. */
-const passes = (error: unknown): boolean => codeOf(error) === '40001' || isLockFailure(error)
-
 async function* batches(db: Database): AsyncGenerator<Graves> {
   const next = `select jsonb_agg(t order by relation, key)::text from (
     select * from meridian.tombstone where (relation, key) > (coalesce($1::jsonb -> -1 ->> 'relation', ''), coalesce($1::jsonb -> -1 -> 'key', '{}'))
@@ -133,29 +149,43 @@ async function* batches(db: Database): AsyncGenerator<Graves> {
     yield graves
 }
 
-/** Each tenant has its own transaction, so none holds up another. @returns what a person must mend */
-async function sweepTenants(db: Database, graves: Graves): Promise<string[]> {
-  const found = await rows<{ tenant: string | null; graves: Graves | null; stuck: string | null }>(
-    db,
-    `select tenant::text, (jsonb_agg(distinct jsonb_build_object('relation', relation, 'key', key)) filter (where acts))::text as graves,
-       min(format('rows of %s refer to a deleted row of %s, and the foreign key %I has no ON DELETE action. Change or delete them',
-         child, relation, name)) filter (where not acts) as stuck
-     from meridian.referrers($1) where tenant is null or meridian.owns(tenant) group by tenant order by tenant`,
-    [graves],
-  )
-  const obstacles: string[] = []
-  for (const { tenant, graves: due, stuck } of found) {
-    const note = (text: string): void => void obstacles.push(tenant === null ? text : `tenant ${tenant}: ${text}`)
-    if (due === null) {
-      if (stuck !== null) note(stuck)
-      continue
-    }
-    try {
-      await transaction(db, () => db.query('select meridian.sweep($1, $2)', [due, tenant]), { lock_timeout: '2s' })
-    } catch (error) {
-      if (!passes(error))
-        note(`the cascade of a deleted global row fails: ${messageOf(error)}. Change the rows that stand in its way`)
-    }
+interface Referrers {
+  readonly tenant: string | null
+  /** The JSON of each tombstone whose foreign keys have an action. */
+  readonly due: string[] | null
+  /** The table, the deleted row's table, and the name of a foreign key that has none. */
+  readonly idle: [string, string, string] | null
+}
+
+/** Each tenant has its own transaction, so none holds up another. */
+async function sweepTenants(db: Database, graves: Graves): Promise<Failure[]> {
+  const sql = `select tenant::text, array_agg(distinct jsonb_build_object('relation', relation, 'key', key)::text) filter (where acts) as due,
+       min(array[child, relation, quote_ident(name) collate "default"]) filter (where not acts) as idle
+     from meridian.referrers($1) where tenant is null or meridian.owns(tenant) group by tenant order by tenant`
+  const failures: Failure[] = []
+  for (const { tenant, due, idle } of await transaction(db, () => rows<Referrers>(db, sql, [graves]), BRIEFLY)) {
+    if (due !== null) failures.push(...(await sweepTenant(db, tenant, due)))
+    else if (idle !== null) failures.push(withoutAction(tenant, ...idle))
   }
-  return obstacles
+  return failures
+}
+
+/** A cascade that fails does not keep the others of its tenant from ending. */
+async function sweepTenant(db: Database, tenant: string | null, due: readonly string[]): Promise<Failure[]> {
+  const sweep = async (): Promise<Failure[]> => {
+    const isDone = await value(db, 'select meridian.sweep($1, $2)', [`[${due.join()}]`, tenant])
+    // For the application's deferred triggers.
+    await db.query(`select set_config('search_path', meridian.application_path(), true)`)
+    return isDone === true ? [] : [failureOf(tenant, HOME_UNHEARD)]
+  }
+  try {
+    return await transaction(db, sweep, BRIEFLY)
+  } catch (error) {
+    // Anything else is the end of the connection.
+    if (!(error instanceof pg.DatabaseError)) throw error
+    const failure = failureOf(tenant, error)
+    if (failure.mayPass || due.length === 1) return [failure]
+    const half = due.length >> 1
+    return [...(await sweepTenant(db, tenant, due.slice(0, half))), ...(await sweepTenant(db, tenant, due.slice(half)))]
+  }
 }

@@ -1,14 +1,22 @@
 import { BY_INDEX } from '../agent/sql/copy-sql.ts'
 import { NO_TENANT } from '../keys.ts'
+import { hasPeriodSql, keyJsonSql } from './key-sql.ts'
 
 /** The triggers run as the agent's role. A key must have the same JSON whatever the session has set. */
 const AS_AGENT = `security definer set search_path = pg_catalog, pg_temp set timezone = 'UTC' set intervalstyle = postgres
   set extra_float_digits = 3 set bytea_output = hex set quote_all_identifiers = off set row_security = off set jit = off
-  set plan_cache_mode = force_generic_plan`
+  set datestyle = 'ISO, MDY' set lc_monetary = 'C' set plan_cache_mode = force_generic_plan`
 
 /** Anybody can put our triggers on a table of their own, and must not get the agent's rights by that. */
 const IS_EXEMPT = `current_setting('meridian.rows', true) = 'unfenced'
     or not exists (select from meridian.listed_table where relation = coalesce(pg_partition_root(tg_relid), tg_relid))`
+
+/** The foreign keys `c` to the table or partition `part`, from tables other than global ones. Only those that act have triggers. */
+const REFERRING = `pg_trigger join pg_constraint c on c.oid = tgconstraint
+      and tgrelid = any(array(select pg_partition_ancestors(part)::oid) || part::oid) and confrelid = tgrelid and conparentid = 0
+      and not exists (select from meridian.listed_table t
+                      where t.relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column = '${NO_TENANT}')`
+const FROM_CATALOG = `language plpgsql stable ${BY_INDEX} set enable_hashjoin = off set enable_mergejoin = off`
 
 /**
  * What the home does when a global row is deleted. It leaves a tombstone for each key that a foreign key can refer to.
@@ -19,17 +27,21 @@ create table if not exists meridian.tombstone (relation text collate "C", key js
 -- The tombstones of a running transaction. No row is ever committed.
 create table if not exists meridian.burial (graves jsonb not null);
 
--- The keys of a row that tables other than global ones can refer to.
-create or replace function meridian.referable_keys(part regclass, image jsonb) returns table (relation text, key jsonb, action "char")
-  language plpgsql stable ${BY_INDEX} set enable_hashjoin = off set enable_mergejoin = off as $$
+-- A query for the image of the row $1: its columns that others can refer to, as JSON. Other columns may have no such form.
+create or replace function meridian.image_query(part regclass) returns text ${FROM_CATALOG} as $$
 begin
-  return query select confrelid::regclass::text, k.key, confdeltype from pg_trigger join pg_constraint c on c.oid = tgconstraint,
-      lateral (select jsonb_object_agg(attname, case typname when 'citext' then to_jsonb(lower(image ->> attname)) else image -> attname end) as key
-               from pg_attribute join pg_type y on y.oid = atttypid where attrelid = confrelid and attnum = any(confkey)) k
-    where tgrelid = any(array(select pg_partition_ancestors(part)::oid) || part::oid) and confrelid = tgrelid and conparentid = 0
-      and not exists (select from jsonb_each(k.key) where value = 'null')
-      and not exists (select from meridian.listed_table t
-                      where t.relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column = '${NO_TENANT}');
+  return (select concat('select jsonb_build_object(', string_agg(format('%L, %s', attname, ${keyJsonSql('atttypid', `format('($1).%I', attname)`)}), ', '), ')')
+    from (select distinct attname, atttypid from ${REFERRING} join pg_attribute on attrelid = confrelid and attnum = any(confkey)) referred);
+end $$;
+
+-- The keys in such an image. The action is that of a delete, or 'p' for a key with a period.
+create or replace function meridian.referable_keys(part regclass, image jsonb) returns table (relation text, key jsonb, action "char")
+  ${FROM_CATALOG} as $$
+begin
+  return query select confrelid::regclass::text, k.key, case when ${hasPeriodSql('c')} then 'p' else confdeltype end
+    from ${REFERRING},
+      lateral (select jsonb_object_agg(attname, image -> attname) as key from pg_attribute where attrelid = confrelid and attnum = any(confkey)) k
+    where not exists (select from jsonb_each(k.key) where value = 'null');
 end $$;
 
 -- Runs a statement on the row $1 without any trigger, and returns the place of the row.
@@ -46,13 +58,15 @@ end $$;
 -- Right before the foreign keys act. From here to end_cascade they pass over the rows of other regions.
 create or replace function meridian.begin_cascade() returns trigger language plpgsql ${AS_AGENT} as $$
 declare
+  image jsonb;
   graves jsonb;
   sets_default boolean;
   stand_in text := '-';
 begin
   if ${IS_EXEMPT} then return null; end if;
+  execute meridian.image_query(tg_relid) into image using old;
   select jsonb_agg(distinct jsonb_build_object('relation', relation, 'key', key)), bool_or(action = 'd') into graves, sets_default
-    from meridian.referable_keys(tg_relid, to_jsonb(old));
+    from meridian.referable_keys(tg_relid, image);
   if graves is null then return null; end if;
   if not exists (select from meridian.listed_table where relation = 'meridian.tombstone'::regclass) then
     raise exception using errcode = '55000', message = 'meridian: this database had no global rows when it was installed',
@@ -72,14 +86,16 @@ end $$;
 create or replace function meridian.end_cascade() returns trigger language plpgsql ${AS_AGENT} as $$
 declare
   said text[] := regexp_match(current_setting('meridian.rows', true), '^cascade (\\d+) (\\S+) (.*)$');
+  image jsonb;
 begin
   if said[1] is distinct from pg_trigger_depth()::text or ${IS_EXEMPT} then return null; end if;
   perform meridian.mark_cascade(false), set_config('meridian.rows', said[3], true);
   if said[2] <> '-' then
-    perform meridian.unseen(format('delete from only %s s where ctid = %L and s *= $1', tg_relid::regclass, said[2]), old);
+    perform meridian.unseen(format('delete from only %s s where ctid = %L and s.* *= $1', tg_relid::regclass, said[2]), old);
   end if;
+  execute meridian.image_query(tg_relid) into image using old;
   insert into meridian.burial select jsonb_agg(distinct jsonb_build_object('relation', relation, 'key', key))
-    from meridian.referable_keys(tg_relid, to_jsonb(old));
+    from meridian.referable_keys(tg_relid, image);
   return null;
 end $$;
 
@@ -106,23 +122,29 @@ end $$;
 create or replace function meridian.guard_keys() returns trigger language plpgsql ${AS_AGENT} as $$
 declare
   has_old_snapshot boolean := current_setting('transaction_isolation') in ('repeatable read', 'serializable');
+  query text;
+  old_image jsonb := '{}';
+  new_image jsonb;
   r record;
 begin
   if ${IS_EXEMPT} then return new; end if;
-  -- Most updates change no column of a unique index.
-  if tg_op = 'UPDATE' and not exists (select from pg_index join pg_attribute on attrelid = indrelid and attnum = any(indkey)
-      where indrelid = tg_relid and indisunique and to_jsonb(old) -> attname <> to_jsonb(new) -> attname) then
-    return new;
-  end if;
-  if tg_op = 'UPDATE' and exists (select relation, key from meridian.referable_keys(tg_relid, to_jsonb(old))
-      except select relation, key from meridian.referable_keys(tg_relid, to_jsonb(new))) then
-    raise exception using errcode = '0A000', schema = tg_table_schema, table = tg_table_name,
-      message = format('meridian: a key of the global rows of %I cannot change, because tenants can refer to it', tg_table_name),
-      hint = 'Insert a new row, let the tenants refer to that, and delete the old one.';
-  end if;
-  if tg_when = 'BEFORE' or not has_old_snapshot and not exists (select from meridian.tombstone) then return new; end if;
-  for r in select relation, key from meridian.referable_keys(tg_relid, to_jsonb(new))
-      except select relation, key from meridian.referable_keys(tg_relid, to_jsonb(old)) loop
+  if tg_op = 'INSERT' and not has_old_snapshot and not exists (select from meridian.tombstone) then return new; end if;
+  query := meridian.image_query(tg_relid);
+  execute query into new_image using new;
+  if tg_op = 'UPDATE' then execute query into old_image using old; end if;
+  if old_image = new_image then return new; end if;
+  for r in select * from meridian.referable_keys(tg_relid, old_image) except select * from meridian.referable_keys(tg_relid, new_image) loop
+    if r.action <> 'p' then
+      raise exception using errcode = '0A000', schema = tg_table_schema, table = tg_table_name,
+        message = format('meridian: a key of the global rows of %I cannot change, because tenants can refer to it', tg_table_name),
+        hint = 'Insert a new row, let the tenants refer to that, and delete the old one.';
+    end if;
+    -- PostgreSQL checks that the rows of this database stay covered. The tombstone makes the other databases check theirs.
+    insert into meridian.tombstone values (r.relation, r.key) on conflict do nothing;
+  end loop;
+  if tg_when = 'BEFORE' then return new; end if;
+  for r in select relation, key from meridian.referable_keys(tg_relid, new_image) where action <> 'p'
+      except select relation, key from meridian.referable_keys(tg_relid, old_image) loop
     if exists (select from meridian.tombstone where relation = r.relation and key = r.key) then
       raise exception using errcode = '55000', schema = tg_table_schema, table = tg_table_name,
         message = format('meridian: a row of %s with this key was deleted, and its cascade has not ended in all regions', r.relation),

@@ -4,6 +4,7 @@ import type { Relation } from '../check/catalog.ts'
 import { formatRow, namingColumns, textsSql } from '../check/unique-rules.ts'
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { hasPeriodSql, keyJsonSql } from '../global/key-sql.ts'
 import type { Installation } from '../install/installation.ts'
 import { NO_TENANT, rangesCondition } from '../keys.ts'
 import { formatTable, quoteTable } from '../quoting.ts'
@@ -32,18 +33,19 @@ interface Reference {
 /** The foreign keys of the table `$1` to tables that can have global rows. Old rows may break one that is not validated. */
 const REFERENCES = `
 select conname as name, nspname as schema, relname as parent, string_agg(format('c.%I', c.attname), ', ') as columns,
-  string_agg(format('p.%I operator(%s.%s) c.%I', p.attname, oprnamespace::regnamespace, oprname, c.attname), ' and ') as joined,
-  case when confdeltype not in ('a', 'r') then format('g.relation = %L and lower(g.key::text) = lower(jsonb_build_object(%s)::text)',
-    confrelid::regclass, string_agg(format('%L, c.%I', p.attname, c.attname), ', ')) end as buried
+  concat(string_agg(format('p.%I operator(%s.%s) c.%I', p.attname, oprnamespace::regnamespace, oprname, c.attname), ' and '),
+    min(format(' having range_agg(p.%I) @> c.%I', p.attname, c.attname)) filter (where place = cardinality(conkey) and ${hasPeriodSql('k')})) as joined,
+  case when confdeltype not in ('a', 'r') then format('g.relation = %L and g.key = jsonb_build_object(%s)',
+    confrelid::regclass, string_agg(format('%L, %s', p.attname, ${keyJsonSql('p.atttypid', `format('c.%I', c.attname)`)}), ', ')) end as buried
 from pg_constraint k join pg_class r on r.oid = confrelid join pg_namespace n on n.oid = relnamespace
   join meridian.listed_table on relation = coalesce(pg_partition_root(confrelid), confrelid) and tenant_column is not null
-  cross join unnest(conkey, confkey, conpfeqop) u (own, other, equals) join pg_operator o on o.oid = equals
+  cross join unnest(conkey, confkey, conpfeqop) with ordinality u (own, other, equals, place) join pg_operator o on o.oid = equals
   join pg_attribute c on c.attrelid = conrelid and c.attnum = own join pg_attribute p on p.attrelid = confrelid and p.attnum = other
 where conrelid = $1::regclass and contype = 'f' and conparentid = 0 and convalidated
   and (tenant_column = '${NO_TENANT}' or exists (select from pg_attribute where attrelid = confrelid and attname = tenant_column and not attnotnull))
 group by conname, nspname, relname, confrelid, confdeltype order by 1`
 
-/** Among the rows of these keys. Those that the cascade of a deleted global row is about to reach do not count. @param limit for each constraint */
+/** Among the rows of these keys. Those that a cascade has yet to reach do not count: see `findOpenCascades`. @param limit for each constraint */
 export async function findOrphans(
   db: Database,
   { tables, keyType }: Installation,

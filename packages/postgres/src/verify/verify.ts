@@ -19,6 +19,8 @@ import { rangeIndexSql, rangesCondition } from '../keys.ts'
 import { formatTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
 import { copiedTables, TOMBSTONES } from '../tables-file.ts'
+import { findOpenCascades } from './cascades.ts'
+import type { OpenCascade } from './cascades.ts'
 import { compare } from './compare.ts'
 import type { Compared } from './compare.ts'
 import { coverageOf, shardsText } from './coverage.ts'
@@ -57,6 +59,8 @@ export interface Verified {
   readonly duplicates: readonly (Duplicate & { readonly database: string; readonly table: string })[]
   /** Rows that refer to a global row which is gone, such as one that a takeover of the home has lost. Named by their owner. */
   readonly orphans: readonly (Orphan & { readonly database: string })[]
+  /** Cascades of deleted global rows that do not end. */
+  readonly cascades: readonly (OpenCascade & { readonly database: string })[]
   /** Tables of no kind. Their rows stay behind when a tenant moves. */
   readonly unlisted: readonly { readonly database: string; readonly table: string }[]
 }
@@ -104,12 +108,14 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
   const [comparisons, unchecked, owned]: [Comparison[], string[], OwnedShard[]] = [[], [], []]
   const followed = new Set<ShardId>()
   const orphans: Verified['orphans'][number][] = []
+  const cascades: Verified['cascades'][number][] = []
   for (const owner of members) {
     const shards = (await fencedShards(owner.db)).flatMap(({ id, range, state, leaseLeftMs }) =>
       state === 'closed' || leaseLeftMs === 0 ? [] : [{ id, ...range }],
     )
     owned.push(...shards)
     orphans.push(...(await orphansIn(owner, members, shards, { lagMsMax, differentMax })))
+    for (const each of await findOpenCascades(owner.db, lagMsMax)) cascades.push({ database: owner.name, ...each })
     for (const standby of members.filter((each) => each !== owner)) {
       const task = { owner, standby, comparisons, unchecked, lagMsMax, differentMax, onProgress }
       const coverage = coverageOf(shards, await holdingsOf(owner), await holdingsOf(standby))
@@ -135,7 +141,7 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
   const shown = comparisons.filter(
     ({ table, different, hasMore }) => table !== formatTable(TOMBSTONES) || different.length > 0 || hasMore,
   )
-  return { comparisons: shown, withoutStandby, unchecked, duplicates, orphans, unlisted }
+  return { comparisons: shown, withoutStandby, unchecked, duplicates, orphans, cascades, unlisted }
 }
 
 /** After a takeover, a global row may still be on its way from the home. So they count only when that stream has caught up. */

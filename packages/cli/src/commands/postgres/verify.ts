@@ -31,11 +31,11 @@ export async function runVerify(
       onProgress: (text) => terminal.progress(text),
     }),
   )
-  const { comparisons, unchecked, duplicates, orphans, unlisted } = verified
+  const { comparisons, unchecked, duplicates, orphans, cascades, unlisted } = verified
   const ok =
     comparisons.some(({ shard }) => shard !== undefined) &&
     unchecked.length === 0 &&
-    [duplicates, orphans, unlisted].every(({ length }) => length === 0) &&
+    [duplicates, orphans, cascades, unlisted].every(({ length }) => length === 0) &&
     comparisons.every(({ different, hasMore }) => different.length === 0 && !hasMore)
   terminal.show(
     () => ({ ok, ...verified }),
@@ -64,7 +64,7 @@ function pairLines(all: Verified['comparisons']): string[] {
 }
 
 function verifiedLines(verified: Verified): string[] {
-  const { comparisons, withoutStandby, unchecked, duplicates, orphans, unlisted } = verified
+  const { comparisons, withoutStandby, unchecked, duplicates, orphans, cascades, unlisted } = verified
   const pairs = Map.groupBy(comparisons, ({ shard, owner, standby }) =>
     JSON.stringify([shard === undefined, owner, standby]),
   )
@@ -78,6 +78,10 @@ function verifiedLines(verified: Verified): string[] {
       ({ database, table, key, parent, constraint }) =>
         `${database}: the row ${key} of ${table} refers to a row of ${parent} that is gone (${constraint}). ` +
         'Insert that at the home, or delete this one. After a takeover, `meridian quarantine list` may have it',
+    ),
+    ...cascades.map(
+      ({ database, table, parent, constraint, reason }) =>
+        `${database}: rows of ${table} still refer to a deleted row of ${parent} (${constraint}); ${reason}`,
     ),
     ...unlisted.map(
       ({ database, table }) =>
