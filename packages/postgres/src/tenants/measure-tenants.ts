@@ -65,7 +65,7 @@ async function sizesOf(
     const counted =
       share === 1 || indexed === undefined
         ? 'null::bigint'
-        : `(select count(*) from (select from ${name} t where ${indexed} between asked and asked order by ${indexed} limit ${most}) own)`
+        : `(select count(*) from (select from ${name} t where ${indexed} between asked.asked and asked.asked order by ${indexed} limit ${most}) own)`
     return `(with sample as (${sampleOf(type, table)}),
       seen as materialized (select asked, coalesce(rows, 0) / ${share} as sampled, ${counted} as counted
         from unnest($1::${type}[]) asked left join sample on tenant = ${inKeyOrder(type, 'asked')}),

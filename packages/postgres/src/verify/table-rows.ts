@@ -1,4 +1,5 @@
-import type { Relation } from '../check/catalog.ts'
+import type { Column, Relation, UniqueIndex } from '../check/catalog.ts'
+import { readUniqueRules } from '../check/unique-rules.ts'
 import { rows, transaction } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { quoteName, quoteTable } from '../quoting.ts'
@@ -29,14 +30,34 @@ export const SAME_TEXT = `set timezone = 'GMT'; set datestyle = 'ISO, YMD'; set 
 
 const sumOf = (md5: string): string => `sum(('x' || left(${md5}, 15))::bit(60)::bigint)::text`
 
+/** Its values go to JSON and back unchanged. Those of arrays, of `json` and of extensions may not, so they go as text. */
+const isPlain = ({ base }: Pick<Column, 'base'>): boolean => base !== null && !/^(_|json)/.test(base)
+
+interface Field extends Pick<Column, 'name' | 'type' | 'base'> {
+  readonly sql: string
+}
+
+/** SQL for the text of a JSON object. */
+function jsonOf(fields: readonly Field[]): string {
+  const named = fields.map(({ name, sql, ...column }) => {
+    const shown = isPlain(column) ? sql : `case when num_nulls(${sql}) = 0 then concat(${sql}) end`
+    return `${shown} as ${quoteName(name)}`
+  })
+  return `(select to_jsonb(k.*)::text from (select ${named.join(', ')}) k)`
+}
+
 /** Reads the rows of a table that meet a condition, in the same way from any database. */
 export class TableRows {
   readonly #from: string
-  readonly #columns: readonly string[]
-  readonly #key: readonly { readonly name: string; readonly type: string; readonly sql: string }[]
+  readonly #table: Relation
+  readonly #index: UniqueIndex | undefined
+  readonly #columns: readonly Field[]
+  readonly #key: readonly Field[]
   readonly #keyText: string
   readonly #digest: string
   readonly #part: string
+  /** By column of the key, the `=` of its index. Those of extensions are not on the search path. */
+  #equals: ReadonlyMap<string, string | undefined> | undefined
 
   /** @param part SQL for a number by which results are told apart, such as that of a row's range */
   constructor(table: Relation, condition: string, part = '0') {
@@ -45,15 +66,14 @@ export class TableRows {
     const keys = table.indexes.filter(({ usable, columns }) => usable && columns.every(notNull))
     const index = keys.find(({ identity }) => identity) ?? keys.find(({ primary }) => primary) ?? keys[0]
     this.#from = `from ${quoteTable(table)} t where ${condition}`
-    this.#columns = table.columns.map(({ name }) => `t.${quoteName(name)}`)
-    const md5 = `md5(row(${this.#columns.join(', ')})::text)`
+    this.#table = table
+    this.#index = index
+    this.#columns = table.columns.map(({ name, type, base }) => ({ name, type, base, sql: `t.${quoteName(name)}` }))
+    const md5 = `md5(row(${this.#columns.map(({ sql }) => sql).join(', ')})::text)`
     this.#key = index
-      ? table.columns.flatMap(({ name, type }) =>
-          index.columns.includes(name) ? [{ name, type, sql: `t.${quoteName(name)}` }] : [],
-        )
-      : [{ name: WHOLE_ROW, type: 'text', sql: md5 }]
-    const named = this.#key.map(({ name, sql }) => `${sql} as ${quoteName(name)}`)
-    this.#keyText = `(select to_jsonb(k.*)::text from (select ${named.join(', ')}) k)`
+      ? this.#columns.filter(({ name }) => index.columns.includes(name))
+      : [{ name: WHOLE_ROW, type: 'text', base: 'text', sql: md5 }]
+    this.#keyText = jsonOf(this.#key)
     this.#digest = sumOf(md5)
   }
 
@@ -92,21 +112,21 @@ export class TableRows {
 
   /** A digest of each column, for those of these keys that exist. */
   async digestsOf(db: Database, keys: readonly string[]): Promise<Map<string, string[]>> {
-    const sums = this.#columns.map((column) => sumOf(`md5(row(${column})::text)`))
-    const sql = `select ${this.#keyText} as key, array[${sums.join(', ')}] as digests ${this.#withKeys()} group by 1`
+    const sums = this.#columns.map(({ sql }) => sumOf(`md5(row(${sql})::text)`))
+    const sql = `select ${this.#keyText} as key, array[${sums.join(', ')}] as digests ${await this.#withKeys(db)} group by 1`
     const found = await rows<{ key: string; digests: string[] }>(db, sql, [`[${keys.join()}]`])
     return new Map(found.map(({ key, digests }) => [key, digests]))
   }
 
-  valuesOf(db: Database, keys: readonly string[]): Promise<RowValues[]> {
-    const texts = this.#columns.map((column) => `${column}::text`)
-    return rows(db, `select ${texts.join(', ')} ${this.#withKeys()}`, [`[${keys.join()}]`])
+  async valuesOf(db: Database, keys: readonly string[]): Promise<RowValues[]> {
+    const texts = this.#columns.map(({ sql }) => `${sql}::text`)
+    return rows(db, `select ${texts.join(', ')} ${await this.#withKeys(db)}`, [`[${keys.join()}]`])
   }
 
   /** Runs `work` while nobody can change these rows. @throws an error of `isLockTimeout` if one stays locked. */
   whileLocked<T>(db: Database, keys: readonly string[], work: () => Promise<T>): Promise<T> {
     const locked = async (): Promise<T> => {
-      await db.query(`select ${this.#withKeys()} for share of t`, [`[${keys.join()}]`])
+      await db.query(`select ${await this.#withKeys(db)} for share of t`, [`[${keys.join()}]`])
       return work()
     }
     // With several rows, it gives way before a deadlock could end a transaction of the application.
@@ -116,15 +136,20 @@ export class TableRows {
     })
   }
 
-  /** The row as the text of a JSON object, and its values by column, also as such text. */
+  /** The row as the text of a JSON object, and a digest of each value, by column. */
   async rowOf(db: Database, key: string): Promise<{ text: string; values: Record<string, string> } | undefined> {
-    const [row] = await rows<{ text: string; values: Record<string, string> }>(
+    const digests = this.#columns.map(({ sql }) => `md5(row(${sql})::text)`)
+    const [row] = await rows<{ text: string; digests: string[] }>(
       db,
-      `select to_jsonb(t.*)::text as text, (select json_object_agg(e.key, e.value::text) from jsonb_each(to_jsonb(t.*)) e) as values
-       ${this.#withKeys()} limit 1`,
+      `select ${jsonOf(this.#columns)} as text, array[${digests.join(', ')}] as digests ${await this.#withKeys(db)} limit 1`,
       [`[${key}]`],
     )
-    return row
+    return (
+      row && {
+        text: row.text,
+        values: Object.fromEntries(this.#columns.map(({ name }, at) => [name, row.digests[at] ?? ''])),
+      }
+    )
   }
 
   get hasKey(): boolean {
@@ -135,9 +160,29 @@ export class TableRows {
     return `('x' || left(md5(row(${this.#key.map(({ sql }) => sql).join(', ')})::text), 4))::bit(16)::int % ${BUCKETS}`
   }
 
-  #withKeys(): string {
-    const types = this.#key.map(({ name, type }) => `${quoteName(name)} ${type}`)
-    return `${this.#from} and (${this.#key.map(({ sql }) => sql).join(', ')})
-      in (select * from jsonb_to_recordset($1::jsonb) as k (${types.join(', ')}))`
+  async #withKeys(db: Database): Promise<string> {
+    const equals = (this.#equals ??= await this.#readEquals(db))
+    const types = this.#key.map((field) => `${quoteName(field.name)} ${isPlain(field) ? field.type : 'text'}`)
+    const same = this.#key.map(({ name, type, base, sql }) => {
+      const [given, operator] = [`k.${quoteName(name)}`, base === null ? equals.get(name) : '=']
+      return operator === undefined ? `concat(${sql}) = ${given}` : `${sql} ${operator} ${given}::${type}`
+    })
+    return `${this.#from} and exists (select from jsonb_to_recordset($1::jsonb) as k (${types.join(', ')}) where ${same.join(' and ')})`
+  }
+
+  /** Only of extensions and enums. Others are compared as text: `=` takes no domain over an enum, and a period has `&&`. */
+  async #readEquals(db: Database): Promise<Map<string, string | undefined>> {
+    const index = this.#index
+    if (index === undefined || this.#key.every(({ base }) => base !== null)) return new Map()
+    const rule = (await readUniqueRules(db, this.#table)).find(({ name }) => name === index.name)
+    const isUsable = (name: string, operator = ''): boolean =>
+      operator.endsWith('.=)') &&
+      (operator !== 'operator(pg_catalog.=)' ||
+        this.#table.columns.some((it) => it.name === name && it.labels.length > 0))
+    return new Map(
+      index.columns.flatMap((name, at) =>
+        isUsable(name, rule?.parts[at]?.operator) ? [[name, rule?.parts[at]?.operator]] : [],
+      ),
+    )
   }
 }
