@@ -11,12 +11,15 @@ import type { Tables } from '../tables-file.ts'
 import { isSame, readRelations } from './catalog.ts'
 import type { Copied, Relation, Sharded } from './catalog.ts'
 import { childFindings } from './child-findings.ts'
-import { refused, warning } from './finding.ts'
+import { eventTriggerFindings } from './event-trigger-findings.ts'
+import { extensionFindings } from './extension-findings.ts'
+import { asWarning, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { foreignKeyFindings } from './foreign-key-findings.ts'
 import { ddlGuardFindings, installedFindings } from './installed-findings.ts'
 import { addJoiningFindings } from './joining-findings.ts'
-import { exposureFindings, ownerFinding } from './role-findings.ts'
+import { failsWithoutPath, pathFindings } from './path-findings.ts'
+import { dumpFindings, exposureFindings, ownerFinding } from './role-findings.ts'
 import { addSequenceFindings, SEQUENCE_STEP } from './sequence-findings.ts'
 import type { WithTables } from './sequence-findings.ts'
 import { serverFindings, unusableServer } from './server-findings.ts'
@@ -42,12 +45,14 @@ interface Inspected extends WithTables, Omit<Checked, 'findings'> {
   readonly hasTenants?: boolean
   /** It takes writes to keys that no range has claimed. */
   readonly isAdopted?: boolean
-  /** Nothing about its server or role is refused. */
+  /** Nothing about its server, role or event triggers is refused. */
   readonly mayStream?: boolean
   readonly encoding?: string | undefined
 }
 
 const NAMES_MAX = 10
+/** Earlier releases have accepted these, and no agent serves until the upgrade is done. */
+const PASSED_BY_UPGRADES = ['function-path', 'password-logged']
 
 /**
  * Finds what stands in the way of sharding these databases, one for each region. It changes nothing, but may read whole tables.
@@ -100,10 +105,16 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
     'select concat(pg_postmaster_start_time(), inet_server_port(), current_database())',
   )
   const unusable = await unusableServer(db)
-  if (unusable !== undefined)
-    return { db, identity, installed: false, hasRows: false, keyType: undefined, copied: [], findings: [unusable] }
-  const findings = await serverFindings(db)
+  const unread = { db, identity, installed: false, hasRows: false, keyType: undefined, copied: [] }
+  if (unusable !== undefined) return { ...unread, findings: [unusable] }
+  const replicated = [...file.tables, ...(file.global ?? [])]
+  // Event triggers also run for the other fixes, so theirs come first.
+  const findings = [...(await eventTriggerFindings(db, replicated)), ...(await serverFindings(db))]
   const mayStream = findings.every(({ severity }) => severity !== 'refused')
+  const read = [...replicated, ...file.shared]
+  const ofPaths = await pathFindings(db, read)
+  findings.push(...ofPaths)
+  if (ofPaths.length > 0 && (await failsWithoutPath(db, read))) return { ...unread, findings }
   const [installation, relations] = [await findInstallation(db), await readRelations(db)]
   const role = (await value<string>(db, 'select current_user')) ?? ''
   const sharded: Sharded[] = []
@@ -131,6 +142,8 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
   if (keyType === 'text' && encoding !== 'UTF8')
     findings.push(refused('encoding', 'database', `has the encoding ${encoding}. Keys of text need UTF8.`))
   findings.push(
+    ...(await extensionFindings(db, file.keyspace, copied)),
+    ...(await dumpFindings(db, copied)),
     ...(await foreignKeyFindings(db, relations, file, sharded)),
     ...(await exposureFindings(
       db,
@@ -157,7 +170,9 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
     hasTenants: await haveRows(db, sharded),
     keyType,
     copied,
-    findings,
+    findings: findings.map((each) =>
+      installation?.isOutdated === true && PASSED_BY_UPGRADES.includes(each.code) ? asWarning(each) : each,
+    ),
   }
 }
 

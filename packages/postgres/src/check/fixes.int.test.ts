@@ -154,6 +154,83 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     }
   })
 
+  it('pins the search path of each function that a stream would call, and of no other', async () => {
+    const sql = (name: string, body: string, result = 'text'): string =>
+      `create function ${name}(x text) returns ${result} language sql immutable as $$ select ${body} $$`
+    const plpgsql = (name: string, body: string): string =>
+      `create function ${name}(x text) returns text language plpgsql immutable as $$ ${body} $$`
+    const broken = {
+      in_check: sql('in_check', 'unaccent(x)'),
+      in_generated: sql('in_generated', 'lower(unaccent(x))'),
+      in_index: plpgsql('in_index', `begin if x = 'rare' then return "unaccent"(x); end if; return x; end`),
+      in_predicate: sql('in_predicate', `to_tsvector('ours', x)::text`),
+      in_domain: sql('in_domain', 'x::label::text'),
+      in_nested: plpgsql('in_nested', 'declare l label := x; begin return l; end'),
+      in_key: sql('in_key', 'public.in_check(x)'),
+      in_part: plpgsql('in_part', `begin execute 'select count(*) from words'; return x; end`),
+      in_atomic: 'create function in_atomic(x text) returns text immutable return in_check(x)',
+      in_operator: sql('in_operator', '(select max(w) from words)'),
+      in_overload: `create function in_overload(x citext) returns boolean language sql immutable as $$ select x = 'A' $$`,
+    }
+    const database = await server.createDatabase(
+      'paths',
+      `create extension unaccent; create extension citext; create domain label as text; create table words (w text);
+       create text search configuration ours (copy = simple); ${Object.values({ ...broken, in_predicate: sql('in_predicate', 'x') }).join(';')};
+       create operator ~~~ (function = in_operator, rightarg = text);
+       ${sql('qualified', `replace(public.unaccent(x), 'words', '') -- unaccent(x)\n`)}; ${sql('in_default', 'unaccent(x)')};
+       ${plpgsql('harmless', `declare label text := x; begin if label = '' then raise 'no words'; end if; return label; end`)};
+       ${sql('pinned', 'unaccent(x)')} set search_path = public;
+       create domain checked as text check (in_domain(value) <> ''); create domain deep as text check (in_nested(value) <> '');
+       create domain deeper as deep; create type box2 as (inside deeper[]);
+       create table a (t int primary key, x text default in_default('rare') check (in_check(x) <> ''), c checked default 'c', b box2 default row('{b}'),
+         g text generated always as (in_generated(x)) stored, mail citext default 'a' check (in_overload(mail)), check (in_atomic(x) <> ''),
+         check ((~~~ x) is null), check (qualified(x) || harmless(x) || pinned(x) <> ''));
+       create index on a (in_index(x)) where in_predicate(x) <> '';
+       ${broken.in_predicate.replace('create', 'create or replace')};
+       create table b (t int not null, x text) partition by hash (in_key(x));
+       create table b0 partition of b (check (in_part(x) <> '')) for values with (modulus 1, remainder 0)`,
+    )
+    const [db, tables] = [await database.connect(), file(['a', 'b'])]
+    const asStream = `set search_path = ''; insert into public.a (t, x) values (1, 'rare'); insert into public.b values (1, 'b')`
+    await expect(db.query(asStream)).rejects.toThrow('does not exist')
+    const found = (await findingsOf(db, tables)).filter(({ code }) => code === 'function-path')
+    expect(found.map(({ subject }) => /\.(\w+)/.exec(subject)?.[1])).toEqual(Object.keys(broken))
+    expect(await followAdvice([database], tables)).toEqual({ ran: ['function-path', 'replica-identity'], left: [] })
+    await db.query(asStream)
+    expect(await value(db, 'select g from public.a')).toBe('rare')
+  })
+
+  it('names an event trigger that would stop our DDL, and says how it goes on working', async () => {
+    const databases = await pair(
+      'events',
+      'create table a (t int primary key); create table log (tag text primary key)',
+    )
+    const trigger = (name: string, event: string, body: string): string =>
+      `create or replace function ${name}() returns event_trigger language plpgsql as $$ begin ${body} end $$;
+       drop event trigger if exists ${name}; create event trigger ${name} on ${event} execute function ${name}()`
+    const [admin, db] = [await databases[0].session('postgres'), await databases[0].connect()]
+    const logging = 'insert into log values (tg_tag) on conflict do nothing;'
+    await admin.query(`${trigger('early', 'ddl_command_start', logging)}; ${trigger('dropped', 'sql_drop', logging)}`)
+    const tables = tablesFile.parse({ keyspace: 'shop', column: 't', tables: ['a'], local: ['log'] })
+    expect(said(await findingsOf(db, tables), 'event-trigger')).toEqual([
+      expect.stringMatching(/^refused event trigger early: .*"log" does not exist/),
+    ])
+    expect(await followAdvice(databases, tables)).toEqual({ ran: ['event-trigger'], left: [] })
+    expect(said(await findingsOf(db, { ...tables, local: [], global: tables.local ?? [] }), 'event-trigger')).toEqual([
+      expect.stringMatching(/^refused event trigger dropped or early: writes log/),
+    ])
+    const forbidding = (first = ''): string =>
+      trigger('strict', `ddl_command_end when tag in ('ALTER PUBLICATION')`, `${first} raise 'not today';`)
+    await admin.query(forbidding())
+    const [refusal = ''] = said(await findingsOf(db, tables), 'event-trigger')
+    expect(refusal).toMatch(/^refused event trigger strict: .*not today/)
+    await admin.query(forbidding(refusal.split('with: ')[1]))
+    expect(await followAdvice(databases, tables)).toEqual({ ran: [], left: [] })
+    await install(db, tables, { keyType: 'bigint' })
+    await publish(db, 'p', [{ start: EMPTY_KEY, end: keyOfTenant('bigint', '10') }])
+    expect(await value(admin, `select tag from log where tag = 'CREATE PUBLICATION'`)).toBe('CREATE PUBLICATION')
+  })
+
   it('has no line that would fail or break the application, and says what comes first', async () => {
     const database = await server.createDatabase(
       'unfixable',
@@ -365,7 +442,7 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     expect((await verify(new Map([['us', db]]))).duplicates).toEqual(
       broken.map((each) => ({ database: 'us', table: 'c', ...each })),
     )
-    await db.query('update meridian.installation set version = version - 1')
+    await db.query('update meridian.installation set version = 2')
     expect(said(await findingsOf(db, tables), 'duplicate')).toEqual(lines('warning'))
   })
 })

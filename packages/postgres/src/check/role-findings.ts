@@ -5,7 +5,9 @@ import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { agentRights } from '../install/agent-role.ts'
 import type { Provider } from '../parameters/manager.ts'
-import { quoteName } from '../quoting.ts'
+import { readPasswordLogs } from '../password-logs.ts'
+import { quoteName, quoteTable } from '../quoting.ts'
+import type { QualifiedName } from '../quoting.ts'
 import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
@@ -68,7 +70,23 @@ export async function roleFindings(db: Database, major: number, provider: Provid
   const unstored = await refusalOf(db, settings.join(';'))
   if (unstored !== undefined)
     refuse(`cannot store the settings of its streams: ${unstored}. Run the fix as an administrator.`, ...settings)
-  return [...found, ...(await functionFindings(db)), ...(await nameFindings(db))]
+  return [
+    ...found,
+    ...(await functionFindings(db)),
+    ...(await nameFindings(db)),
+    ...(await passwordFindings(db, role, database)),
+  ]
+}
+
+/** Where the role cannot keep its password out of the logs by itself. */
+async function passwordFindings(db: Database, role: string, database: string): Promise<Finding[]> {
+  return (await readPasswordLogs(db))
+    .filter(({ isSettable }) => !isSettable)
+    .map(({ name, safe, cause, isCertain }) => {
+      const message = `${isCertain ? 'would' : 'can'} record the password of ${role} when that makes a subscription. Run the fix as an administrator.`
+      const fix = `alter role ${quoteName(role)} in database ${quoteName(database)} set ${name} = ${safe}`
+      return needing((isCertain ? refused : warning)('password-logged', cause, message, fix), 'superuser')
+    })
 }
 
 async function functionFindings(db: Database): Promise<Finding[]> {
@@ -120,6 +138,35 @@ export async function exposureFindings(db: Database, owners: readonly string[]):
   return ways.flatMap(([way, message]) => {
     const names = logins.filter((login) => login[way]).map(({ name }) => name)
     return names.length === 0 ? [] : [warning('agent-exposed', `role ${names.join(', ')}`, message)]
+  })
+}
+
+/** Logins that read all these tables and write none, as for backups. `install` lets only the owners read ours. */
+export async function dumpFindings(db: Database, tables: readonly QualifiedName[]): Promise<Finding[]> {
+  const readers = await rows<{ name: string }>(
+    db,
+    `select rolname as name from pg_roles r where rolcanlogin
+       and (select bool_and(has_table_privilege(r.oid, c.oid, 'select') and not has_table_privilege(r.oid, c.oid, 'insert, update, delete'))
+            from pg_class c join pg_namespace n on n.oid = relnamespace
+            where format('"%s"."%s"', replace(nspname, '"', '""'), replace(relname, '"', '""')) = any($1))
+       and not coalesce(has_table_privilege(r.oid, to_regclass('meridian.agent'), 'select'), pg_has_role(r.oid, 'pg_read_all_data', 'usage'))
+     order by 1`,
+    [tables.map(quoteTable)],
+  )
+  const agent = await value<string>(
+    db,
+    `select pg_get_userbyid(relowner) from pg_class where oid = to_regclass('meridian.agent')`,
+  )
+  const isInstalled = agent !== undefined
+  const message = isInstalled
+    ? 'cannot run pg_dump, which also reads the schema meridian. If it makes backups, run the fix. It then sees lost transactions too.'
+    : 'will not be able to run pg_dump, which also reads the schema meridian. If it makes backups, check again after install.'
+  return readers.map(({ name }) => {
+    const fix = ['tables', 'sequences'].flatMap((kind) => [
+      `grant select on all ${kind} in schema meridian to ${quoteName(name)}`,
+      `alter default privileges for role ${quoteName(agent ?? '')} in schema meridian grant select on ${kind} to ${quoteName(name)}`,
+    ])
+    return needing(warning('backup-role', `role ${name}`, message, ...(isInstalled ? fix : [])), 'review')
   })
 }
 

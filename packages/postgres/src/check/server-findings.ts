@@ -18,6 +18,8 @@ const CAPACITIES = [
 const CAPACITY = { least: 4, wanted: 32, advised: 40 }
 /** The right value depends on the disk, or on what else uses the server. */
 const REVIEWED = ['max_slot_wal_keep_size', 'idle_replication_slot_timeout', 'session_replication_role']
+/** The latest version that the tests have run on. */
+const MAJOR_TESTED = 18
 const RELOAD = 'select pg_reload_conf()'
 
 /** Why nothing else can be checked, if so. */
@@ -37,12 +39,18 @@ export async function unusableServer(db: Database): Promise<Finding | undefined>
 }
 
 export async function serverFindings(db: Database): Promise<Finding[]> {
-  const provider = await providerOf(db)
+  const [provider, major] = [await providerOf(db), await majorOf(db)]
   return [
+    ...versionFindings(major),
     ...(await settingFindings(db, provider)),
     ...(await replicaFindings(db)),
-    ...(await roleFindings(db, await majorOf(db), provider)),
+    ...(await roleFindings(db, major, provider)),
   ]
+}
+
+export function versionFindings(major: number): Finding[] {
+  const message = `is PostgreSQL ${major}, and this Meridian was tested up to ${MAJOR_TESTED}. Look for a later release, or try a move and a takeover on a copy first.`
+  return major > MAJOR_TESTED ? [warning('version', 'server', message)] : []
 }
 
 export const majorOf = async (db: Database): Promise<number> =>

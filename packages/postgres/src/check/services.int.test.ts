@@ -1,9 +1,12 @@
-import { relative } from 'node:path'
+import { execFile } from 'node:child_process'
+import { join, relative } from 'node:path'
+import { promisify } from 'node:util'
 import { waitFor } from '@meridian/testkit'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { parseAddress } from '../address.ts'
 import type { DatabaseAddress } from '../address.ts'
 import { observe } from '../agent/observe.ts'
+import { reconnect } from '../agent/steps/subscriptions.ts'
 import { pinStreamSettings } from '../agent/stream-settings.ts'
 import { connect, rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
@@ -15,6 +18,7 @@ import { oddSettings, startPostgres, TEST_PASSWORD } from '../testing/index.ts'
 import type { PostgresServer, TestDatabase } from '../testing/index.ts'
 import { check } from './check.ts'
 import type { Finding } from './finding.ts'
+import { versionFindings } from './server-findings.ts'
 import { streamFindings } from './stream-findings.ts'
 
 const FILE = tablesFile.parse({ keyspace: 'shop', column: 't', tables: ['a'] })
@@ -37,6 +41,11 @@ async function fix(db: Database, findings: readonly Finding[]): Promise<void> {
   for (const statement of findings.flatMap((each) => each.fix)) await db.query(statement)
 }
 
+it('warns of a version that is newer than the tests', () => {
+  expect(versionFindings(18)).toEqual([])
+  expect(said(versionFindings(19))).toEqual(like(/^warning version server: is PostgreSQL 19.* up to 18/))
+})
+
 describe.each(findPostgres())('check of servers and roles on PostgreSQL $major', (programs) => {
   let server: PostgresServer
   let east: TestDatabase, west: TestDatabase, admin: Database
@@ -55,6 +64,75 @@ describe.each(findPostgres())('check of servers and roles on PostgreSQL $major',
     expect(await findingsOf(east.address(), west.address(), odd.address())).toEqual([])
     expect(await rows(admin, TRACES)).toEqual([])
     expect(server.logs().replaceAll(`login password '${TEST_PASSWORD}'`, '')).not.toContain(TEST_PASSWORD)
+  })
+
+  it('keeps the password out of a log that has all statements, or refuses to send it', async () => {
+    const loud = await server.createDatabase('loud', SCHEMA)
+    await admin.query(
+      `alter database loud set log_statement = 'all'; alter database loud set log_parameter_max_length_on_error = -1`,
+    )
+    const found = await findingsOf(loud.address())
+    // On 15 the agent is a superuser, who changes the setting for that statement.
+    expect(said(found)).toEqual(programs.major > 15 ? like(/^refused password-logged log_statement/) : [])
+    await fix(admin, found)
+    expect(await findingsOf(loud.address(), east.address())).toEqual([])
+    await install(await loud.connect(), FILE, { keyType: 'bigint' })
+    const db = await loud.connect('postgres')
+    await expect(reconnect(db, 'none', { address: east.address(), major: programs.major })).rejects.toThrow('not exist')
+    expect(await value(db, 'show log_parameter_max_length')).toBe('-1')
+    await waitFor('the log has the statement', () => server.logs().includes('STATEMENT:  select meridian.secretly'))
+    expect(server.logs().replaceAll(`login password '${TEST_PASSWORD}'`, '')).not.toContain(TEST_PASSWORD)
+  })
+
+  it('lets the owner dump an installed database, and says what a role for backups needs', async () => {
+    const database = await server.createDatabase('dumped', SCHEMA)
+    const [db, agent] = [await database.connect('postgres'), await database.connect()]
+    await db.query(`create role keeper login password '${TEST_PASSWORD}' role meridian; alter table public.a owner to keeper;
+      create role backup login password '${TEST_PASSWORD}'; grant select on public.a to backup`)
+    const dump = (user: string): Promise<unknown> =>
+      promisify(execFile)(
+        join(programs.bin, 'pg_dump'),
+        ['-h', '127.0.0.1', '-p', `${server.port}`, '-U', user, 'dumped'],
+        {
+          env: { PGPASSWORD: TEST_PASSWORD },
+          maxBuffer: 2 ** 24,
+        },
+      )
+    const warnings = async (): Promise<Finding[]> =>
+      (await findingsOf(database.address())).filter(({ code }) => code === 'backup-role')
+    expect(said(await warnings())).toEqual(like(/role backup: will not be able to run pg_dump/))
+    await install(agent, FILE, { keyType: 'bigint' })
+    await expect(dump('backup')).rejects.toThrow('permission denied')
+    await fix(agent, await warnings())
+    expect(await warnings()).toEqual([])
+    await agent.query('create table meridian.later (id serial)')
+    for (const user of ['keeper', 'backup']) await dump(user)
+    expect(await value(db, `select has_table_privilege('app', 'meridian.lost', 'select')`)).toBe(false)
+    await agent.query('drop table meridian.later')
+    await uninstall(agent)
+    await db.query('drop owned by keeper, backup; drop role keeper, backup')
+  })
+
+  it('names tables that an extension partitions by itself', async () => {
+    const database = await server.createDatabase(
+      'managed',
+      `create table a (t int primary key) partition by range (t); create table part_config as select 'public.b' as parent_table;
+       create schema _timescaledb_catalog; create table _timescaledb_catalog.hypertable (schema_name name, table_name name)`,
+    )
+    const db = await database.connect('postgres')
+    // Any extension of that name will do.
+    await db.query(
+      `create extension tcn schema public; update pg_extension set extname = 'pg_partman' where extname = 'tcn'`,
+    )
+    const found = async (): Promise<string[]> =>
+      said(await findingsOf(database.address())).filter((line) => / a: /.test(line))
+    expect(await found()).toEqual([])
+    await db.query(
+      `insert into public.part_config values ('public.a'); insert into _timescaledb_catalog.hypertable values ('public', 'a')`,
+    )
+    expect(await found()).toEqual(
+      like(/^warning partition-manager a: .*schema run shop -- psql/, /^refused kind a: is a hypertable/),
+    )
   })
 
   it('refuses a CA file that only the agent finds, until streams have their own options', async () => {

@@ -5,6 +5,7 @@ import type { DatabaseAddress } from '../address.ts'
 import { conninfoOf } from '../agent/steps/subscriptions.ts'
 import { isLockTimeout, passwordOf, transaction, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
+import { withoutPasswordLogs } from '../password-logs.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { majorOf } from './server-findings.ts'
@@ -100,7 +101,8 @@ async function subscribe({ from, to: { db, name }, round }: Pair): Promise<void>
   // The password comes later, because a warning of this statement would put it into the server's log.
   await db.query(`create subscription ${subscription} connection 'password=none' publication ${source}
     with (connect = false, slot_name = ${source}, streaming = off)`)
-  await setConnection(db, subscription, conninfoOf(from.address, await passwordOf(from.address), await majorOf(db)))
+  const conninfo = conninfoOf(from.address, await passwordOf(from.address), await majorOf(db))
+  await withoutPasswordLogs(db, () => setConnection(db, subscription, conninfo))
   await db.query(`alter subscription ${subscription} enable`)
   // It logs in as the worker does. The worker tells its errors only to the log.
   await db.query(`alter subscription ${subscription} refresh publication`)

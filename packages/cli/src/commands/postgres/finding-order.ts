@@ -4,6 +4,10 @@ import type { Finding } from '@meridian/postgres'
 const HARMFUL = [
   'unlisted',
   'fence-missing',
+  'function-path',
+  'partition-manager',
+  'password-logged',
+  'version',
   'replica-trigger',
   'large-object',
   'unique-across-tenants',
@@ -11,6 +15,7 @@ const HARMFUL = [
   'delete-action',
   'tenant-nullable',
   'ddl-guard',
+  'backup-role',
   'two-phase',
   'failover',
   'new-partitions',
