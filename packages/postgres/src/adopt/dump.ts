@@ -5,24 +5,25 @@ import { join } from 'node:path'
 import { MeridianError } from '@meridian/topology'
 import { formatAddress } from '../address.ts'
 import type { DatabaseAddress } from '../address.ts'
-import { passwordOf } from '../connection.ts'
+import { passwordOf, value, withDatabase } from '../connection.ts'
 import { findPostgres } from '../local/programs.ts'
 import { quoteTable } from '../quoting.ts'
-import type { QualifiedName } from '../quoting.ts'
+import type { Tables } from '../tables-file.ts'
+import { readContents } from './contents.ts'
+import { selectEntries } from './dump-entries.ts'
+import type { Entry } from './dump-entries.ts'
 
 export interface CopyOptions {
   /** The folder of a pg_dump that is at least as new as the source's server. Empty: on PATH. */
   readonly bin: string
-  /** Tables whose rows stay behind. */
-  readonly empty?: readonly QualifiedName[]
+  /** For another region, which gets only the shared rows. Default: all rows. */
+  readonly tables?: Tables
   /** This role gets all objects, and grants are left out. Default: owners and grants as in the source. */
   readonly owner?: string
   readonly signal: AbortSignal
 }
 
 const ERROR_CHARS_MAX = 2_000
-/** Lines of an archive's list: `install` makes these itself. */
-const OURS = /^\d+; \d+ \d+ (EVENT TRIGGER -|TRIGGER .*|COMMENT - EVENT TRIGGER) (zz_)?meridian_\w+ /
 
 /** A copy holds it, also one that outlives a command that was killed. */
 export const COPY_LOCK = `pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended('meridian adopt', 0))`
@@ -38,11 +39,14 @@ export function dumpFolder(major: number): string {
 
 /** Copies a database with pg_dump. The source is only read, and the target gets all of it or nothing. */
 export async function copyDatabase(from: DatabaseAddress, to: DatabaseAddress, options: CopyOptions): Promise<void> {
-  const { bin, empty = [], owner, signal } = options
+  const { bin, tables, owner, signal } = options
+  const contents = await withDatabase(from, (db) => readContents(db, tables))
+  const isSuperuser = await withDatabase(to, (db) => value(db, `select current_setting('is_superuser')::boolean`))
+  const selection = { ...contents, withoutCatalogRights: isSuperuser !== true }
   const run = (program: string, address: DatabaseAddress, ...args: string[]): Promise<string> =>
     runProgram(join(bin, program), args, address, address === from, signal)
   const folder = await mkdtemp(join(tmpdir(), 'meridian-dump-'))
-  const [archive, list, script] = [join(folder, 'archive'), join(folder, 'list'), join(folder, 'script')]
+  const [archive, list] = [join(folder, 'archive'), join(folder, 'list')]
   try {
     await run(
       'pg_dump',
@@ -55,15 +59,31 @@ export async function copyDatabase(from: DatabaseAddress, to: DatabaseAddress, o
       '--exclude-schema=meridian',
       '--no-publications',
       '--no-subscriptions',
-      ...empty.map((table) => `--exclude-table-data=${quoteTable(table)}`),
+      ...(tables === undefined ? [] : ['--no-blobs']),
+      ...contents.empty.map((table) => `--exclude-table-data=${quoteTable(table)}`),
     )
-    const entries = (await run('pg_restore', from, '--list', archive)).split('\n')
-    await writeFile(list, entries.filter((line) => !OURS.test(line)).join('\n'))
+    const entries = selectEntries(await run('pg_restore', from, '--list', '--verbose', archive), selection)
     const owned = owner === undefined ? [] : ['--no-owner', '--no-acl', '--no-security-labels', `--role=${owner}`]
-    await run('pg_restore', from, `--file=${script}`, `--use-list=${list}`, '--no-tablespaces', ...owned, archive)
-    await withoutNewSetting(script)
+    const scriptOf = async (phase?: Entry['phase']): Promise<string> => {
+      const script = join(folder, phase ?? 'script')
+      const lines = entries.filter((entry) => phase === undefined || entry.phase === phase).map(({ line }) => line)
+      await writeFile(list, lines.join('\n'))
+      await run('pg_restore', from, `--file=${script}`, `--use-list=${list}`, '--no-tablespaces', ...owned, archive)
+      await withoutNewSetting(script)
+      return `--file=${script}`
+    }
+    // Such rows come as those of a stream do. A key that is NOT VALID would make the schemas of the regions differ.
+    const scripts = contents.refersAhead
+      ? [
+          await scriptOf('before rows'),
+          '--command=set session_replication_role = replica',
+          await scriptOf('rows'),
+          '--command=reset session_replication_role',
+          await scriptOf('after rows'),
+        ]
+      : [await scriptOf()]
     const how = ['--no-psqlrc', '--no-password', '--quiet', '--single-transaction', '--set=ON_ERROR_STOP=1']
-    await run('psql', to, ...how, `--command=select ${COPY_LOCK}`, `--file=${script}`)
+    await run('psql', to, ...how, `--command=select ${COPY_LOCK}`, ...scripts)
   } finally {
     await rm(folder, { recursive: true, force: true })
   }

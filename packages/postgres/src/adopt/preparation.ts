@@ -1,11 +1,15 @@
 import { counted, MeridianError } from '@meridian/topology'
-import { isSame, readRelations } from '../check/catalog.ts'
+import { readRelations } from '../check/catalog.ts'
+import { eventTriggerFindings } from '../check/event-trigger-findings.ts'
+import { pathFindings } from '../check/path-findings.ts'
 import { majorOf } from '../check/server-findings.ts'
 import { passwordOf, transaction, value, withDatabase } from '../connection.ts'
+import { readContents } from './contents.ts'
 import { applyTraits, createDatabase, readTraits } from './database.ts'
 import { copyDatabase, dumpFolder } from './dump.ts'
+import { runFix } from './fixes.ts'
 import type { Adoption, Member } from './members.ts'
-import { createRolesSql, missingRoles, readRoles, scramSecret } from './roles.ts'
+import { createRolesSql, missingRoles, readRoles, scramSecret, withoutWidening } from './roles.ts'
 import type { Role } from './roles.ts'
 
 /** Something that a database needs before it can be checked. */
@@ -17,51 +21,68 @@ export interface Preparation {
 /** Roles, the database and its schema, as far as they are missing. Each is made whole or not at all. */
 export async function preparations(adoption: Adoption, member: Member, source: Member): Promise<Preparation[]> {
   const { db, admin, state } = member
-  const steps = await rolePreparations(member, source)
-  if (state === 'filled') return steps
-  const traits = await readTraits(source.db)
+  if (state === 'filled') return rolePreparations(member, [])
+  const roles = await readRoles(source.db)
+  const steps = [...(await rolePreparations(member, roles)), ...(await pathPreparations(adoption, source))]
+  const traits = await readTraits(source.db, roles)
   if (state === 'missing')
     steps.push({
       title: `create the database ${admin.database}`,
       run: () => createDatabase(db, admin.database, traits),
     })
-  const { shared } = adoption.tables
-  const empty = (await readRelations(source.db)).filter(
-    (table) =>
-      'rp'.includes(table.kind) && !table.ofExtension && !shared.some((each) => isSame(each, table.root ?? table)),
-  )
+  const { tables, signal } = adoption
+  const { shared } = tables
+  const { leftBehind } = await readContents(source.db, tables)
+  const without = leftBehind.length === 0 ? '' : `, without ${leftBehind.join('; ')}`
   const bin = dumpFolder(await majorOf(source.db))
   const rows = shared.length === 0 ? '' : `, and the rows of ${counted(shared.length, 'shared table')},`
   steps.push({
-    title: `copy the schema${rows} from ${source.name}`,
+    title: `copy the schema${rows} from ${source.name}${without}`,
     async run() {
       await withDatabase(admin, (target) => applyTraits(target, traits), adoption.connecting)
-      await copyDatabase(source.admin, admin, { bin, empty, signal: adoption.signal })
+      await copyDatabase(source.admin, admin, { bin, tables, signal })
     },
   })
   return steps
 }
 
-async function rolePreparations({ db, agent, state, name }: Member, source: Member): Promise<Preparation[]> {
-  const copied = state === 'filled' ? [] : await readRoles(source.db)
+/** A restore has an empty search path, as a stream has. It calls the functions of all tables, also of empty ones. */
+async function pathPreparations({ lockTimeoutMs }: Adoption, { db, name }: Member): Promise<Preparation[]> {
+  const found = [...(await eventTriggerFindings(db, [])), ...(await pathFindings(db, await readRelations(db)))]
+  const fixes = found.filter(({ fix, fixNeeds }) => fix.length > 0 && !fixNeeds.includes('review'))
+  if (fixes.length === 0) return []
+  const run = async (): Promise<void> => {
+    for (const finding of fixes) await runFix(db, finding, lockTimeoutMs)
+  }
+  return [{ title: `pin the search path of ${fixes.map(({ subject }) => subject).join(', ')} in ${name}`, run }]
+}
+
+async function rolePreparations({ db, agent, name }: Member, copied: readonly Role[]): Promise<Preparation[]> {
   const password = await passwordOf(agent)
   const own: Role = {
     name: agent.user,
     attributes: 'login',
     canLogin: true,
+    inherits: true,
     secret: password === undefined ? null : scramSecret(password),
     memberOf: [],
   }
-  const roles = await missingRoles(db, [own, ...copied.filter((role) => role.name !== own.name)])
-  if (roles.length === 0) return []
-  if (roles.includes(own) && own.secret === null)
+  const missing = await missingRoles(db, [own, ...copied.filter((role) => role.name !== own.name)])
+  if (missing.length === 0) return []
+  if (missing.includes(own) && own.secret === null)
     throw new MeridianError(
       'INVALID_ARGUMENT',
       `the new role of ${name} needs a password. Name a file with ?password_file=`,
     )
-  const names = roles.map((role) =>
-    role.canLogin && role.secret === null ? `${role.name} (without a password)` : role.name,
-  )
+  const major = await majorOf(db)
+  const roles = await withoutWidening(db, major, missing)
+  const names = roles.map((role) => {
+    const lacks = [
+      ...(role.canLogin && role.secret === null ? ['without a password'] : []),
+      ...role.withheld.map((group) => `no member of ${group}, which would give it more rights here`),
+    ]
+    return lacks.length === 0 ? role.name : `${role.name} (${lacks.join('; ')})`
+  })
   const run = (): Promise<void> =>
     transaction(db, async () => {
       // From 16 on, an administrator who is no superuser needs this to give objects to the new roles.
@@ -72,7 +93,7 @@ async function rolePreparations({ db, agent, state, name }: Member, source: Memb
         )
       )
         await db.query(`set local createrole_self_grant = 'set, inherit'`)
-      await db.query(createRolesSql(roles))
+      await db.query(createRolesSql(roles, major))
     })
   return [{ title: `create the role${roles.length === 1 ? '' : 's'} ${names.join(', ')}`, run }]
 }

@@ -1,0 +1,108 @@
+import { MeridianError } from '@meridian/topology'
+
+/**
+ * Whether a kind of entry belongs in another region.
+ *
+ * - `copied`: it defines the application, and holds nothing of a tenant
+ * - `left`: it stays behind
+ * - `attached`: it goes with the object that it describes
+ * - `chosen`: only those that the caller names
+ * - `unless excepted`: all but those that the caller names
+ * - `with all rows`: only in a copy of every row, as for the lab
+ */
+type Verdict = 'copied' | 'left' | 'attached' | 'chosen' | 'unless excepted' | 'with all rows'
+
+const each = (verdict: Verdict, kinds: string): [string, Verdict][] =>
+  kinds.split(/,\s+/).map((kind) => [kind, verdict])
+
+/** Every kind that pg_dump writes, as of PostgreSQL 18. */
+const VERDICTS = new Map([
+  ...each('copied', 'ENCODING, STDSTRINGS, SEARCHPATH, SCHEMA, EXTENSION, TYPE, SHELL TYPE, DOMAIN, COLLATION, CAST'),
+  ...each('copied', 'FUNCTION, PROCEDURE, AGGREGATE, PROCEDURAL LANGUAGE, TRANSFORM, CONVERSION, ACCESS METHOD'),
+  ...each('copied', 'OPERATOR, OPERATOR CLASS, OPERATOR FAMILY'),
+  ...each('copied', 'TEXT SEARCH CONFIGURATION, TEXT SEARCH DICTIONARY, TEXT SEARCH PARSER, TEXT SEARCH TEMPLATE'),
+  ...each('copied', 'TABLE, TABLE ATTACH, DEFAULT, CONSTRAINT, CHECK CONSTRAINT, FK CONSTRAINT, INDEX, INDEX ATTACH'),
+  ...each('copied', 'VIEW, MATERIALIZED VIEW, RULE, STATISTICS, ROW SECURITY, POLICY, DEFAULT ACL'),
+  // A sequence that began again would give ids that are in use.
+  ...each('copied', 'SEQUENCE, SEQUENCE OWNED BY, SEQUENCE SET'),
+  // Views and functions depend on them. Without a user mapping they reach nothing.
+  ...each('copied', 'FOREIGN DATA WRAPPER, SERVER, FOREIGN TABLE'),
+  ...each('attached', 'ACL, COMMENT, SECURITY LABEL'),
+  // `install` makes ours itself.
+  ...each('unless excepted', 'TRIGGER, EVENT TRIGGER'),
+  // It has no rows: the target refreshes the view from its own tables.
+  ...each('unless excepted', 'MATERIALIZED VIEW DATA'),
+  // Also of extensions, such as the jobs of pg_cron.
+  ...each('chosen', 'TABLE DATA'),
+  // They belong to tenants, and no move or residency would cover them.
+  ...each('with all rows', 'BLOB, BLOB METADATA, BLOBS'),
+  // They have the most common values of each column.
+  ...each('left', 'STATISTICS DATA, EXTENDED STATISTICS DATA'),
+  // It has the password of another server in clear.
+  ...each('left', 'USER MAPPING'),
+  // A second reader would take the changes of a slot away from the first.
+  ...each('left', 'SUBSCRIPTION, SUBSCRIPTION TABLE, PUBLICATION, PUBLICATION TABLE, PUBLICATION TABLES IN SCHEMA'),
+  // `database.ts` makes the database, with those of its settings that belong there.
+  ...each('left', 'DATABASE, DATABASE PROPERTIES'),
+])
+const LONGEST_FIRST = [...VERDICTS.keys()].toSorted((a, b) => b.length - a.length)
+/** They act on rows, or read them. */
+const AFTER_ROWS = new Set(['TRIGGER', 'EVENT TRIGGER', 'ROW SECURITY', 'MATERIALIZED VIEW DATA'])
+
+/** What the source's catalog says about single entries. Objects are named by their oids. */
+export interface Selection {
+  readonly schemas: readonly string[]
+  /** The tables whose rows are copied. Undefined: all, and the large objects. */
+  readonly chosen: readonly number[] | undefined
+  readonly excepted: readonly number[]
+  /** Leave out the rights on PostgreSQL's own objects, which only a superuser can give. */
+  readonly withoutCatalogRights?: boolean
+}
+
+export interface Entry {
+  /** As `pg_restore --use-list` takes it. */
+  readonly line: string
+  readonly phase: 'before rows' | 'rows' | 'after rows'
+}
+
+/**
+ * The entries that belong in the copy.
+ *
+ * @param list of `pg_restore --list --verbose`
+ * @throws MeridianError CONFIG_INVALID for an entry of an unknown kind
+ */
+export function selectEntries(list: string, selection: Selection): Entry[] {
+  const { schemas, chosen, excepted, withoutCatalogRights = false } = selection
+  const places = ['-', ...schemas.map((name) => name.replaceAll(/[\r\n]/g, ' '))]
+  const entries = new Map<string, Entry | undefined>()
+  for (const [, line = '', id = '', oid, text = '', needed = ''] of list.matchAll(
+    /^((\d+); \d+ (\d+) ([^\n]*))(?:\n;\tdepends on:([ \d]*))?/gm,
+  )) {
+    // The schema follows the kind, which tells TABLE from a new kind that begins with that word.
+    const kind = LONGEST_FIRST.find(
+      (known) => text.startsWith(known) && places.some((place) => text.startsWith(` ${place} `, known.length)),
+    )
+    const verdict = VERDICTS.get(kind ?? '')
+    if (kind === undefined || verdict === undefined)
+      throw new MeridianError(
+        'CONFIG_INVALID',
+        `the dump has an entry of an unknown kind, which may not belong in another region: ${text}. ` +
+          'Nothing was copied. Copy the schema yourself, and run the command again',
+      )
+    const owners = verdict === 'attached' ? needed.split(' ').filter((other) => entries.has(other)) : []
+    const isKept = {
+      copied: true,
+      left: false,
+      attached:
+        owners.every((owner) => entries.get(owner) !== undefined) &&
+        !(withoutCatalogRights && text.startsWith('ACL pg_catalog ')),
+      chosen: chosen?.includes(Number(oid)) ?? true,
+      'unless excepted': !excepted.includes(Number(oid)),
+      'with all rows': chosen === undefined,
+    }[verdict]
+    const isLate = AFTER_ROWS.has(kind) || owners.some((owner) => entries.get(owner)?.phase === 'after rows')
+    const phase = kind === 'TABLE DATA' ? 'rows' : isLate ? 'after rows' : 'before rows'
+    entries.set(id, isKept ? { line, phase } : undefined)
+  }
+  return [...entries.values()].filter((entry) => entry !== undefined)
+}
