@@ -191,11 +191,13 @@ function addRepairCommands(postgres: Command): void {
       'set aside are. A copy cannot take over meanwhile.',
   )
   recopy
-    .option('--shard <id>', 'the standby copies of this shard instead, whether they differ or not', parseShardId)
+    .option('--tenant <keyspace/tenant>', 'the standby copies of its shard instead, whether they differ or not')
+    .option('--all', 'all standby copies in these databases instead')
+    .option('--shard <id>', 'as --tenant, by the id of the shard', parseShardId)
     .option('--yes', 'do not ask')
     .option('--dry-run', 'only name the copies')
     .action(async (named: string[], options: RecopyOptions, self: Command) =>
       (await import('./repair.ts')).runRecopy(contextOf(self), named, options),
     )
-  withExamples(recopy, 'meridian postgres recopy postgres://agent@db.eu-west/shop --shard 1.0')
+  withExamples(recopy, 'meridian postgres recopy postgres://agent@db.eu-west/shop --tenant shop/42')
 }
