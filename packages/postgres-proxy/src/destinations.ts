@@ -124,7 +124,7 @@ export class Destinations implements Disposable {
         this.running
           .values()
           .find(({ server }) => server.address === address && server.processId === processId)
-          ?.lose('the transaction has held up a freeze of its range'),
+          ?.lose('the transaction has held up a freeze of its range, or the stream from another region'),
     })
     this.#watches.set(address, watch)
     return watch

@@ -28,6 +28,8 @@ export { agentGrants } from './install/agent-role.ts'
 export { install, installSteps } from './install/install.ts'
 /** @internal */
 export { ddlGuardStep, hasDdlGuard } from './install/ddl-guard.ts'
+/** @internal */
+export { END_BLOCKER_SQL } from './agent/stall/blocker-sql.ts'
 export { findInstallation, readInstallation } from './install/installation.ts'
 export type { Installation } from './install/installation.ts'
 export { keyOfTenant, rangeCondition, tenantsIn } from './keys.ts'

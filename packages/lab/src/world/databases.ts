@@ -8,6 +8,7 @@ import type { Supervisor, Topology } from '@meridian/deploy'
 import {
   agentGrants,
   createServerData,
+  END_BLOCKER_SQL,
   findInstallation,
   findPostgres,
   install,
@@ -87,7 +88,7 @@ export async function startDatabases(options: DatabasesOptions): Promise<WorldPr
     const result = await Promise.all(starts)
     const addresses = regionsWithDatabase(topology).map((region) => parseAddress(region.postgres?.[0]?.url ?? ''))
     if ('fill' in postgres) await postgres.fill(addresses, programs, (line) => steps.note(line))
-    for (const address of addresses) await withDatabase({ ...address, user: 'postgres' }, grantParameters)
+    for (const address of addresses) await withDatabase({ ...address, user: 'postgres' }, grantRights)
     return { result, text: `${result.length} databases of PostgreSQL ${programs.major} have the fence` }
   })
 }
@@ -134,9 +135,10 @@ async function createRoles(db: Database, password: string): Promise<void> {
 }
 
 /** Some of these rights count only in the database where they are given. */
-async function grantParameters(db: Database): Promise<void> {
+async function grantRights(db: Database): Promise<void> {
   const parameters = await value<string[]>(db, `select array_agg(name) from pg_settings where context <> 'internal'`)
   await db.query(parameterGrants('meridian', parameters ?? []).join(';'))
+  await db.query(END_BLOCKER_SQL)
 }
 
 async function createDatabase({ tables, programs }: WorldPostgres, superuser: DatabaseAddress): Promise<void> {

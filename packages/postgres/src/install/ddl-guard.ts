@@ -1,3 +1,4 @@
+import { END_BLOCKER_SQL } from '../agent/stall/blocker-sql.ts'
 import { value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { ROW_TRIGGERS } from '../fence/fence-sql.ts'
@@ -84,7 +85,8 @@ export const ddlGuardStep = (keyspace: string): Step => ({
   sql: `do $try$ begin
 ${DROP_DDL_GUARD}${guardSql(keyspace)}
 exception when insufficient_privilege then null;
-end $try$;`,
+end $try$;
+${END_BLOCKER_SQL}`,
 })
 
 export async function hasDdlGuard(db: Database): Promise<boolean> {

@@ -1,6 +1,7 @@
 import { counted, EVERY_KEY } from '@meridian/topology'
 import { agentSql } from '../agent/agent-sql.ts'
 import { removeStreams } from '../agent/remove-streams.ts'
+import { DROP_END_BLOCKER } from '../agent/stall/blocker-sql.ts'
 import { OLD_OBJECTS } from '../agent/upgrade/old-sql.ts'
 import { CHILD_SQL } from '../children/child-sql.ts'
 import { childRemovalSteps } from '../children/removal-steps.ts'
@@ -133,5 +134,8 @@ async function dropSchema(db: Database): Promise<Step> {
     ...drop('function', (name) => !isFirst(name)),
     ...drop('sequence'),
   ]
-  return { title: 'drop the schema meridian', sql: [DROP_DDL_GUARD, ...drops, 'drop schema meridian;'].join('\n') }
+  return {
+    title: 'drop the schema meridian',
+    sql: [DROP_DDL_GUARD, DROP_END_BLOCKER, ...drops, 'drop schema meridian;'].join('\n'),
+  }
 }
