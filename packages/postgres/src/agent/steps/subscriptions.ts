@@ -3,6 +3,7 @@ import type { DatabaseAddress } from '../../address.ts'
 import { passwordOf, value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { MAY_READ_ORIGIN } from '../../install/agent-role.ts'
+import { withoutPasswordLogs } from '../../password-logs.ts'
 import { quoteName, quoteText } from '../../quoting.ts'
 import { startupOptions } from '../../session-settings.ts'
 import { MARKS } from '../names.ts'
@@ -49,9 +50,8 @@ export interface Source {
 async function withConninfo(db: Database, source: Source, statement: (conninfo: string) => string): Promise<void> {
   const password = await passwordOf(source.address)
   try {
-    await db.query('select meridian.secretly($1)', [
-      statement(quoteText(conninfoOf(source.address, password, source.major))),
-    ])
+    const sql = statement(quoteText(conninfoOf(source.address, password, source.major)))
+    await withoutPasswordLogs(db, () => db.query('select meridian.secretly($1)', [sql]))
   } catch (error) {
     // Not as a cause: an error of the driver may hold the statement.
     throw new MeridianError('UNAVAILABLE', password ? messageOf(error).replaceAll(password, '***') : messageOf(error))
