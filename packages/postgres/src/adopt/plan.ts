@@ -24,7 +24,8 @@ export interface AdoptionPlan {
 }
 
 /** What depends on the role that looks. */
-const isOfRole = ({ code }: Finding): boolean => ['rights', 'row-security', 'function'].includes(code)
+const isOfRole = ({ code }: Finding): boolean =>
+  ['rights', 'row-security', 'function', 'password-logged'].includes(code)
 
 /** What {@link adoptDatabases} would do. It changes nothing. */
 export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
