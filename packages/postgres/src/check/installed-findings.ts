@@ -2,6 +2,7 @@ import { GUARD_TRIGGERS } from '../agent/sql/guard-sql.ts'
 import { CHILD_TRIGGERS } from '../children/child-sql.ts'
 import type { Database } from '../connection.ts'
 import { ROW_TRIGGERS, TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
+import { TENANT_TRIGGERS } from '../fence/tenant-change-sql.ts'
 import { hasDdlGuard } from '../install/ddl-guard.ts'
 import { countStreams, OUTDATED } from '../install/installation.ts'
 import type { Installation } from '../install/installation.ts'
@@ -40,7 +41,7 @@ export function installedFindings(
   }
   for (const table of copied) {
     const wanted = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, TRUNCATE_TRIGGER, ...(table.via ? CHILD_TRIGGERS : [])].filter(
-      (name) => table.tenant !== undefined || name !== 'meridian_tenant',
+      (name) => table.tenant !== undefined || !TENANT_TRIGGERS.some((each) => each === name),
     )
     for (const part of [table, ...table.partitions]) {
       if (!wanted.every((name) => part.triggers.some((trigger) => trigger.name === name)))

@@ -33,7 +33,7 @@ describe.each(findPostgres())('child tables on PostgreSQL $major', (programs) =>
   beforeAll(async () => void (server = await startPostgres({ programs })))
   afterAll(() => server[Symbol.asyncDispose]())
 
-  it('get the tenant of their parent, and never that of another', async () => {
+  it('get the tenant of their parent, also of one that comes later, and never that of another', async () => {
     const database = await server.createDatabase(
       'traps',
       `${SHOP}; revoke all on orders from app; grant insert on orders to app`,
@@ -57,18 +57,21 @@ describe.each(findPostgres())('child tables on PostgreSQL $major', (programs) =>
     await app.query(childFirst(6, 2, `set local app.tenant = '2'; insert into notes values (5, null);`))
     await app.query('update notes set line = 6 where id = 5; delete from lines where id = 3')
     await db.query('alter table public.lines add later int')
+    await app.query(childFirst(7, 1))
+    await app.query(childFirst(8, 1, `set local meridian.key = '2';`))
+    await app.query(`update lines set order_id = 9 where id = 1; insert into orders values (9, 2);
+      update notes set line = 1 where id = 2`)
+    // A row of a restricted tenant must not travel as that of another.
+    await db.query(`insert into meridian.filter values ('f', 'eu', '[{"start":"","end":"1"}]', '[]', 1)`)
     for (const [sql, code, hint] of [
-      [childFirst(7, 1), '23503', /name its tenant/],
-      [childFirst(7, 1, `set local meridian.key = '2';`), '23503', /name its tenant/],
-      ['update lines set order_id = 3 where id = 1', '23503', /Insert a new row/],
-      ['update lines set order_id = 7 where id = 1; insert into orders values (7, 2)', '23503', /parent first/],
-      ['insert into lines values (7, 1, 0, 77)', '23503', /List the columns/],
-      ['insert into lines values (7, null)', '23502', /parent first/],
-      ['update notes set line = 1 where id = 2', '0A000', /Insert a new row/],
+      [childFirst(10, 1), '23503', /name its tenant/],
+      [childFirst(10, 1, `set local meridian.key = '2';`), '23503', /name its tenant/],
+      ['insert into lines values (10, 1, 0, 77)', '23503', /List the columns/],
+      ['insert into lines values (10, null)', '23502', /parent first/],
     ] as const)
       await expect(app.query(sql), sql).rejects.toMatchObject({ code, hint: expect.stringMatching(hint) as unknown })
-    expect(await tenantsOf(db, 'lines')).toBe('1:1 2:1 4:2 5:1 6:2')
-    expect(await tenantsOf(db, 'notes')).toBe('1:2 2: 3:1 4: 5:2')
+    expect(await tenantsOf(db, 'lines')).toBe('1:2 2:1 4:2 5:1 6:2 7:1 8:1')
+    expect(await tenantsOf(db, 'notes')).toBe('1:2 2:2 3:1 4: 5:2')
   })
 
   it('follow a key of several columns to a partitioned parent', async () => {
@@ -82,8 +85,23 @@ describe.each(findPostgres())('child tables on PostgreSQL $major', (programs) =>
     const [db, app] = [await database.connect(), await database.session()]
     await install(db, file(['runs', { name: 'steps', via: 'run' }]), { keyType: 'text', adopt: true })
     await app.query('insert into steps values (2, 1, 2); update steps set day = 3 where id = 1')
-    await expect(app.query('update steps set day = 2')).rejects.toThrow('different tenants')
     expect(await tenantsOf(db, 'steps')).toBe('1:a 2:b')
+    await app.query(`update steps set day = 2 where id = 1; update runs set t = 'c' where day = 2`)
+    expect(await tenantsOf(db, 'steps')).toBe('1:c 2:c')
+  })
+
+  it('follow with a tenant column of their own, in whichever order the application changes it', async () => {
+    const database = await server.createDatabase(
+      'own',
+      `create table boards (id int primary key, t int not null); insert into boards values (1, 1);
+       create table cards (id int primary key, board int not null references boards, t int not null); insert into cards values (1, 1, 1)`,
+    )
+    const [db, app] = [await database.connect(), await database.session()]
+    await install(db, file(['boards', { name: 'cards', via: 'board' }]), OPTIONS)
+    await app.query('update cards set t = 2; update boards set t = 2')
+    await app.query('update boards set t = 3; update cards set t = 3')
+    await expect(app.query('update cards set t = 4')).rejects.toThrow('different tenants')
+    expect(await tenantsOf(db, 'cards')).toBe('1:3')
   })
 
   it('follow renamings, and let migrations drop the key, the parent and the child', async () => {

@@ -10,6 +10,7 @@ import { CHANGE_LOCK } from './locks.ts'
 import { IS_MIGRATING } from './migrating.ts'
 import { CHANGES_SQL } from './mirror.ts'
 import { WATCH_SQL } from './read-lease.ts'
+import { TENANT_TRIGGERS, tenantChangeSql, tenantTriggerSql } from './tenant-change-sql.ts'
 
 export { GATE_LOCKS } from './locks.ts'
 
@@ -101,6 +102,7 @@ begin
 end $$;
 ${lookUpSql(type)}
 ${globalSql(type)}
+${tenantChangeSql(type)}
 ${CHANGES_SQL}
 ${WATCH_SQL}
 
@@ -140,7 +142,7 @@ create or replace function meridian.at_commit() returns trigger language plpgsql
 create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$ begin return null; end $$;`
 
 /** The row triggers of a sharded table. PostgreSQL copies them to its partitions. */
-export const ROW_TRIGGERS = ['meridian_write', 'meridian_delete', 'meridian_tenant'] as const
+export const ROW_TRIGGERS = ['meridian_write', 'meridian_delete', ...TENANT_TRIGGERS] as const
 export const TRUNCATE_TRIGGER = 'meridian_truncate'
 
 /**
@@ -170,15 +172,7 @@ export function rowTriggerSql(
     meridian_write: admits('meridian_write', 'insert or update', 'new'),
     meridian_delete: admits('meridian_delete', 'delete', 'old'),
   }
-  if (isGlobal) return fence
-  const exact = exactly(type)
-  return {
-    ...fence,
-    // Not `update of`: that misses a change by another trigger.
-    meridian_tenant: `create trigger meridian_tenant after update on ${quoteTable(table)} for each row
-       when (${tenant('old')}${exact} ${isNullable ? 'is distinct from' : '<>'} ${tenant('new')}${exact})
-       execute function meridian.forbid('a change of the tenant', 'Insert a new row, and delete the old one.')`,
-  }
+  return isGlobal ? fence : { ...fence, ...tenantTriggerSql(type, table) }
 }
 
 /** Each partition needs its own. */

@@ -112,7 +112,7 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     await renewLease(agent, [LOW.id], HOUR)
     expect(await all()).toEqual(['ok'])
     expect(await outcome(app, 'truncate notes')).toBe('0A000')
-    expect(await outcome(app, 'update notes set tenant = 2')).toBe('0A000')
+    expect(await outcome(app, 'update notes set tenant = 10')).toBe('0A000')
     await closeShard(agent, LOW.id)
     expect(await renewLease(agent, [LOW.id], HOUR)).toEqual([])
     expect(await all()).toEqual(['NOT_LEADER'])

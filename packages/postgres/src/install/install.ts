@@ -6,6 +6,7 @@ import { childPlans } from '../children/child-steps.ts'
 import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { fenceSql, ROW_TRIGGERS, rowTriggerSql, TRUNCATE_TRIGGER, truncateTriggerSql } from '../fence/fence-sql.ts'
+import { TENANT_TRIGGERS } from '../fence/tenant-change-sql.ts'
 import { deleteTriggerSql, hasGlobalRows } from '../global/global-triggers.ts'
 import { homeTenant } from '../keys.ts'
 import type { KeyType } from '../keys.ts'
@@ -102,8 +103,12 @@ export async function fenceSteps(
   const parts = await partsOf(db, table)
   const present = parts[0]?.triggers ?? []
   // The column has become nullable since.
-  const outdated =
-    isNullable === true && !parts[0]?.admitsGlobal ? ROW_TRIGGERS.filter((name) => present.includes(name)) : []
+  const lacksGlobal = isNullable === true && !parts[0]?.admitsGlobal
+  // Those of 0.5.0 know no change of the tenant.
+  const isOld = TENANT_TRIGGERS.filter((name) => present.includes(name)).length === 1
+  const outdated = [...ROW_TRIGGERS, ...GUARD_TRIGGERS].filter(
+    (name) => (lacksGlobal || isOld) && present.includes(name),
+  )
   const missing = [
     ...outdated.map((name) => `drop trigger ${name} on ${quoteTable(table)}`),
     ...[...ROW_TRIGGERS, ...GUARD_TRIGGERS]

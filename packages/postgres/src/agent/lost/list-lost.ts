@@ -140,13 +140,14 @@ export async function* decode<P extends Part>(
       else if ('oid' in message) {
         const [relation, table = DROPPED] = [relations.get(message.oid), tables.get(message.oid)]
         if (relation === undefined) continue
-        const change = changeOf(message, relation, table, keyType)
-        place += 1
-        for (const part of partsOf(change, keyType, parts)) {
-          if (head.commitLsn < part.lsn) continue
-          getOrInsert(found, part, () => new Map()).set(place, change)
-          // Its statement is about as long.
-          chars += 2 * JSON.stringify(change).length
+        for (const change of byPart(changeOf(message, relation, table, keyType), keyType, parts)) {
+          place += 1
+          for (const part of partsOf(change, keyType, parts)) {
+            if (head.commitLsn < part.lsn) continue
+            getOrInsert(found, part, () => new Map()).set(place, change)
+            // Its statement is about as long.
+            chars += 2 * JSON.stringify(change).length
+          }
         }
       }
       if (message.kind !== 'commit' && chars < ENTRY_CHARS_MAX) continue
@@ -161,6 +162,15 @@ export async function* decode<P extends Part>(
     }
   }
   await db.query('close messages')
+}
+
+/** A row that passes from one part to another is a delete and an insert: a takeover may have lost only one of them. */
+function byPart(change: Change, type: KeyType, parts: readonly Part[]): Change[] {
+  const { schema, table, newTenant: tenant, new: row, ...rest } = change
+  if (tenant === undefined) return [change]
+  const inserted: Change = { operation: 'insert', schema, table, tenant, new: { ...change.old, ...row } }
+  if (partsOf(inserted, type, parts)[0] === partsOf(change, type, parts)[0]) return [change]
+  return [{ ...rest, schema, table, operation: 'delete' }, inserted]
 }
 
 /** A row whose table was dropped since, or whose tenant column was renamed, is listed for all rather than left out. */

@@ -3,6 +3,7 @@ import { homeTenant, keySql, NO_TENANT } from '../../keys.ts'
 import type { KeyType } from '../../keys.ts'
 import { quoteName, quoteTable, quoteText } from '../../quoting.ts'
 import type { ShardedTable } from '../../tables-file.ts'
+import { changedTenantSql } from './changed-tenant-sql.ts'
 import { BY_INDEX } from './copy-sql.ts'
 
 /** A worker shares it from the first row of a transaction. Who has it alone is between two transactions of that stream. */
@@ -39,19 +40,21 @@ end $$;
 
 create or replace function meridian.skip() returns trigger language plpgsql as $$ begin return null; end $$;
 grant execute on function meridian.own_stream, meridian.skips to public;
-`
+${changedTenantSql(type)}`
 
 /** PostgreSQL copies them to the partitions of their table. */
 export const GUARD_TRIGGERS = ['meridian_guard_write', 'meridian_guard_delete'] as const
 
 export function guardTriggerSql(table: ShardedTable): Record<(typeof GUARD_TRIGGERS)[number], string> {
-  const tenant = (row: string): string => (table.column === NO_TENANT ? 'null' : `${row}.${quoteName(table.column)}`)
-  const guards = (name: string, events: string, row: string): string =>
+  const isGlobal = table.column === NO_TENANT
+  const tenant = (row: string): string => (isGlobal ? 'null' : `${row}.${quoteName(table.column)}`)
+  const guards = (name: string, events: string, row: string, action = 'skip'): string =>
     `create trigger ${name} before ${events} on ${quoteTable(table)} for each row
-       when (meridian.skips(${tenant(row)}::text)) execute function meridian.skip();
+       when (meridian.skips(${tenant(row)}::text)) execute function meridian.${action}();
      alter table ${quoteTable(table)} enable replica trigger ${name}`
   return {
-    meridian_guard_write: guards('meridian_guard_write', 'insert or update', 'new'),
-    meridian_guard_delete: guards('meridian_guard_delete', 'delete', 'old'),
+    meridian_guard_write: guards('meridian_guard_write', 'insert or update', 'new', isGlobal ? 'skip' : 'drop_row'),
+    // It runs first. An update may change the tenant.
+    meridian_guard_delete: guards('meridian_guard_delete', isGlobal ? 'delete' : 'update or delete', 'old'),
   }
 }
