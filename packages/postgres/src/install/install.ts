@@ -15,6 +15,7 @@ import type { QualifiedName } from '../quoting.ts'
 import { copiedTables } from '../tables-file.ts'
 import type { ShardedTable, Tables } from '../tables-file.ts'
 import { ddlGuardStep } from './ddl-guard.ts'
+import { DUMP_RIGHTS_SQL } from './dump-rights.ts'
 import { findInstallation, SCHEMA_VERSION } from './installation.ts'
 import { runSteps } from './steps.ts'
 import type { Step, StepOptions } from './steps.ts'
@@ -80,7 +81,7 @@ delete from meridian.local_table;
 insert into meridian.local_table select ${texts((file.local ?? []).map(quoteTable))}::regclass;
 delete from meridian.tenant_setting;
 insert into meridian.tenant_setting select ${texts(file.setting === undefined ? [] : [file.setting])};
-update meridian.installation set complete = true, version = ${SCHEMA_VERSION};`,
+update meridian.installation set complete = true, version = ${SCHEMA_VERSION};${DUMP_RIGHTS_SQL}`,
   })
   return steps
 }

@@ -1,0 +1,29 @@
+/**
+ * `pg_dump` locks and reads every table, so whoever dumped the database must be able to read ours. These hold rows of tenants, as
+ * lost transactions. So only the owners of the replicated tables get them, who can act as the agent anyway, and the owner
+ * of the database if it reads all those rows. It needs the list of tables, and can be applied again.
+ */
+export const DUMP_RIGHTS_SQL = `
+do $$
+declare
+  agent regrole := (select relowner from pg_class where oid = 'meridian.installation'::regclass);
+  reader regrole;
+  object text;
+begin
+  for reader in
+    with listed as (select c.* from meridian.listed_table join pg_class c on c.oid = relation
+                    where tenant_column is not null and relnamespace <> 'meridian'::regnamespace)
+    select relowner from listed
+    union select datdba from pg_database where datname = current_database()
+      and not exists (select from listed where relrowsecurity or not has_table_privilege(datdba, listed.oid, 'select'))
+    except select oid from pg_roles where pg_has_role(oid, agent, 'usage')
+  loop
+    for object in select oid::regclass from pg_class where relnamespace = 'meridian'::regnamespace and relkind in ('r', 'S')
+        and relowner = agent and not has_table_privilege(reader, oid, 'select') loop
+      execute format('grant select on %s to %s', object, reader);
+    end loop;
+    foreach object in array array['tables', 'sequences'] loop
+      execute format('alter default privileges for role %s in schema meridian grant select on %s to %s', agent, object, reader);
+    end loop;
+  end loop;
+end $$;`
