@@ -66,6 +66,23 @@ describe('schema run', () => {
     expect(await shop.everywhere('select count(token) from accounts')).toEqual(['4', '4'])
   })
 
+  it('lets pg_dump prepare its queries, and refuses to prepare a write', async () => {
+    const flags = '--schema-only --no-publications --no-subscriptions --exclude-schema=meridian'
+    const dump = await shop.command(`${servers[0]?.programs.bin}/pg_dump ${flags}`)
+    expect(dump).toMatchObject({ exit: 0, pauses: [], stderr: expect.stringContaining('CREATE TABLE public.cards') })
+    const report = await shop.psql(`prepare q (int) as select 'got', $1 + count(*) from users; execute q (6);
+      deallocate q; prepare q as select 'again'; execute q; prepare w as delete from users;`)
+    expect(report).toMatchObject({ exit: 3, pauses: [] })
+    expect(report.stderr).toMatch(/got\|7\nagain\n.*PREPARE and EXECUTE of what may write/)
+  })
+
+  it('says what to do about a procedure that commits, and keeps nothing of it', async () => {
+    const report = await shop.psql(`do $$ begin insert into users (mail) values ('bob'); commit; end $$`)
+    expect(report).toMatchObject({ exit: 3, version: null, pauses: [{ outcome: 'rolled back' }] })
+    expect(report.stderr).toMatch(/cannot commit or roll back in a migration.*SELECT partman.run_maintenance\(\)/)
+    expect(await shop.everywhere('select count(*) from users')).toEqual(['1', '1'])
+  })
+
   it('has copied nothing again, and lost no write', async () => {
     await shop.sound()
     expect(copiesNow()).toEqual(copies)

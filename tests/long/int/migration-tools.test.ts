@@ -11,11 +11,16 @@ import { startApplicationRegions, urlOf } from '../../support/applications/regio
 import { sharedServers } from '../../support/postgres-regions.ts'
 import type { Site } from '../../support/postgres-regions.ts'
 import { MAIN } from '../../support/program.ts'
+import { restrictTenants } from '../../support/restricted-tenants.ts'
 
 const servers = sharedServers(2)
 const OLD = `insert into tickets (tenant, title) select $1, 'old ' || repeat('x', n) from generate_series(1, 10) n`
 
-it.for(MIGRATION_TOOLS)('$name migrates all regions through `schema run`, under writes', async (tool) => {
+const CASES = [false, true].flatMap((isRestricted) =>
+  MIGRATION_TOOLS.map((tool) => ({ ...tool, isRestricted, state: isRestricted ? 'restricted' : 'everywhere' })),
+)
+
+it.for(CASES)('$name migrates all regions through `schema run` under writes, with tenants $state', async (tool) => {
   await using stack = new AsyncDisposableStack()
   const { path: cwd } = stack.use(await tempDir('meridian-tool-'))
   const env = { ...process.env, ...(await tool.obtain(cwd)) }
@@ -42,6 +47,11 @@ it.for(MIGRATION_TOOLS)('$name migrates all regions through `schema run`, under 
     [21, eu],
   ])
   for (const [tenant, site] of owners) await site.sql(OLD, [tenant])
+  if (tool.isRestricted) {
+    await restrictTenants(regions, { us: 2, eu: 22 })
+    await us.sql(OLD, [2])
+    await eu.sql(OLD, [22])
+  }
 
   const acknowledged: string[] = []
   const stopped = new AbortController()
@@ -69,17 +79,14 @@ it.for(MIGRATION_TOOLS)('$name migrates all regions through `schema run`, under 
   await wrote()
   await write(tool.later)
   const databases = sites.flatMap(({ database }) => ['--database', database.url()])
-  const args = [
-    '--server',
-    regions.serverOf('ap'),
-    'schema',
-    'run',
-    'shop',
-    ...databases,
-    '--',
-    ...tool.line.split(' '),
-  ]
-  await promisify(execFile)(process.execPath, [MAIN, ...args], { cwd, env })
+  const args = [MAIN, '--server', regions.serverOf('ap'), 'schema', 'run', 'shop', ...databases, '--']
+  const migrate = (line: string) => promisify(execFile)(process.execPath, [...args, ...line.split(' ')], { cwd, env })
+  if (tool.isRestricted) {
+    await expect(migrate(tool.line)).rejects.toThrow(/database holds every tenant.*tenant by tenant through the proxy/)
+    await write(tool.remedy)
+    if (tool.retry !== undefined) await migrate(tool.retry)
+  }
+  await migrate(tool.line)
   await wrote()
   stopped.abort()
   await writers
@@ -88,14 +95,32 @@ it.for(MIGRATION_TOOLS)('$name migrates all regions through `schema run`, under 
   const note = `insert into notes (tenant, ticket_id) select tenant, max(id) from tickets where tenant = $1 group by 1`
   for (const [tenant, site] of owners) await site.sql(note, [tenant])
   await expect(us.sql(note, [21])).rejects.toThrow('NOT_LEADER')
-  await regions.settled()
-  expect(await regions.differences()).toEqual([])
+  if (tool.isRestricted) {
+    const hasNotes = async (site: Site): Promise<boolean> => (await site.sql('select from notes')).length === 2
+    await until('the notes are streamed', async () => (await hasNotes(us)) && hasNotes(eu))
+    const tenants = sites.map(async (site) =>
+      (await site.sql('select distinct tenant::int from tickets order by 1')).map(({ tenant }) => tenant),
+    )
+    expect(await Promise.all(tenants)).toEqual([
+      [1, 2, 21],
+      [1, 21, 22],
+    ])
+    const histories = tool.history.map((table) => `select t::text from ${table} t`).join(' union all ')
+    expect(await eu.sql(`${histories} order by 1`)).toEqual(await us.sql(`${histories} order by 1`))
+  } else {
+    await regions.settled()
+    expect(await regions.differences()).toEqual([])
+  }
   for (const site of sites) {
     const [found] = await site.sql(`select
       (select count(*)::int from tickets where title like 'old%' and weight = length(title)) as filled,
       (select array_agg(title order by title collate "C") from tickets where weight = 0) as titles,
       (select count(*)::int from notes) as notes,
       (select indisvalid from pg_index where indexrelid = 'by_size'::regclass) as indexed`)
-    expect(found, site.name).toEqual({ filled: 20, titles: acknowledged.toSorted(), notes: 22, indexed: true })
+    expect(found, site.name).toEqual({
+      ...(tool.isRestricted ? { filled: 30, notes: 2 } : { filled: 20, notes: 22 }),
+      titles: acknowledged.toSorted(),
+      indexed: true,
+    })
   }
 })

@@ -197,7 +197,9 @@ describe('schema run, if a database lacks tenants', () => {
       update accounts set n = id; alter table accounts alter n set default 0, alter n set not null;
       create table goose_db_version (id serial primary key, at timestamptz default now()); insert into goose_db_version default values; commit;`)
     expect(await shop.everywhere('select sum(n) from accounts')).toEqual(['6', '6', null])
-    await expectRefusal(shop, 'update accounts set n = random() * 1e9', /Not every database holds every tenant/)
+    await shop.migrate('update accounts set n = random() * 1e9')
+    const [us, eu, ap] = await shop.everywhere('select sum(n) from accounts')
+    expect([eu, ap]).toEqual([us, null])
     await expectRefusal(shop, 'insert into accounts values (2, 1, 0, 0, null)', /ap-pg would get rows of a tenant/)
     await expectRefusal(shop, 'select * from accounts', /would see only the rows of one/)
     await shop.bank.wrote(shop.regions.eu, 2, [11])

@@ -14,6 +14,10 @@ export interface MigrationTool {
   readonly history: readonly string[]
   readonly first: Files
   readonly later: Files
+  /** Replaces what cannot run if no database holds every tenant: the backfill is in SQL, and `notes` stays empty. */
+  readonly remedy: Files
+  /** Lets it try a migration again that has failed. */
+  readonly retry?: string
 }
 
 const SQL = {
@@ -25,6 +29,8 @@ insert into notes (tenant, ticket_id) select tenant, id from tickets where title
   index: 'create index concurrently by_size on tickets (size);',
   rename: 'alter table tickets rename column size to weight;',
 }
+
+const EMPTY_TABLE = `create table if not exists notes (id bigserial primary key, tenant bigint not null, ticket_id bigint not null references tickets);`
 
 const django = (number: number, operations: string, more = '', isAtomic = true): Files => ({
   [`shop/migrations/m${number}.py`]: `from django.contrib.postgres.operations import AddIndexConcurrently
@@ -53,6 +59,8 @@ const rails = (number: number, name: string, body: string, more = ''): Files => 
 end
 `,
 })
+const RAILS_NOTES =
+  'create_table(:notes) { |t| t.bigint :tenant, null: false; t.references :ticket, null: false, foreign_key: true }'
 const RAILS_OLD = `Ticket.where("title like 'old%'").find_each`
 
 const alembic = (number: number, ...lines: string[]): Files => ({
@@ -93,6 +101,15 @@ INSTALLED_APPS = ["shop"]
       ...django(6, 'AddIndexConcurrently("ticket", models.Index(fields=["size"], name="by_size"))', '', false),
       ...django(7, 'migrations.RenameField("ticket", "size", "weight")'),
     },
+    remedy: {
+      ...django(
+        3,
+        'migrations.RunPython(fill)',
+        `def fill(apps, _):
+    apps.get_model("shop", "ticket").objects.filter(title__startswith="old").update(size=models.functions.Length("title"))`,
+      ),
+      ...django(5, ''),
+    },
   },
   {
     name: 'Rails',
@@ -113,7 +130,7 @@ ActiveRecord::MigrationContext.new('db', ActiveRecord::SchemaMigration).migrate
       ...rails(
         4,
         'Notes',
-        `create_table(:notes) { |t| t.bigint :tenant, null: false; t.references :ticket, null: false, foreign_key: true }
+        `${RAILS_NOTES}
     ${RAILS_OLD} { |ticket| Note.create!(tenant: ticket.tenant, ticket_id: ticket.id) }`,
       ),
       ...rails(
@@ -123,6 +140,10 @@ ActiveRecord::MigrationContext.new('db', ActiveRecord::SchemaMigration).migrate
         'disable_ddl_transaction!',
       ),
       ...rails(6, 'Weight', 'rename_column :tickets, :size, :weight'),
+    },
+    remedy: {
+      ...rails(3, 'Backfill', `Ticket.where("title like 'old%'").update_all('size = length(title)')`),
+      ...rails(4, 'Notes', RAILS_NOTES),
     },
   },
   {
@@ -162,6 +183,10 @@ with sa.create_engine(os.environ["DATABASE_URL"]).connect() as connection:
       ),
       ...alembic(6, 'op.alter_column("tickets", "size", new_column_name="weight")'),
     },
+    remedy: {
+      ...alembic(3, `op.execute("${SQL.backfill}")`),
+      ...alembic(4, alembicTable('notes', '"ticket_id", sa.BigInteger, sa.ForeignKey("tickets.id")')),
+    },
   },
   {
     name: 'Prisma',
@@ -175,6 +200,8 @@ with sa.create_engine(os.environ["DATABASE_URL"]).connect() as connection:
     later: Object.fromEntries(
       Object.entries(SQL).map(([name, sql], at) => [`migrations/${at}_${name}/migration.sql`, sql]),
     ),
+    remedy: { 'migrations/3_table/migration.sql': EMPTY_TABLE },
+    retry: 'prisma migrate resolve --rolled-back 3_table',
   },
   {
     name: 'goose',
@@ -189,5 +216,6 @@ with sa.create_engine(os.environ["DATABASE_URL"]).connect() as connection:
       '5_index.sql': `-- +goose NO TRANSACTION\n${goose(SQL.index)}`,
       '6_rename.sql': goose(SQL.rename),
     },
+    remedy: { '3_backfill.sql': goose(SQL.backfill), '4_table.sql': goose(EMPTY_TABLE) },
   },
 ]

@@ -182,6 +182,7 @@ export class Conversation {
     const { name } = node.DeallocateStmt
     if (name === undefined) this.#statements.clear()
     else this.#statements.delete(asBytes(name))
+    if (this.#session.prepared.has(name)) return undefined
     return [message(SERVER.commandComplete, name === undefined ? 'DEALLOCATE ALL' : 'DEALLOCATE')]
   }
 

@@ -39,7 +39,8 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if _, err := os.Stat("2_column.sql"); err == nil {
+	_, noColumn := os.Stat("2_column.sql")
+	if _, noSQL := os.Stat("3_backfill.sql"); noColumn == nil && noSQL != nil {
 		goose.AddNamedMigrationContext("3_backfill.go", backfill, nil)
 	}
 	if err := goose.Up(db, "."); err != nil {

@@ -36,6 +36,8 @@ export interface Classified extends Parsed {
   readonly way: Way
   /** Names of tables, without their schemas. */
   readonly tables: readonly string[]
+  /** Those whose rows it changes. */
+  readonly targets: readonly string[]
   readonly functions: readonly string[]
   /** The body of a `DO`. */
   readonly code: string
@@ -99,6 +101,9 @@ export function classify({ sql, node }: Parsed, harmless: ReadonlySet<string>): 
     node,
     way: isQuery ? (changes || calls ? 'write' : functions.includes('set_config') ? 'setting' : 'read') : wayOf(node),
     tables: relationsIn(node),
+    targets: CHANGES.flatMap((kind) =>
+      all(node, kind).flatMap((each: { relation?: RangeVar }) => each.relation?.relname ?? []),
+    ),
     functions: isQuery || changes || fillsColumn ? functions.filter((name) => !harmless.has(name)) : [],
     code: as(body?.arg, 'String')?.sval ?? '',
     isSeen: (isQuery && !changes && !('ExplainStmt' in node)) || has('returningList', 'returningClause'),

@@ -46,7 +46,7 @@ export interface DatabasesOptions {
   /** Default: the setting `meridian.pause_ms`. */
   readonly pauseMs?: number | undefined
   readonly clock: Clock
-  /** Tells people what the login waits for. */
+  /** Tells people what the login waits for, and what the tool is not told. */
   readonly note: (text: string) => void
 }
 
@@ -76,8 +76,8 @@ export class Databases implements Disposable {
   /** The settings with which a tool's session begins. */
   readonly defaults: Readonly<Record<string, string>> & { readonly role: string }
   readonly clock: Clock
+  readonly note: (text: string) => void
   readonly #waitMs: number
-  readonly #note: (text: string) => void
   readonly #over: AbortController
 
   private constructor(
@@ -94,7 +94,7 @@ export class Databases implements Disposable {
     this.#waitMs = setting(found.waitMs, AGENT_LIMITS.lockWaitMs)
     this.defaults = { role: found.role, search_path: found.path, 'meridian.ddl': 'on' }
     this.clock = options.clock
-    this.#note = options.note
+    this.note = options.note
     this.#over = over
   }
 
@@ -108,8 +108,9 @@ export class Databases implements Disposable {
       const missing = joined.flatMap(({ state }) => state.filters).find(({ reader }) => !nodes.includes(reader))
       if (missing !== undefined)
         throw new MeridianError('INVALID_ARGUMENT', `the database of ${missing.reader} is missing. Name all databases`)
+      // The lead answers for the global rows, which belong to the first range.
       const lacks = ({ state }: { state: DatabaseState }): number =>
-        Number(minus([EVERY_KEY], heldBy(state)).length > 0)
+        Number(minus([EVERY_KEY], heldBy(state)).length > 0) + Number(heldBy(state)[0]?.start !== EVERY_KEY.start)
       const [lead, ...others] = joined
         .map((each): Member => ({ ...each, offset: nodes.indexOf(each.node) }))
         .toSorted((a, b) => lacks(a) - lacks(b))
@@ -124,6 +125,11 @@ export class Databases implements Disposable {
   /** Whether every database has every tenant. */
   get isWhole(): boolean {
     return this.members.every(({ state }) => minus([EVERY_KEY], heldBy(state)).length === 0)
+  }
+
+  /** Whether the lead has every tenant. */
+  get isLeadWhole(): boolean {
+    return minus([EVERY_KEY], heldBy(this.members[0].state)).length === 0
   }
 
   connect({ address }: Member): Promise<Wire> {
@@ -158,7 +164,7 @@ export class Databases implements Disposable {
       const waitedMs = clock.nowMs() - begunMs
       if (waitedMs > this.#waitMs)
         throw new MeridianError('UNAVAILABLE', `after ${formatMs(this.#waitMs)}, ${why}. See: meridian status`)
-      if (waitedMs > 2 * LAG_MS_MAX && why !== told) this.#note(`waits: ${(told = why)}`)
+      if (waitedMs > 2 * LAG_MS_MAX && why !== told) this.note(`waits: ${(told = why)}`)
       if (waitedMs > LAG_MS_MAX) await clock.sleep(10 * LOOK_EVERY_MS, this.#over.signal)
     }
   }

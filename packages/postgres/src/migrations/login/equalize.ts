@@ -1,9 +1,8 @@
 import { EVERY_KEY, MeridianError } from '@meridian/topology'
-import type { KeyRange } from '@meridian/topology'
 import { value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { common, minus, union } from '../../key-sets.ts'
-import { rangesCondition } from '../../keys.ts'
+import { NO_TENANT, rangesCondition } from '../../keys.ts'
 import { formatTable, quoteTable } from '../../quoting.ts'
 import { heldBy } from './databases.ts'
 import type { Databases, Member } from './databases.ts'
@@ -15,11 +14,12 @@ export interface Comparing {
   readonly databases: Pick<Databases, 'members' | 'keyType'>
   /** Runs `work` in the transaction of each of these. */
   readonly inEach: <T>(members: readonly Member[], work: (db: Database, member: Member) => Promise<T>) => Promise<T[]>
-  /** Why the lead's rows of this table may not be those of a single database. */
+  /** Why one database's rows of this table must not replace those of the others. */
   readonly doubtAbout: (table: Written) => string | undefined
   /** For patches. */
   readonly bytesLeft: () => number
-  readonly onPatch: (patch: string) => void
+  /** @param holders no other database may get it */
+  readonly onPatch: (patch: string, holders: readonly Member[]) => void
 }
 
 export const areAllEqual = (all: readonly unknown[]): boolean =>
@@ -28,8 +28,16 @@ export const areAllEqual = (all: readonly unknown[]): boolean =>
 const differs = (table: Written, why: string): MeridianError =>
   new MeridianError('INVALID_ARGUMENT', `the regions would have different rows in ${formatTable(table)}. ${why}`)
 
-/** The keys, by who holds them. */
-function partsOf(members: readonly Member[]): { keys: KeyRange[]; holders: Member[] }[] {
+/** Rows of a table, and the databases that have them. */
+interface Part {
+  readonly condition: string
+  /** In the order of the members. */
+  readonly holders: readonly Member[]
+}
+
+/** Splits the rows of a table by who holds them. @param column as in {@link Written} */
+export function partsOf({ members, keyType }: Comparing['databases'], column: string | null): Part[] {
+  if (column === null) return [{ condition: 'true', holders: members }]
   let parts = [{ keys: [EVERY_KEY], holders: [] as Member[] }]
   for (const member of members) {
     const held = heldBy(member.state)
@@ -41,54 +49,62 @@ function partsOf(members: readonly Member[]): { keys: KeyRange[]; holders: Membe
       .filter(({ keys }) => keys.length > 0)
   }
   return parts
+    .map(({ keys, holders }) => ({
+      condition: parts.length === 1 ? 'true' : rangesCondition(keyType, column, keys),
+      holders,
+    }))
+    .filter(({ condition }) => condition !== '(false)')
 }
 
 /**
- * Compares the rows of a table. Where they differ, as by `now()` or random ids, the lead's replace the others'.
+ * Compares the rows of a table among those who hold them. Where they differ, as by `now()` or random ids, the first
+ * holder's replace the others'.
  *
  * @returns the digest of the whole table in each database
  * @throws MeridianError INVALID_ARGUMENT if that would not be right
  */
 export async function equalize(comparing: Comparing, table: Written): Promise<string[]> {
   const { databases, inEach } = comparing
-  const { members, keyType } = databases
-  const digests = async (some: readonly Member[], condition?: string): Promise<string[]> =>
+  const { members } = databases
+  const digests = (some: readonly Member[], condition?: string): Promise<string[]> =>
     inEach(some, async (db) => (await value<string>(db, digestSql(table, condition))) ?? '')
-  const within = (keys: readonly KeyRange[]): string => rangesCondition(keyType, table.column ?? '', keys)
-  const parts = table.column === null ? [] : partsOf(members).filter(({ keys }) => within(keys) !== '(false)')
-  const whole = await digests(members)
-  if (parts.every(({ holders }) => holders.length === members.length)) {
-    if (areAllEqual(whole)) return whole
-    await patch(comparing, table)
-    const patched = await digests(members)
-    if (areAllEqual(patched)) return patched
-    throw differs(table, 'Those of the lead could not be copied: look for a trigger that is enabled always')
+  const parts = partsOf(databases, table.column)
+  const isWhole = parts.every(({ holders }) => holders.length === members.length)
+  if (!isWhole) await assertHeld(comparing, table)
+  let last: string[] = []
+  for (const part of parts.filter(({ holders }) => holders.length > 1)) {
+    if (areAllEqual((last = await digests(part.holders, part.condition)))) continue
+    await patch(comparing, table, part)
+    if (!areAllEqual((last = await digests(part.holders, part.condition))))
+      throw differs(table, 'Those of the lead could not be copied: look for a trigger that is enabled always')
   }
-  for (const { keys, holders } of parts)
-    if (!areAllEqual(await digests(holders, within(keys))))
-      throw differs(
-        table,
-        'Not every database holds every tenant, so values must not depend on the time, chance or a sequence',
-      )
-  await inEach(members, async (db, { node, state }) => {
-    const foreign = within(minus([EVERY_KEY], union(state.copies)))
-    if (await value(db, `select true from ${quoteTable(table)} where ${foreign} limit 1`))
-      throw differs(table, `${node} would get rows of a tenant that it does not hold. Insert them through the proxy`)
-  })
-  return whole
+  return isWhole && parts.length === 1 ? last : digests(members)
 }
 
-async function patch({ databases, inEach, doubtAbout, bytesLeft, onPatch }: Comparing, table: Written): Promise<void> {
+async function assertHeld({ databases, inEach }: Comparing, table: Written): Promise<void> {
+  await inEach(databases.members, async (db, { node, state }) => {
+    const foreign = rangesCondition(databases.keyType, table.column ?? '', minus([EVERY_KEY], union(state.copies)))
+    if (!(await value(db, `select true from ${quoteTable(table)} where ${foreign} limit 1`))) return
+    throw differs(
+      table,
+      table.column === NO_TENANT
+        ? `${node} has no copy of the global rows. \`meridian home move\` to the present home gives it one`
+        : `${node} would get rows of a tenant that it does not hold. Insert them through the proxy`,
+    )
+  })
+}
+
+async function patch(comparing: Comparing, table: Written, { condition, holders }: Part): Promise<void> {
+  const { inEach, doubtAbout, bytesLeft, onPatch } = comparing
   const doubt = doubtAbout(table)
   if (doubt !== undefined) throw differs(table, doubt)
-  const [lead, ...others] = databases.members
-  const found = await inEach(databases.members, (db) => value<Record<string, string>>(db, bucketsSql(table)))
+  const found = await inEach(holders, (db) => value<Record<string, string>>(db, bucketsSql(table, condition)))
   const buckets = [...new Set(found.flatMap((each) => Object.keys(each ?? {})))].filter(
     (bucket) => !areAllEqual(found.map((each) => each?.[bucket])),
   )
-  const [sql] = await inEach([lead], (db) => readPatch(db, table, buckets, bytesLeft()))
+  const [sql] = await inEach(holders.slice(0, 1), (db) => readPatch(db, table, condition, buckets, bytesLeft()))
   if (sql === undefined)
     throw differs(table, 'They are too many to copy. Use constants, or fill them in batches through the proxy')
-  onPatch(sql)
-  await inEach(others, (db) => db.query(sql))
+  onPatch(sql, holders)
+  await inEach(holders.slice(1), (db) => db.query(sql))
 }

@@ -36,15 +36,16 @@ export interface Names {
   readonly regional: ReadonlySet<string>
 }
 
+/** Unless every database has every tenant (`$1`), a stable function in SQL may read rows that only some have. */
 const NAMES = `
 select 'harmless' as kind, proname::text as name from pg_proc group by proname
-  having bool_and(provolatile <> 'v' or oid < 16384) and proname !~ '^(nextval|setval|lo_.*|lowrite)$'
+  having bool_and(oid < 16384 or provolatile = 'i' or provolatile = 's' and ($1 or probin is not null)) and proname !~ '^(nextval|setval|lo_.*|lowrite)$'
 union select case when relkind = 'v' or tenant_column <> '' then 'tenant' when relation is null then 'regional' else 'other' end, relname
   from pg_class c left join meridian.listed_table on relation = coalesce(pg_partition_root(c.oid), c.oid)
   where c.oid > 16383 and relkind in ('r', 'p', 'v', 'm', 'f') and relnamespace <> 'meridian'::regnamespace`
 
-async function readNames(db: Database): Promise<Names> {
-  const found = await rows<{ kind: string; name: string }>(db, NAMES)
+async function readNames(db: Database, isWhole: boolean): Promise<Names> {
+  const found = await rows<{ kind: string; name: string }>(db, NAMES, [isWhole])
   const named = (wanted: string): Set<string> =>
     new Set(found.flatMap(({ kind, name }) => (kind === wanted ? name : [])))
   return {
@@ -80,7 +81,7 @@ export class MigrationLogin implements Disposable {
   }
 
   get names(): Promise<Names> {
-    return (this.#names ??= this.databases.members[0].control.use(readNames))
+    return (this.#names ??= this.databases.members[0].control.use((db) => readNames(db, this.databases.isWhole)))
   }
 
   /** @param settings what the tool has asked for with its login */

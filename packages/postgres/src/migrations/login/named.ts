@@ -7,9 +7,11 @@ import type { Classified } from './classify.ts'
 export interface Named {
   readonly tables: readonly (QualifiedName & {
     readonly oid: string
-    readonly isCopied: boolean
-    /** Streams keep it equal only among those who hold a tenant. */
-    readonly hasTenants: boolean
+    /** The tenant column: empty for a global table, and null for one that no stream carries. */
+    readonly column: string | null
+    /** It is global or shared. */
+    readonly isEverywhere: boolean
+    readonly isTemporary: boolean
     readonly columns: readonly string[]
   })[]
   /** With their next values. */
@@ -36,16 +38,18 @@ with recursive code as (
   union select refobjid from used join pg_rewrite r on ev_class = used.oid
     join pg_depend on classid = 'pg_rewrite'::regclass and objid = r.oid and refclassid = 'pg_class'::regclass
 ), tables as (
-  select c.oid, nspname, relname, tenant_column from pg_class c join pg_namespace n on n.oid = relnamespace
+  select c.oid, nspname, relname, relpersistence, tenant_column, relation from pg_class c join pg_namespace n on n.oid = relnamespace
     left join meridian.listed_table on relation = c.oid
-  where c.oid in (select coalesce(pg_partition_root(oid), oid) from used) and relkind in ('r', 'p', 'm') and ${OF_APPLICATION}
+  where c.oid in (select coalesce(pg_partition_root(oid), oid) from used) and relkind in ('r', 'p', 'm')
+    and (relnamespace = pg_my_temp_schema() or ${OF_APPLICATION})
 ), drawn as (
   select objid as sequence, refobjid as relation from pg_depend where classid = 'pg_class'::regclass and refclassid = classid and deptype in ('a', 'i')
   union all select refobjid, adrelid from pg_attrdef f join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid
 )
 select json_build_object(
-  'tables', array(select json_build_object('oid', oid::text, 'schema', nspname, 'name', relname,
-      'isCopied', tenant_column is not null, 'hasTenants', (tenant_column <> '') is true,
+  'tables', array(select json_build_object('oid', oid::text, 'name', relname,
+      'schema', case relpersistence when 't' then 'pg_temp' else nspname end,
+      'column', tenant_column, 'isEverywhere', relation is not null and (tenant_column <> '') is not true, 'isTemporary', relpersistence = 't',
       'columns', array(select attname from pg_attribute where attrelid = tables.oid and attnum > 0 and not attisdropped order by 1)) from tables),
   'sequences', array(select json_build_array(seqrelid::regclass, position::text) from (
     select seqrelid, seqmin, seqmax, meridian.next_of(seqrelid) as position from ${OWN_SEQUENCES}

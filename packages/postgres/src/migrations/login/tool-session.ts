@@ -6,12 +6,13 @@ import { errorIn, wireMessage, queryOf } from '../../agent/migration/wire.ts'
 import type { Wire } from '../../agent/migration/wire.ts'
 import { quoteText } from '../../quoting.ts'
 import { all, as } from '../statement.ts'
+import { withoutValues } from './answers.ts'
 import { buildIndex, runEverywhere } from './build-index.ts'
-import { classify } from './classify.ts'
 import type { Classified, Parsed } from './classify.ts'
 import type { MigrationLogin, Names } from './login.ts'
 import { hindrancesSql, makeWaySql, withOneTime, withoutConcurrently } from './rewrite.ts'
 import type { Hindrances } from './rewrite.ts'
+import { SqlPrepared } from './sql-prepared.ts'
 import { Transaction } from './transaction.ts'
 
 /** What PostgreSQL reports to a client at its login. */
@@ -31,6 +32,10 @@ const REPORTED = [
   'standard_conforming_strings',
 ]
 const NOT_SUPPORTED = '0A000'
+const ENDS_TRANSACTION = '2D000'
+const COMMITS_ITSELF =
+  'a procedure or DO block cannot commit or roll back in a migration, because all databases commit together. Nothing of it is kept. ' +
+  'Use a function, or one call for each batch. For pg_partman, run: SELECT partman.run_maintenance()'
 const SQLSTATES: Readonly<Partial<Record<string, string>>> = {
   INVALID_ARGUMENT: NOT_SUPPORTED,
   OUTCOME_UNKNOWN: '08007',
@@ -53,6 +58,7 @@ function failure(error: unknown): Buffer {
  * again in all databases. Answers are messages of PostgreSQL's protocol, without ReadyForQuery.
  */
 export class ToolSession {
+  readonly prepared: SqlPrepared = new SqlPrepared()
   readonly #login: MigrationLogin
   readonly #lead: Wire
   readonly #pid: number
@@ -102,16 +108,21 @@ export class ToolSession {
   }
 
   /** @param isOneOfMany others follow in the same query, so they are one transaction */
-  run(parsed: Parsed, encode: Encode, isOneOfMany: boolean): Promise<Buffer[]> {
-    return this.#guarded(async () => {
+  async run(parsed: Parsed, encode: Encode, isOneOfMany: boolean): Promise<Buffer[]> {
+    const answer = await this.#guarded(async () => {
       const names = await this.#login.names
-      const statement = classify(parsed, names.harmless)
+      const statement = this.prepared.classify(parsed, names.harmless)
       if (isOneOfMany && this.status === 'I' && !['begin', 'commit', 'rollback'].includes(statement.way)) {
         await this.#lead.run('begin')
         this.#isImplicit = true
       }
       return this.#run(statement, encode, names)
     })
+    const error = errorIn(answer)
+    if (error === undefined) this.prepared.note(parsed)
+    if (error?.code === ENDS_TRANSACTION && ('CallStmt' in parsed.node || 'DoStmt' in parsed.node))
+      return [failure(new MeridianError('INVALID_ARGUMENT', COMMITS_ITSELF))]
+    return this.#forTool(answer)
   }
 
   /** For messages that run nothing. */
@@ -131,7 +142,7 @@ export class ToolSession {
   async sync(): Promise<Buffer[]> {
     if (!this.#isImplicit) return []
     const answer = await this.#guarded(() => this.#end(true))
-    return errorIn(answer) === undefined ? [] : answer
+    return errorIn(answer) === undefined ? [] : this.#forTool(answer)
   }
 
   /** Like a cancel request. */
@@ -152,6 +163,12 @@ export class ToolSession {
   async close(): Promise<void> {
     this.#lead.close()
     await this.#transaction?.rollBack()
+  }
+
+  /** Some tools, such as Prisma, store an error in their history table, which every region has. */
+  #forTool(answer: Buffer[]): Buffer[] {
+    const { isWhole, note } = this.#login.databases
+    return isWhole ? answer : withoutValues(answer, note)
   }
 
   /** An error of ours ends the transaction in all databases. The tool finds its own one failed. */
@@ -180,7 +197,7 @@ export class ToolSession {
     if (this.status === 'E' && !isBack) return lead.send(encode(sql))
     if (way === 'refused') {
       const text =
-        'PREPARE, EXECUTE, two-phase commits and AND CHAIN do not work in a migration. Send the statement itself'
+        'PREPARE and EXECUTE of what may write, two-phase commits and AND CHAIN do not work in a migration. Send the statement itself'
       return this.refuse(new MeridianError('INVALID_ARGUMENT', text))
     }
     if (way === 'begin') this.#isImplicit = false
@@ -207,7 +224,7 @@ export class ToolSession {
     const question = hindrancesSql(statement)
     const hindrances = question === undefined ? null : await lead.ask<Hindrances | null>(question)
     if (hindrances !== null && makeWaySql(hindrances) !== '') await transaction.run(makeWaySql(hindrances))
-    return transaction.send(encode(text), sql)
+    return transaction.answer(encode(text), statement)
   }
 
   /** A read in the lead is right if streams keep its tables equal. In a transaction, it must also be current. */

@@ -1,5 +1,5 @@
 import { formatMs, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
-import { aside, ENTER, OWN_SEQUENCES } from '../../agent/migration/enter.ts'
+import { aside, ENTER } from '../../agent/migration/enter.ts'
 import type { Before } from '../../agent/migration/enter.ts'
 import { finishSql, settingsSql } from '../../agent/migration/journal.ts'
 import type { TransactionJournal } from '../../agent/migration/journal.ts'
@@ -11,19 +11,20 @@ import { errorIn, queryOf } from '../../agent/migration/wire.ts'
 import type { Wire } from '../../agent/migration/wire.ts'
 import { newId } from '../../agent/names.ts'
 import { differing, tableDigests } from '../../agent/schema/drift.ts'
-import { value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { readGates } from '../../fence/fence.ts'
-import { isHistory } from '../../inspect/known-tables.ts'
-import { minus } from '../../key-sets.ts'
 import { formatTable, quoteTable } from '../../quoting.ts'
+import { haveSameRows, withGreatestCount } from './answers.ts'
 import type { Classified } from './classify.ts'
-import { heldBy, inAll } from './databases.ts'
+import { inAll } from './databases.ts'
 import type { Databases, Member } from './databases.ts'
+import { assertOwnIds, readDrawn } from './drawn-ids.ts'
 import { areAllEqual, equalize } from './equalize.ts'
 import { namedSql } from './named.ts'
 import type { Named } from './named.ts'
-import { digestOf, digestSql, readWritten } from './written.ts'
+import { Sources, SPLIT, unseen, USED } from './sources.ts'
+import type { Used } from './sources.ts'
+import { digestSql, readWritten } from './written.ts'
 import type { Written } from './written.ts'
 
 /** Of the statements and the copied rows of one transaction. */
@@ -69,12 +70,12 @@ export class Transaction {
   readonly #timer = new AbortController()
   readonly #begunMs: number
   readonly #steps: [string, string | null][] = []
-  readonly #patches: string[] = []
+  readonly #patches: { readonly sql: string; readonly holders: readonly Member[] }[] = []
   /** Each rejects if a database has not done as the lead did. */
   readonly #checks: Promise<unknown>[] = []
-  /** By the lead's OID: whether the table was the same everywhere before its first change. */
-  readonly #wasEqual = new Map<string, { readonly name: string; readonly isEqual: Promise<boolean> }>()
-  readonly #prepared = new Set<string>()
+  readonly #sources: Sources
+  /** For each kind of statement so far: whether it names a split table. */
+  readonly #prepared = new Map<string, boolean>()
   readonly #lent = new Set<string>()
   #before: Promise<Before>[] = []
   #bytes = 0
@@ -86,6 +87,13 @@ export class Transaction {
   constructor(options: TransactionOptions) {
     this.#options = options
     this.#begunMs = options.databases.clock.nowMs()
+    const { members } = options.databases
+    this.#sources = new Sources(options.databases, <T>(sql: string) =>
+      this.#check(
+        members[0],
+        inAll(members, (each) => this.#wireOf(each).ask<T>(sql)),
+      ),
+    )
   }
 
   async begin(): Promise<void> {
@@ -107,22 +115,40 @@ export class Transaction {
 
   /** Sends messages to all databases. @returns the lead's answer */
   async send(bytes: Buffer, sql: string): Promise<Buffer[]> {
-    const [lead, ...others] = this.#options.databases.members
+    return (await this.#send(bytes, sql)).answer
+  }
+
+  /** Like {@link send}, for a statement of the tool. It follows {@link prepareFor}. */
+  async answer(bytes: Buffer, statement: Classified): Promise<Buffer[]> {
+    const { databases, lead } = this.#options
+    const { answer, others } = await this.#send(bytes, statement.sql)
+    if (databases.isWhole || errorIn(answer) !== undefined) return answer
+    const calls = statement.isSeen && statement.functions.length > 0
+    if (!calls && !this.#prepared.get(keyOf(statement))) return answer
+    const theirs = await Promise.all(others)
+    if (calls && !haveSameRows([answer, ...theirs])) {
+      const [used] = await this.#sources.unequal(await lead.ask<Used[]>(USED))
+      if (used !== undefined) throw unseen(used.name)
+    }
+    return withGreatestCount(answer, theirs)
+  }
+
+  async #send(bytes: Buffer, sql: string): Promise<{ answer: Buffer[]; others: Promise<Buffer[]>[] }> {
+    const [lead, ...followers] = this.#options.databases.members
     this.#count(bytes.length)
     const answer = this.#wireOf(lead).send(bytes)
-    for (const member of others) {
+    const others = followers.map((member) => {
       const compared = Promise.all([answer, this.#wireOf(member).send(bytes)]).then((both) => {
         const [ours, theirs] = both.map(errorIn)
-        if (ours?.code === theirs?.code) return
+        if (ours?.code === theirs?.code) return both[1]
         const where = theirs ? `${member.node}, but not in ${lead.node}` : `${lead.node}, but not in ${member.node}`
-        throw refusal(
-          `a statement fails in ${where}: ${(theirs ?? ours)?.message}. It begins: ${sql.trim().slice(0, 80)}`,
-        )
+        const why = (theirs ?? ours)?.message
+        throw refusal(`a statement fails in ${where}: ${why}. It begins: ${sql.trim().slice(0, 80)}`)
       })
-      void this.#check(member, compared)
-    }
+      return this.#check(member, compared)
+    })
     this.#steps.push([bytes.toString('base64'), errorIn(await answer)?.code ?? null])
-    return answer
+    return { answer: await answer, others }
   }
 
   /** Runs our own statements in all databases. */
@@ -140,28 +166,13 @@ export class Transaction {
   /** Before a statement that reads or writes rows: notes whether its tables are equal, and lends their sequences. */
   async prepareFor(statement: Classified): Promise<void> {
     const { databases, lead } = this.#options
-    const { tables, functions, code, isSeen, fills, draws } = statement
-    const key = JSON.stringify([tables, functions, code, isSeen, fills, draws])
-    if (!(isSeen || fills) || tables.length + functions.length + code.length === 0 || this.#prepared.has(key)) return
-    this.#prepared.add(key)
-    const [named, before] = [await lead.ask<Named>(aside(namedSql(statement))), await this.#before[0]]
-    for (const table of named.tables.filter(
-      ({ oid }) => before?.tables[oid] !== undefined && databases.members.length > 1,
-    )) {
-      const isStreamed = table.isCopied && (databases.isWhole || !table.hasTenants)
-      if (!fills && isStreamed) continue
-      const name = formatTable(table)
-      const sql = aside(`select to_json(${digestOf(table.columns)}) from ${quoteTable(table)}`)
-      const isEqual =
-        this.#wasEqual.get(table.oid)?.isEqual ??
-        inAll(databases.members, (each) => this.#wireOf(each).ask(sql)).then(areAllEqual)
-      this.#wasEqual.set(table.oid, { name, isEqual })
-      const advice = 'The tool would see only the rows of one. Change such a table with SQL that returns no rows'
-      const check = isEqual.then(
-        (is) => is || !isSeen || Promise.reject(refusal(`the regions have different rows in ${name}. ${advice}`)),
-      )
-      void this.#check(databases.members[0], check)
-    }
+    const { tables, functions, code, isSeen, fills } = statement
+    if (!(isSeen || fills) || tables.length + functions.length + code.length === 0) return
+    const key = keyOf(statement)
+    if (this.#prepared.has(key) && !(isSeen && this.#sources.split !== undefined)) return
+    const named = await lead.ask<Named>(aside(namedSql(statement)))
+    const before = (await this.#before[0]) ?? assertNever()
+    this.#prepared.set(key, databases.members.length > 1 && (await this.#sources.note(statement, named.tables, before)))
     const due = named.sequences.filter(([name]) => !this.#lent.has(name))
     for (const [name] of due) this.#lent.add(name)
     if (due.length > 0) await this.run(lendSql(due))
@@ -182,20 +193,20 @@ export class Transaction {
     const before = await Promise.all(this.#before)
     const beforeOf = (member: Member): Before => before[members.indexOf(member)] ?? assertNever()
     const [lead] = members
+    const used = databases.isWhole ? [] : await this.#wireOf(lead).ask<Used[]>(USED)
+    const drawn = databases.isLeadWhole ? [] : await this.#inEach(members, (db, each) => readDrawn(db, beforeOf(each)))
     const { decisions, settled } = await this.#inEach([lead], async (db) => {
       await db.query(OWN_SETTINGS)
       const decided = await decide(db, beforeOf(lead))
-      await this.#assertOwnIds(db, beforeOf(lead))
       return { decisions: decided, settled: await settle(db, beforeOf(lead), decided, lead.offset) }
     }).then(([done]) => done ?? assertNever())
     const found = await this.#inEach(members, async (db, member) => {
-      if (member !== lead) {
-        await this.#assertOwnIds(db, beforeOf(member))
-        await settleLike(db, beforeOf(member), decisions, member.offset, settled)
-      }
-      return { written: await readWritten(db, beforeOf(member)), tables: await tableDigests(db) }
+      if (member !== lead) await settleLike(db, beforeOf(member), decisions, member.offset, settled)
+      const written = await readWritten(db, beforeOf(member))
+      assertOwnIds(drawn[members.indexOf(member)] ?? [], written)
+      return { written, tables: await tableDigests(db) }
     })
-    const compared = await this.#compare(found, beforeOf(members[0]))
+    const compared = await this.#compare(found, await this.#sources.doubts(beforeOf(lead), used))
     await onStep('compared')
 
     await databases.each(async (db, member) => {
@@ -209,7 +220,7 @@ export class Transaction {
         hasWritten: this.hasWritten,
         decisions,
         offset: member.offset,
-        patches: this.#patches,
+        patches: this.#patches.flatMap(({ sql, holders }) => (holders.includes(member) ? sql : [])),
         digests,
       }
       if (!(await prepareRecord(db, this.#id, journal))) throw new Error('its agent has ended the pause')
@@ -247,29 +258,20 @@ export class Transaction {
 
   async #compare(
     found: readonly { written: readonly Written[]; tables: Awaited<ReturnType<typeof tableDigests>> }[],
-    before: Before,
+    doubtAbout: (table: Written) => string | undefined,
   ): Promise<[Written, string[]][]> {
     const { databases } = this.#options
     const [first, ...others] = found
     for (const [at, { tables }] of others.entries()) {
       const names = first && differing(first.tables, tables)
+      const why = databases.isWhole ? '' : `. ${SPLIT}, so DDL must not depend on their rows`
       if (names !== undefined)
-        throw refusal(`${databases.members[at + 1]?.node} would have other definitions of ${names}`)
+        throw refusal(`${databases.members[at + 1]?.node} would have other definitions of ${names}${why}`)
     }
     if (others.length === 0) return []
-    const unequal: string[] = []
-    for (const { name, isEqual } of this.#wasEqual.values()) if (!(await isEqual)) unequal.push(name)
-    const doubtAbout = (table: Written): string | undefined => {
-      const own = this.#wasEqual.get(table.oid)?.name
-      if (own === undefined && before.tables[table.oid] !== undefined)
-        return `Only a function or a foreign key has written it. Begin the transaction with: LOCK TABLE ${formatTable(table)}`
-      if (own !== undefined && unequal.includes(own)) return 'They differed before. See: meridian postgres verify'
-      const [other] = isHistory(table) ? [] : unequal
-      return other && `They may come from ${other}, which differs by region. Use that table in a transaction of its own`
-    }
-    const onPatch = (sql: string): void => {
+    const onPatch = (sql: string, holders: readonly Member[]): void => {
       this.#count(Buffer.byteLength(sql))
-      this.#patches.push(sql)
+      this.#patches.push({ sql, holders })
     }
     const comparing = {
       databases,
@@ -288,19 +290,6 @@ export class Transaction {
         compared.push([table, await equalize(comparing, table)])
     }
     return compared
-  }
-
-  /** If no database has all rows, none can tell that two have drawn the same id for different rows. */
-  async #assertOwnIds(db: Database, { sequences }: Before): Promise<void> {
-    const { members } = this.#options.databases
-    const lead = heldBy(members[0].state)
-    if (members.every(({ state }) => minus(heldBy(state), lead).length === 0)) return
-    await db.query(OWN_SETTINGS)
-    const table = await value<string>(db, DRAWN, [JSON.stringify(sequences)])
-    if (table !== undefined)
-      throw refusal(
-        `no database holds every tenant, so ${table} would get the same ids in several. Fill it through the proxy`,
-      )
   }
 
   readonly #inEach = <T>(
@@ -379,11 +368,8 @@ export class Transaction {
   }
 }
 
-/** A tenant table from whose sequence this transaction has drawn. */
-const DRAWN = `select refobjid::regclass::text from ${OWN_SEQUENCES}
-  join pg_depend on classid = 'pg_class'::regclass and objid = seqrelid and refclassid = classid
-  where seqrelid in (select relation from pg_locks where pid = pg_backend_pid()) and pg_sequence_last_value(seqrelid) is not null
-    and (not $1::jsonb ? seqrelid::text or refobjid in (select relation from meridian.listed_table where tenant_column <> ''))`
+const keyOf = ({ tables, targets, functions, code, isSeen, fills, draws }: Classified): string =>
+  JSON.stringify([tables, targets, functions, code, isSeen, fills, draws])
 
 function assertNever(): never {
   throw new Error('assertion: a database has no part in the transaction')

@@ -42,7 +42,8 @@ const hashSql = (columns: readonly string[]): string =>
   `hashtextextended(row(${columns.map(quoteName).join(', ')})::text collate "C", 0)`
 
 /** An aggregate that is equal for equal sets of rows. @param columns in an order that is the same everywhere */
-export const digestOf = (columns: readonly string[]): string => `concat(count(*), ' ', sum(${hashSql(columns)}))`
+export const digestOf = (columns: readonly string[], condition = 'true'): string =>
+  `concat(count(*) filter (where ${condition}), ' ', sum(${hashSql(columns)}) filter (where ${condition}))`
 
 const namesOf = ({ columns }: Written): string[] => columns.map(({ name }) => name)
 
@@ -52,18 +53,24 @@ export const digestSql = (table: Written, condition = 'true'): string =>
 /** Rows are replaced by buckets of their keys. That also mends a later replay, which draws other values again. */
 const bucketOf = ({ key }: Written): string => (key.length === 0 ? '0::int8' : `(${hashSql(key)} & 4095)`)
 
-export const bucketsSql = (table: Written): string => `select coalesce(json_object_agg(bucket, digest), '{}')
-  from (select ${bucketOf(table)} as bucket, ${digestOf(namesOf(table))} as digest from ${quoteTable(table)} group by 1) buckets`
+export const bucketsSql = (
+  table: Written,
+  condition: string,
+): string => `select coalesce(json_object_agg(bucket, digest), '{}')
+  from (select ${bucketOf(table)} as bucket, ${digestOf(namesOf(table))} as digest
+        from ${quoteTable(table)} where ${condition} group by 1) buckets`
 
 /** The statements that give these buckets the rows that they have in `db`. Like a stream, they fire no triggers. */
 export async function readPatch(
   db: Database,
   table: Written,
+  condition: string,
   buckets: readonly string[],
   bytesMax: number,
 ): Promise<string | undefined> {
   const columns = table.columns.filter(({ isGenerated }) => !isGenerated)
-  const [names, where] = [columns.map(({ name }) => quoteName(name)), `${bucketOf(table)} = any('{${buckets.join()}}')`]
+  const names = columns.map(({ name }) => quoteName(name))
+  const where = `${condition} and ${bucketOf(table)} = any('{${buckets.join()}}')`
   const row = `json_build_array(variadic array[${names.map((name) => `${name}::text`).join(', ')}])`
   const [found] = await rows<{ json: string }>(
     db,

@@ -1,0 +1,126 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { startLoginRegions } from '../../support/postgres-login.ts'
+import { sharedServers } from '../../support/postgres-regions.ts'
+import { restrictTenants } from '../../support/restricted-tenants.ts'
+
+// One cluster goes through all cases, under writes. Both databases hold the tenants 1 and 11.
+describe('schema run, with tenant 2 restricted to us and tenant 12 to eu', () => {
+  const servers = sharedServers(2)
+  let shop: Awaited<ReturnType<typeof startLoginRegions>>
+  const SECRETS = ['secret-of-us', 'secret-of-eu']
+
+  async function expectRefusal(sql: string, why: RegExp): Promise<string> {
+    const report = await shop.psql(sql)
+    expect(report.stderr).toMatch(why)
+    expect(report).toMatchObject({ exit: 3, version: null, pauses: [{ outcome: 'rolled back' }] })
+    return report.stderr
+  }
+  const expectUnseen = async (sql: string): Promise<void> =>
+    expect(await expectRefusal(sql, /would see only the rows of one.*through the proxy/)).not.toContain('secret-of')
+
+  beforeAll(async () => {
+    shop = await startLoginRegions({ servers })
+    const { us, eu } = shop.regions
+    await shop.migrate('create table notes (id serial primary key, tenant bigint not null, text text)')
+    await restrictTenants(shop.regions, { us: 2, eu: 12 })
+    await us.sql(`insert into notes (tenant, text) values (1, 'one'), (2, $1)`, [SECRETS[0]])
+    await eu.sql(`insert into notes (tenant, text) values (11, 'eleven'), (12, $1), (12, 'more')`, [SECRETS[1]])
+  }, 400_000)
+  afterAll(() => shop?.[Symbol.asyncDispose]())
+
+  it('runs DDL after sequences were used, with a new history table and new global rows', async () => {
+    await shop.migrate(`begin;
+      alter table notes add size int, alter id type bigint; alter sequence notes_id_seq as bigint;
+      create table goose_db_version (id serial primary key, at timestamptz default clock_timestamp());
+      insert into goose_db_version default values returning id;
+      create table plans (id serial primary key, at timestamptz default clock_timestamp());
+      insert into plans default values returning id;
+      insert into users (mail) values ('ann') returning id;
+      commit;
+      select setval('notes_id_seq', 1000);`)
+    for (const table of ['goose_db_version', 'plans', 'users']) {
+      const [us, eu] = await shop.everywhere(`select json_agg(t) from ${table} t`)
+      expect([us, eu]).toEqual([[expect.objectContaining({ id: expect.any(Number) })], us])
+    }
+  })
+
+  it('gives the holders of a tenant the same random values and times', async () => {
+    await shop.migrate(`alter table notes add token uuid not null default gen_random_uuid(), add changed timestamptz;
+      create function touch() returns trigger language plpgsql as 'begin new.changed = clock_timestamp(); return new; end';
+      create trigger touch before update on notes for each row execute function touch();
+      begin; update notes set size = length(text); insert into goose_db_version default values; commit;
+      drop trigger touch on notes;`)
+    const [us, eu] = await shop.everywhere('select json_agg(notes order by id) from notes where tenant in (1, 11)')
+    expect(eu).toEqual(us)
+    const sizes = `select string_agg(tenant || ':' || size, ' ' order by tenant, size) from notes where changed is not null`
+    expect(await shop.everywhere(sizes)).toEqual(['1:3 2:12 11:6', '1:3 11:6 12:4 12:12'])
+  })
+
+  it('counts the rows of the database that has changed most, so that a loop of batches ends late enough', async () => {
+    const { stderr } = await shop.migrate('update notes set size = 0 where tenant = 12;\n\\echo changed :ROW_COUNT')
+    expect(stderr).toContain('changed 2')
+  })
+
+  it('lets a function make partitions', async () => {
+    await shop.migrate(`create table events (tenant bigint not null, day int not null) partition by range (day);
+      create function add_day(d int) returns void language plpgsql as $$ begin
+        perform from notes; execute format('create table events_%s partition of events for values from (%s) to (%s)', d, d, d + 1);
+      end $$;
+      select add_day(1);`)
+    await shop.regions.eu.sql('insert into events values (12, 1)')
+  })
+
+  it('shows the tool no restricted row, which it could send to all databases', async () => {
+    await shop.migrate(`create function texts() returns setof text stable language sql as 'select text from notes';
+      create function nested() returns setof text stable language sql as 'select texts()'`)
+    await expectUnseen('begin; select text from notes; commit')
+    await expectUnseen('begin; update notes set size = 1 returning text; commit')
+    await expectUnseen('begin; create temp table t as select text from notes; select * from t; commit')
+    await expectUnseen('prepare q as select text from notes; execute q')
+    await expectUnseen('select nested()')
+  })
+
+  it('tells a person the values in an error, and not the tool, which may store it', async () => {
+    const { stderr } = await shop.psql('alter table notes alter text type int using text::int')
+    expect(stderr).toMatch(/ERROR: +invalid input syntax for type integer: "\.\.\."/)
+    expect(stderr).toMatch(/The tool is not told these values.*integer: "\w/)
+  })
+
+  it('refuses to make global rows of the rows of tenants', async () => {
+    // Both databases would count one row.
+    const count = `insert into users (mail) select count(*) from notes where text like 'secret%'`
+    await expectRefusal(count, /its rows would depend on notes/)
+    await expectRefusal('insert into users (mail) select nested()', /may come from notes, whose rows must stay/)
+    await expectRefusal('create table archive as select text from notes', /may come from notes, whose rows must stay/)
+    expect(await shop.everywhere('select count(*) from users')).toEqual(['1', '1'])
+  })
+
+  it("refuses new ids in rows of tenants, and values that depend on other tenants' rows", async () => {
+    const ids = /rows of \w+ in different regions would get the same ids.*through the proxy/
+    await expectRefusal(`insert into notes (tenant) select tenant from notes where text like 'secret%'`, ids)
+    await expectRefusal('alter table notes add number serial', ids)
+    await expectRefusal(
+      'begin; create table marks (id serial primary key, tenant bigint not null); insert into marks (tenant) select tenant from notes; commit',
+      ids,
+    )
+    await expectRefusal(
+      'update notes set size = (select count(*) from notes)',
+      /depend on other tenants' rows in notes/,
+    )
+  })
+
+  it('has left each secret in its region, equal copies, and no lost write', async () => {
+    const { regions, bank } = shop
+    const secrets = `select string_agg(text, ' ') from notes where text like 'secret%'`
+    expect(await shop.everywhere(secrets)).toEqual(SECRETS)
+    expect(servers[0]?.logs()).not.toContain(SECRETS[1])
+    expect(servers[1]?.logs()).not.toContain(SECRETS[0])
+    await bank.wrote(regions.us, 2, [1])
+    await bank.wrote(regions.eu, 2, [11])
+    await regions.until('the copies are equal', async () => {
+      const [us, eu] = await shop.everywhere('select json_agg(notes order by id) from notes where tenant in (1, 11)')
+      return JSON.stringify(us) === JSON.stringify(eu)
+    })
+    expect(await bank.missing()).toEqual([])
+  })
+})

@@ -1,0 +1,13 @@
+import type { PostgresRegions } from './postgres-regions.ts'
+
+/** Keeps one tenant of `shop` in `us` and another in `eu`. Then no database holds every tenant. */
+export async function restrictTenants(regions: PostgresRegions, tenants: { us: number; eu: number }): Promise<void> {
+  await Promise.all(
+    Object.entries(tenants).map(([region, tenant]) =>
+      regions.until(`tenant ${tenant} is only in ${region}`, () =>
+        regions.command(`tenant restrict shop/${tenant} --to ${region}`),
+      ),
+    ),
+  )
+  await regions.settled(0)
+}
