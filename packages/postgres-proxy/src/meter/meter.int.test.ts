@@ -52,6 +52,14 @@ it('counts a login with the first statement', async () => {
   expect(counts).toEqual({ '1 east': { transactions: 1, roundTrips: 5 } })
 })
 
+it.each([2, 100])('counts nothing for the tenant of a login, if the session then names tenant %i', async (tenant) => {
+  await run(await running.connect(), 'begin', `set local meridian.key = ${tenant}`, 'select 1', 'commit')
+  const named = tenant === 2 ? '2 east' : '100 west'
+  expect(Object.keys(counts).toSorted()).toEqual([named, 'none east'])
+  expect(counts[named]).toMatchObject({ transactions: 1 })
+  expect(counts['none east']).toEqual(tenant === 2 ? { roundTrips: 4 } : { roundTrips: 5, switchRoundTrips: 1 })
+})
+
 it.each([
   ['a write', [WRITE], { transactions: 1, roundTrips: 1, commits: 1 }],
   ['a block', ['begin', WRITE, 'select 1', 'commit'], { transactions: 1, roundTrips: 4, commits: 1 }],

@@ -51,8 +51,8 @@ export interface Login {
 export class SessionMeter {
   readonly #meter: ProxyMeter
   #link: Link
-  /** Counted with the first round trip: then its distance is known. */
-  #login: Login | undefined
+  /** Counted with the first transaction: then its distance is known, and whether its tenant needed it. */
+  #login: (Login & { readonly link: Link }) | undefined
   #waiting: Waiting = 'nobody'
   #sinceMs = 0
   #waits = new Waits()
@@ -72,7 +72,7 @@ export class SessionMeter {
   constructor(meter: ProxyMeter, link: Link, login: Login | undefined) {
     this.#meter = meter
     this.#link = link
-    this.#login = login
+    this.#login = login && { ...login, link }
     this.#lastTenant = login?.tenant
   }
 
@@ -130,7 +130,9 @@ export class SessionMeter {
     const before = new Waits()
     if (this.#wasLedHome) before.waitedMs = before.globalMs = isReturn ? leavingMs + comingMs : leavingMs
     else addSwitch(before, leavingMs)
-    this.#meter.count(this.#lastTenant, this.#lastOwner ?? from.region, before)
+    // A tenant that was only named at the login has not brought the session there.
+    const leaver = this.#lastOwner === undefined ? undefined : this.#lastTenant
+    this.#meter.count(leaver, this.#lastOwner ?? from.region, before)
     if (!isReturn && comingMs > 0) addSwitch(this.#waits, comingMs)
     this.#hold(ms - comingMs - leavingMs)
     this.#wasLedHome = false
@@ -153,6 +155,7 @@ export class SessionMeter {
     if (this.#waiting !== 'nobody') this.#endWait()
     const [waits, globalAt] = [this.#waits, this.#globalAt]
     waits.transactions = Math.max(waits.transactions, transactionsMin)
+    this.#countLogin(waits.transactions > 0 ? tenant : undefined)
     if (tenant !== this.#lastTenant && this.#lastOwner !== undefined) waits.tenantChanges = 1
     if (globalAt !== undefined) asGlobalWrite(waits)
     this.#lastTenant = tenant
@@ -200,13 +203,16 @@ export class SessionMeter {
     this.#hasCommitted = false
     if (this.#replay !== undefined) waits.switchRoundTrips++
     if (this.#replay === 'last') this.#replay = undefined
-    if (this.#login !== undefined) this.#countLogin(this.#login)
   }
 
-  #countLogin({ tenant, roundTrips, ms }: Login): void {
-    const distanceMs = Math.min(ms, roundTrips * this.#link.distanceMs)
+  /** If the first transaction is of another tenant, the login is only in the sums: no tenant's work has needed it. */
+  #countLogin(first: Key | undefined): void {
+    if (this.#login === undefined) return
+    const { tenant, roundTrips, ms, link } = this.#login
+    const distanceMs = Math.min(ms, roundTrips * link.distanceMs)
     this.#login = undefined
-    this.#meter.count(tenant, this.#link.region, Object.assign(new Waits(), { roundTrips, waitedMs: ms, distanceMs }))
+    const waits = Object.assign(new Waits(), { roundTrips, waitedMs: ms, distanceMs })
+    this.#meter.count(first === tenant ? tenant : undefined, link.region, waits)
   }
 }
 

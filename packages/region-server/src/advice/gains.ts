@@ -54,6 +54,7 @@ export function gainsIn(tax: ListTenantTaxResponse): (tenant: TenantTax) => Gain
   const missing = missingShares(tax)
   const days = Math.max(WINDOW_MS_MIN, lengthOf(window)) / DAY_MS
   return ({ owner, flows, predictions, usage = sumOfFlows(flows) }) => {
+    if (usage.transactions === 0) return []
     const costMs = (region: string): number =>
       (predictions.find((each) => each.region === region) ?? { cost: predict(flows, region) }).cost?.totalMs ?? NaN
     const presentMs = costMs(owner)
@@ -63,7 +64,7 @@ export function gainsIn(tax: ListTenantTaxResponse): (tenant: TenantTax) => Gain
         const thereMs = (at: string): number => predict([{ clientRegion, owner, usage }], at)?.totalMs ?? NaN
         savedMs -= (share / (1 - share)) * Math.max(0, thereMs(region) - thereMs(owner))
       }
-      const savingMs = savedMs / Math.max(1, usage.transactions)
+      const savingMs = savedMs / usage.transactions
       return savedMs > 0 ? [{ region, savingMs, dailySavingMs: savedMs / days, share: savedMs / presentMs }] : []
     })
     return gains.sort((a, b) => b.savingMs - a.savingMs)

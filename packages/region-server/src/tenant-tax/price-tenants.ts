@@ -39,11 +39,12 @@ export function pricing(world: TaxWorld, traffic: readonly TaxFlow[]): Price {
     const predictions = regions.filter(mayOwn).map((region) => ({ region, cost: predict(flows, region) }))
     const presentMs = predictions.find(({ region }) => region === owner)?.cost?.totalMs
     let [best, savingMs] = [presentMs === undefined ? '' : owner, 0]
-    for (const { region, cost } of predictions) {
+    const usage = sumOfFlows(flows)
+    // Without a transaction, nothing tells what a move would save.
+    for (const { region, cost } of usage.transactions > 0 ? predictions : []) {
       const savedMs = (presentMs ?? -Infinity) - (cost?.totalMs ?? Infinity)
       if (savedMs > savingMs) [best, savingMs] = [region, savedMs]
     }
-    const usage = sumOfFlows(flows)
     return { tenant, owner, usage, lostMs: lostMsOf(usage), flows, predictions, best, savingMs, estimated, isHome }
   }
 }

@@ -157,6 +157,14 @@ it('ranks tenants, and finds the least that residency and the home allow', () =>
   })
 })
 
+it('advises no move for a tenant without a transaction', () => {
+  const rows = [row('idle', 'us', { transactions: 0, roundTrips: 400, distanceMs: 28_000, waitedMs: 28_000 })]
+  const place = { owner: 'us', allowed: undefined, isHome: false }
+  const { tenants, summary } = priceTenants(new Map([['eu', { rows }]]), WORLD, () => place)
+  expect(tenants).toMatchObject([{ lostMs: 28_000, best: 'us', savingMs: 0 }])
+  expect(summary.misplaced).toBe(0)
+})
+
 it('joins the slices of regions that have aged differently', () => {
   const slice = (fromWallMs: number, toWallMs: number) => ({ fromWallMs, toWallMs, rows: [row('7', 'us', {})] })
   const answers = new Map([

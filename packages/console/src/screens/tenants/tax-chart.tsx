@@ -7,7 +7,9 @@ import { PARTS, perTransaction } from './tax-parts.tsx'
 
 type Point = Schemas['TaxPoint']
 
-const meanMs = ({ lostMs, usage }: Point): number => lostMs / (usage?.transactions || 1)
+/** A slice without a transaction has no bar. */
+const eachMs = (ms: number, { usage }: Point): number => (usage?.transactions ? ms / usage.transactions : 0)
+const meanMs = (point: Point): number => eachMs(point.lostMs, point)
 const ownerOf = ({ flows }: Point): string =>
   flows.toSorted((a, b) => (b.usage?.transactions ?? 0) - (a.usage?.transactions ?? 0))[0]?.owner ?? ''
 
@@ -52,7 +54,7 @@ export function TaxChart({ of }: { readonly of: Schemas['GetTenantTaxResponse'] 
               <span
                 key={field}
                 class={look}
-                style={{ height: `${(100 * (point.usage?.[field] ?? 0)) / (point.usage?.transactions || 1) / topMs}%` }}
+                style={{ height: `${(100 * eachMs(point.usage?.[field] ?? 0, point)) / topMs}%` }}
               />
             ))}
           </div>

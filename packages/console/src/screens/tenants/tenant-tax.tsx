@@ -24,7 +24,7 @@ export function Clients({ tax: { flows, usage: all } }: TaxProps): JSX.Element {
       cell: (flow) => (
         <span class={`inline ${hueOf(flow.clientRegion)}`}>
           {count(transactionsOf(flow))}
-          <Meter share={transactionsOf(flow) / (all?.transactions ?? 0)} />
+          <Meter share={transactionsOf(flow) / (all?.transactions || 1)} />
         </span>
       ),
     },
