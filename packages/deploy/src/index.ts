@@ -89,3 +89,5 @@ export { WanMatrix, loadWanMatrix, parseWanMatrix } from './wan/wan-matrix.ts'
 export type { WanRegion } from './wan/wan-matrix.ts'
 export { fsyncProbe } from './machine/fsync-probe.ts'
 export * from './deprecated.ts'
+/** @internal */
+export { StartPatience } from './start-patience.ts'

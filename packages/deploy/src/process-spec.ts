@@ -22,7 +22,7 @@ export interface ProcessSpec {
   readonly stageEnough?: number
   /** Called repeatedly until it returns true. An exception means "not yet". */
   readonly ready: () => Promise<boolean>
-  /** Timeout of a start, ms. Default 30 000. */
+  /** A start fails when it has not advanced for so long, ms. Default 90 000. */
   readonly readyTimeoutMs?: number
   /** Default SIGTERM. */
   readonly stopSignal?: NodeJS.Signals

@@ -9,6 +9,7 @@ import { logTail, openLog } from './log-file.ts'
 import { READY_TIMEOUT_MS, STOP_TIMEOUT_MS } from './process-spec.ts'
 import type { ProcessSpec, ProcessState, ProcessStatus, SupervisorEvent } from './process-spec.ts'
 import type { Reaper } from './reaper.ts'
+import { StartPatience } from './start-patience.ts'
 
 export interface ProcessSurroundings {
   readonly clock: Clock
@@ -150,7 +151,7 @@ export class SupervisedProcess {
     this.#awaited = true
     try {
       this.#spawn()
-      await this.#untilReady(begunMs, signal)
+      await this.#untilReady(signal)
     } finally {
       this.#awaited = false
     }
@@ -272,7 +273,7 @@ export class SupervisedProcess {
     this.#revival = undefined
   }
 
-  async #untilReady(begunMs: number, signal?: AbortSignal): Promise<void> {
+  async #untilReady(signal?: AbortSignal): Promise<void> {
     const { clock } = this.#around
     const { name, logFile, command, readyTimeoutMs = READY_TIMEOUT_MS } = this.spec
     const refuse = (code: 'UNAVAILABLE' | 'TOOL_MISSING', what: string): never => {
@@ -280,7 +281,7 @@ export class SupervisedProcess {
       const end = tail === '' ? '' : `; last lines of ${logFile}:\n${tail.replace(/^/gm, '  ')}`
       throw new MeridianError(code, `${name} ${what}${end}`, { details: { process: name, log: logFile } })
     }
-    for (;;) {
+    for (const patience = new StartPatience(readyTimeoutMs, clock); ;) {
       if (this.#intent !== 'run' || signal?.aborted === true) {
         throw new MeridianError('INTERRUPTED', `${name} was stopped before it was ready`)
       }
@@ -290,11 +291,8 @@ export class SupervisedProcess {
         refuse('UNAVAILABLE', `exited with ${exit} before it was ready`)
       }
       if (await this.#isReady()) return
-      if (clock.nowMs() - begunMs > readyTimeoutMs)
-        refuse(
-          'UNAVAILABLE',
-          `was not ready after ${readyTimeoutMs} ms and is stopped; if the machine is busy, try again`,
-        )
+      if (patience.isOver([{ pid: this.#child?.pid, logFile }]))
+        refuse('UNAVAILABLE', `was not ready after ${readyTimeoutMs} ms without progress, and is stopped`)
       await clock.sleep(PROBE_EVERY_MS)
     }
   }

@@ -4,12 +4,15 @@ import { closeSync, openSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 
+import { StartPatience } from '@meridian/deploy'
+import { systemClock } from '@meridian/loop'
 import { cutText, ERROR_CODES, MeridianError } from '@meridian/topology'
 
 import { frontReportSchema } from './front/config.ts'
 import type { FrontReport } from './front/config.ts'
 
 const START_MS_MAX = 20_000
+const LOOK_EVERY_MS = 500
 const STOP_MS_MAX = 3_000
 const MAIN = fileURLToPath(new URL('front/main.ts', import.meta.url))
 
@@ -50,7 +53,7 @@ export class FrontProcess {
       child.once('exit', () => resolve())
     })
     try {
-      const report = await firstReport(child, exited)
+      const report = await firstReport(child, exited, logFile)
       if (report.ready) return new FrontProcess(child, exited, report)
       const code = ERROR_CODES.find((each) => each === report.code) ?? 'INTERNAL'
       throw new MeridianError(code, report.message, { details: report.details })
@@ -67,20 +70,23 @@ export class FrontProcess {
   }
 }
 
-async function firstReport(child: ChildProcess, exited: Promise<void>): Promise<FrontReport> {
+async function firstReport(child: ChildProcess, exited: Promise<void>, logFile: string): Promise<FrontReport> {
   const { stdout } = child
   if (stdout === null) throw new Error('assertion: the front has no standard output')
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`not ready within ${START_MS_MAX} ms`)), START_MS_MAX)
+    const patience = new StartPatience(START_MS_MAX, systemClock)
+    const timer = setInterval(() => {
+      if (patience.isOver([{ pid: child.pid, logFile }])) reject(new Error(`no progress for ${START_MS_MAX} ms`))
+    }, LOOK_EVERY_MS)
     const lines = createInterface({ input: stdout })
     lines.once('line', (line) => {
-      clearTimeout(timer)
+      clearInterval(timer)
       const report = frontReportSchema.safeParse(parseJson(line))
       if (report.success) resolve(report.data)
       else reject(new Error(`not a report: ${JSON.stringify(cutText(line, 200))}`))
     })
     void exited.then(() => {
-      clearTimeout(timer)
+      clearInterval(timer)
       reject(new Error('ended before it was ready'))
     })
   })

@@ -82,7 +82,8 @@ export interface WorldOptions extends Omit<WorldShape, 'certificates'> {
   readonly signal?: AbortSignal
 }
 
-const LEADER_MS_MAX = 60_000
+/** A start is given up when nothing has advanced for so long, ms. */
+const STILL_MS_MAX = 60_000
 const READY_MS_MAX = 60_000
 /** When a majority serves, an earlier world waits this long for the rest, ms: a part of it may be lost for good. */
 const REST_MS_MAX = 10_000
@@ -218,9 +219,10 @@ export async function startWorld(options: WorldOptions): Promise<World> {
     return { result: undefined, text: `${processes.length} processes` }
   })
 
+  const statuses = () => supervisor.list()
   if (processes.some((each) => each.kind === 'etcd')) {
     await steps.step('leader', 'waiting for a leader of the global tier', async () => {
-      const leader = await until('the global tier has no leader', LEADER_MS_MAX, signal, () =>
+      const leader = await until('the global tier has no leader', STILL_MS_MAX, statuses, signal, () =>
         globalLeader({ regions }),
       )
       return { result: undefined, text: `${leader} is the leader` }
@@ -235,7 +237,7 @@ export async function startWorld(options: WorldOptions): Promise<World> {
         refuseBadConfig(supervisor, processes)
         return readiness(regions, supervisor.list(), lacking)
       }
-      await until('no majority of the regions serves', READY_MS_MAX, signal, async () => {
+      await until('no majority of the regions serves', STILL_MS_MAX, statuses, signal, async () => {
         const { serves, missing } = await look()
         if (serves) return true
         throw new Error(`missing: ${missing.join(', ')}`)
