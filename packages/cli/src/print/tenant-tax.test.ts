@@ -82,6 +82,15 @@ With the present owners, the same transactions would lose 42.0 s. Moving 1 tenan
 the clients of eu-west at p1 are unknown since 1970-01-01T00:00:00Z: the proxy is silent`)
 })
 
+it('divides nothing among no transactions', () => {
+  const idle = taxed('9', { transactions: 0, distanceMs: 19_122 }, { best: 'us-east' })
+  const rows = tenantTaxLines({ ...ANSWER, tenants: [idle] }, LAYOUT).filter((line) => line.startsWith('9  '))
+  expect(rows.map((line) => line.replaceAll(/ +/g, ' '))).toEqual([
+    '9 eu-west 0 19.1 s n/a n/a n/a n/a',
+    '9 us-east n/a n/a stay',
+  ])
+})
+
 it('has null for what is unknown in JSON', () => {
   const json = JSON.parse(JSON.stringify(tenantTaxJson('shop', ANSWER)))
   expect(json.tenants[1]).toMatchObject({ tenant: '007', best: null, predictions: [{ cost: null }] })

@@ -42,7 +42,7 @@ export const regionsOf = ({ world }: ListTenantTaxResponse): string[] =>
 
 /** In ms for each transaction. */
 export const msEach = (ms: number, { transactions }: TaxUsage = usageOf()): string =>
-  ms === 0 ? '0' : shortMs(ms / Math.max(1, transactions))
+  transactions === 0 ? 'n/a' : ms === 0 ? '0' : shortMs(ms / transactions)
 
 export function predictedText({ predictions, usage }: TenantTax, region: string): string {
   const prediction = predictions.find((one) => one.region === region)
@@ -56,7 +56,7 @@ export function clientsText({ flows, usage }: TenantTax): string {
     ([region, own]) => [region, own.reduce((sum, flow) => sum + (flow.usage?.transactions ?? 0), 0)] as const,
   ).toSorted(([, a], [, b]) => b - a)
   const shareOf = (count: number): string =>
-    shares.length > 1 ? ` ${percent(count / (usage?.transactions || 1))}` : ''
+    shares.length > 1 && usage?.transactions ? ` ${percent(count / usage.transactions)}` : ''
   return shares.map(([region, count]) => region + shareOf(count)).join(', ')
 }
 
