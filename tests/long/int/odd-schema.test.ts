@@ -7,6 +7,7 @@ import { arrived, expectHealed, told } from '../../support/postgres-stalls.ts'
 
 const { schema, rows, ...listed } = ODD_SCHEMA
 const FILE = tablesFile.parse({ keyspace: 'shop', ...listed })
+const DEFERRED = `alter table c add place "my types".ltree, add unique ("$t %", place) deferrable`
 
 describe('regions with odd names and types', () => {
   const servers = sharedServers(2)
@@ -16,7 +17,7 @@ describe('regions with odd names and types', () => {
       servers,
       async prepare(databases) {
         for (const [place, database] of databases.entries()) {
-          await (await database.session('meridian')).query(place === 0 ? `${schema}; ${rows}` : schema)
+          await (await database.session('meridian')).query(`${schema}; ${DEFERRED}; ${place === 0 ? rows : ''}`)
           await withDatabase(database.address(), (db) => install(db, FILE, { keyType: 'bigint', adopt: place === 0 }))
         }
       },

@@ -87,8 +87,12 @@ begin
             select true from r a, r b where a.is_new and (a.t, a.id) <> (b.t, b.id) and %s',
           k.of_tenants, string_agg(format('%s as k%s', pg_get_indexdef(indexrelid, n, false), n), ', '), k.conrelid::regclass,
           coalesce(min(pg_get_expr(indpred, indrelid)), 'true'),
-          string_agg(format('a.k%1$s %2$s b.k%1$s', n,
-            coalesce(k.operators[n], case when indnullsnotdistinct then 'is not distinct from' else '=' end)), ' and '))
+          -- The = of an extension need not be on the search path.
+          string_agg(format('(a.k%1$s %2$s b.k%1$s%3$s)', n, coalesce(k.operators[n], (
+              select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
+              from pg_opclass p join pg_amop on amopfamily = opcfamily and amoplefttype = opcintype and amoprighttype = opcintype
+                join pg_operator o on o.oid = amopopr where p.oid = indclass[n - 1] and amopstrategy = 3)),
+            case when indnullsnotdistinct then format(' or num_nulls(a.k%1$s, b.k%1$s) = 2', n) end), ' and '))
         into query from pg_index, generate_series(1, indnkeyatts) n where indexrelid = k.conindid;
     else
       continue;
