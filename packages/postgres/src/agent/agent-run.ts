@@ -7,6 +7,8 @@ import { InterruptibleSleep, unlessAborted } from '@meridian/loop'
 import type { ChannelPool, FaultGate } from '@meridian/rpc'
 import { keyBytes, keyspaceName, MeridianError, RELEASE } from '@meridian/topology'
 import type { KeyRange, NodeEpoch } from '@meridian/topology'
+import { SequenceWatch } from '../assumptions/sequences.ts'
+import { AssumptionWatch } from '../assumptions/watch.ts'
 import { renewLeases } from '../fence/fence.ts'
 import { NewTenants } from '../global/new-tenants.ts'
 import { Sweeper } from '../global/sweeper.ts'
@@ -37,6 +39,7 @@ import { finishUpgrade } from './upgrade/convert.ts'
 
 /** The agent is the only node of its pool in its region, so this number decides nothing. */
 const CAPACITY = 1_000
+const BREACHES_MAX = 5
 const RELEASE_MS = 5_000
 const COUNT_EVERY_MS = 5_000
 /** Only for a change that came while a shard was being opened: every other one wakes the loop. */
@@ -64,6 +67,8 @@ export class AgentRun {
   readonly stalls: Stalls
   readonly sweeper: Sweeper
   readonly newTenants: NewTenants
+  readonly #assumptions: AssumptionWatch
+  readonly #sequences: SequenceWatch
   /** The region has seen a later state of this database. */
   isRefused = false
   readonly nodeLease = new LeaseClock()
@@ -142,6 +147,8 @@ export class AgentRun {
     this.comparer = new Comparer({ session, peers: this.reconciler.peers, idleMs: limits.idleMs, clock, log })
     this.sweeper = new Sweeper({ session, peers: this.reconciler.peers, clock, log })
     this.newTenants = new NewTenants({ session, duties: () => this.duties, clock, log })
+    this.#assumptions = new AssumptionWatch({ session, clock, log })
+    this.#sequences = new SequenceWatch({ session, peers: this.reconciler.peers, clock, log })
     const { pool, database } = config
     this.#parameters = new ParameterHandler({ pool, database, connections: session.connections, clock, log })
     this.#target = new RolloutTarget({
@@ -167,6 +174,14 @@ export class AgentRun {
     return this.#duties?.foreign ?? []
   }
 
+  /** What Meridian assumes of the database, does not find, and cannot mend. */
+  get breaches(): string[] {
+    const all = [...this.#assumptions.notes, ...this.#sequences.notes]
+    return all.length > BREACHES_MAX
+      ? [...all.slice(0, BREACHES_MAX), `${all.length - BREACHES_MAX} more findings`]
+      : all
+  }
+
   /** Each runs until the signal aborts. If one throws, the session is over. */
   loops(): Record<string, (signal: AbortSignal) => Promise<void>> {
     const { clock, log, synchronousStandby } = this.#parts.config
@@ -187,6 +202,8 @@ export class AgentRun {
       marks: (signal) => writeMarks(this.session, synchronousStandby, clock, signal),
       load: (signal) => this.applyLoad.run(this.session, clock, signal),
       partitions: (signal) => watchPartitions(this.session, clock, log, signal),
+      assumptions: (signal) => this.#assumptions.run(signal),
+      offsets: (signal) => this.#sequences.run(signal),
       sweeps: (signal) => this.sweeper.run(signal),
       sequences: (signal) => this.newTenants.run(signal),
       upgrade: (signal) =>

@@ -1,5 +1,6 @@
 import type { Clock, Logger } from '@meridian/loop'
 import { messageOf } from '@meridian/topology'
+import { hasTenantIdentity } from '../assumptions/assumptions.ts'
 import { rows } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { formatTable, quoteTable } from '../quoting.ts'
@@ -12,11 +13,6 @@ const LOOK_EVERY_MS = 250
 /** Each wait for a lock delays the application a little. */
 const RETRY_MS = 1_000
 
-const hasTenant = (table: string): string => `(${table}.relreplident = 'f' or exists (
-  select from pg_index join pg_attribute on attrelid = indrelid and attnum = any((indkey::int2[])[0:indnkeyatts - 1])
-  where indrelid = ${table}.oid and tenant_column in (attname, '') and indimmediate
-    and case ${table}.relreplident when 'd' then indisprimary when 'i' then indisreplident end))`
-
 /** Partitions whose replica identity lacks the tenant, with the clause that gives them that of their root. It locks no table. */
 const LACKING = `
 with recursive part as (
@@ -28,7 +24,7 @@ select nspname as schema, c.relname as name, case r.relreplident when 'f' then '
     from pg_index own join pg_class x on x.oid = own.indexrelid join pg_index top on top.indexrelid = pg_partition_root(x.oid)
     where own.indrelid = c.oid and top.indrelid = root and top.indisreplident), 'full') end as identity
 from part join pg_class c on c.oid = part.oid join pg_class r on r.oid = root join pg_namespace n on n.oid = c.relnamespace
-where c.relispartition and c.relkind <> 'f' and not ${hasTenant('c')} and ${hasTenant('r')}`
+where c.relispartition and c.relkind <> 'f' and not ${hasTenantIdentity('c')} and ${hasTenantIdentity('r')}`
 
 /**
  * Gives new partitions the replica identity of their table. They do not inherit it, and under a row filter their updates

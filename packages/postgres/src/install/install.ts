@@ -93,6 +93,22 @@ export async function fenceSteps(
   table: ShardedTable,
   planned?: { readonly isNullable: boolean },
 ): Promise<Step[]> {
+  const missing = await missingTriggerSql(db, keyType, table, await partsOf(db, table), planned)
+  if (missing.length === 0) return []
+  return [{ title: `fence ${formatTable(table)}`, sql: `${missing.join(';\n')};`, locks: quoteTable(table) }]
+}
+
+/** The statements that fence a table without any trigger and without partitions. */
+export const allTriggerSql = (db: Database, keyType: KeyType, table: ShardedTable): Promise<string[]> =>
+  missingTriggerSql(db, keyType, table, [])
+
+async function missingTriggerSql(
+  db: Database,
+  keyType: KeyType,
+  table: ShardedTable,
+  parts: Awaited<ReturnType<typeof partsOf>>,
+  planned?: { readonly isNullable: boolean },
+): Promise<string[]> {
   const isNullable =
     planned?.isNullable ??
     (await value<boolean>(
@@ -101,7 +117,6 @@ export async function fenceSteps(
       [quoteTable(table), table.column],
     ))
   const triggers = { ...rowTriggerSql(keyType, table, isNullable), ...guardTriggerSql(table) }
-  const parts = await partsOf(db, table)
   const present = parts[0]?.triggers ?? []
   // The column has become nullable since.
   const lacksGlobal = isNullable === true && !parts[0]?.admitsGlobal
@@ -110,7 +125,7 @@ export async function fenceSteps(
   const outdated = [...ROW_TRIGGERS, ...GUARD_TRIGGERS].filter(
     (name) => (lacksGlobal || isOld) && present.includes(name),
   )
-  const missing = [
+  return [
     ...outdated.map((name) => `drop trigger ${name} on ${quoteTable(table)}`),
     ...[...ROW_TRIGGERS, ...GUARD_TRIGGERS]
       .filter((name) => !present.includes(name) || outdated.some((each) => each === name))
@@ -121,8 +136,6 @@ export async function fenceSteps(
       truncateTriggerSql,
     ),
   ]
-  if (missing.length === 0) return []
-  return [{ title: `fence ${formatTable(table)}`, sql: `${missing.join(';\n')};`, locks: quoteTable(table) }]
 }
 
 /** The table, and then its partitions at all levels. */

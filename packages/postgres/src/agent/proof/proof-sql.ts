@@ -1,3 +1,5 @@
+import { CHANGES_SQL } from '../../assumptions/changes-sql.ts'
+
 /** What shows that a stream has a hole, or that a database went back in time. It can be applied again. */
 export const PROOF_SQL = `
 -- A row for each start of the server: see Boot in state.ts. The one without an id is the time before the first.
@@ -31,7 +33,7 @@ end $$;
 create or replace trigger after_hole before update on meridian.mark
   for each row when (new.shard = '' and (new.n <> old.n + 1 or new.prior_boot <> old.boot)) execute function meridian.after_hole();
 alter table meridian.mark enable replica trigger after_hole;
-`
+${CHANGES_SQL}`
 
 /** Stands for this start of the server. A dump that is loaded into a running server changes it too. */
 export const BOOT_ID_SQL = `(extract(epoch from pg_postmaster_start_time()) || ' ' || 'meridian.boot'::regclass::oid)`

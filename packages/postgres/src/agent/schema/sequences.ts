@@ -38,7 +38,8 @@ export async function interleave(db: Database, offset: number, old: readonly num
     // An application may use all values up to the next one. With an odd width, the offsets differ modulo the step too.
     const width = BigInt(step) === SEQUENCE_STEP || BigInt(step) < 0n ? 1n : BigInt(step) | 1n
     const round = width * SEQUENCE_STEP
-    await db.query(`alter sequence ${name} increment by ${round} no cycle;
+    await db.query(`delete from meridian.course where sequence = ${quoteText(name)}::regclass;
+      alter sequence ${name} increment by ${round} no cycle;
       select setval(${quoteText(name)}, (last_value / ${round} + 1) * ${round} + ${width * BigInt(offset)}) from ${name}`)
   }
 }

@@ -1,0 +1,116 @@
+import { silentLogger, systemClock as clock } from '@meridian/loop'
+import { waitFor } from '@meridian/testkit'
+import { nodeId } from '@meridian/topology'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { COMMANDS, SCHEMA, TABLES } from '../../test/commands-by-hand.ts'
+import { Connections } from '../agent/connections.ts'
+import { publish } from '../agent/steps/publications.ts'
+import { rows, value } from '../connection.ts'
+import { DROP_DDL_GUARD, ddlGuardStep } from '../install/ddl-guard.ts'
+import { installSteps } from '../install/install.ts'
+import { findPostgres } from '../local/programs.ts'
+import { tablesFile } from '../tables-file.ts'
+import { startPostgres } from '../testing/index.ts'
+import type { PostgresServer } from '../testing/index.ts'
+import { SequenceWatch } from './sequences.ts'
+import { AssumptionWatch } from './watch.ts'
+
+const { signal } = new AbortController()
+const TRIGGERS = `select tgrelid::text, tgname, tgenabled, tgfoid::text from pg_trigger join pg_proc p on p.oid = tgfoid
+  where pronamespace = 'meridian'::regnamespace and not exists (select from pg_class where oid = tgrelid and relname = 'events2' and not relispartition)
+  order by 1, 2`
+const WRITES = `update orders set cents = 6; delete from events where id = 1; update events set body = 'x'`
+
+/** One database with a slot, and a publication with row filters. Each trial has new tables. */
+async function startTrials(server: PostgresServer) {
+  const database = await server.createDatabase('shop')
+  const [db, admin, owner] = [
+    await database.connect(),
+    await database.connect('postgres'),
+    await database.session('meridian'),
+  ]
+  const hand = await database.session('postgres')
+  await admin.query('set allow_in_place_tablespaces = on')
+  await admin.query(`create tablespace other location ''`)
+  await admin.query('create access method heap2 type table handler heap_tableam_handler')
+  await admin.query(`select pg_create_logical_replication_slot('meridian_000000000000_000000000000', 'pgoutput')`)
+  const session = { forSteps: new Connections(() => database.connect()) }
+  const isInDoubt = async () => (await value(db, `select meridian.look_for_changes() ? 'doubt'`)) === true
+
+  let trials = 0
+  return async (sql: string, hasGuard: boolean) => {
+    await admin.query(`${DROP_DDL_GUARD} drop publication if exists meridian_all; drop schema if exists public, other cascade;
+      create schema public authorization meridian; create schema other authorization meridian`)
+    await owner.query(SCHEMA)
+    // The first step makes the schema `meridian`, which stays.
+    const steps = await installSteps(db, tablesFile.parse(TABLES), { keyType: 'bigint', adopt: true })
+    await db.query(
+      steps
+        .slice(trials++ === 0 ? 0 : 1)
+        .map((step) => step.sql)
+        .join('\n'),
+    )
+    await admin.query(hasGuard ? ddlGuardStep('shop').sql : DROP_DDL_GUARD)
+    await db.query(`delete from meridian.seen; delete from meridian.stamp; delete from meridian.filter;
+      insert into meridian.filter values ('meridian_all', 'eu', '[{"start": "", "end": ""}]', '[]', 1)`)
+    await publish(db, 'meridian_all', [{ start: '', end: '' }] as never)
+    const mended: object[] = []
+    const log = { ...silentLogger, warn: (fields: object) => void mended.push(fields) }
+    const peers = new Map([[nodeId('eu'), { address: database.address(), state: undefined }]])
+    const watches = [new AssumptionWatch({ session, clock, log }), new SequenceWatch({ session, peers, clock, log })]
+    const look = async () => {
+      for (const watch of watches) await watch.look(signal)
+      return watches.flatMap(({ notes }) => notes)
+    }
+    expect([await look(), await isInDoubt(), await isInDoubt(), mended]).toEqual([[], false, false, []])
+    const triggers = await rows(db, TRIGGERS)
+
+    const error = await hand.query(sql).then(
+      () => undefined,
+      (thrown: unknown) => thrown as Error & { code: string },
+    )
+    expect(error?.code ?? '', error?.message).not.toBe('42601')
+    const isCompared = await isInDoubt()
+    const notes = await waitFor('no index is being built', async () => {
+      const found = await look()
+      return !found.some((note) => note.includes('builds')) && found
+    })
+    const effects = [error && 'refused', mended.length > 0 && 'mended', notes.length > 0 && 'reported']
+    const outcome = [...effects, isCompared && 'compared'].filter(Boolean).join(' ') || 'harmless'
+    if (notes.length === 0) {
+      await owner.query(WRITES)
+      const next = await value<string>(db, `select nextval('public.orders_id_seq')`)
+      expect([Number(next) % 16, Number(next) > 33]).toEqual([1, true])
+      const left = new Set((await rows(db, TRIGGERS)).map(({ tgrelid }) => tgrelid))
+      expect(await rows(db, TRIGGERS)).toEqual(triggers.filter(({ tgrelid }) => left.has(tgrelid)))
+      expect(await value(db, 'select count(*)::int from pg_publication_rel where prqual is not null')).toBeGreaterThan(
+        1,
+      )
+      // The mend is the last change, so a comparison can end the doubt.
+      await isInDoubt()
+      expect(await isInDoubt()).toBe(false)
+    }
+    return { outcome, details: [error?.message, ...notes, JSON.stringify(mended)].join('\n') }
+  }
+}
+
+describe.each(findPostgres())('commands by hand on PostgreSQL $major', (programs) => {
+  let server: PostgresServer
+  let attempt: Awaited<ReturnType<typeof startTrials>>
+  beforeAll(async () => {
+    server = await startPostgres({ programs, settings: { autovacuum: 'off' } })
+    attempt = await startTrials(server)
+  })
+  afterAll(() => server[Symbol.asyncDispose]())
+
+  const cases = COMMANDS.flatMap(([guarded, unguarded, ...commands]) =>
+    commands.flatMap((command) => {
+      const [least, sql] = typeof command === 'string' ? [0, command] : command
+      return programs.major < least ? [] : [[sql, guarded, unguarded] as const]
+    }),
+  )
+  it.each(cases)('%s: %s with the guard, and %s without', async (sql, guarded, unguarded) => {
+    const [one, other] = [await attempt(sql, true), await attempt(sql, false)]
+    expect([one.outcome, other.outcome], `${one.details}\n${other.details}`).toEqual([guarded, unguarded])
+  })
+})

@@ -1,0 +1,49 @@
+import { MeridianError } from '@meridian/topology'
+import { briefly } from '../agent/schema/locks.ts'
+import { readRelations } from '../check/catalog.ts'
+import { identityFindings } from '../check/identity-findings.ts'
+import { readPublications } from '../check/publications.ts'
+import { findCopied, findSharded } from '../check/table-findings.ts'
+import { value } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { NO_TENANT } from '../keys.ts'
+import { quoteTable } from '../quoting.ts'
+import type { ShardedTable } from '../tables-file.ts'
+
+/** With `REPLICA IDENTITY FULL`, a column list or a generated column would make updates fail too. */
+const TAKES_FULL = `select not exists (select from pg_publication_rel where prrelid = $1::regclass and prattrs is not null)
+  and not exists (select from pg_attribute where attrelid = $1::regclass and attgenerated <> '' and not attisdropped)`
+
+const isBuild = (sql: string): boolean => !sql.startsWith('alter table')
+
+/**
+ * Gives a table the replica identity that `check` asks for. If that needs an index, the whole row stands in until it is built.
+ *
+ * @returns the statements that build it and put it to use: see {@link buildIdentity}
+ * @throws MeridianError CONFIG_INVALID if a person has to choose
+ */
+export function mendIdentity(db: Database, table: ShardedTable): Promise<readonly string[]> {
+  return briefly(db, [table], async () => {
+    const relations = await readRelations(db, [table])
+    const found = table.column === NO_TENANT ? findCopied(relations, table) : findSharded(relations, table)
+    if ('severity' in found) throw new MeridianError('CONFIG_INVALID', found.message)
+    const findings = await identityFindings(db, found, await readPublications(db, found), true)
+    const refusals = findings.filter(({ severity }) => severity === 'refused')
+    const open = refusals.find(({ fix }) => fix.length === 0)
+    if (open !== undefined) throw new MeridianError('CONFIG_INVALID', open.message)
+    const fix = refusals.flatMap((each) => each.fix)
+    if (!fix.some(isBuild)) return db.query(fix.join(';')).then(() => [])
+    if (await value(db, TAKES_FULL, [quoteTable(table)]))
+      await db.query(`alter table ${quoteTable(table)} replica identity full`)
+    return fix
+  })
+}
+
+/** It takes as long as the table is large, and stops no write. @param statements those that are done are taken out */
+export async function buildIdentity(db: Database, table: ShardedTable, statements: string[]): Promise<void> {
+  for (let sql = statements[0]; sql !== undefined; sql = statements[0]) {
+    const next = sql
+    await (isBuild(next) ? db.query(next) : briefly(db, [table], () => db.query(next)))
+    statements.shift()
+  }
+}

@@ -1,0 +1,22 @@
+import type { Filter } from '../agent/state.ts'
+import { lockPublications, publish } from '../agent/steps/publications.ts'
+import { rows, transaction } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { PUBLISHES_WRONGLY } from './assumptions.ts'
+import { ALL_ROWS } from '../agent/names.ts'
+
+/** Others than these serve one first copy, which is compared anyway. */
+const CHANGED = `select name, keys from meridian.stamp join pg_publication on pubname = name left join meridian.filter using (name)
+  where (keys is not null or name = '${ALL_ROWS}') and (own <> meridian.stamp_of(name) or ${PUBLISHES_WRONGLY})`
+
+/** Gives the publications that somebody else has changed their tables, filters and options back. @returns their names */
+export async function mendPublications(db: Database): Promise<string[]> {
+  if ((await rows(db, CHANGED)).length === 0) return []
+  const mend = async (): Promise<string[]> => {
+    await lockPublications(db)
+    const changed = await rows<{ name: string; keys: Filter['keys'] | null }>(db, CHANGED)
+    for (const { name, keys } of changed) await publish(db, name, keys ?? undefined)
+    return changed.map(({ name }) => name)
+  }
+  return transaction(db, mend, { lock_timeout: '3s' })
+}

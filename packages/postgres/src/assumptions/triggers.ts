@@ -1,0 +1,120 @@
+import { agentSql } from '../agent/agent-sql.ts'
+import { briefly } from '../agent/schema/locks.ts'
+import { childTriggerSql } from '../children/child-sql.ts'
+import { withInstalledVia } from '../children/find-children.ts'
+import { isSame, WITH_PARTITIONS } from '../check/catalog.ts'
+import { rows } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { allTriggerSql } from '../install/install.ts'
+import { findInstallation } from '../install/installation.ts'
+import type { Installation } from '../install/installation.ts'
+import { quoteName, quoteTable } from '../quoting.ts'
+import { copiedTables } from '../tables-file.ts'
+import type { ShardedTable } from '../tables-file.ts'
+import { IS_OUR_TRIGGER } from './assumptions.ts'
+
+// What is wanted is read from the statements that install it, so there is no second list.
+
+interface Trigger {
+  /** Quoted. */
+  readonly table: string
+  readonly isOnRoot: boolean
+  readonly name: string
+  /** `tgenabled` */
+  readonly mode: string
+  /** Null unless it is in the schema `meridian`. */
+  readonly action: string | null
+}
+
+const TRIGGERS = `select tgrelid::regclass::text as table, (select not relispartition from pg_class where oid = tgrelid) as "isOnRoot",
+  tgname as name, tgenabled as mode, (select proname from pg_proc where oid = tgfoid and ${IS_OUR_TRIGGER}) as action from pg_trigger`
+
+const ENABLE: Readonly<Partial<Record<string, string>>> = { O: 'enable', R: 'enable replica', A: 'enable always' }
+
+/** The triggers that this SQL enables in a special way. */
+const modesIn = (sql: string): Map<string, string> =>
+  new Map(
+    [...sql.matchAll(/enable (replica|always) trigger "?(\w+)/g)].map(([, mode, name = '']) => [
+      name,
+      mode === 'replica' ? 'R' : 'A',
+    ]),
+  )
+
+function modeRepairs(present: readonly Trigger[], modes: ReadonlyMap<string, string>): string[] {
+  return present.flatMap(({ table, name, mode, action }) => {
+    const wanted = modes.get(name) ?? (mode === 'D' ? 'O' : mode)
+    return action === null || mode === wanted ? [] : `alter table ${table} ${ENABLE[wanted]} trigger ${quoteName(name)}`
+  })
+}
+
+async function repairsOf(
+  db: Database,
+  installation: Installation,
+  table: ShardedTable,
+  mayCreate: boolean,
+): Promise<string[]> {
+  const statements = [
+    ...(await allTriggerSql(db, installation.keyType, table)),
+    ...(table.via === undefined ? [] : Object.values(childTriggerSql(table))),
+  ]
+  const wanted = statements.flatMap((sql) => {
+    const name = /^create (?:or replace )?(?:constraint )?trigger "?(\w+)/.exec(sql)?.[1]
+    const action = [...sql.matchAll(/execute function meridian\.(\w+)/g)].at(-1)?.[1]
+    return name === undefined ? [] : { name, action, sql }
+  })
+  const present = await rows<Trigger>(db, `${TRIGGERS} where tgrelid in ${WITH_PARTITIONS}`, [table.schema, table.name])
+  const own = present.filter(({ isOnRoot }) => isOnRoot)
+  const missing = wanted.filter(
+    ({ name, action }) => mayCreate && !own.some((each) => each.name === name && each.action === action),
+  )
+  const isRenamed = ({ name, action }: Trigger): boolean =>
+    !wanted.some((each) => each.name === name) && missing.some((each) => each.action === action)
+  const replaced = own.filter((trigger) => isRenamed(trigger) || missing.some(({ name }) => name === trigger.name))
+  const modes = new Map([...wanted.map(({ name }) => [name, 'O'] as const), ...modesIn(statements.join('\n'))])
+  return [
+    ...modeRepairs(present, modes),
+    ...replaced.map(({ name }) => `drop trigger ${quoteName(name)} on ${quoteTable(table)}`),
+    ...missing.map(({ sql }) => sql),
+  ]
+}
+
+/** Undefined while `uninstall` removes the triggers. */
+export async function fencedTables(db: Database): Promise<[Installation, ShardedTable[]] | undefined> {
+  const installation = await findInstallation(db)
+  if (installation?.complete !== true) return undefined
+  const tables = await withInstalledVia(db, installation.tables)
+  return [installation, copiedTables({ ...installation, tables })]
+}
+
+/**
+ * Gives a table our triggers as `install` makes them.
+ *
+ * @param mayCreate false only switches on those that it has
+ * @returns whether something was wrong
+ */
+export async function mendTriggers(
+  db: Database,
+  installation: Installation,
+  table: ShardedTable,
+  mayCreate: boolean,
+): Promise<boolean> {
+  if ((await repairsOf(db, installation, table, mayCreate)).length === 0) return false
+  await briefly(db, [table], async () => {
+    // A migration may have come before the lock.
+    const [now, tables] = (await fencedTables(db)) ?? []
+    const same = tables?.find((each) => isSame(each, table))
+    if (now && same) await db.query((await repairsOf(db, now, same, mayCreate)).join(';\n'))
+  })
+  return true
+}
+
+const OWN_MODES = modesIn(agentSql('bigint'))
+
+/** Switches on the triggers of the tables in the schema `meridian`. @returns whether something was wrong */
+export async function mendOwnTriggers(db: Database): Promise<boolean> {
+  const own = `${TRIGGERS} where tgrelid = any(array(select objid from pg_depend
+    where refclassid = 'pg_namespace'::regclass and refobjid = 'meridian'::regnamespace and classid = 'pg_class'::regclass))`
+  const repairs = modeRepairs(await rows<Trigger>(db, own), OWN_MODES)
+  for (const sql of repairs) await briefly(db, [], () => db.query(sql))
+  return repairs.length > 0
+}
