@@ -7,6 +7,10 @@ export { tablesFileText } from '../inspect/file-text.ts'
 /** @internal */
 export { inspect, proposeTenants } from '../inspect/inspect.ts'
 /** @internal */
+export { reviewsIn } from '../inspect/reviews.ts'
+/** @internal */
+export type { Review } from '../inspect/reviews.ts'
+/** @internal */
 export { adoptDatabases } from './adopt.ts'
 /** @internal */
 export { applyTraits, createDatabase, readTraits } from './database.ts'

@@ -204,11 +204,11 @@ function nullableFindings(table: Copied): Finding[] {
     .flatMap(({ foreignKeys }) => foreignKeys)
     .find(({ nulled }) => nulled.includes(tenant.name))
   const message =
-    `${tenant.name} may be NULL. Such rows are global: every region has them, only the home writes them, and they cannot get a tenant later. ` +
-    'If rows must gain or lose their tenant, list the table as global.'
+    `${tenant.name} may be NULL. Such rows are global: every region has them, and only the home writes them. ` +
+    'A row can gain or lose its tenant only while the home owns that tenant. If that must work everywhere, list the table as global.'
   const found = (more: string): Finding => warning('tenant-nullable', formatTable(table), message + more)
   if (key === undefined) return [found('')]
-  const action = 'sets it to NULL, so the fence refuses that action.'
+  const action = 'sets it to NULL, so the fence refuses that action away from the home.'
   return [inGeneral(found(` ${key.name} ${action}`), `${message} A foreign key ${action}`, key.name)]
 }
 

@@ -79,8 +79,9 @@ function addAdoptCommands(postgres: Command): void {
     .option('--admin <role>', "who creates roles and databases, and grants rights; default: the URL's role")
     .option('--admin-password-file <file>', 'its password on all servers; default: PGPASSWORD')
     .option(...NO_STREAMS)
-    .option('--yes', 'do not ask')
+    .option('--yes', 'do not ask, not even about the tables that are marked REVIEW')
     .option('--dry-run', 'only show the plan')
+    .option('--all', 'print every step, statement and finding, also if that takes more than a screen')
     .addOption(lockTimeout())
     .addOption(duration('--agent-timeout <duration>', 'how long it waits for the agents', '60s'))
     .action(async (named: string[], options: AdoptOptions, self: Command) =>
