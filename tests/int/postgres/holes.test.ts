@@ -49,6 +49,67 @@ describe('a copy that differs', () => {
     await regions.command('range transfer shop/ --to eu')
   })
 
+  it('after a rewrite by hand cannot take over, while VACUUM FULL changes nothing', async () => {
+    // No comparison comes unasked, unless a copy is in doubt.
+    await using regions = await startNotes(servers.slice(0, 2), { agent: () => ({ limits: { idleMs: 1e6 } }) })
+    const { us, eu } = regions
+    const copy = `select version, document #>> '{unproven,difference}' as difference from meridian.copy`
+    await regions.until('the steady stream has the copy', () => us.agent.status().streams === 1)
+    const before = await eu.sql(copy)
+    for (const site of [us, eu]) await site.sql('vacuum full notes')
+    await regions.write(us, 2)
+    expect(await eu.sql(copy)).toEqual(before)
+
+    await us.sql(`alter table notes alter body type text using 'rewritten'`)
+    await regions.write(us, 3)
+    expect(await eu.sql(copy)).toMatchObject([{ difference: expect.stringContaining('the table notes') }])
+    await regions.noted(eu, /the table notes has other values/)
+    expect(eu.positions()).toMatchObject([{ installing: true }])
+  })
+
+  it('never comes of triggers that were switched off, of setval, or of a table that nobody has listed', async () => {
+    const schema = `create table notes (tenant bigint, id serial, body text, primary key (tenant, id));
+      alter sequence notes_id_seq increment 16`
+    await using regions = await startNotes(servers.slice(0, 2), { schema })
+    const { us, eu } = regions
+    await regions.noted(eu, /the sequence notes_id_seq has the same offset as in the database of us/)
+    await eu.sql(`select setval('notes_id_seq', 2)`)
+    const offsets = 'select from meridian.course where remainder = 2'
+    await regions.until('the offset is accepted', async () => (await eu.sql(offsets))[0])
+    await regions.until('the other has seen it', () => us.agent.status().notes.length === 0)
+    // The next value of eu, drawn before any agent can act.
+    expect(await us.sql(`select setval('notes_id_seq', 2)::int, nextval('notes_id_seq')::int`)).toMatchObject([
+      { nextval: 18 },
+    ])
+    const next = async (site: typeof us) =>
+      Number((await site.sql(`select meridian.next_of('notes_id_seq') as n`))[0]?.['n'])
+    await regions.until('both have gone on', async () => (await next(us)) % 16 === 1 && (await next(eu)) > 18)
+    expect([await next(us), await next(eu)]).toEqual([65, 66])
+
+    await us.sql('create table forgotten (tenant bigint)')
+    expect(await regions.command('range transfer shop/ --to eu').catch(String)).toMatch(
+      /would stay behind in forgotten, .*meridian postgres install/,
+    )
+
+    regions.cutOff('us', true)
+    await us.sql(`update notes set body = 'lost'`)
+    await regions.failOver('us')
+    await regions.until('the write', () => eu.sql(`update notes set body = 'acknowledged'`))
+    // This load keeps the agent from the triggers.
+    const load = await eu.database.session('meridian')
+    await load.query('alter table notes disable trigger user; commit; begin; lock table notes in row exclusive mode')
+    regions.cutOff('us', false)
+    await regions.noted(eu, /meridian: the table notes has lost the triggers/)
+    await load.query('alter table notes enable trigger user; commit')
+    expect(await regions.lost()).toMatchObject([{ document: { changes: [{ new: { body: 'lost' } }] } }])
+    await regions.settled()
+    const [{ lsn }] = await us.sql('select pg_current_wal_lsn() as lsn')
+    const passed =
+      'select from pg_stat_subscription where latest_end_lsn >= $1 and subname in (select name from meridian.stream)'
+    await regions.until('the stream has passed the lost write', async () => (await eu.sql(passed, [lsn]))[0])
+    expect(await eu.sql('select body from notes')).toEqual([{ body: 'acknowledged' }])
+  })
+
   it('because it is ahead of the new owner is saved, until the old owner has the exact list', async () => {
     await using regions = await startNotes(servers)
     const [us, eu, ap] = regions.sites

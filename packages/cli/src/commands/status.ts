@@ -47,7 +47,7 @@ async function status(context: CommandContext, watch: boolean): Promise<void> {
       problemsOf(asked),
     ])
     const textsOf = (...kinds: string[]) => problems?.flatMap(({ kind, text }) => (kinds.includes(kind) ? text : []))
-    const [halts, tables] = [textsOf('rollout-halted'), textsOf('table-unlisted', 'home-copy-missing')]
+    const [halts, tables] = [textsOf('rollout-halted'), textsOf('table-unlisted', 'table-changed', 'home-copy-missing')]
     world = { regions, operations, backups, halts, tables }
     const [wallMs, { layout }] = [context.now().getTime(), terminal]
     const lines = [summaryLine(world, wallMs, layout), '', ...statusLines(world, wallMs, layout)]

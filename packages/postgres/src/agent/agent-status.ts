@@ -61,6 +61,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     ...run.applyLoad.notes,
     ...run.sweeper.notes,
     ...run.newTenants.notes,
+    ...run.breaches,
     run.schema.note !== undefined && `the schema changes: it ${run.schema.note}`,
     run.migration.note !== undefined && run.migration.note,
     slotBytes > limits.slotBytesMax / 2 &&

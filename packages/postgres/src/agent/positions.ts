@@ -23,7 +23,7 @@ import {
   steadyFrom,
 } from './state-queries.ts'
 import { UNFENCED } from './state.ts'
-import type { DatabaseState, FilledCopy, Position } from './state.ts'
+import type { DatabaseState, FilledCopy, Mark, Position } from './state.ts'
 import { upgradeObstacle } from './upgrade/old-streams.ts'
 
 const IN_SYNC_MS = 1_000
@@ -155,35 +155,44 @@ function copying({ local, copiedBytes }: Reported, duty: Duty, position: ShardPo
   }
 }
 
+/** Undefined if the owner's tables are as those here. @param other an obstacle that is known already */
+function otherColumns(
+  { columns }: DatabaseState,
+  mark: Mark | undefined,
+  other: string | undefined,
+): string | undefined {
+  if (mark === undefined) return undefined
+  if (mark.columns === UNFENCED || columns === UNFENCED)
+    return (
+      other ??
+      'a table was dropped or has a new partition or a changed trigger, here or at the owner. Run `meridian postgres install` in every region'
+    )
+  if (mark.columns === columns) return undefined
+  const text = 'the tables have other columns than at the owner. Make the same change in every region'
+  return other === undefined ? text : `${text}. Also, ${other}`
+}
+
 function following(reported: Reported, copy: FilledCopy, position: ShardPosition): ShardPosition {
   const { local, self, limits, peers } = reported
   const at = positionOf(local, copy)
   const behindMs = Math.max(0, local.nowMs - at.wallMs)
-  if (isDoubted(local, copy))
-    return { ...position, installing: true, obstacle: copy.unproven?.difference ?? position.obstacle }
+  if (isDoubted(local, copy)) {
+    // No comparison ends a doubt while the tables differ.
+    const cause = copy.unproven?.since !== undefined && !copy.unproven.lasts && hasStream(copy)
+    const first = cause ? otherColumns(local, markOf(local, copy.stream), position.obstacle) : undefined
+    return { ...position, installing: true, obstacle: first ?? copy.unproven?.difference ?? position.obstacle }
+  }
   // The owner tells why this stream stands still. A transfer to this copy is the remedy.
   if (hasStream(copy) && isAheadOf(local, copy, peers.get(copy.source)))
     return { ...position, behindMs, obstacle: undefined }
   const stream = hasStream(copy) ? copy.stream : at.barrier && steadyFrom(local, at.node)?.name
   const mark = markOf(local, stream)
   if (stream === undefined || mark === undefined) return { ...position, behindMs }
-  const isUnfenced = mark.columns === UNFENCED || local.columns === UNFENCED
-  if (isUnfenced || mark.columns !== local.columns) {
-    const obstacle = isUnfenced
-      ? 'a table was dropped or has a new partition or a changed trigger, here or at the owner. Run `meridian postgres install` in every region'
-      : 'the tables have other columns than at the owner. Make the same change in every region'
+  const obstacle = otherColumns(local, mark, position.obstacle)
+  if (obstacle !== undefined) {
     // So a transfer that is frozen already does not commit.
     const lastIndex = position.lastIndex - (at.barrier === undefined ? 0n : 1n)
-    return {
-      ...position,
-      behindMs,
-      obstacle:
-        position.obstacle === undefined || isUnfenced
-          ? (position.obstacle ?? obstacle)
-          : `${obstacle}. Also, ${position.obstacle}`,
-      lastIndex,
-      commitIndex: lastIndex,
-    }
+    return { ...position, behindMs, obstacle, lastIndex, commitIndex: lastIndex }
   }
   return {
     ...position,

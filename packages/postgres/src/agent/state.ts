@@ -87,8 +87,11 @@ interface Filled extends Held {
   readonly history: History
   /** See {@link DatabaseState}. While it has a stream, that of the stream counts. */
   readonly tables: string
-  /** Set if the rows are to be compared with the owner's. `difference` is what the last comparison has found, for people. */
-  readonly unproven?: { readonly difference?: string } | undefined
+  /**
+   * Set if the rows are to be compared with the owner's. `difference` is what the last comparison has found, for people.
+   * With `since`, it is a doubt instead: a change by hand, noticed at that version. No comparison ends one that `lasts`.
+   */
+  readonly unproven?: { readonly difference?: string; readonly since?: number; readonly lasts?: true } | undefined
 }
 
 /**

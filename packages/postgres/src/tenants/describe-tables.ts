@@ -17,7 +17,7 @@ const WITH_GLOBAL_ROWS = `
     and exists (select from pg_trigger where tgrelid = c.oid and tgfoid = 'meridian.at_global_commit'::regproc) order by 1, 2`
 
 /** The tables with global rows, and those of no kind. */
-export async function describeTables(db: Database): Promise<Omit<DescribeTablesResponse, 'keyspace'>> {
+export async function describeTables(db: Database): Promise<Pick<DescribeTablesResponse, 'tables' | 'unlisted'>> {
   const found = await rows<QualifiedName & { isGlobal: boolean }>(db, WITH_GLOBAL_ROWS)
   const named = (wanted: boolean): string[] => found.filter(({ isGlobal }) => isGlobal === wanted).map(formatTable)
   return {

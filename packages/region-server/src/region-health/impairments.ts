@@ -40,6 +40,7 @@ export const IMPAIRMENTS = {
   'takeovers-paused': ['warning', runbook('takeoverspaused')],
   'rollout-halted': ['warning', runbook('rollouthalted')],
   'table-unlisted': ['warning', 'postgres/tables.md#kinds'],
+  'table-changed': ['warning', 'postgres/tables.md#what-the-agent-watches'],
   'home-copy-missing': ['warning', 'postgres/global-tables.md#the-home'],
   'versions-differ': ['notice', runbook('versionsdiffer')],
   'ranges-frozen': ['notice', 'operating/failover.md#planned-switchover'],

@@ -1,4 +1,5 @@
 import { MeridianError } from '@meridian/topology'
+import { ACCEPT_CHANGES } from '../../assumptions/changes-sql.ts'
 import { isSame, readRelations } from '../../check/catalog.ts'
 import { identityFindings } from '../../check/identity-findings.ts'
 import { findCopied, findSharded } from '../../check/table-findings.ts'
@@ -236,6 +237,6 @@ async function republish(db: Database, { untouched }: Before, installation: Inst
     return `select meridian.publish(${quoteText(name)}, ${conditions});`
   })
   await db.query(
-    `${published.join('')} select meridian.announce(pubname, meridian.stamp_of(pubname)) from ${PUBLICATIONS}`,
+    `${published.join('')} select meridian.announce(pubname, meridian.stamp_of(pubname)) from ${PUBLICATIONS}; ${ACCEPT_CHANGES}`,
   )
 }

@@ -4,6 +4,7 @@ import type { Clock, Logger } from '@meridian/loop'
 import type { ShardPosition } from '@meridian/protocol'
 import { getOrInsert, MeridianError, messageOf } from '@meridian/topology'
 import type { KeyRange, NodeId } from '@meridian/topology'
+import { whyRowsStayBehind } from '../../install/unlisted.ts'
 import { holds, within } from '../../key-sets.ts'
 import { connectUntil } from '../connections.ts'
 import { idOfStream, publicationOf } from '../names.ts'
@@ -107,6 +108,8 @@ export class Comparer {
   /** Since when copies of each stream wait for an unasked pass. */
   readonly #dueMs = new Map<string, number>()
   #restsUntilMs = -Infinity
+  /** The end of the shorter rest that holds for copies in doubt. */
+  #urgentFromMs = -Infinity
 
   constructor(options: ComparerOptions) {
     this.#options = options
@@ -209,11 +212,14 @@ export class Comparer {
 
     // A person may have mended rows that differed, so they stay unproven.
     const isAnew = mark.compared !== source
-    const due = copiesOn(local, stream.name).filter(({ unproven }) => isAnew || unproven !== undefined)
+    const due = copiesOn(local, stream.name).filter(({ unproven }) => isAnew || (unproven && !unproven.lasts))
     if (due.length === 0 && !isAnew) return void this.#dueMs.delete(stream.name)
     // A stream that was sound and has broken off is the likeliest to have a hole.
     const waitMs = isAnew && (mark.compared || due.length === 0) ? 0 : idleMs
-    const atMs = Math.max(getOrInsert(this.#dueMs, stream.name, () => nowMs) + waitMs, this.#restsUntilMs)
+    const restedMs = Math.max(getOrInsert(this.#dueMs, stream.name, () => nowMs) + waitMs, this.#restsUntilMs)
+    // A copy in doubt cannot take over, so it does not wait for the rest to end.
+    const isUrgent = due.some(({ unproven }) => unproven?.since !== undefined && !unproven.lasts)
+    const atMs = isUrgent ? Math.min(restedMs, this.#urgentFromMs) : restedMs
     if (nowMs >= atMs && this.#passes.size === 0 && local.schema.level % 2 === 0 && mark.level === local.schema.level)
       begin(due)
   }
@@ -249,7 +255,10 @@ export class Comparer {
     this.#passes.delete(pass)
     if (questions.length > 0) return
     this.#dueMs.delete(stream.name)
-    if (copies.length > 0) this.#restsUntilMs = clock.nowMs() + REST_FACTOR * (clock.nowMs() - begunMs)
+    if (copies.length === 0) return
+    const tookMs = clock.nowMs() - begunMs
+    this.#restsUntilMs = clock.nowMs() + REST_FACTOR * tookMs
+    this.#urgentFromMs = clock.nowMs() + tookMs
   }
 
   /** Stores what it finds. A copy that has stopped following meanwhile gets no answer. */
@@ -271,6 +280,8 @@ export class Comparer {
       if (partsNow(session.state, copy) === undefined) answers.delete(copy)
       return answers.has(copy)
     }
+    const unlisted = questions.length > 0 ? await whyRowsStayBehind(owner) : undefined
+    if (unlisted !== undefined) return new Map(copies.map((copy) => [copy, { isShared: true, text: unlisted }]))
     const differences = await compareCopies(
       { owner, standby, stream: stream.name },
       copies,
@@ -302,7 +313,10 @@ function judged(state: DatabaseState, copy: StreamCopy, answer: Question['answer
   if (answer === undefined)
     return following(state, copy).flatMap((part) => (part.unproven ? [] : [{ ...part, unproven: {} }]))
   const unproven = answer === 'equal' || answer.isShared ? undefined : { difference: answer.text }
+  // The rows may have been read before the change that a later doubt is about.
+  const staysInDoubt = ({ unproven: doubt }: StreamCopy): boolean =>
+    doubt?.lasts === true || (doubt?.since !== undefined && doubt.since !== copy.unproven?.since)
   return (partsNow(state, copy) ?? []).flatMap((part) =>
-    isDeepStrictEqual(part.unproven, unproven) ? [] : [{ ...part, unproven }],
+    staysInDoubt(part) || isDeepStrictEqual(part.unproven, unproven) ? [] : [{ ...part, unproven }],
   )
 }

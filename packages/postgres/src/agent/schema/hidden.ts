@@ -21,12 +21,15 @@ export const republishSql = (oid: number): string => `
 do $$
 declare
   p record;
+  before text;
 begin
   for p in select pubname, prrelid::regclass as name, pg_get_expr(prqual, prrelid) as filter, ${columnListSql('prrelid')} as list
       from pg_publication_rel join pg_publication on pg_publication.oid = prpubid
       where prrelid = ${oid} and pubname ~ '^meridian_([0-9a-f]{12}|all)$' loop
+    before := meridian.stamp_of(p.pubname);
     execute format('alter publication %1$I drop table only %2$s; alter publication %1$I add table only %2$s %3$s %4$s',
       p.pubname, p.name, p.list, 'where (' || p.filter || ')');
+    update meridian.stamp set own = meridian.stamp_of(name) where name = p.pubname and own = before;
   end loop;
 end $$`
 

@@ -1,4 +1,5 @@
 import { codeOf, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
+import { ACCEPT_CHANGES } from '../../assumptions/changes-sql.ts'
 import { rows, value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { truncateTriggerSql } from '../../fence/fence-sql.ts'
@@ -96,6 +97,7 @@ export async function settle(db: Database, before: Before, moment: Moment): Prom
   ]
   await db.query(sql.join(';\n'))
   await interleave(db, before.offset, before.sequences)
+  await db.query(ACCEPT_CHANGES)
 }
 
 /** Names the place in the migration. Only the message is kept: the details of an error may hold the application's rows. */

@@ -56,7 +56,7 @@ create or replace function meridian.send_mark(news jsonb) returns void language 
 declare
   sent tid;
 begin
-  insert into meridian.signal select to_jsonb(mark), news from meridian.mark where shard = '' and term = ''
+  insert into meridian.signal select to_jsonb(mark) || meridian.look_for_changes(), news from meridian.mark where shard = '' and term = ''
     and (select standing <> 'behind' from meridian.boot where ended_ms is null) returning ctid into sent;
   delete from meridian.signal where ctid = sent;
 end $$;

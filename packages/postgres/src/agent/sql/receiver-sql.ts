@@ -159,7 +159,9 @@ begin
     insert into meridian.mark select (m).*;
   end if;
   -- After a hole, the update is refused.
-  if found and has_news then perform meridian.apply_news(stream, m, new.news); end if;
+  has_news := found and has_news;
+  if new.mark ? 'doubt' then perform meridian.doubt(own, new.mark -> 'doubt'); end if;
+  if has_news then perform meridian.apply_news(stream, m, new.news); end if;
   if m.barrier is not null then perform meridian.durable(); end if;
   return null;
 end $$;

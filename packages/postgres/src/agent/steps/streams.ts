@@ -1,3 +1,4 @@
+import { ASSERT_GUARDED } from '../../assumptions/changes-sql.ts'
 import type { NodeId } from '@meridian/topology'
 import { value } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
@@ -101,6 +102,7 @@ export async function start(context: StepContext, { name, source, failover }: St
   const { db, local } = context
   await reconnect(db, name, sourceOf(context, source))
   if (subscriptionOf(local, name)?.enabled === true) return
+  await db.query(ASSERT_GUARDED)
   // This marks the slot at the owner.
   if (failover) await db.query(`alter subscription ${quoteName(name)} set (failover = true)`)
   await db.query(`alter subscription ${quoteName(name)} enable`)
