@@ -28,7 +28,10 @@ export function tablesFileText({ keyspace, tenant, column, tables }: Inspection)
   const head = comment(
     `Written by meridian postgres inspect, with the tenant ${tenant}. Read it, and change what is wrong.`,
   )
-  return [head, `keyspace: ${scalar(keyspace)}`, `column: ${scalar(column)}`, ...sections, ''].join('\n')
+  const marks = tables.some(({ doubt }) => doubt !== undefined)
+    ? [comment('adopt asks about the marked tables. Delete a mark when you have decided.')]
+    : []
+  return [head, ...marks, `keyspace: ${scalar(keyspace)}`, `column: ${scalar(column)}`, ...sections, ''].join('\n')
 }
 
 function entryOf(table: TableKind, usual: string): string {

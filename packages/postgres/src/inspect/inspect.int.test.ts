@@ -6,8 +6,10 @@ import { formatTable } from '../quoting.ts'
 import { tablesFile } from '../tables-file.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer } from '../testing/index.ts'
+import { tablesFileText } from './file-text.ts'
 import { inspect, proposeTenants } from './inspect.ts'
 import type { Inspection } from './inspect.ts'
+import { reviewsIn } from './reviews.ts'
 
 let server: PostgresServer
 let databases = 0
@@ -59,17 +61,19 @@ it('follows foreign keys to the tenants under any name, and down to children', a
     users: 'global',
     sessions: 'global',
     labels: 'global',
-    jobs: 'local',
+    jobs: 'organization_id',
     outbox: 'global',
     page_cache: 'local',
     presence: 'local',
     schema_migrations: 'shared',
   })
-  expect(found.tables.filter(({ doubt }) => doubt).map(formatTable)).toEqual([
-    'invoices',
-    'outbox',
-    'task_logs',
-    'users',
+  expect(found.tables.filter(({ doubt }) => !doubt).map(formatTable)).toEqual([
+    'organization_users',
+    'organizations',
+    'projects',
+    'schema_migrations',
+    'task_labels',
+    'tasks',
   ])
   expect(await inspect(db, 'organization_id')).toEqual(found)
   expect(await proposeTenants(db)).toMatchObject({ isClear: true, candidates: { 0: { name: 'organizations' } } })
@@ -84,6 +88,60 @@ it('follows foreign keys to the tenants under any name, and down to children', a
   expect(findings.filter(({ severity, fix }) => severity === 'refused' && fix.length === 0)).toEqual([])
   await install(db, file, { keyType: 'bigint', adopt: true })
   expect(kindsOf(await inspect(db, 'organizations'))).toEqual(kindsOf(found))
+})
+
+it('takes no rows from a tenant for the name of their table, and marks each guess that can lose or spread rows', async () => {
+  const db = await withSchema(`
+    create table tenants (id int primary key);
+    create table tasks (id int primary key, tenant_id int not null, queue text, retry_count int);
+    create table river_crossings (id int primary key, tenant_id int not null);
+    create table good_job_notes (task int not null references tasks);
+    create table data_migrations (tenant_id int not null);
+    create unlogged table drafts (task int not null references tasks);
+    create table oban_jobs (id int primary key);
+    create table active_storage_blobs (id int primary key);
+    create table active_storage_attachments (record_type text, record_id int, blob_id int references active_storage_blobs);
+    create table audits (id int primary key, tenant_id int references tenants on delete set null);
+    create table "odd # REVIEW: name" (payload jsonb);
+    create table countries (code text primary key)`)
+  const found = await inspect(db, 'tenants')
+  expect(kindsOf(found)).toMatchObject({
+    tasks: 'tenant_id',
+    river_crossings: 'tenant_id',
+    good_job_notes: 'via task',
+    data_migrations: 'tenant_id',
+  })
+  const reviews = reviewsIn(tablesFileText(found)).map(
+    ({ list, table, doubt }) => `${list} ${table}: ${doubt.split(/[,:]/)[0]}`,
+  )
+  expect(reviews).toEqual([
+    'local drafts: drafts_task_fkey points to tasks',
+    'global active_storage_attachments: record_id can name a row of a tenant',
+    'global active_storage_blobs: by its name it may hold files or records of tenants',
+    'global audits: tenant_id names a tenant',
+    'global tenants: each row describes a tenant',
+    'local oban_jobs: no standby has its rows',
+    'tables good_job_notes: looks like a queue',
+    'tables river_crossings: looks like a queue',
+    'tables tasks: looks like a queue',
+    'global "odd # REVIEW: name": its rows are copied to every region',
+  ])
+})
+
+it('knows the templates of pg_partman, with and without the right to read its settings', async () => {
+  const database = await server.createDatabase(
+    'partitioned',
+    `create schema partman; create table events (tenant_id int not null) partition by list (tenant_id);
+     create table partman.template_public_events (like events); create table pattern (like events);
+     create table partman.part_config as select unnest('{partman.template_public_events, public.pattern}'::text[]) as template_table`,
+  )
+  await (
+    await database.connect('postgres')
+  ).query(`create extension tcn schema partman; alter extension tcn add table partman.part_config;
+    update pg_extension set extname = 'pg_partman' where extname = 'tcn'`)
+  const kinds = { events: 'tenant_id', 'partman.template_public_events': 'local' }
+  expect(kindsOf(await inspect(await database.connect(), 'tenant_id'))).toEqual({ ...kinds, pattern: 'local' })
+  expect(kindsOf(await inspect(await database.connect('app'), 'tenant_id'))).toEqual({ ...kinds, pattern: 'tenant_id' })
 })
 
 it('needs no foreign keys, and says which one would make a child', async () => {

@@ -15,12 +15,18 @@ const JOBS = /(^|_)(jobs?|tasks?|outbox|queue)$/
 const JOB_COLUMN = /^(attempts?|max_attempts|retries|retried|retry_count|queue|queue_name|run_at|locked_at|locked_by)$/
 const LOGIN = /(^|_)(users?|sessions?|tokens?|keys?|identities|credentials)$/
 const USERS = /(^|_)users?$/
+const FILES_OR_RECORDS =
+  /(^|_)(attachment|blob|upload|file|document|media|image|audit|log|version|revision|histor(y|ie)|activit(y|ie)|event|comment|note|message|notification)s?(_|$)/
+const REFERENCE_DATA =
+  /^(countr(y|ies)|currenc(y|ies)|(language|locale|time_?zone|continent)s?|django_content_type|auth_permission)$/
 const TENANTS =
   /(^|_)(tenant|organi[sz]ation|org|account|company|companie|team|workspace|project|(web)?site|shop|store)s?$/
 
 export const isHistory = ({ name }: Pick<Relation, 'name'>): boolean => HISTORY.test(snakeCase(name))
 
-/** Its library keeps it, so it stays whole even if it has a tenant column. */
+/** An application may have a table of such a name for its own purposes. */
+export const hasPlainHistoryName = ({ name }: Relation): boolean => /^(data_)?migrations?$/.test(snakeCase(name))
+
 export const isOfQueueLibrary = ({ schema, name }: Relation): boolean =>
   QUEUE_SCHEMA.test(schema) || QUEUE_LIBRARY.test(snakeCase(name))
 
@@ -32,6 +38,22 @@ export const mayBeQueue = ({ name }: Relation): boolean =>
   JOBS.test(snakeCase(name)) || /(^|_)e?mails?$/.test(snakeCase(name))
 
 export const isQueueOrCache = (table: Relation): boolean => CACHE.test(snakeCase(table.name)) || isJobQueue(table)
+
+/** Such rows are mostly about other rows, often without a foreign key. */
+export const holdsFilesOrRecords = ({ name }: Relation): boolean => FILES_OR_RECORDS.test(snakeCase(name))
+
+/** Its rows are nobody's data. */
+export const isReferenceData = ({ name }: Relation): boolean => REFERENCE_DATA.test(snakeCase(name))
+
+/** The column that can refer to a row of any table, as `record_id` beside `record_type`. */
+export function polymorphicColumn({ columns }: Relation): string | undefined {
+  const names = new Set(columns.map(({ name }) => snakeCase(name)))
+  return columns.find(({ name }) => {
+    const [, stem] = /^(.+)_(?:(?:uu)?id|pk)$/.exec(snakeCase(name)) ?? []
+    const types = [`${stem}_type`, `${stem}_table`, `${stem}_class`, 'content_type_id', 'table_name']
+    return stem !== undefined && stem !== 'content_type' && types.some((each) => names.has(each))
+  })?.name
+}
 
 /** Applications read such a table before they know the tenant. */
 export const isForLogins = ({ name }: Relation): boolean => LOGIN.test(snakeCase(name))

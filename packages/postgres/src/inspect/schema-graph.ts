@@ -3,6 +3,7 @@ import type { Column, ForeignKey, Relation } from '../check/catalog.ts'
 import { transaction } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { quoteTable } from '../quoting.ts'
+import { partmanTemplates } from './partman.ts'
 
 /** A foreign key. Partitions count as their root. */
 export interface Link {
@@ -19,11 +20,13 @@ export interface SchemaGraph {
   readonly relations: readonly Relation[]
   /** Those that need a kind. */
   readonly tables: readonly Relation[]
+  /** Those of them from which pg_partman copies the properties of new partitions. */
+  readonly templates: readonly Relation[]
   /** Without those of a table to itself. */
   readonly links: readonly Link[]
 }
 
-/** It reads only the catalog. */
+/** It reads only the catalog, and the settings of pg_partman. */
 export async function readSchemaGraph(db: Database): Promise<SchemaGraph> {
   const relations = await transaction(db, () => readRelations(db), { transaction_read_only: 'on' })
   const tables = relations.filter(({ kind, root, ofExtension }) => 'rp'.includes(kind) && root === null && !ofExtension)
@@ -37,7 +40,7 @@ export async function readSchemaGraph(db: Database): Promise<SchemaGraph> {
       return [{ from, to, key, isRequired: key.columns.every((name) => columnOf(from, name)?.notNull) }]
     }),
   )
-  return { relations, tables, links }
+  return { relations, tables, templates: await partmanTemplates(db, tables), links }
 }
 
 export const columnOf = ({ columns }: Relation, name: string | undefined): Column | undefined =>

@@ -4,16 +4,18 @@ import { CHILD_TRIGGERS } from '../children/child-sql.ts'
 import type { KeyType } from '../keys.ts'
 import { formatTable } from '../quoting.ts'
 import type { QualifiedName } from '../quoting.ts'
+import { globalDoubt, localDoubt, nullDoubt } from './doubts.ts'
+import type { Place } from './doubts.ts'
 import {
+  hasPlainHistoryName,
   isForLogins,
   isHistory,
   isJobQueue,
   isOfQueueLibrary,
   isQueueOrCache,
   isUsers,
-  mayBeQueue,
 } from './known-tables.ts'
-import { columnOf, idOf, isNamedAfter, snakeCase } from './schema-graph.ts'
+import { columnOf, idOf, snakeCase } from './schema-graph.ts'
 import type { Link, SchemaGraph } from './schema-graph.ts'
 import { tenantColumns } from './tenant.ts'
 import type { Tenant } from './tenant.ts'
@@ -35,23 +37,39 @@ export interface TableKind extends QualifiedName, Kind {
 
 type Kinds = Map<Relation, Kind>
 
-/** Gives every table a kind. */
+const TEMPLATE: Kind = { kind: 'local', reason: 'a template of pg_partman, which has no rows' }
+
+/** Gives every table a kind. A name alone never takes rows from their tenant, and a guess that can lose rows or spread them has a doubt. */
 export function tableKinds(graph: SchemaGraph, tenant: Tenant): TableKind[] {
   const linksFrom = Map.groupBy(graph.links, ({ from }) => from)
   const kinds: Kinds = new Map()
   for (const table of graph.tables) {
-    const kind = ownKind(table, linksFrom.get(table) ?? [], tenant)
+    const kind = graph.templates.includes(table) ? TEMPLATE : ownKind(table, linksFrom.get(table) ?? [], tenant)
     if (kind !== undefined) kinds.set(table, kind)
   }
   addChildren(graph, tenant, kinds)
   for (const table of graph.tables) if (!kinds.has(table)) kinds.set(table, kindWithoutTenant(graph, table, kinds))
   addReferred(graph, tenant, kinds)
-  for (const { from, to, key } of graph.links) {
-    const kind = kinds.get(from)
-    if (kind === undefined || kind.kind === 'tenant' || kinds.get(to)?.kind !== 'tenant') continue
-    kinds.set(from, { ...kind, doubt: `${key.name} points to ${formatTable(to)}, whose rows move away` })
+  const ofTenants = graph.tables.filter((table) => kinds.get(table)?.kind === 'tenant')
+  for (const [table, kind] of kinds) {
+    if (kind === TEMPLATE) continue
+    const doubts = [doubtOf(kind, { table, links: linksFrom.get(table) ?? [], tenant, ofTenants, graph }), kind.doubt]
+    kinds.set(table, { ...kind, doubt: doubts.filter(Boolean).join('; ') || undefined })
   }
   return withProblems(graph, tenant, kinds)
+}
+
+function doubtOf({ kind }: Kind, place: Place): string | undefined {
+  const { table } = place
+  if (kind === 'local') return localDoubt(place)
+  if (kind === 'global') return globalDoubt(place)
+  if (kind === 'shared')
+    return hasPlainHistoryName(table)
+      ? 'its rows are not streamed: make it global unless only a migration tool writes it'
+      : undefined
+  return isOfQueueLibrary(table) || isJobQueue(table)
+    ? 'looks like a queue: each region then needs workers that take only the jobs of its own tenants. As a local table, its rows would not move'
+    : undefined
 }
 
 /** Copied rows must find what they refer to in every region. */
@@ -69,10 +87,7 @@ function addReferred({ links }: SchemaGraph, { home }: Tenant, kinds: Kinds): vo
 /** What a table's name, its columns and its own foreign keys say. */
 function ownKind(table: Relation, links: readonly Link[], tenant: Tenant): Kind | undefined {
   if (table === tenant.home?.table) return tenantsKind(table, tenant.home.key)
-  if (isHistory(table) && links.length === 0) return { kind: 'shared', reason: 'the history of a migration tool' }
-  if (isOfQueueLibrary(table)) return { kind: 'local', reason: 'belongs to a library for queues or caches' }
   if (table.unlogged) return { kind: 'local', reason: 'is unlogged' }
-  if (isJobQueue(table) && links.length === 0) return { kind: 'local', reason: 'a queue, by its name and columns' }
   // `install` has given it the column.
   if (table.triggers.some(({ name }) => name === CHILD_TRIGGERS[0])) return undefined
   const [column, ...others] = tenantColumns(table, links, tenant)
@@ -90,7 +105,9 @@ function ownKind(table: Relation, links: readonly Link[], tenant: Tenant): Kind 
     others.length > 0
       ? `${others.join(' and ')} also names a tenant`
       : lookup && `make it global if the application finds the tenant by ${lookup}`
-  return { kind: 'tenant', column, reason: isRequired ? how : `${how}; rows where it is NULL are global`, doubt }
+  if (isRequired) return { kind: 'tenant', column, reason: how, doubt }
+  const reason = `${how}; rows where it is NULL are global`
+  return { kind: 'tenant', column, reason, doubt: doubt ? `${doubt}; ${nullDoubt(column)}` : nullDoubt(column) }
 }
 
 function tenantsKind(table: Relation, key: string): Kind {
@@ -129,23 +146,26 @@ function childKind(parents: readonly Link[], tenant: Tenant, kinds: Kinds): Kind
     4 * Number(key.columns.length === 1) +
     2 * Number(columnOf(to, kinds.get(to)?.column)?.notNull !== false) +
     Number(snakeCase(from.name).startsWith(snakeCase(to.name).replace(/(ie)?s$/, '')))
-  for (const { to, key } of parents) {
+  for (const { from, to, key } of parents) {
     const column = key.columns[key.targetColumns.indexOf(kinds.get(to)?.column ?? '')]
-    if (column !== undefined) return { kind: 'tenant', column, reason: `${column} is the tenant of ${formatTable(to)}` }
+    if (column === undefined) continue
+    const doubt = columnOf(from, column)?.notNull ? undefined : nullDoubt(column)
+    return { kind: 'tenant', column, reason: `${column} is the tenant of ${formatTable(to)}`, doubt }
   }
   const [best, ...others] = parents.toSorted((a, b) => rank(b) - rank(a))
   if (best === undefined) throw new Error('assertion: a child has no parent')
   const [via = ''] = best.key.columns
   const also = [...new Set(others.map(({ to }) => formatTable(to)))].join(', ')
   const reason = `child of ${formatTable(best.to)}${also && `; also refers to ${also}`}`
-  const doubt = best.isRequired
-    ? undefined
-    : `rows where ${via} is NULL are global, and may refer to no row of a tenant`
+  const doubt = best.isRequired ? undefined : nullDoubt(via)
   return { kind: 'tenant', column: tenant.column, via, reason, doubt }
 }
 
-function kindWithoutTenant({ tables, links }: SchemaGraph, table: Relation, kinds: Kinds): Kind {
-  if (table.inherits) return { kind: 'local', reason: 'uses INHERITS', doubt: 'each region has its own rows' }
+function kindWithoutTenant({ links }: SchemaGraph, table: Relation, kinds: Kinds): Kind {
+  if (isHistory(table) && !links.some(({ from }) => from === table))
+    return { kind: 'shared', reason: 'the history of a migration tool' }
+  if (isOfQueueLibrary(table)) return { kind: 'local', reason: 'belongs to a library for queues or caches' }
+  if (table.inherits) return { kind: 'local', reason: 'uses INHERITS' }
   if (isQueueOrCache(table)) return { kind: 'local', reason: 'a queue or a cache, by its name' }
   const referrer = links.find(({ from, to }) => to === table && kinds.get(from)?.kind === 'tenant')?.from
   const reason = referrer
@@ -153,22 +173,7 @@ function kindWithoutTenant({ tables, links }: SchemaGraph, table: Relation, kind
     : isForLogins(table)
       ? 'is read before the tenant is known'
       : 'has no tenant'
-  const [doubt] = table.columns.flatMap(({ name }) =>
-    tables
-      .filter((other) => kinds.get(other)?.kind === 'tenant' && isParentByName(table, name, other))
-      .filter(() => !table.foreignKeys.some(({ columns }) => columns.includes(name)))
-      .map((other) => `with a foreign key from ${name} to ${formatTable(other)}, it would be a child`),
-  )
-  const asQueue = referrer === undefined && mayBeQueue(table) ? 'make it local if it is a queue' : undefined
-  return { kind: 'global', reason, doubt: doubt ?? asQueue }
-}
-
-/** `item_id` does not name `order_items`, unless both tables have that prefix, as in one Django app. */
-function isParentByName(table: Relation, column: string, parent: Relation): boolean {
-  const [prefix] = snakeCase(table.name).split('_')
-  const words = snakeCase(parent.name).split('_')
-  const rest = words.length > 1 && words[0] === prefix ? words.slice(1) : words
-  return isNamedAfter(column, parent.name) && rest.length < snakeCase(column).split('_').length
+  return { kind: 'global', reason }
 }
 
 function withProblems({ relations, tables }: SchemaGraph, { home }: Tenant, kinds: Kinds): TableKind[] {

@@ -1,0 +1,51 @@
+import { LOSES, SPREADS } from './doubts.ts'
+
+/** A comment `REVIEW` that is still in a tables file. */
+export interface Review {
+  /** From 1. */
+  readonly line: number
+  /** The key of the list, such as `global`. */
+  readonly list: string
+  /** The entry that it stands beside or below. */
+  readonly table: string
+  readonly doubt: string
+}
+
+const QUOTED = String.raw`"(?:[^"\\]|\\.)*"|'[^']*'`
+const fieldOf = (entry: string, key: string): string | undefined =>
+  new RegExp(String.raw`(?<![\w"])${key}:\s*(${QUOTED}|[^\s,}]+)`).exec(entry)?.[1]
+
+/** Rows of tenants that get lost, then such as are spread, then what only may be so. */
+function rankOf({ list, doubt }: Review): number {
+  const hasSign = doubt !== LOSES && doubt !== SPREADS
+  if (list === 'local') return hasSign ? 0 : 2
+  if (list === 'global') return hasSign ? 1 : 4
+  return 3
+}
+
+/** The marks in the text of a tables file, the most dangerous first. */
+export function reviewsIn(text: string): Review[] {
+  const reviews: Review[] = []
+  let [list, table] = ['', '']
+  for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
+    const [code, comment] = split(line)
+    const [, key, flow = ''] = /^\s*["']?(tables|global|local|shared)["']?\s*:\s*(.*)/.exec(code) ?? []
+    const entry = key === undefined ? /^\s*-\s+(.*)/.exec(code)?.[1] : flow
+    list = key ?? list
+    if (entry !== undefined)
+      table = [fieldOf(entry, 'schema'), fieldOf(entry, 'name') ?? entry].filter(Boolean).join('.')
+    const doubt = /(?:^|#)\s*REVIEW\b:?\s*(.*)/.exec(comment)?.[1]
+    if (doubt !== undefined) reviews.push({ line: at + 1, list, table, doubt })
+  }
+  return reviews.toSorted((a, b) => rankOf(a) - rankOf(b))
+}
+
+/** A line without its comment, and the comment. A `#` begins one only outside quotes, and after a space. */
+function split(line: string): [string, string] {
+  const start = line
+    .matchAll(new RegExp(String.raw`(?<![^\s[{,])(?:${QUOTED})|(?<!\S)#`, 'g'))
+    .find(([text]) => text === '#')
+  return start === undefined
+    ? [line.trimEnd(), '']
+    : [line.slice(0, start.index).trimEnd(), line.slice(start.index + 1).trimEnd()]
+}
