@@ -24,6 +24,7 @@ export const postgresField = z
       proxies: z.array(hostNameField).optional(),
       proxy: proxyField.optional(),
       synchronousStandby: regionIdField.optional(),
+      strict: z.boolean().optional(),
       slotBytesMax: byteSizeField.optional(),
     }),
   )
@@ -54,6 +55,7 @@ export function postgresProblems(regions: readonly TopologyRegion[]): Problem[] 
       if (long !== undefined) refuse('pool', `the process name ${long} is longer than ${ID_CHARS_MAX} characters`)
       if (standby !== undefined && !regions.some((each) => each !== region && each.id === standby && has(each)))
         refuse('synchronousStandby', `${standby} is not another region with a database of pool ${pool}`)
+      if (database.strict === true && standby === undefined) refuse('strict', 'it needs a synchronousStandby')
       return found
     }),
   )

@@ -103,6 +103,8 @@ export interface AgentPlace extends ProcessPlace {
   readonly peers: Readonly<Record<string, string>>
   /** The peer that must have a commit before this database acknowledges it. */
   readonly synchronousStandby?: NodeId | undefined
+  /** It never goes on without that peer. */
+  readonly strict?: boolean | undefined
   /** How much WAL a replication slot may hold back. */
   readonly slotBytesMax?: number | undefined
 }
@@ -170,6 +172,7 @@ const local = z.strictObject({
         clientAddress: hostPortField,
         peers: z.record(z.string(), postgresUrlField),
         synchronousStandby: nodeIdField.optional(),
+        strict: z.boolean().optional(),
         slotBytesMax: byteSizeField.optional(),
       }),
     )

@@ -54,6 +54,8 @@ export interface TopologyDatabase {
   readonly proxies?: readonly string[] | undefined
   /** The region whose database must have a commit before this one acknowledges it. */
   readonly synchronousStandby?: RegionId | undefined
+  /** It never goes on without that region. */
+  readonly strict?: boolean | undefined
   /** How much WAL a replication slot may hold back. */
   readonly slotBytesMax?: number | undefined
   readonly proxy?: ProxySettings | undefined

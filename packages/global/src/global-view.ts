@@ -30,6 +30,7 @@ import type {
   KeyspaceName,
   OpeningBounds,
   OperationId,
+  PoolName,
   RangeDescriptor,
   RangeId,
   RangeMap,
@@ -55,6 +56,8 @@ import type { JobRecord } from './job/job-record.ts'
 import { decodeJournal } from './journal/journal.ts'
 import type { JournalEntry } from './journal/journal.ts'
 import { decodeRegionLease, REGION_LEASE_PREFIX } from './region-lease/region-lease.ts'
+import { SYNCHRONOUS_PREFIX, synchronousCodec, synchronousKey } from './synchronous/synchronous-record.ts'
+import type { SynchronousRecord } from './synchronous/synchronous-record.ts'
 import { PAUSE_KEY } from './takeover-pause/pause-record.ts'
 
 /** Prefixes that a mirror of G must follow for this view and for region leases. */
@@ -79,6 +82,7 @@ export const GLOBAL_MIRROR_PREFIXES = [
   ACCESS_KEY,
   DRILLS_KEY,
   PAUSE_KEY,
+  SYNCHRONOUS_PREFIX,
   ...EVENT_PREFIXES,
   AUDIT_KEY,
 ] as const
@@ -98,6 +102,7 @@ export class GlobalView implements Disposable {
   readonly #jobs = new Map<OperationId, JobRecord>()
   readonly #backupPlaces = new Map<string, BackupPlaceRecord>()
   readonly #holds = new Map<OperationId, BudgetHold>()
+  readonly #synchronous = new Map<string, SynchronousRecord>()
   readonly #unreadable = new UnreadableRecords()
   readonly #stores = new Map<RegionId, RegionStoreRecord>()
   #openings: ReadonlyMap<RangeId, OpeningBounds> = new Map()
@@ -215,6 +220,11 @@ export class GlobalView implements Disposable {
     return this.#map.range(id)
   }
 
+  /** Undefined: the database of this pool in this region is not in synchronous mode. */
+  synchronous(region: RegionId, pool: PoolName | undefined): SynchronousRecord | undefined {
+    return pool === undefined ? undefined : this.#synchronous.get(synchronousKey(region, pool))
+  }
+
   /** The stored record of a key, for its mod revision. */
   record(key: string): StoreRecord | undefined {
     return this.#mirror.get(key)
@@ -286,6 +296,11 @@ export class GlobalView implements Disposable {
         const hold = this.#unreadable.read(key, value, decodeBudgetHold)
         if (hold === undefined) this.#holds.delete(operation)
         else this.#holds.set(operation, hold)
+      } else if (key.startsWith(SYNCHRONOUS_PREFIX)) {
+        const record = this.#unreadable.read(key, value, (bytes) => synchronousCodec.decode(bytes))
+        if (value === undefined) this.#synchronous.delete(key)
+        // By an unreadable record, no standby is in step.
+        else this.#synchronous.set(key, record ?? {})
       } else if (key.startsWith(REGION_STORE_PREFIX)) {
         const region = key.slice(REGION_STORE_PREFIX.length) as RegionId
         const store = this.#unreadable.read(key, value, decodeRegionStore)

@@ -23,6 +23,8 @@ import { residencyHandlers } from './residency/handlers.ts'
 import type { ResidencyParts } from './residency/handlers.ts'
 import { settingsHandlers } from './settings/handlers.ts'
 import type { SettingsParts } from './settings/handlers.ts'
+import { synchronousHandlers } from './synchronous/handlers.ts'
+import type { SynchronousParts } from './synchronous/handlers.ts'
 import { pauseHandlers } from './takeover-pause/handlers.ts'
 import type { PauseParts } from './takeover-pause/handlers.ts'
 import { takeoverHandlers } from './takeover/handlers.ts'
@@ -45,6 +47,7 @@ export type GlobalParts = AccessParts &
   PlacementParts &
   ResidencyParts &
   SettingsParts &
+  SynchronousParts &
   TakeoverParts &
   TransferParts &
   UpgradeParts
@@ -72,6 +75,7 @@ export function globalHandlers(parts: () => GlobalParts) {
     upgrade: upgradeHandlers(parts),
     moratorium: moratoriumHandlers(parts),
     node: confirmationHandlers(parts),
+    synchronous: synchronousHandlers(parts),
     tax: placementHandlers(parts),
   }
 }

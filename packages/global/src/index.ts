@@ -105,3 +105,5 @@ export { knownRegion } from './request-checks.ts'
 export { checkPermission } from './access/roles.ts'
 /** @internal */
 export { checkPoolIn } from './ownership/pool-checks.ts'
+/** @internal */
+export type { SynchronousRecord } from './synchronous/synchronous-record.ts'

@@ -375,6 +375,10 @@ export const ACCESS: AccessTable = {
     releaseShards: nodeItself,
     findSuccessors: nodeItself,
   },
+  SynchronousService: {
+    getSynchronous: nodeItself,
+    setSynchronous: nodeItself,
+  },
   RelayService: {
     relay: { processes: { server: 'region' } },
   },

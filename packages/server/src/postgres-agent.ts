@@ -29,6 +29,7 @@ export async function startPostgresAgent(start: ProcessStart<AgentPlace>): Promi
     database: parseAddress(place.url),
     peers: new Map(Object.entries(place.peers).map(([id, url]) => [nodeId(id), parseAddress(url)])),
     synchronousStandby: place.synchronousStandby,
+    isStrict: place.strict,
     limits: {
       ...(slotBytesMax !== undefined && { slotBytesMax }),
       ...(deleteAfterMs !== undefined && { deleteAfterMs }),

@@ -6,14 +6,18 @@ import type { PostgresRegions, Site } from '../../support/postgres-regions.ts'
 describe('the synchronous mode', () => {
   const servers = sharedServers(2)
 
-  async function start(synchronousWaitMs: number): Promise<PostgresRegions> {
+  async function start(synchronousWaitMs: number, isStrict = false): Promise<PostgresRegions> {
     for (const server of servers) {
       const admin = await server.database('postgres').connect('postgres')
       await admin.query('grant alter system on parameter synchronous_standby_names to meridian')
     }
     const regions = await startPostgresRegions({
       servers,
-      agent: (name) => ({ synchronousStandby: nodeOf(name === 'us' ? 'eu' : 'us'), limits: { synchronousWaitMs } }),
+      agent: (name) => ({
+        synchronousStandby: nodeOf(name === 'us' ? 'eu' : 'us'),
+        isStrict,
+        limits: { synchronousWaitMs },
+      }),
     })
     if ((servers[0]?.programs.major ?? 0) >= 16)
       await regions.noted(regions.us, /may not set synchronous_standby_names/)
@@ -27,6 +31,12 @@ describe('the synchronous mode', () => {
       `commits wait for ${site.name}`,
       () => site.positions().filter(({ synchronous }) => synchronous).length === shards,
     )
+  /** What a takeover without an operator would do to the range of `us`. */
+  const forecast = (regions: PostgresRegions, verdict: RegExp): Promise<unknown> =>
+    regions.until(`what-if says ${verdict}`, async () => {
+      const { ranges } = JSON.parse(await regions.command('region what-if us --json', [0, 6]))
+      return verdict.test(ranges[0].why)
+    })
   const waiting = `select from pg_stat_activity where usename = 'app' and wait_event = 'SyncRep'`
 
   it('loses no acknowledged transaction with its region, also right after a split and a transfer', async () => {
@@ -58,7 +68,7 @@ describe('the synchronous mode', () => {
     expect(unknown).toEqual(expect.arrayContaining(found))
   })
 
-  it('goes on without a standby that is gone, says so, and waits for it again when it is back', async () => {
+  it('goes on without a standby that is gone, and lets that take over by itself only when it is in step again', async () => {
     await using regions = await start(2_000)
     const { us, eu } = regions
     await using bank = await startBank(regions, [1])
@@ -67,11 +77,49 @@ describe('the synchronous mode', () => {
       /commit in shop.*/.exec(await regions.command('tax')),
     )
     expect(price[0]).toMatch(/\bus\b.*\beu\b/)
+    await regions.command('range policy shop/ --failover auto')
+    await forecast(regions, /^its synchronous standby$/)
     regions.cutStreams('eu', true)
     await regions.noted(us, /commits of 1 shard do not wait for eu-pg/)
     await bank.wrote(us)
     await awaited(regions, eu, 0)
+    expect(await regions.command('status', [0, 6])).toContain('eu-pg is not in step')
+
+    // The owner is lost too. Its lease is revoked, and the stale standby gets nothing.
+    regions.cutOff('us', true)
+    await regions.until('the takeover has judged the range', async () =>
+      /1 left: eu may lack acknowledged writes/.test(await regions.command('ops list --json')),
+    )
+    expect(JSON.parse(await regions.command('range list shop --json')).ranges).toMatchObject([{ owner: 'us' }])
+
+    regions.cutOff('us', false)
     regions.cutStreams('eu', false)
+    await forecast(regions, /^its synchronous standby$/)
+    regions.cutOff('us', true)
+    await bank.wrote(eu)
+    expect(await bank.missing([eu])).toEqual([])
+  })
+
+  it('acknowledges nothing without the standby in strict mode, also when the slot is lost', async () => {
+    await using regions = await start(2_000, true)
+    const { us, eu } = regions
+    await using bank = await startBank(regions, [1])
+    await awaited(regions, eu, 1)
+    const admin = await us.database.connect('postgres')
+    regions.cutStreams('eu', true)
+    await regions.until('the slot is dropped', () =>
+      admin.query(
+        `select pg_drop_replication_slot(substring(current_setting('synchronous_standby_names'), 'meridian_\\w+'))`,
+      ),
+    )
+    await regions.noted(us, /in strict mode it takes no writes until commits wait for eu-pg/)
+    await regions.until('no commit waits', async () => (await admin.query(waiting)).rowCount === 0)
+    await expect(us.sql(`insert into ledger values (1, 'alone', 1)`)).rejects.toThrow(/RANGE_FROZEN|NOT_LEADER/)
+    const atStandby = new Set((await eu.sql<{ id: string }>('select id from ledger')).map(({ id }) => id))
+    expect([...bank.acknowledged.keys()].filter((id) => !atStandby.has(id))).toEqual([])
+
+    regions.cutStreams('eu', false)
+    await bank.wrote(us)
     await awaited(regions, eu, 1)
     expect(await bank.missing()).toEqual([])
   })

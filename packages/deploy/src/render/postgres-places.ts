@@ -42,7 +42,7 @@ export function postgresPlaces(
   })
   const [agents, proxies]: [RenderedPlace[], RenderedPlace[]] = [[], []]
   for (const [index, database] of (region.postgres ?? []).entries()) {
-    const { pool, synchronousStandby, slotBytesMax } = database
+    const { pool, synchronousStandby, strict, slotBytesMax } = database
     const url = urlFrom(region.id, database)
     const others = topology.regions.flatMap(({ id, postgres = [] }) =>
       postgres.flatMap((each) => (id !== region.id && each.pool === pool ? [{ id, database: each }] : [])),
@@ -58,6 +58,7 @@ export function postgresPlaces(
         clientAddress: addressIn(database.url),
         peers: Object.fromEntries(others.map((each) => [agentName(each.id, pool), urlFrom(region.id, each.database)])),
         synchronousStandby: synchronousStandby && agentName(synchronousStandby, pool),
+        strict,
         slotBytesMax: slotBytesMax && `${Math.ceil(slotBytesMax / 1024)}KiB`,
       })
     }

@@ -3,7 +3,10 @@ import type { Logger } from '@meridian/loop'
 import type { Leadership, Operation } from '@meridian/store'
 import { isMeridianError, MeridianError, operationId, regionLeaseKey } from '@meridian/topology'
 import type { OperationId, RegionId, Revision } from '@meridian/topology'
+import type { GlobalView } from '../global-view.ts'
+import { asApplied } from '../ownership/ownership-service.ts'
 import type { OwnershipService, RevisionGuard } from '../ownership/ownership-service.ts'
+import { synchronousKey } from '../synchronous/synchronous-record.ts'
 import { NOT_PAUSED } from '../takeover-pause/pause-record.ts'
 import type { Batch } from './takeover-plan.ts'
 
@@ -19,12 +22,15 @@ export interface TakeOrder {
   /** Revision of the region's lease after its loss of authority. */
   readonly modRevision: Revision
   readonly batches: readonly Batch[]
+  /** Of the view by which the batches were planned. */
+  readonly plannedAt: Revision
   /** An operator took the authority. A pause of takeovers does not apply then. */
   readonly forced: boolean
 }
 
 export interface TakeMeans {
   readonly ownership: OwnershipService
+  readonly view: GlobalView
   readonly leadership: Leadership
   /** Fails when the record of this server's own region has changed: the region may have been removed. */
   readonly isMember: RevisionGuard
@@ -35,13 +41,13 @@ export interface TakeMeans {
 }
 
 /**
- * Takes the ranges batch by batch. Each batch is one transaction, which compares the election, the region's lease and
- * every range. Ends early if the election or the lease has changed, or a pause has begun. If ranges of a batch have changed, the next look
+ * Takes the ranges batch by batch. Each batch is one transaction, which compares the election, the region's lease,
+ * the record of a synchronous standby, and every range. Ends early if the election or the lease has changed, or a pause has begun. If ranges of a batch have changed, the next look
  * decides about that batch.
  */
 export async function takeBatches(
-  { region, term, modRevision, batches, forced }: TakeOrder,
-  { ownership, leadership, isMember, journal, log, signal }: TakeMeans,
+  { region, term, modRevision, batches, plannedAt, forced }: TakeOrder,
+  { ownership, view, leadership, isMember, journal, log, signal }: TakeMeans,
 ): Promise<{ readonly revision: Revision | undefined; readonly moved: number }> {
   const lease: RevisionGuard = { kind: 'mod-revision', key: regionLeaseKey(region), equals: modRevision }
   const election: RevisionGuard = { kind: 'create-revision', key: leadership.guard.key, equals: leadership.token }
@@ -53,7 +59,9 @@ export async function takeBatches(
   let sent = 0
   const lane = async (): Promise<void> => {
     for (let batch = batches[next++]; batch !== undefined && !over; batch = batches[next++]) {
-      const { keyspace, takes } = batch
+      const { keyspace, pool, takes } = batch
+      const inStep = forced || pool === undefined ? [] : [asApplied(view, synchronousKey(region, pool))]
+      if (inStep.some(({ equals }) => equals > plannedAt)) continue
       const size = takes.length
       sent += size
       const done = sent
@@ -69,7 +77,7 @@ export async function takeBatches(
           },
           signal,
           {
-            guards: [election, lease, isMember, ...(forced ? [] : [NOT_PAUSED])],
+            guards: [election, lease, isMember, ...(forced ? [] : [NOT_PAUSED]), ...inStep],
             operations: () => [journal(done, total - done)],
             refusal: (key) =>
               key === election.key
@@ -78,7 +86,7 @@ export async function takeBatches(
                     'TRANSFER_ENDED',
                     key === NOT_PAUSED.key
                       ? 'takeovers were paused'
-                      : `${region} renewed its lease or lost another term`,
+                      : `${region} renewed its lease, lost another term, or went on without its standby`,
                   ),
           },
         )

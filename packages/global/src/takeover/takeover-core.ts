@@ -86,7 +86,12 @@ export type TakeoverEffect =
   /** One transaction, which ends the authority of the region's term unless a renewal was committed meanwhile. */
   | (OnRegion & { readonly kind: 'declare'; readonly next: RegionLeaseRecord })
   /** One transaction per batch, as long as the lease is not renewed. */
-  | (OnRegion & { readonly kind: 'take'; readonly batches: readonly Batch[]; readonly left: number })
+  | (OnRegion & {
+      readonly kind: 'take'
+      readonly batches: readonly Batch[]
+      readonly left: number
+      readonly plannedAt: Revision
+    })
   /** Writes only the journal. */
   | (OnRegion & { readonly kind: 'tell'; readonly phase: TakeoverPhase; readonly left: number })
   /** Deletes holds of lowered budgets that have surely run out. */
@@ -244,7 +249,8 @@ function decide(state: TakeoverState, region: RegionId, event: Observed): Region
         if (world.pause !== undefined && !on.forced) {
           return { ...on, kind: 'tell', term, phase: 'braked', left: owned(), note, plan: world.pause }
         }
-        return { ...on, kind: 'take', term, batches: plan.batches, left: plan.left, note, plan: plan.note }
+        const { batches, left } = plan
+        return { ...on, kind: 'take', term, batches, left, plannedAt: world.viewRevision, note, plan: plan.note }
       }
       const phase = plan.settled ? 'done' : 'taking'
       if (known === undefined && plan.left === 0) return undefined

@@ -10,6 +10,7 @@ import type {
   Generation,
   KeyspaceName,
   OperationId,
+  PoolName,
   RangeDescriptor,
   RangeId,
   RegionId,
@@ -43,6 +44,8 @@ export interface StandbyFacts {
   readonly lagMsMax?: number
   /** The owner's commits wait for it. */
   readonly synchronous?: boolean
+  /** The owner is in synchronous mode, and this copy may lack writes that it has acknowledged: why. */
+  readonly outOfStep?: string
   /** It was far behind when it last reported. Undefined: not known. */
   readonly lagging?: boolean
   /** Its first copy of a shard is not finished, or its nodes have not been asked about it yet. */
@@ -81,6 +84,7 @@ export interface TakeWorld {
 
 export interface Batch {
   readonly keyspace: KeyspaceName
+  readonly pool?: PoolName
   readonly takes: readonly (Taking & { readonly rangeId: RangeId; readonly generation: Generation })[]
 }
 
@@ -108,7 +112,7 @@ export function planTakes(right: TakeRight, world: TakeWorld): TakePlan {
     .map((range) => ({ range, importance: world.importance(range.rangeId) }))
     .toSorted((a, b) => b.importance - a.importance || a.range.rangeId - b.range.rangeId)
     .map(({ range }) => ({ range, verdict: judge(range, right, world) }))
-  const batches: { keyspace: KeyspaceName; takes: Batch['takes'][number][] }[] = []
+  const batches: Batch[] = []
   const open = new Map<KeyspaceName, { readonly takes: Batch['takes'][number][]; room: number }>()
   const reasons = new Map<string, number>()
   let left = 0
@@ -121,13 +125,13 @@ export function planTakes(right: TakeRight, world: TakeWorld): TakePlan {
       settled &&= verdict.person
       continue
     }
-    const { rangeId, start, generation, keyspace } = range
+    const { rangeId, start, generation, keyspace, pool } = range
     const take = { rangeId, start, generation, target: verdict.target }
     let batch = open.get(keyspace)
     if (batch === undefined || batch.room < batchWeight(range)) {
       batch = { takes: [], room: RANGES_PER_COMMIT_MAX }
       open.set(keyspace, batch)
-      batches.push({ keyspace, takes: batch.takes })
+      batches.push({ keyspace, ...(pool !== undefined && { pool }), takes: batch.takes })
     }
     batch.takes.push(take)
     batch.room -= batchWeight(range)
@@ -191,7 +195,7 @@ function judgeCopy(facts: StandbyFacts, range: RangeDescriptor, { forced }: Take
   if (stopped === 'all') return { objection: 'has no write quorum for it' }
   // It would go on without data of any age, not only without the last writes. Only a person may choose that.
   if (unfinished === true) return { [forced ? 'doubt' : 'objection']: 'has not finished its copy of it' }
-  const excess = excessLag(facts, range)
+  const excess = facts.outOfStep ?? excessLag(facts, range)
   if (excess !== undefined) return forced ? { doubt: excess } : { objection: excess, isBeyondLimit: true }
   if (stopped === 'some') return { doubt: 'has no write quorum for some of its shards' }
   return lagging === true ? { doubt: 'lags' } : {}

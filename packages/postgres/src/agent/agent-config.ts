@@ -18,6 +18,8 @@ export interface PostgresAgentConfig {
   readonly peers: ReadonlyMap<NodeId, DatabaseAddress>
   /** One of the peers. Every commit of the server waits for it. */
   readonly synchronousStandby?: NodeId | undefined
+  /** Without that peer, the database takes no writes. */
+  readonly isStrict?: boolean | undefined
   readonly limits?: Partial<AgentLimits>
   readonly regionServers: readonly string[]
   readonly clock: Clock

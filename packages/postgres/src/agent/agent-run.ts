@@ -34,6 +34,7 @@ import { Reconciler } from './reconciler.ts'
 import { SchemaTarget } from './schema/schema-target.ts'
 import type { Session } from './session.ts'
 import { Stalls } from './stall/stalls.ts'
+import { StandbyRecord } from './standby-record.ts'
 import type { Copy, DatabaseState } from './state.ts'
 import { finishUpgrade } from './upgrade/convert.ts'
 
@@ -115,6 +116,8 @@ export class AgentRun {
       peers: config.peers,
       duties: () => this.duties,
       synchronousStandby: config.synchronousStandby,
+      isStrict: config.isStrict,
+      record: new StandbyRecord(config.nodeId, parts.pool, config.regionServers),
       limits,
       leaseLeft: (duty) => {
         this.#gateDuties.opens(duty)

@@ -34,13 +34,14 @@ export function disconnectedStatus(why: string, slotBytesMax: number): AgentStat
 
 export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
   const reported = run.reported()
-  const { local, duties, limits, synchronousStandby } = reported
+  const { local, duties, limits, synchronousStandby, recorded } = reported
   const positions = positionsOf(reported)
   const nodeLeaseMs = Math.max(0, run.nodeLease.validUntil - nowMs)
   const streams = local.slots.filter(({ name }) => isStreamName(name)).length
   const slotBytes = Math.max(local.spare?.retainedBytes ?? 0, ...local.slots.map(({ retainedBytes }) => retainedBytes))
   const isCovered = ({ replicas }: ShardPosition): boolean =>
     isSynchronous(local) &&
+    recorded?.state !== 'alone' &&
     replicas.some(({ nodeId, copied, state }) => nodeId === synchronousStandby && (copied === 1 || state === 'offline'))
   const asynchronous =
     synchronousStandby === undefined ? [] : positions.filter((each) => each.role === 'serving' && !isCovered(each))

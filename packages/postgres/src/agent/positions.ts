@@ -23,7 +23,7 @@ import {
   steadyFrom,
 } from './state-queries.ts'
 import { UNFENCED } from './state.ts'
-import type { DatabaseState, FilledCopy, Mark, Position } from './state.ts'
+import type { Copy, DatabaseState, FilledCopy, Mark, Position } from './state.ts'
 import { upgradeObstacle } from './upgrade/old-streams.ts'
 
 const IN_SYNC_MS = 1_000
@@ -127,7 +127,7 @@ function assigned(reported: Reported, duty: Duty): ShardPosition {
   const copy = leastOf(local, duty)
   if (copy === undefined) return copying(reported, duty, position)
   const at = positionOf(local, copy)
-  if (duty.role === 'standby') return following(reported, copy, { ...position, ...reached(at) })
+  if (duty.role === 'standby') return following(reported, duty, copy, { ...position, ...reached(at) })
   const terms = termsOf(local, duty)
   if (terms === undefined) return { ...position, ...reached(at) }
   const isPaused = local.schema.isPaused && typeof ownMark(local)?.barrier === 'string'
@@ -172,7 +172,7 @@ function otherColumns(
   return other === undefined ? text : `${text}. Also, ${other}`
 }
 
-function following(reported: Reported, copy: FilledCopy, position: ShardPosition): ShardPosition {
+function following(reported: Reported, duty: Duty, copy: FilledCopy, position: ShardPosition): ShardPosition {
   const { local, self, limits, peers } = reported
   const at = positionOf(local, copy)
   const behindMs = Math.max(0, local.nowMs - at.wallMs)
@@ -200,8 +200,15 @@ function following(reported: Reported, copy: FilledCopy, position: ShardPosition
     obstacle: position.obstacle ?? (hasStream(copy) ? troubleOf(local, stream) : undefined),
     // After that time, the owner may have stopped waiting. Sealed rows may have missed a thaw.
     synchronous: hasStream(copy) && mark.synchronous === self && behindMs < limits.synchronousWaitMs,
+    steady: overlapping(local.copies, duty).every((each) => isSteady(local, duty, each)),
   }
 }
+
+/** The steady stream also confirms the rows that it skips. It skips none of a copy that follows it in the present generation. */
+const isSteady = (local: DatabaseState, { generation }: Duty, copy: Copy): boolean =>
+  copy.state === 'following' &&
+  copy.position.generation === generation &&
+  copy.stream === steadyFrom(local, copy.source)?.name
 
 function syncOf(facts: Facts, nodeId: NodeId, duty: Duty, own: Position): ReplicaSync {
   const state = peerState(facts, nodeId)

@@ -30,15 +30,22 @@ const REFUSAL_KEPT_MS = 60_000
 /** A job says again and again which keys are forbidden. Its word counts for so long, ms. */
 const FORBIDDEN_KEPT_MS = 15_000
 /** Steps that run all the time. */
-const ROUTINE: ReadonlySet<Step['kind']> = new Set(['advance-spare', 'remove-gate', 'unfollow', 'release'])
+const ROUTINE: ReadonlySet<Step['kind']> = new Set([
+  'advance-spare',
+  'remove-gate',
+  'unfollow',
+  'release',
+  'read-record',
+])
 
-export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft' | 'isReleased'> {
+export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft' | 'isReleased' | 'record'> {
   readonly connections: Connections
   readonly observe: () => Promise<DatabaseState>
   readonly peers: ReadonlyMap<NodeId, DatabaseAddress>
   /** Undefined until the region has told them all. */
   readonly duties: () => readonly Duty[] | undefined
   readonly synchronousStandby: NodeId | undefined
+  readonly isStrict?: boolean | undefined
   readonly limits: AgentLimits
   readonly clock: Clock
   readonly log: Logger
@@ -100,12 +107,12 @@ export class Reconciler {
   }
 
   factsOf(observed: DatabaseState, duties: readonly Duty[]): Facts {
-    const { self, synchronousStandby, limits, clock } = this.#options
+    const { self, synchronousStandby, isStrict, record, limits, clock } = this.#options
     const local = clock.nowMs() - this.#refusedMs < REFUSAL_KEPT_MS ? { ...observed, maySynchronize: false } : observed
     const peers = new Map([...this.peers].map(([node, { state }]) => [node, state]))
     this.#forbidden = this.#forbidden.filter(({ untilMs }) => untilMs > clock.nowMs())
     const forbidden = union(this.#forbidden.flatMap(({ keys }) => keys))
-    return { self, duties, local, peers, synchronousStandby, limits, forbidden }
+    return { self, duties, local, peers, synchronousStandby, isStrict, recorded: record?.recorded, limits, forbidden }
   }
 
   /** @throws what the reading of the own database throws */
@@ -151,7 +158,7 @@ export class Reconciler {
 
   async #carryOut(batch: Batch, local: DatabaseState, ended: AbortSignal): Promise<void> {
     const [step] = batch
-    const { self, connections, clock, log, leaseLeft, isReleased } = this.#options
+    const { self, connections, clock, log, leaseLeft, isReleased, record } = this.#options
     const peer = 'peer' in step ? this.peers.get(step.peer) : undefined
     // A step that hangs on a lost region must not keep its keys from a takeover.
     using done = new LinkedAbort(ended, peer?.silence)
@@ -174,11 +181,13 @@ export class Reconciler {
     let failure: string | undefined
     try {
       log.debug(fields, 'step begun')
-      const context = { self, local, clock, log, signal, connectTo, addressOf, twin, leaseLeft, isReleased }
+      const context = { self, local, clock, log, signal, connectTo, addressOf, twin, leaseLeft, isReleased, record }
       await connections.use((db) => runSteps({ ...context, db, ...(thawed && { thawed }) }, batch), signal)
       if (step.afterMs === undefined) this.#changedMs = clock.nowMs()
       const isWarning =
-        (step.kind === 'drop-slot' && step.overLimit) || (step.kind === 'synchronize' && step.names === '')
+        (step.kind === 'drop-slot' && step.overLimit) ||
+        step.kind === 'stop-writes' ||
+        (step.kind === 'synchronize' && step.names === '')
       const level = isWarning
         ? 'warn'
         : ROUTINE.has(step.kind) || (step.kind === 'start' && step.afterMs !== undefined)

@@ -26,11 +26,12 @@ const LONG: ReadonlySet<Step['kind']> = new Set([
 const FAILURE_KEPT_MS = 2_000
 const RUNNING_MAX = { long: 6, short: 8 }
 const BATCH_MAX = 4_096
-/** No fence opens beside a pause. The spare slot must not pass the start of a term that the plan does not know yet. */
+/** No fence opens beside a pause, or while writes are stopped. The spare slot must not pass the start of a term that the plan does not know yet. */
 const WAITS_FOR: Partial<Record<Step['kind'], readonly Step['kind'][]>> = {
   pause: ['begin', 'open'],
-  begin: ['pause'],
-  open: ['pause'],
+  'stop-writes': ['begin', 'open'],
+  begin: ['pause', 'stop-writes'],
+  open: ['pause', 'stop-writes'],
   'advance-spare': ['begin'],
 }
 

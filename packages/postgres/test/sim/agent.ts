@@ -8,6 +8,7 @@ import type { Duty, Facts, Planned, Step } from '../../src/agent/plan/step.ts'
 import { positionsOf } from '../../src/agent/positions.ts'
 import { Schedule } from '../../src/agent/schedule.ts'
 import type { Batch } from '../../src/agent/schedule.ts'
+import { KnownRecord } from '../../src/agent/standby-record.ts'
 import type { DatabaseState } from '../../src/agent/state.ts'
 import { overlapping } from '../../src/key-sets.ts'
 import type { Database } from './database.ts'
@@ -39,6 +40,7 @@ export class Agent {
   readonly #running = new Map<Batch, Work>()
   readonly #leases = new Map<string, number>()
   readonly #gateDuties = new GateDuties()
+  readonly #record = new KnownRecord()
   #told = ''
   readonly #stuckUntilMs = new WeakMap<Batch, number>()
 
@@ -53,7 +55,8 @@ export class Agent {
   facts(): Facts {
     const [self, duties, local] = [this.#db.node, this.duties ?? [], this.#db.observe()]
     const synchronousStandby = this.#world.synchronousStandbyOf(self)
-    return { self, duties, local, peers: this.#peers, synchronousStandby, limits: LIMITS }
+    const mode = synchronousStandby && { isStrict: this.#world.isStrict, recorded: this.#record.recorded }
+    return { self, duties, local, peers: this.#peers, synchronousStandby, ...mode, limits: LIMITS }
   }
 
   position(shard: ShardId): ShardPosition | undefined {
@@ -97,7 +100,8 @@ export class Agent {
     this.planned = (world.mutant.plan ?? plan)(facts)
     const steps = this.planned.filter((each) => each.kind !== 'wait').map(hurried)
     world.ledger.checkPlan(db, facts, steps)
-    const context = { world, db, local: facts.local, leaseEnd: (duty: Duty) => this.#leaseEnd(duty) }
+    const leaseEnd = (duty: Duty) => this.#leaseEnd(duty)
+    const context = { world, db, local: facts.local, leaseEnd, record: this.#record }
     for (const batch of this.#schedule.take(steps, this.#schedule.running, db.clock.nowMs))
       this.#running.set(batch, carryOut(context, batch))
   }

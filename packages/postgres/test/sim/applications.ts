@@ -1,5 +1,6 @@
 import { GLOBAL } from './database.ts'
 import type { Database, Row, Transaction } from './database.ts'
+import { Violation } from './ledger.ts'
 import { TENANTS } from './ranges.ts'
 import type { World } from './world.ts'
 
@@ -45,6 +46,8 @@ export class Applications {
       if (lsn === undefined) continue
       const isConfirmed = [...slots].some(([name, at]) => at > lsn && synchronousNames.includes(name))
       if (synchronousNames !== '' && !isConfirmed) continue
+      if (this.#world.isStrict && !isConfirmed)
+        throw new Violation('strict', `${db.node} acknowledges ${inserted.join()} alone`)
       db.transactions.delete(transaction)
       this.#world.ledger.acknowledged(inserted, this.#world.synchronousStandbyOf(db.node))
     }

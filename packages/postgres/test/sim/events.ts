@@ -105,6 +105,8 @@ const EVENTS = {
   slow: ({ agents }, { node }) => void Object.assign(agents.get(node) ?? {}, { isSlow: true }),
   deaf: ({ agents, clock }, { node }) =>
     void Object.assign(agents.get(node) ?? {}, { deafUntilMs: clock.nowMs + LAG_MS }),
+  /** Its word that the standby is in step arrives late. */
+  delay: ({ synchronous }, { node }) => void synchronous.delayed.add(node),
   /** For a moment, the range is missing from its assignments. */
   gap({ agents }, { node }, tenant) {
     const agent = agents.get(node)
@@ -113,6 +115,7 @@ const EVENTS = {
   start(world, db) {
     db.isCut = false
     db.severed.clear()
+    world.synchronous.delayed.delete(db.node)
     if (!db.isUp) db.start(false)
     if (!world.agents.has(db.node)) world.startAgent(db)
   },
@@ -199,10 +202,13 @@ const EVENTS = {
       const obstacle = world.position(node, range)?.obstacle ?? waits?.find((text) => text.includes('quarantine')) ?? ''
       const kept = /quarantine drop ([\d.]+)/.exec(obstacle)?.[1]
       const ahead = /(\w+) has its writes.*range transfer/.exec(obstacle)?.[1]
+      const awaited = /until commits wait for (\w+)/.exec(obstacle)?.[1]
       if (kept) play(world, `drop ${node} ${kept}`)
       else if (obstacle.includes('postgres recopy')) play(world, `recopy ${node} ${range.shard}`)
       else if (world.transfers.size > 0) continue
       else if (needsHome(world, node)) play(world, `standby ${node} ${GLOBAL}`)
+      else if (awaited && !range.standbys.some((each) => each === awaited))
+        play(world, `standby ${awaited} ${range.start || 'a'}`)
       else if (ahead) play(world, `transfer ${ahead} ${range.start || 'a'}`)
       else if (obstacle.includes('--accept-loss')) play(world, `accept-loss ${node}`)
     }

@@ -15,6 +15,8 @@ export type Rule =
   | 'residency'
   | 'no needless stream'
   | 'synchronous'
+  | 'in step'
+  | 'strict'
   | 'global rows are there'
   | 'home before tenant'
 

@@ -14,6 +14,9 @@ export type Flaw =
   | 'no versions'
   | 'endless leases'
   | 'no home at the barrier'
+  | 'no trial commit'
+  | 'no revision'
+  | 'any copy in step'
 
 export interface Mutant {
   readonly plan?: (facts: Facts) => Planned[]
@@ -44,6 +47,22 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
       const stream = local.streams.find(({ name, kind }) => name === step.on && kind === 'steady')
       return stream && step.kind === 'wait' ? { kind: 'start', on: step.on, stream } : step
     }),
+  ],
+  [
+    'lets commits go before it has recorded that',
+    'in step',
+    doing((step) =>
+      step.kind === 'record-alone' && step.afterMs ? { ...step, kind: 'synchronize', names: '' } : step,
+    ),
+  ],
+  ['records a standby as in step before that has caught up', 'in step', { flaw: 'no trial commit' }],
+  ['lets a late request undo "alone"', 'in step', { flaw: 'no revision' }],
+  ['takes the record for every copy of the standby', 'in step', { flaw: 'any copy in step' }],
+  ['goes on alone in strict mode', 'strict', { plan: (facts) => plan({ ...facts, isStrict: false }) }],
+  [
+    'acknowledges the commits that wait for a lost slot',
+    'strict',
+    doing((step) => (step.kind === 'stop-writes' ? { ...step, kind: 'synchronize', names: '' } : step)),
   ],
   [
     'confirms lost transactions away',

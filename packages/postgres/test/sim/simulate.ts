@@ -1,4 +1,5 @@
 import { whyNoStandbyOfHome } from '../../src/agent/home/home-copy.ts'
+import type { Planned } from '../../src/agent/plan/step.ts'
 import { isTerm } from '../../src/agent/state-queries.ts'
 import { overlapping } from '../../src/key-sets.ts'
 import { play } from './events.ts'
@@ -10,11 +11,14 @@ import { World } from './world.ts'
 
 const ROUNDS_MAX = 40
 
+/** These wait for a delay. */
+const isAlwaysPlanned = (step: Planned): boolean =>
+  step.kind === 'advance-spare' || (step.kind !== 'wait' && step.on === 'synchronous_standby_names' && !!step.afterMs)
+
 /** Why the world is not at rest. */
 function unrestOf(world: World): string | undefined {
   for (const [node, { planned }] of world.agents) {
-    // These two are always planned, and wait for a delay.
-    const step = planned.find((it) => it.kind !== 'advance-spare' && !(it.kind === 'synchronize' && it.afterMs))
+    const step = planned.find((it) => !isAlwaysPlanned(it))
     if (step) return `${node} plans ${step.kind} ${'obstacle' in step ? step.obstacle : ''}`
     const facts = world.agents.get(node)?.facts()
     if (facts && whyNoStandbyOfHome(facts)) return `${node} is no standby of the home`

@@ -101,6 +101,30 @@ const HOME_STORIES: readonly (readonly Event[])[] = [
 ]
 
 /** With those whose timing only the model can play. */
+const SYNCHRONOUS_STORIES: readonly (readonly Event[])[] = [
+  // The standby dies, then the owner, and the stale standby comes back first.
+  [REST, 'stop eu', REST, 'stop us', 'start eu', REST],
+  // The standby is still recorded as in step by a request that was slow.
+  [REST, 'stop eu', REST, 'start eu', 'delay us', REST, 'stop eu', REST],
+  [REST, 'lose-slots us', REST, REST],
+  // The new owner's standby is in step, and missed the last writes of the old one.
+  [REST, REST, 'sever eu', REST, 'takeover ap', REST, REST],
+  // The agent is killed after each number of ticks of its way out of the mode, and of its way back.
+  ...Array.from({ length: 8 }, (_, ticks): Event[] => [
+    REST,
+    'stop eu',
+    `wait us ${12 + ticks}`,
+    'kill us',
+    'start us',
+    REST,
+    'start eu',
+    `wait us ${2 + 2 * ticks}`,
+    'kill us',
+    'start us',
+    REST,
+  ]),
+]
+
 export const STORY_TRACES: readonly Trace[] = [
   ...Object.values(STORIES).map((events) => ({
     seed: 0,
@@ -121,6 +145,9 @@ export const STORY_TRACES: readonly Trace[] = [
     isSynchronous: true,
     events: [REST, 'freeze eu', 'lag eu', 'abort eu', 'wait us 6', 'kill us', 'seize eu', REST],
   })),
+  ...SYNCHRONOUS_STORIES.flatMap((events) =>
+    [false, true].map((isStrict): Trace => ({ seed: 0, majors: [17, 17, 17], isSynchronous: true, isStrict, events })),
+  ),
 ]
 
 /** What the model and PostgreSQL must agree on for a database. */

@@ -41,6 +41,7 @@ export function traceOf(seed: number): Trace {
     seed,
     majors: nodes.map(() => random.pick(majors)),
     isSynchronous: random.int(3) === 0,
+    isStrict: seed % 7 < 2,
     standbys: nodes.slice(1, isCalm ? 3 : random.pick([2, 3, 3])),
     events: [...first, ...(isDamaging ? all('back-up') : []), wait(), ...Array.from({ length: 24 }, next).flat()],
   }

@@ -15,6 +15,7 @@ import type { Mutant } from './mutants.ts'
 import { Ranges, TENANTS } from './ranges.ts'
 import type { Range } from './ranges.ts'
 import { replicate } from './replication.ts'
+import { SynchronousRecords } from './synchronous.ts'
 import { drive } from './transfer.ts'
 import type { Transfer } from './transfer.ts'
 
@@ -32,6 +33,8 @@ export interface Setup {
   readonly majors: readonly number[]
   /** The commits of `eu` wait for `us`, and those of the others for `eu`. */
   readonly isSynchronous?: boolean
+  /** No database goes on without that standby. */
+  readonly isStrict?: boolean
   /** Applications also write global rows. */
   readonly hasGlobalRows?: boolean
   /** At first `us` owns everything. Default: all others. */
@@ -52,13 +55,17 @@ export class World {
   readonly ranges: Ranges
   readonly ledger: Ledger
   readonly home = new HomeLedger()
+  readonly synchronous = new SynchronousRecords(this)
+  readonly isStrict: boolean
   readonly random: SeededRandom
   readonly mutant: Mutant
   readonly #isSynchronous: boolean
   readonly #leasedUntilMs = new Map<NodeId, number>()
   #ticks = 0
 
-  constructor({ seed, majors, standbys, isSynchronous = false, hasGlobalRows = false }: Setup, mutant: Mutant = {}) {
+  constructor(setup: Setup, mutant: Mutant = {}) {
+    const { seed, majors, standbys, isSynchronous = false, isStrict = false, hasGlobalRows = false } = setup
+    this.isStrict = isSynchronous && isStrict
     this.random = seededRandom(seed)
     this.mutant = mutant
     this.#isSynchronous = isSynchronous
@@ -132,6 +139,7 @@ export class World {
         acts.splice(this.random.int(acts.length), 1)[0]?.()
         for (const db of this.databases) this.home.checkServed(db)
       }
+      this.synchronous.check()
       const shared = [GLOBAL, ...TENANTS].find((tenant) => this.databases.filter((db) => db.admits(tenant)).length > 1)
       if (shared) throw new Violation('one fence', `two databases take writes of ${shared}`)
     }

@@ -4,6 +4,7 @@ import {
   NodeOperationServiceDefinition,
   NodeServiceDefinition,
   RelayServiceDefinition,
+  SynchronousServiceDefinition,
 } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import { clusterHandlers } from '../cluster/handlers.ts'
@@ -14,6 +15,7 @@ export const nodes = feature({
   services: (parts, { global, regional }) => [
     implement(LeadershipServiceDefinition, regional.leadership),
     implement(NodeServiceDefinition, { ...regional.node, ...global.node }),
+    implement(SynchronousServiceDefinition, global.synchronous),
     implement(RelayServiceDefinition, regional.relay),
     implement(NodeOperationServiceDefinition, {
       ...regional.nodeOperation,

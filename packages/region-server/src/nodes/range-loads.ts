@@ -54,6 +54,7 @@ export interface LogPosition {
   readonly installing?: boolean
   readonly behindMs?: number | undefined
   readonly synchronous?: boolean | undefined
+  readonly steady?: boolean | undefined
   readonly obstacle?: string | undefined
 }
 

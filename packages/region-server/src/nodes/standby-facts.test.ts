@@ -91,3 +91,16 @@ test('a takeover of many ranges reads the nodes once, and unpacks no page', () =
   for (const page of pages) expect(factsOf(US, page, { nodesOf: () => same })).toMatchObject({ stopped: 'all' })
   expect([reads, unpacked()]).toEqual([1, 0])
 })
+
+test.each([
+  ['in step, and follows the range', { inStep: US }, true, undefined],
+  ['in step, but does not follow the range yet', { inStep: US }, false, 'not known to get'],
+  ['not in step', {}, true, 'the owner went on without'],
+  ['not the one that commits wait for', { inStep: regionId('ap') }, true, 'commits wait only for ap'],
+])('in synchronous mode, a standby that is %s', (_, record, isSteady, why) => {
+  const facts = factsOf(US, copyOn('a'), {
+    globalView: { range: () => rangeSample(1), synchronous: () => record },
+    lagOf: () => ({ lagMs: 0, lagMsMax: 0, synchronous: true, isSteady }),
+  })
+  expect([facts.synchronous, facts.outOfStep]).toEqual([why === undefined, why && expect.stringContaining(why)])
+})

@@ -1,4 +1,4 @@
-import type { GlobalView, StandbyFacts } from '@meridian/global'
+import type { GlobalView, StandbyFacts, SynchronousRecord } from '@meridian/global'
 import { shardsStopped } from '@meridian/region'
 import type { OtherRegions, RegionView } from '@meridian/region'
 import { getOrInsert, hasRoom, nodesIn, poolObjection, rangeIsOpen } from '@meridian/topology'
@@ -19,7 +19,7 @@ const UNHEARD_MS_MAX = 15_000
 const DOWN: Trouble = { state: 'unknown', why: 'its node is down' }
 
 export interface StandbySources {
-  readonly globalView: Pick<GlobalView, 'range'>
+  readonly globalView: Pick<GlobalView, 'range'> & Partial<Pick<GlobalView, 'synchronous'>>
   readonly regionView: Pick<RegionView, 'pages'>
   readonly others: Pick<OtherRegions, 'standbyPages' | 'ageMs'>
   /** Undefined: the region was never heard of. */
@@ -73,17 +73,34 @@ export function standbyFactsOf(
     const stopped = hasPage && down.size > 0 ? shardsStopped(page, (node) => !down.has(node)) : undefined
     const strain = strainOf(isRoomy, region === own ? regionalAgeMs() : others.ageMs(region))
     const trouble = copyTrouble({ globalView, nodesOf, troubleOf }, range, region)
+    const recorded = descriptor && globalView.synchronous?.(descriptor.owner, descriptor.pool)
     return {
       hasPage,
       ...(trouble && { trouble }),
       ...(lag === undefined ? {} : { lagging: lag > LAG_ENTRIES_MAX }),
       ...(inTime && { ...inTime, lagging: inTime.lagMs > LAG_MS_MAX }),
+      ...(recorded && stepOf(recorded, region, inTime)),
       ...(unfit === undefined ? {} : { unfit }),
       ...(hasPage && isUnfinished?.(range, region, descriptor) === true ? { unfinished: true } : {}),
       ...(stopped === undefined ? {} : { stopped }),
       ...(strain === undefined ? {} : { strain }),
     }
   }
+}
+
+/** The record vouches for the stream between two databases, and the standby for this range's part in it. */
+function stepOf(
+  { inStep }: SynchronousRecord,
+  region: RegionId,
+  lag: StandbyLag | undefined,
+): Pick<StandbyFacts, 'synchronous' | 'outOfStep'> {
+  const lacks = (outOfStep: string): ReturnType<typeof stepOf> => ({ synchronous: false, outOfStep })
+  if (inStep === undefined)
+    return lacks('may lack acknowledged writes, because the owner went on without its synchronous standby')
+  if (inStep !== region) return lacks(`may lack acknowledged writes, because commits wait only for ${inStep}`)
+  return lag?.isSteady === true
+    ? { synchronous: true }
+    : lacks('is not known to get the synchronous commits of this range')
 }
 
 /** Only `StandbyFacts.trouble`. Each look at the health of a region asks it of all ranges. */

@@ -23,6 +23,8 @@ interface CopyFreshness {
   readonly upToMs: number
   readonly toldMs: number
   readonly synchronous: boolean
+  /** See `ShardPosition.steady`. */
+  readonly isSteady?: boolean
 }
 
 /** @param askedMs read before the nodes were asked, so that a slow answer does not make a copy look fresher */
@@ -41,11 +43,12 @@ export function freshnessAfter(
     const quorums = replicas.map(slowestOfQuorum).filter((position) => position !== undefined)
     // What a silent node had, it still has. One that answers without a figure may be copying again.
     const known = replicas.flat().every((position) => position === undefined) ? before?.copies.get(region) : undefined
-    if (known !== undefined) copies.set(region, { ...known, synchronous: false })
+    if (known !== undefined) copies.set(region, { upToMs: known.upToMs, toldMs: known.toldMs, synchronous: false })
     if (quorums.length < shards.length) continue
     const behindMs = Math.max(...quorums.map((position) => position.behindMs ?? Infinity))
     const synchronous = quorums.every((position) => position.synchronous === true)
-    copies.set(region, { upToMs: askedMs - behindMs, toldMs: askedMs, synchronous })
+    const isSteady = quorums.every(({ steady }) => steady === true)
+    copies.set(region, { upToMs: askedMs - behindMs, toldMs: askedMs, synchronous, ...(isSteady && { isSteady }) })
   }
   const leaders = shards.flatMap(({ shardId, leader }) => told(leader, shardId) ?? [])
   const commits = leaders.reduce((sum, { commitIndex }) => sum + commitIndex, 0n)
@@ -66,6 +69,7 @@ export interface StandbyLag {
   readonly lagMs: number
   readonly lagMsMax: number
   readonly synchronous?: boolean
+  readonly isSteady?: boolean
 }
 
 export interface LagSources {
@@ -100,6 +104,7 @@ export function standbyLags(sources: LagSources): (range: RangeDescriptor, regio
       lagMs: behind(untilMs),
       lagMsMax: behind(Math.max(untilMs, endMs)),
       ...(copy.synchronous && { synchronous: true }),
+      ...(copy.isSteady && { isSteady: true }),
     }
   }
 }

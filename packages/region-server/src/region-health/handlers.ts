@@ -18,7 +18,7 @@ export interface HealthParts {
   readonly region: RegionId
   readonly globalView: Pick<
     GlobalView,
-    'range' | 'ranges' | 'regions' | 'regionStores' | 'drained' | 'isRestoring' | 'record'
+    'range' | 'ranges' | 'regions' | 'regionStores' | 'drained' | 'isRestoring' | 'record' | 'synchronous'
   >
   readonly regionView: RegionView
   readonly globalStore: Pick<StampedStore, 'lastStamp'>
@@ -85,6 +85,7 @@ export function factsFrom(server: HealthParts): (region: RegionId) => Omit<Regio
     ranges,
     lagOf: (range) => copies.load(range)?.lagEntries.get(region),
     lagMsOf: (range) => copies.standbyFacts(range, region).lagMs,
+    synchronousOf: (pool) => globalView.synchronous(region, pool),
     troubleOf: (range) => copies.trouble?.(range, region),
     mapAgeMs: region === server.region ? undefined : others.ageMs(region),
   })

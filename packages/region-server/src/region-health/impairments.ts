@@ -29,6 +29,7 @@ export const IMPAIRMENTS = {
   'replicas-missing': ['warning', runbook('replicasmissing')],
   'ranges-waiting': ['warning', runbook('shardsleaderless')],
   'standby-behind': ['warning', 'operating/failover.md#limit-the-loss'],
+  'not-in-step': ['warning', 'postgres/agent.md#synchronous-mode'],
   'standby-stopped': ['warning', runbook('postgresblocked')],
   'copy-unknown': ['warning', runbook('nodedown')],
   'nats-silent': ['warning', runbook('feedbehind')],

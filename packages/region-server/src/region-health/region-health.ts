@@ -1,14 +1,15 @@
-import type { RegionSight } from '@meridian/global'
+import type { RegionSight, SynchronousRecord } from '@meridian/global'
 import type { RegionHealth } from '@meridian/protocol'
 import { STOPPED_ADVICE } from '@meridian/region'
 import type { ControllerHealth, MissingReplicas } from '@meridian/region'
 import { counted, formatMs, formatPlace, waitMsOf } from '@meridian/topology'
 import type { Trouble } from '../nodes/copy-troubles.ts'
 import type { StoreSight } from '../space-keeper.ts'
-import type { RangeDescriptor, RangeId, RegionId, RegionStoreRecord } from '@meridian/topology'
+import type { PoolName, RangeDescriptor, RangeId, RegionId, RegionStoreRecord } from '@meridian/topology'
 import { impairment } from './impairments.ts'
 import type { Impairment, ImpairmentKind } from './impairments.ts'
 import { rangeTally } from './range-tally.ts'
+import { synchronousWords } from './synchronous-words.ts'
 
 /** A tier without an answer for longer than this counts as silent, ms. An election of its leader takes less. */
 export const TIER_SILENT_MS = 6000
@@ -80,6 +81,8 @@ export interface RegionFacts {
   readonly lagMsOf?: (range: RangeId) => number | undefined
   /** See `StandbyFacts.trouble`. */
   readonly troubleOf?: (range: RangeId) => Trouble | undefined
+  /** Of the region's database in a pool. */
+  readonly synchronousOf?: (pool: PoolName | undefined) => SynchronousRecord | undefined
   /** For other regions: time since their map was last heard of, ms. Undefined if it never was. */
   readonly mapAgeMs: number | undefined
   /** Only for the region of the server that reports. */
@@ -179,6 +182,7 @@ export function regionWords(facts: WordFacts): Words {
       impairment('region-taken', 'an operator failed it over: it renews no lease until meridian region return'),
     )
   impaired.push(...lagLimitWords(facts, lagLimited), ...troubleWords(facts, pooled))
+  if (facts.synchronousOf) impaired.push(...synchronousWords(region, open, facts.synchronousOf))
   return { works, impaired }
 }
 

@@ -9,6 +9,7 @@ import { isSent } from './filters.ts'
 import { planLastCopy, waitForPerson } from './last-copy.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Duty, Facts, Planned } from './step.ts'
+import { mayOpen, whyClosed } from './synchronous.ts'
 
 const isTermOf = (copy: Copy, duty: Duty): copy is Term =>
   copy.state === 'leading' && copy.shard === duty.shard && copy.position.generation === duty.generation
@@ -39,11 +40,14 @@ export function needsPeers({ copies, standing }: DatabaseState, duty: Duty): boo
 export function planLead(facts: Facts, duty: Duty): Planned[] {
   const { local, limits } = facts
   const parts = termsOf(local, duty)
-  const opens = duty.freeze === undefined && !local.schema.isPaused && duty.leased
+  const isHeld = !mayOpen(facts)
+  const opens = duty.freeze === undefined && !local.schema.isPaused && duty.leased && !isHeld
   if (parts === undefined) return planBegin(facts, duty, opens)
   if (duty.freeze !== undefined) return isFrozenFor(parts, duty) ? [] : [{ kind: 'freeze', on: duty, duty, parts }]
-  if (!isOpenFor(local, duty) || !parts.every((part) => isRunningFor(part, duty)))
-    return [opens ? { kind: 'open', on: duty, duty, parts, opens } : { kind: 'wait', on: duty }]
+  if (!isOpenFor(local, duty) || !parts.every((part) => isRunningFor(part, duty))) {
+    if (opens) return [{ kind: 'open', on: duty, duty, parts, opens }]
+    return [{ kind: 'wait', on: duty, ...(isHeld && { obstacle: whyClosed(facts) }) }]
+  }
   return parts.length > 1 && isSettled(facts, duty)
     ? [{ kind: 'merge', on: duty, duty, parts, afterMs: limits.idleMs }]
     : []

@@ -16,6 +16,8 @@ const traces = (seeds: number) => [
   traceOf(184),
   // The standby that is ahead of a restored owner lacks the global rows of the range, so no transfer can help.
   globalTraceOf(378),
+  // A standby with kept rows takes over. The owner's spare slot must still reach back to them.
+  { ...globalTraceOf(267), isSynchronous: true },
   ...Array(seeds)
     .keys()
     .flatMap((seed) => [traceOf(seed), ...(seed % 3 === 0 ? [globalTraceOf(seed)] : [])]),

@@ -111,7 +111,7 @@ function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[]
 const placesOf = memo((copies: readonly Copy[], terms: readonly Term[], steady: string | undefined): number[] => {
   const places = terms.flatMap((term) =>
     overlapping(copies, term).flatMap((copy) => {
-      if (copy.state === 'void' || copy.state === 'copying' || copy.state === 'kept') return []
+      if (copy.state === 'void' || copy.state === 'copying') return []
       if (copy.state === 'following' && copy.stream === steady) return []
       const { node, lsn = 0 } = term.since
       return [Math.max(lsn, (copy.position.node === node ? copy.position : copy.history[node])?.lsn ?? 0)]

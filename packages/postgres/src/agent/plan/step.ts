@@ -57,6 +57,14 @@ export const AGENT_LIMITS: AgentLimits = {
 /** A reader makes a publication and a slot before it records their stream. The source leaves them alone for so long, ms. */
 export const MAKING_MS = 30_000
 
+/** What the global tier has recorded of this database's synchronous standby. See `SynchronousRecord` in the protocol. */
+export interface Recorded {
+  readonly state: 'unknown' | 'not-kept' | 'none' | 'alone' | 'in-step'
+  readonly standby?: NodeId | undefined
+  /** This life of the agent has written it. So no earlier request can still change it. */
+  readonly isOwn?: boolean
+}
+
 /** All that the plan depends on. */
 export interface Facts {
   readonly self: NodeId
@@ -66,6 +74,10 @@ export interface Facts {
   /** Every other database of the pool. Undefined: it is not known now. A text: why it does not answer. */
   readonly peers: ReadonlyMap<NodeId, DatabaseState | string | undefined>
   readonly synchronousStandby: NodeId | undefined
+  /** Without that standby, the database takes no writes. */
+  readonly isStrict?: boolean | undefined
+  /** Absent: nothing is recorded. */
+  readonly recorded?: Recorded | undefined
   readonly limits: AgentLimits
   /** Keys whose residency forbids this region, and whose deletion somebody waits for. Sorted, without overlaps. */
   readonly forbidden?: readonly KeyRange[]
@@ -143,7 +155,14 @@ export type Action =
   | { readonly kind: 'create-spare' }
   | { readonly kind: 'advance-spare'; readonly lsn: number }
   | { readonly kind: 'drop-slot'; readonly name: string; readonly why: string; readonly overLimit: boolean }
+  // Synchronous mode
   | { readonly kind: 'synchronize'; readonly names: string }
+  /** Shuts the fence, ends the commits that wait without acknowledging them, and only then resets the setting. */
+  | { readonly kind: 'stop-writes' }
+  | { readonly kind: 'read-record' }
+  /** Without a standby, the record is deleted. */
+  | { readonly kind: 'record-alone'; readonly standby: NodeId | undefined }
+  | { readonly kind: 'record-in-step'; readonly standby: NodeId; readonly stream: string; readonly names: string }
 
 export type ActionOf<Kind extends Action['kind']> = Action & { readonly kind: Kind }
 

@@ -4,6 +4,7 @@ import type { DatabaseAddress } from '../../address.ts'
 import { transaction } from '../../connection.ts'
 import type { ConnectOptions, Database } from '../../connection.ts'
 import type { Duty } from '../plan/step.ts'
+import type { StandbyRecord } from '../standby-record.ts'
 import type { Copy, DatabaseState } from '../state.ts'
 
 /** What a step works with. */
@@ -26,6 +27,8 @@ export interface StepContext {
   readonly leaseLeft: (duty: Duty) => number
   /** Asks the region whether other nodes serve the keys of the copy without this one. */
   readonly isReleased: (copy: Copy) => Promise<boolean>
+  /** Absent: no global tier records the synchronous standby. */
+  readonly record?: StandbyRecord | undefined
 }
 
 /** A transaction that survives a crash, and a failover to a synchronous standby. */

@@ -12,7 +12,7 @@ import { narrow, outwait, unpublish, widen } from './publications.ts'
 import { claim, forget, released } from './rows.ts'
 import { advanceSpare, createSpare, dropSlot } from './slots.ts'
 import { fetched, makeStream, refresh, start, unsubscribe } from './streams.ts'
-import { synchronize } from './synchronize.ts'
+import { recordInStep, stopWaitingWrites, synchronize } from './synchronize.ts'
 import { freeze, handOver, lead, merge, pause, retire } from './terms.ts'
 
 type Runner<Kind extends Action['kind']> = (context: StepContext, steps: Batch<ActionOf<Kind>>) => Promise<unknown>
@@ -75,7 +75,13 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   'create-spare': ({ db }) => createSpare(db),
   'advance-spare': ({ db }, [{ lsn }]) => advanceSpare(db, lsn),
   'drop-slot': ({ db }, [{ name }]) => dropSlot(db, name),
+
   synchronize: ({ db }, [{ names }]) => synchronize(db, names),
+  'stop-writes': stopWaitingWrites,
+  'read-record': async ({ record, signal }) => await record?.read(signal),
+  'record-alone': async ({ record, signal }, [{ standby }]) =>
+    await record?.write(standby === undefined ? 'none' : 'alone', standby, signal),
+  'record-in-step': (context, [step]) => recordInStep(context, step),
 }
 
 /** @param steps of one kind */

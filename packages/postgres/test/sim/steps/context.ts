@@ -1,5 +1,6 @@
 import type { KeyRange, NodeId } from '@meridian/topology'
 import type { Duty } from '../../../src/agent/plan/step.ts'
+import type { KnownRecord } from '../../../src/agent/standby-record.ts'
 import type { Copy, DatabaseState } from '../../../src/agent/state.ts'
 import { common } from '../../../src/key-sets.ts'
 import type { Database } from '../database.ts'
@@ -15,6 +16,7 @@ export interface Context {
   readonly db: Database
   readonly local: DatabaseState
   readonly leaseEnd: (duty: Duty) => number
+  readonly record: KnownRecord
 }
 
 /** It yields between its transactions. There, others act, and its agent may die. */

@@ -11,7 +11,8 @@ import type { Context, Work } from './context.ts'
 import { list, save, settle, unlisted } from './lost.ts'
 import { narrow, outwait, purge, unpublish, widen } from './publications.ts'
 import { abandon, detach, fetched, makeStream, seal, unsubscribe } from './streams.ts'
-import { announce, freeze, lead, removeGates, retire } from './terms.ts'
+import { recordInStep, write } from './synchronous.ts'
+import { announce, drain, freeze, lead, removeGates, retire } from './terms.ts'
 
 type Runner<Kind extends Action['kind']> = (context: Context, steps: Batch<ActionOf<Kind>>) => Work | void
 
@@ -103,6 +104,14 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
   },
   'drop-slot': ({ db }, [{ name }]) => void db.disk.slots.delete(name),
   synchronize: ({ db }, [{ names }]) => void (db.disk.synchronousNames = names),
+  *'stop-writes'({ db }) {
+    drain(db, db.disk.gates)
+    yield
+    db.disk.synchronousNames = ''
+  },
+  'read-record': ({ world, db, record }) => record.heard(world.synchronous.get(db.node), 'read'),
+  'record-alone': (context, [{ standby }]) => write(context, standby === undefined ? 'none' : 'alone', standby),
+  'record-in-step': (context, [step]) => recordInStep(context, step),
 }
 
 /** The counterpart of `runSteps`. */

@@ -30,7 +30,7 @@ const over = (gates: readonly Gate[], ranges: readonly KeyRange[]): Gate[] =>
   ranges.flatMap((keys) => overlapping(gates, keys))
 
 /** It ends their transactions, also those that wait for a standby. @returns the present gates of these shards */
-function drain(db: Database, shards: readonly Pick<Gate, 'shard'>[]): Gate[] {
+export function drain(db: Database, shards: readonly Pick<Gate, 'shard'>[]): Gate[] {
   db.close(shards)
   const gates = db.disk.gates.filter((gate) => shards.some(({ shard }) => shard === gate.shard))
   for (const each of db.transactions)

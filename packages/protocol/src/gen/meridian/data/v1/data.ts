@@ -438,7 +438,14 @@ export interface ShardPosition {
     | bigint
     | undefined;
   /** From a standby: the owner acknowledges no write before this replica has it. A takeover prefers its region. */
-  synchronous?: boolean | undefined;
+  synchronous?:
+    | boolean
+    | undefined;
+  /**
+   * From a standby: it follows the present generation by the stream that the owner's commits may wait for. In synchronous
+   * mode, no other replica takes over without an operator.
+   */
+  steady?: boolean | undefined;
 }
 
 /** How far a node is with the list of the writes that takeovers left behind in one log. */
@@ -3892,6 +3899,7 @@ function createBaseShardPosition(): ShardPosition {
     copiedBytes: undefined,
     totalBytes: undefined,
     synchronous: undefined,
+    steady: undefined,
   };
 }
 
@@ -3962,6 +3970,9 @@ export const ShardPosition: MessageFns<ShardPosition> = {
     }
     if (message.synchronous !== undefined) {
       writer.uint32(104).bool(message.synchronous);
+    }
+    if (message.steady !== undefined) {
+      writer.uint32(112).bool(message.steady);
     }
     return writer;
   },
@@ -4113,6 +4124,14 @@ export const ShardPosition: MessageFns<ShardPosition> = {
             }
 
             message.synchronous = reader.bool();
+            continue;
+          }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.steady = reader.bool();
             continue;
           }
         }

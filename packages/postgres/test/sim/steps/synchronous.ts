@@ -1,0 +1,24 @@
+import type { ActionOf } from '../../../src/agent/plan/step.ts'
+import { StepFailure } from './context.ts'
+import type { Context, Work } from './context.ts'
+
+const TRIAL_MS_MAX = 5_000
+
+/** A kill may come between the commit and its answer. */
+export function* write({ world, db, record }: Context, ...wanted: Parameters<Context['record']['asks']>): Work {
+  const answer = world.synchronous.set(db, record.asks(...wanted))
+  yield
+  if (answer === undefined) throw new StepFailure('the global tier does not answer')
+  record.heard(answer, 'written')
+}
+
+export function* recordInStep(context: Context, { standby, stream, names }: ActionOf<'record-in-step'>): Work {
+  const { world, db } = context
+  db.disk.synchronousNames = names
+  const [lsn, untilMs] = [db.disk.wal.length, db.clock.nowMs + TRIAL_MS_MAX]
+  while (world.mutant.flaw !== 'no trial commit' && (db.disk.slots.get(stream) ?? -1) < lsn) {
+    if (db.clock.nowMs > untilMs) throw new StepFailure('the synchronous standby confirms nothing')
+    yield
+  }
+  yield* write(context, 'in-step', standby)
+}

@@ -1,0 +1,59 @@
+import type { SynchronousRecord } from '@meridian/protocol'
+import type { NodeId } from '@meridian/topology'
+import type { Database } from './database.ts'
+import { Violation } from './ledger.ts'
+import type { World } from './world.ts'
+
+const NONE: SynchronousRecord = { state: 'none', standby: '', revision: 0n }
+
+/** The records of synchronous standbys in the global tier, and what they promise. */
+export class SynchronousRecords {
+  /** Their requests stay in the network until the next one has committed. */
+  readonly delayed = new Set<NodeId>()
+  readonly #world: World
+  readonly #records = new Map<NodeId, SynchronousRecord>()
+  readonly #onTheirWay = new Map<NodeId, SynchronousRecord>()
+  #revision = 0n
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  get(node: NodeId): SynchronousRecord {
+    return this.#records.get(node) ?? NONE
+  }
+
+  /** Undefined: there is no answer, or a refusal. */
+  set({ node, isCut }: Database, wanted: SynchronousRecord): SynchronousRecord | undefined {
+    if (isCut) return undefined
+    if (wanted.state === 'in-step' && this.delayed.has(node)) return void this.#onTheirWay.set(node, wanted)
+    const answer = this.#commit(node, wanted)
+    const late = this.#onTheirWay.get(node)
+    if (late) this.#commit(node, late)
+    this.#onTheirWay.delete(node)
+    return answer
+  }
+
+  #commit(node: NodeId, wanted: SynchronousRecord): SynchronousRecord | undefined {
+    const isLate = wanted.revision !== this.get(node).revision && this.#world.mutant.flaw !== 'no revision'
+    if (wanted.state === 'in-step' && isLate) return undefined
+    this.#records.set(node, wanted.state === 'none' ? NONE : { ...wanted, revision: ++this.#revision })
+    return this.get(node)
+  }
+
+  /** A standby that might take over by itself now has each row that the owner has acknowledged. */
+  check(): void {
+    const world = this.#world
+    if (!world.ledger.isIntact) return
+    for (const range of world.ranges.all) {
+      const { state, standby } = this.get(range.owner)
+      const heir = range.standbys.find((node) => node === standby)
+      if (state !== 'in-step' || heir === undefined) continue
+      const { steady, installing } = world.position(heir, range) ?? {}
+      if (world.mutant.flaw === 'any copy in step' ? installing !== false : steady !== true) continue
+      const isLacked = (row: string) => world.ledger.owed.has(row) && !world.database(heir).disk.rows.has(row)
+      const lacked = world.database(range.owner).rowsOf(range).filter(isLacked)
+      if (lacked.length > 0) throw new Violation('in step', `${heir} may take over without ${lacked.join()}`)
+    }
+  }
+}
