@@ -21,9 +21,10 @@ import { slowest, sum, totalsLine } from './tally.ts'
 import { isLeftOut } from './vitest-report.ts'
 
 const SLOWEST_SHOWN_COUNT = 5
+const LONG_PATH = /\.long\b|\btests\/long\b/
 
 const USAGE = `usage: meridian test [--all | --only STAGE,...]
-       meridian test [PATH...] [--changed[=COMMIT]] [--unit] [--watch]
+       meridian test [PATH...] [--changed[=COMMIT]] [--unit | --all] [--watch]
 
 The first form runs everything, stage by stage. Those with real servers run in two lanes, beside the others:
 ${STAGES.map((stage) => `  ${stage.name.padEnd(7)} ${stage.purpose}`).join('\n')}
@@ -32,6 +33,7 @@ The second form checks the types and runs some tests:
   PATH        tests in these files or folders, such as packages/topology
   --changed   tests that your changes can break: since the last commit, or since COMMIT
   --unit      none that starts real servers
+  --all       those of the stage long too; without it, they run only if PATH names them
   --watch     stay, and run them again after each change
 `
 
@@ -66,6 +68,9 @@ function choose(args: readonly string[]): Choice {
       ...(values.changed === undefined ? [] : [`--changed=${values.changed}`]),
       ...(values.unit === true ? ['--project', 'unit*'] : []),
     ]
+    const wantsLong = values.all === true || positionals.some((path) => LONG_PATH.test(path))
+    const isPartial = filters.length > 0 || values.watch === true
+    if (isPartial && values.unit !== true && !wantsLong) filters.push('--project', '!long-*')
     if (values.watch === true) return { kind: 'watch', filters }
     const whole = STAGES.filter(({ isLong }) => isLong !== true || values.all === true)
     if (values.only === undefined)
