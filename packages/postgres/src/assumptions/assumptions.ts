@@ -1,5 +1,6 @@
 import { GUARD_TRIGGERS } from '../agent/sql/guard-sql.ts'
 import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
+import { quoteText } from '../quoting.ts'
 
 // All that Meridian assumes of a database after `install`. `watch.ts` checks it for as long as the agent runs.
 
@@ -93,6 +94,40 @@ export const TABLE_ASSUMPTIONS = {
 
 /** SQL: a publication of ours leaves out a kind of change, or sends `TRUNCATE`, which ignores its row filter. */
 export const PUBLISHES_WRONGLY = 'not (pubinsert and pubupdate and pubdelete and pubviaroot) or pubtruncate'
+
+const THIS_DATABASE = '(select oid from pg_database where datname = current_database())'
+
+/** Something that holds for the whole database. */
+export interface DatabaseAssumption extends Pick<TableAssumption, 'endangersCopies'> {
+  /** SQL for the names of what breaks it. */
+  readonly breakers: string
+  /** `%s` stands for such a name. */
+  readonly says: string
+}
+
+export const DATABASE_ASSUMPTIONS: readonly DatabaseAssumption[] = [
+  {
+    breakers: `select pubname from meridian.stamp join pg_publication on pubname = name where ${PUBLISHES_WRONGLY}`,
+    says: 'the publication %s has other options than the agent gave it',
+    endangersCopies: true,
+  },
+  {
+    breakers: `select subname from pg_subscription join meridian.stream on name = subname
+      where subdbid = ${THIS_DATABASE} and subskiplsn <> '0/0'`,
+    says: 'the subscription %s was told to skip a transaction',
+    endangersCopies: true,
+  },
+  {
+    breakers: `select current_database() where exists (select from pg_db_role_setting
+        where setrole = 0 and setdatabase in (0, ${THIS_DATABASE}) and 'session_replication_role=replica' ilike any(setconfig))
+      or exists (select from pg_settings where name = 'session_replication_role' and reset_val = 'replica' and source = 'configuration file')`,
+    says: 'sessions of the database %s begin with session_replication_role = replica, so they pass the fence. `meridian postgres check` prints the fix',
+  },
+]
+
+/** SQL for the text of a breach, or NULL. */
+export const breachSql = ({ breakers, says }: DatabaseAssumption): string =>
+  `(select min(format(${quoteText(says)}, breaker)) from (${breakers}) found (breaker))`
 
 /**
  * What never happens without Meridian. Each leaves a trace in the catalog, even if it is undone at once. No stream carries

@@ -1,7 +1,15 @@
 import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { SCHEMA_VERSION } from '../install/installation.ts'
 import { quoteText } from '../quoting.ts'
-import { CHANGES, IS_OUR_TRIGGER, PARTS, PUBLISHES_WRONGLY, shownName, TABLE_ASSUMPTIONS } from './assumptions.ts'
+import {
+  breachSql,
+  CHANGES,
+  DATABASE_ASSUMPTIONS,
+  IS_OUR_TRIGGER,
+  PARTS,
+  shownName,
+  TABLE_ASSUMPTIONS,
+} from './assumptions.ts'
 import type { TableAssumption } from './assumptions.ts'
 
 /** A migration runs this last. What it has done to the tables, it has done in every region, so no copy is doubted for it. */
@@ -23,6 +31,17 @@ const breach = ({ says }: TableAssumption): string =>
 
 const ENDANGERING = Object.values<TableAssumption>(TABLE_ASSUMPTIONS).filter((each) => each.endangersCopies)
 
+/** It changes with any row that a look reads, and costs a small part of one. Temporary tables do not count. */
+const CATALOG = `(select coalesce(sum(hashtext(xmin::text)), 0) from (${[
+  `pg_class where oid > 16383 and relkind in ('r', 'p', 'f') and relpersistence <> 't'`,
+  'pg_attribute where attnum > 0 and attrelid in (select relation::oid from meridian.listed_table)',
+  'pg_trigger where not tgisinternal',
+  ...['inherits', 'enum', 'publication', 'publication_rel'].map((name) => `pg_${name}`),
+  ...['listed_table', 'stamp', 'seen'].map((name) => `meridian.${name}`),
+]
+  .map((from) => `select xmin from ${from}`)
+  .join(' union all ')}) versions) + (select count(*) from pg_subscription where subskiplsn <> '0/0')`
+
 const change = (kind: keyof typeof CHANGES, name = 'title'): string => `format(${quoteText(CHANGES[kind])}, ${name})`
 
 /**
@@ -35,6 +54,8 @@ export const CHANGES_SQL = `
 create table if not exists meridian.seen (n bigint generated always as identity primary key, relation regclass not null, state jsonb not null);
 -- All transactions before this one had ended at the last look that found nothing new.
 create unlogged sequence if not exists meridian.seen_before minvalue 0;
+-- A digest of the catalog at that look, if no breach lasted.
+create unlogged sequence if not exists meridian.seen_catalog minvalue ${-(2n ** 63n)};
 
 -- The course of each sequence: it draws values with this remainder, and none below reached. Up to strayed, it may have drawn
 -- values that belong to other databases.
@@ -72,7 +93,7 @@ declare
   found_rows record;
 begin
   if root = 'meridian.seen'::regclass then
-    return case when old <> 'null' then 'a table or a publication was not as Meridian needs it' end;
+    return case when old <> 'null' then 'a table or a stream was not as Meridian needs it' end;
   elsif root = 'meridian.stamp'::regclass then
     return (select min(${change('publication', 'key')}) from jsonb_each(old) where value <> new -> key);
   end if;
@@ -121,11 +142,12 @@ end $$;
 create or replace function meridian.look_for_changes() returns jsonb language plpgsql ${SETTINGS} as $$
 declare
   horizon bigint := pg_snapshot_xmin(pg_current_snapshot())::text::bigint;
+  digest bigint := ${CATALOG};
   is_calm boolean := true;
   changed record;
   what text;
   lasting text;
-  place text := (select 'in the database of ' || node || ', ' from meridian.agent);
+  place text;
   doubt jsonb;
 begin
   -- An upgrade and uninstall change the triggers.
@@ -133,9 +155,16 @@ begin
     delete from meridian.seen;
     return '{}';
   end if;
+  if digest = pg_sequence_last_value('meridian.seen_catalog') then
+    perform setval('meridian.seen_before', horizon);
+    return '{}';
+  end if;
+  place := (select 'in the database of ' || node || ', ' from meridian.agent);
   lasting := coalesce((
-    select min(case ${ENDANGERING.map((each) => `when ${each.isBroken} then ${breach(each)}`).join('\n      ')} end) from ${PARTS}), (
-    select min(${change('publication', 'pubname')}) from meridian.stamp join pg_publication on pubname = name where ${PUBLISHES_WRONGLY}));
+    select min(case ${ENDANGERING.map((each) => `when ${each.isBroken} then ${breach(each)}`).join('\n      ')} end) from ${PARTS}),
+    ${DATABASE_ASSUMPTIONS.filter((each) => each.endangersCopies)
+      .map(breachSql)
+      .join(', ')});
   for changed in select relation, now.state, states, last
       from (select * from meridian.table_states() union all select 'meridian.seen', coalesce(to_jsonb(lasting), 'null')) now
       full join (select relation, array_agg(state order by n desc) as states, max(n) as last from meridian.seen group by 1) was using (relation)
@@ -150,8 +179,10 @@ begin
     delete from meridian.seen where relation = changed.relation and n <= changed.last;
     insert into meridian.seen (relation, state) select changed.relation, changed.state where changed.state is not null;
   end loop;
+  if what is not null then raise log 'meridian: the copies are in doubt, because %', what; end if;
   -- A rollback would not take this back.
   if is_calm then perform setval('meridian.seen_before', horizon); end if;
+  if is_calm and lasting is null then perform setval('meridian.seen_catalog', digest); end if;
   if lasting is not null then
     doubt := jsonb_build_object('difference', concat(place, lasting, '. Until then, this copy cannot take over'), 'lasts', true);
   elsif what is not null then

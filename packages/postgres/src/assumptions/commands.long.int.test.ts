@@ -39,7 +39,7 @@ async function startTrials(server: PostgresServer) {
 
   let trials = 0
   return async (sql: string, hasGuard: boolean) => {
-    await admin.query(`${DROP_DDL_GUARD} drop publication if exists meridian_all; drop schema if exists public, other cascade;
+    await admin.query(`alter database shop reset session_replication_role; ${DROP_DDL_GUARD} drop publication if exists meridian_all; drop schema if exists public, other cascade;
       create schema public authorization meridian; create schema other authorization meridian`)
     await owner.query(SCHEMA)
     // The first step makes the schema `meridian`, which stays.
@@ -62,7 +62,13 @@ async function startTrials(server: PostgresServer) {
       for (const watch of watches) await watch.look(signal)
       return watches.flatMap(({ notes }) => notes)
     }
-    expect([await look(), await isInDoubt(), await isInDoubt(), mended]).toEqual([[], false, false, []])
+    expect([await look(), await isInDoubt(), await isInDoubt(), await isInDoubt(), mended]).toEqual([
+      [],
+      false,
+      false,
+      false,
+      [],
+    ])
     const triggers = await rows(db, TRIGGERS)
 
     const error = await hand.query(sql).then(

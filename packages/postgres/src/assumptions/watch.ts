@@ -3,11 +3,11 @@ import { messageOf } from '@meridian/topology'
 import { isLockFailure } from '../agent/schema/locks.ts'
 import type { Session } from '../agent/session.ts'
 import { stopSubscription } from '../agent/steps/subscriptions.ts'
-import { rows } from '../connection.ts'
+import { rows, value } from '../connection.ts'
 import type { Database } from '../connection.ts'
 import { formatTable } from '../quoting.ts'
 import type { ShardedTable } from '../tables-file.ts'
-import { IS_OUR_TRIGGER, PARTS, shownName, TABLE_ASSUMPTIONS } from './assumptions.ts'
+import { breachSql, DATABASE_ASSUMPTIONS, IS_OUR_TRIGGER, PARTS, shownName, TABLE_ASSUMPTIONS } from './assumptions.ts'
 import { buildIdentity, mendIdentity } from './identity.ts'
 import { paced } from './pace.ts'
 import { mendPublications } from './publications.ts'
@@ -34,6 +34,8 @@ const LOOK = `select (select ${shownName('r')} from pg_class r where r.oid = t.r
     .map(([name, { isBroken }]) => `case when ${isBroken} then '${name}' end`)
     .join(',\n')}], null) as broken
   from ${PARTS} where (select complete from meridian.installation) order by c.oid`
+
+const BREACHES = `select array_remove(array[${DATABASE_ASSUMPTIONS.map(breachSql).join(', ')}], null)`
 
 const has = (parts: readonly Part[], name: Name): boolean => parts.some(({ broken }) => broken.includes(name))
 
@@ -115,7 +117,8 @@ export class AssumptionWatch {
     )
     if (due.length > 0) parts = await read()
     const texts = parts.flatMap((part) => part.broken.map((name) => textOf(part, name)))
-    this.notes = [...new Set([...texts, ...failed, ...building])]
+    const others = (await forSteps.use((db) => value<string[]>(db, BREACHES))) ?? []
+    this.notes = [...new Set([...texts, ...others, ...failed, ...building])]
   }
 
   async #stopStreams(db: Database): Promise<void> {
