@@ -32,8 +32,9 @@ export function tenantService(current: () => AgentRun): Service {
       return { tenants: await measured.catch(failed) }
     },
     describeTables: async () => {
-      const { session } = current()
-      return { keyspace: session.state.keyspace, ...(await session.forSteps.use(describeTables).catch(failed)) }
+      const { session, breaches } = current()
+      const tables = await session.forSteps.use(describeTables).catch(failed)
+      return { keyspace: session.state.keyspace, ...tables, breaches }
     },
     measureDisk: async () => current().session.forSteps.use(measureDisk).catch(failed),
     countMixedWrites: async (request) => {

@@ -5,11 +5,13 @@ import type { ServerParts } from '../server-parts.ts'
 import { agentIn } from '../tenants/ask-owners.ts'
 
 const ASK_MS = 3000
-const NONE = { tables: { global: [], nullable: [] }, unlisted: [] }
+const NONE = { tables: { global: [], nullable: [] }, unlisted: [], breaches: [] }
 
 export interface DatabaseTables {
   readonly tables: GlobalTables
   readonly unlisted: readonly string[]
+  /** What Meridian assumes of the database and does not find, for people. */
+  readonly breaches: readonly string[]
 }
 
 /** The regions that are known to have a database in the pool of this range. */
@@ -27,11 +29,11 @@ export async function tablesIn(
 ): Promise<DatabaseTables> {
   if (!poolCan(server.nodesOf(region) ?? [], range, 'relabel')) return NONE
   try {
-    const { keyspace, tables, unlisted } = await agentIn(server, region, range).describeTables(
+    const { keyspace, tables, unlisted, breaches } = await agentIn(server, region, range).describeTables(
       {},
       { timeoutMs: ASK_MS, signal },
     )
-    return keyspace === range.keyspace && tables !== undefined ? { tables, unlisted } : NONE
+    return keyspace === range.keyspace && tables !== undefined ? { tables, unlisted, breaches } : NONE
   } catch (error) {
     if (isMeridianError(error, 'VERSION_MISMATCH')) return NONE
     throw error

@@ -11,7 +11,19 @@ test.each([
     { keyspace: 'shop', owner: 'us', standbys },
     { keyspace: 'shop', owner: 'eu', standbys: ['us'] },
   ]
-  const told = new Map([['us', { unlisted: [], tables: { global, nullable: [] } }]])
+  const told = new Map([['us', { unlisted: [], breaches: [], tables: { global, nullable: [] } }]])
   const found = findingsOf(ranges as never, told as never, () => state)
   expect(found.map(({ text }) => text)).toEqual(wanted.map((each) => expect.stringMatching(each)))
+})
+
+test('names each breach once, with the regions that have it', () => {
+  const tables = { global: [], nullable: [] }
+  const told = new Map([
+    ['us', { unlisted: [], breaches: ['the table a is unlogged', 'the table b is unlogged'], tables }],
+    ['eu', { unlisted: [], breaches: ['the table a is unlogged'], tables }],
+  ])
+  expect(findingsOf([{ keyspace: 'shop' }] as never, told as never, () => 'following')).toEqual([
+    { kind: 'table-changed', text: 'shop in us, eu: the table a is unlogged' },
+    { kind: 'table-changed', text: 'shop in us: the table b is unlogged' },
+  ])
 })

@@ -10,6 +10,7 @@ import { copyRemedy, regionsWithoutHome } from './home-copies.ts'
 
 const LOOK_EVERY_MS = 10_000
 const NAMES_CHARS_MAX = 300
+const BREACH_CHARS_MAX = 1_000
 
 type Told = ReadonlyMap<RegionId, DatabaseTables>
 /** Of a region's copy of the home. */
@@ -75,6 +76,9 @@ export function findingsOf(ranges: readonly RangeDescriptor[], told: Told, state
         'in a move. List each under tables, global, local or shared in the tables file, and run meridian postgres install',
     ),
   )
+  const breaches = [...told].flatMap(([region, each]) => each.breaches.map((text) => ({ region, text })))
+  for (const [text, some] of Map.groupBy(breaches, (each) => cutText(each.text, BREACH_CHARS_MAX)))
+    findings.push(impairment('table-changed', `${keyspace} in ${some.map(({ region }) => region).join(', ')}: ${text}`))
   if (!isGlobal(told)) return findings
   const lacking = regionsWithoutHome(ranges)
   const texts = first.standbys

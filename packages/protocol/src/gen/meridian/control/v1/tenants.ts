@@ -122,7 +122,7 @@ export interface PlaceTenantsResponse {
   /** With `validate_only`: what prevents moves now. At most 20. */
   obstacles: string[];
   warnings: string[];
-  /** Transactions that would be refused afterwards, because their tenant and the home part. The 1,000 highest counts. */
+  /** Transactions that would be refused afterwards, because their tenant parts from the home or from another tenant. The 1,000 highest counts. */
   mixedWrites: MixedWrites[];
   /** Since when the home has counted them. Absent: it did not tell, or no tenant parts from it. */
   countedSinceWallMs?: number | undefined;
@@ -136,6 +136,8 @@ export interface MixedWrites {
   transactions: number;
   /** The time of the first. */
   sinceWallMs: number;
+  /** If set, the transactions passed rows of the table between the two tenants. The lowest tenant stands for the global rows. */
+  otherTenant?: string | undefined;
 }
 
 export interface TenantChange {
@@ -212,6 +214,8 @@ export interface DescribeTablesResponse {
     | undefined;
   /** The first 100 tables that the tables file does not list. */
   unlisted: string[];
+  /** What Meridian assumes of the tables and sequences, does not find, and cannot mend. For people, with the remedy. */
+  breaches: string[];
 }
 
 export interface CountMixedWritesRequest {
@@ -220,6 +224,8 @@ export interface CountMixedWritesRequest {
   tenants: string[];
   /** `next_page_token` of the page before. Empty: the first page. */
   pageToken: string;
+  /** Count the transactions that changed the tenant of a row instead. Every owner counts these. */
+  tenantChanges?: boolean | undefined;
 }
 
 export interface CountMixedWritesResponse {
@@ -1232,7 +1238,7 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
 };
 
 function createBaseMixedWrites(): MixedWrites {
-  return { tenant: "", table: "", transactions: 0, sinceWallMs: 0 };
+  return { tenant: "", table: "", transactions: 0, sinceWallMs: 0, otherTenant: undefined };
 }
 
 export const MixedWrites: MessageFns<MixedWrites> = {
@@ -1248,6 +1254,9 @@ export const MixedWrites: MessageFns<MixedWrites> = {
     }
     if (message.sinceWallMs !== 0) {
       writer.uint32(33).double(message.sinceWallMs);
+    }
+    if (message.otherTenant !== undefined) {
+      writer.uint32(42).string(message.otherTenant);
     }
     return writer;
   },
@@ -1295,6 +1304,14 @@ export const MixedWrites: MessageFns<MixedWrites> = {
             }
 
             message.sinceWallMs = reader.double();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.otherTenant = reader.string();
             continue;
           }
         }
@@ -1918,7 +1935,7 @@ export const DescribeTablesRequest: MessageFns<DescribeTablesRequest> = {
 };
 
 function createBaseDescribeTablesResponse(): DescribeTablesResponse {
-  return { keyspace: "", tables: undefined, unlisted: [] };
+  return { keyspace: "", tables: undefined, unlisted: [], breaches: [] };
 }
 
 export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
@@ -1931,6 +1948,9 @@ export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
     }
     for (const v of message.unlisted) {
       writer.uint32(26).string(v!);
+    }
+    for (const v of message.breaches) {
+      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -1972,6 +1992,14 @@ export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
             message.unlisted.push(reader.string());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.breaches.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1986,7 +2014,7 @@ export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
 };
 
 function createBaseCountMixedWritesRequest(): CountMixedWritesRequest {
-  return { keyspace: "", tenants: [], pageToken: "" };
+  return { keyspace: "", tenants: [], pageToken: "", tenantChanges: undefined };
 }
 
 export const CountMixedWritesRequest: MessageFns<CountMixedWritesRequest> = {
@@ -1999,6 +2027,9 @@ export const CountMixedWritesRequest: MessageFns<CountMixedWritesRequest> = {
     }
     if (message.pageToken !== "") {
       writer.uint32(26).string(message.pageToken);
+    }
+    if (message.tenantChanges !== undefined) {
+      writer.uint32(32).bool(message.tenantChanges);
     }
     return writer;
   },
@@ -2038,6 +2069,14 @@ export const CountMixedWritesRequest: MessageFns<CountMixedWritesRequest> = {
             }
 
             message.pageToken = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.tenantChanges = reader.bool();
             continue;
           }
         }
