@@ -19,7 +19,6 @@ const LONG_PARTS = {
 }
 const UNIT_MS_MAX = 180_000
 const WITH_SERVERS = { maxWorkers: 1, testTimeout: 120_000, hookTimeout: 120_000 }
-const OTHER_PORTS = { env: { MERIDIAN_TEST_PORT_HALF: '1' } }
 
 const long = (part: string, test: object) => ({
   extends: true as const,
@@ -74,7 +73,6 @@ export default defineConfig({
           name: 'int',
           include: [`${FOLDERS}/**/*.int.test.ts`, 'tests/int/**/*.test.ts'],
           exclude: [...WORLDS, ...LONG],
-          ...OTHER_PORTS,
           ...WITH_SERVERS,
         },
       },
@@ -89,9 +87,9 @@ export default defineConfig({
         },
       },
       long('unit', { include: LONG_PARTS.unit, globalSetup: [] }),
-      long('int', { include: LONG_PARTS.int, ...OTHER_PORTS }),
+      long('int', { include: LONG_PARTS.int }),
       long('timed', { include: LONG_PARTS.timed }),
-      long('postgres', { include: LONG_PARTS.postgres, ...OTHER_PORTS }),
+      long('postgres', { include: LONG_PARTS.postgres }),
       long('cluster', { include: LONG, exclude: Object.values(LONG_PARTS).flat() }),
       long('quiet', { include: LONG_PARTS.quiet }),
     ],

@@ -30,7 +30,7 @@ export interface Stage {
   readonly purpose: string
   /** Of a stage that runs in several lanes. */
   readonly part?: string
-  /** Such stages wait much of their time, so they run beside the others. Each lane has its own ports. */
+  /** Such stages wait much of their time, so they run beside the others. */
   readonly lane?: 'servers' | 'clusters'
   /** An earlier part of another lane, whose end it awaits. */
   readonly afterPart?: string

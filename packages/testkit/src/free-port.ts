@@ -1,29 +1,25 @@
 import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
+import type { ListenOptions } from 'node:net'
+import { waitFor } from './wait-for.ts'
 
-// Below the range that systems use for outgoing connections (Linux: 32768 and above). So no client socket can take the
-// port between our check and the server's bind. Two lanes of tests run side by side, each with its own half: a
-// server that one of them stops and starts again must find its port free.
-const PORT_COUNT = 8_500
-const PORT_MIN = 15_000 + Number(process.env['MERIDIAN_TEST_PORT_HALF'] ?? 0) * PORT_COUNT
-const PORT_MAX = PORT_MIN + PORT_COUNT
+// All ports are below the range that systems use for outgoing connections (Linux: 32768 and above). So no client socket can take
+// one between our check and the server's bind.
+//
+// A process claims what it hands out, until it ends. So no two processes of the tests get the same port, whatever runs side by
+// side, and a server that stops can start again on its port.
+
+/** A world uses up to 4,600 ports above its base: the highest are those of the monitoring of nodes. */
+const WORLD_PORTS = 4_600
+const BLOCKS = { first: 15_000, size: 5_100, count: 3 }
+const SINGLE = { min: BLOCKS.first + BLOCKS.count * BLOCKS.size, max: 32_768 }
 const ATTEMPTS_MAX = 500
+const BLOCK_WAIT_MS = 600_000
+const STARTS_MAX = 5
 
-const given = new Set<number>()
-
-/**
- * A TCP port of 127.0.0.1 that nobody listens on now and that this process has not returned before. Two processes
- * may choose from the same ports at random, so a collision is unlikely but possible. A port stays reserved after its
- * server stops, so the server can start on it again.
- */
-export async function freePort(): Promise<number> {
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const port = randomInt(PORT_MIN, PORT_MAX)
-    if (given.has(port)) continue
-    given.add(port)
-    if (await canListen(port)) return port
-  }
-  throw new Error(`no free port between ${PORT_MIN} and ${PORT_MAX} in ${ATTEMPTS_MAX} draws`)
+/** A TCP port of 127.0.0.1 that nobody listens on now, and that no running process of the tests has been given. */
+export function freePort(): Promise<number> {
+  return drawPort(SINGLE.min, SINGLE.max)
 }
 
 /** `count` different free ports. */
@@ -31,16 +27,39 @@ export async function freePorts(count: number): Promise<number[]> {
   return Promise.all(Array.from({ length: count }, () => freePort()))
 }
 
-/** A world uses up to 4,600 ports above its base: the highest are those of the monitoring of nodes. */
-const BASE_PORT_MAX = PORT_MAX - 4_600
-const STARTS_MAX = 5
+let block: Promise<number> | undefined
 
-/** A free port with room above it for a whole world. */
+/** A free port with room above it for a whole world, in a block of this process. If others have all blocks, it waits for one. */
 export async function freeBasePort(): Promise<number> {
-  for (;;) {
-    const port = await freePort()
-    if (port <= BASE_PORT_MAX) return port
+  block ??= waitFor('a block of ports for a cluster', claimBlock, { timeoutMs: BLOCK_WAIT_MS, everyMs: 500 })
+  const first = await block
+  return drawPort(first, first + BLOCKS.size - WORLD_PORTS)
+}
+
+async function claimBlock(): Promise<number | undefined> {
+  for (let at = 0; at < BLOCKS.count; at++) if (await claim(`block-${at}`)) return BLOCKS.first + at * BLOCKS.size
+  return undefined
+}
+
+async function drawPort(min: number, max: number): Promise<number> {
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const port = randomInt(min, max)
+    if ((await claim(`port-${port}`)) && (await listens({ port, host: '127.0.0.1' }, 'close'))) return port
   }
+  throw new Error(`no free port between ${min} and ${max} in ${ATTEMPTS_MAX} draws`)
+}
+
+/** Linux gives the name of an abstract socket to one process, and takes it back however that ends. */
+const claim = (name: string): Promise<boolean> => listens({ path: `\0meridian-test-${name}` }, 'keep')
+
+function listens(where: ListenOptions, then: 'close' | 'keep'): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer().unref()
+    server.once('error', () => resolve(false))
+    server.listen({ ...where, exclusive: true }, () =>
+      then === 'keep' ? resolve(true) : server.close(() => resolve(true)),
+    )
+  })
 }
 
 /** Runs `start` again, with other ports, when another process took one of them first. */
@@ -53,18 +72,4 @@ export async function onFreePorts<T>(start: () => Promise<T>): Promise<T> {
       if (attempt >= STARTS_MAX || !isTaken) throw error
     }
   }
-}
-
-function canListen(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer()
-    server.once('error', () => {
-      resolve(false)
-    })
-    server.listen({ port, host: '127.0.0.1', exclusive: true }, () => {
-      server.close(() => {
-        resolve(true)
-      })
-    })
-  })
 }

@@ -1,0 +1,16 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { expect, it } from 'vitest'
+import { freeBasePort, freePorts } from './free-port.ts'
+
+it('gives two processes different ports, and clusters that do not overlap', async () => {
+  const script = `const { freeBasePort, freePorts } = await import(${JSON.stringify(import.meta.resolve('./free-port.ts'))})
+    console.log(JSON.stringify([await freeBasePort(), ...(await freePorts(200))]))
+    process.stdin.resume()`
+  using other = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: ['pipe', 'pipe', 'inherit'] })
+  const [theirBase, ...theirs] = JSON.parse(String((await once(other.stdout, 'data'))[0]))
+  const [base, own] = [await freeBasePort(), await freePorts(200)]
+  expect(new Set([...theirs, ...own]).size).toBe(400)
+  expect(Math.abs(base - theirBase)).toBeGreaterThan(4_600)
+  expect(Math.min(...theirs, ...own)).toBeGreaterThan(Math.max(base, theirBase) + 4_600)
+})
