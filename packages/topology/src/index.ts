@@ -381,6 +381,8 @@ export { wallMsIn } from './text/time-text.ts'
 export { jsonText } from './text/json-text.ts'
 export * from './deprecated.ts'
 export { cutText, quoted } from './text/text.ts'
+/** @internal */
+export { linesOf, typedText } from './text/typed-text.ts'
 export * from './schemas/index.ts'
 export { parseS3Url } from './text/s3-url.ts'
 export * from './rollouts/index.ts'
