@@ -5,7 +5,7 @@ import type { KeyRange, NodeId, OperationId } from '@meridian/topology'
 import { writeMarks } from '../src/agent/heartbeat.ts'
 import { isReadyToLead } from '../src/agent/plan/readiness.ts'
 import { AGENT_LIMITS } from '../src/agent/plan/step.ts'
-import type { Duty } from '../src/agent/plan/step.ts'
+import type { AgentLimits, Duty } from '../src/agent/plan/step.ts'
 import { barriersOf, positionsOf } from '../src/agent/positions.ts'
 import { Reconciler } from '../src/agent/reconciler.ts'
 import { removeStreams } from '../src/agent/remove-streams.ts'
@@ -35,7 +35,12 @@ export interface PlayedRange extends KeyRange {
 let pools = 0
 
 /** @param before SQL that a superuser runs in each database first */
-export async function startPool(server: PostgresServer, keyType: KeyType = 'bigint', before = '') {
+export async function startPool(
+  server: PostgresServer,
+  keyType: KeyType = 'bigint',
+  before = '',
+  limits: Partial<AgentLimits> = {},
+) {
   await using stack = new AsyncDisposableStack()
   const ended = new AbortController()
   const { signal } = ended
@@ -75,7 +80,7 @@ export async function startPool(server: PostgresServer, keyType: KeyType = 'bigi
       peers: new Map(await Promise.all(peers)),
       duties: () => told.duties,
       synchronousStandby: undefined,
-      limits: { ...AGENT_LIMITS, idleMs: 2_000, settleMs: 60_000 },
+      limits: { ...AGENT_LIMITS, idleMs: 2_000, settleMs: 60_000, ...limits },
       leaseLeft: () => 3_600_000,
       isReleased: () => Promise.resolve(true),
       clock,

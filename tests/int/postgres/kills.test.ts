@@ -12,7 +12,7 @@ const STEPS = {
   copy: [
     ['standby', 'unsubscribe', 9],
     ['standby', 'subscribe', 9],
-    ['standby', 'abandon', 4],
+    ['standby', 'replace', 4],
     ['standby', 'copy', 22],
     ['standby', 'start', 2],
     ['owner', 'hand-over', 7],

@@ -66,7 +66,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     run.schema.note !== undefined && `the schema changes: it ${run.schema.note}`,
     run.migration.note !== undefined && run.migration.note,
     slotBytes > limits.slotBytesMax / 2 &&
-      `a replication slot holds ${slotBytes} bytes of WAL back. The agent drops its own at ${limits.slotBytesMax}`,
+      `a replication slot holds ${slotBytes} bytes of WAL back. The agent drops its own when their readers are ${limits.slotBytesMax} behind`,
     synchronousStandby !== undefined &&
       !canSynchronize(local) &&
       'commits wait for no other region: the agent may not set synchronous_standby_names, or something else has set it',

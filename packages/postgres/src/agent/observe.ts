@@ -11,6 +11,7 @@ import { SPARE_SQL } from './names.ts'
 import { BOOT_ID_SQL } from './proof/proof-sql.ts'
 import { errorCountSql } from './sql/error-count.ts'
 import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
+import { OLDEST_WRITERS_SQL } from './sql/writer-sql.ts'
 import { UNFENCED } from './state.ts'
 import type { Copy, DatabaseState, Filter, Overview } from './state.ts'
 import { OLD_PUBLICATIONS } from './upgrade/old-sql.ts'
@@ -77,6 +78,7 @@ select json_build_object(
     from meridian.mark left join meridian.proof on id = term`)},
   'slots', ${all(`select * from slots where name <> ${SPARE_SQL}`)},
   'spare', (select to_json(slots) from slots where name = ${SPARE_SQL}),
+  'writers', ${all(OLDEST_WRITERS_SQL)},
   'subscriptions', ${all(`
     select subname as name, s.oid::bigint, subenabled as enabled, subsynccommit <> 'off' as flushes,
       w.pid is not null as running, w.pid as worker, w.received_lsn - '0/0' as "receivedLsn", w.latest_end_lsn - '0/0' as "passedLsn",
@@ -106,7 +108,7 @@ interface Reading extends Overview {
   readonly filters: readonly { readonly name: string; readonly version: number; readonly filter: Filter | null }[]
 }
 
-type Known = Pick<DatabaseState, 'version' | 'copies' | 'filters'>
+type Known = Pick<DatabaseState, 'version' | 'copies' | 'filters' | 'writers' | 'nowMs'>
 
 /** By connection, because none outlives a crash or a restore, which take versions back. */
 const known = new WeakMap<Database, Known>()
@@ -120,11 +122,15 @@ async function read(db: Database, version: number): Promise<Reading> {
 
 export const readOverview = (db: Database): Promise<Overview> => read(db, Number.MAX_SAFE_INTEGER)
 
-function updated(before: Known, { changes, filters }: Reading): Known {
+function updated(before: Known, { changes, filters, writers, nowMs }: Reading): Known {
   const changed = changes.map((each) => ({ ...rangeOfHex(each), document: each.document })).toSorted(byStart)
   const added = changed.flatMap(({ document, ...keys }) => (document === null ? [] : [{ ...document, ...keys }]))
   const hasSameFilters = filters.length === before.filters.length && filters.every(({ filter }) => filter === null)
+  const agedMs = (xid: string): number =>
+    (before.writers.find((each) => each.xid === xid)?.ageMs ?? -Infinity) + nowMs - before.nowMs
   return {
+    nowMs,
+    writers: writers.map((each) => ({ ...each, ageMs: each.ageMs || Math.max(0, agedMs(each.xid)) })),
     version: [...changes, ...filters].reduce((most, { version }) => Math.max(most, version), before.version),
     copies: changed.length === 0 ? before.copies : [...minus(before.copies, changed), ...added].toSorted(byStart),
     filters: hasSameFilters
@@ -136,7 +142,7 @@ function updated(before: Known, { changes, filters }: Reading): Known {
 /** Reads the state without the fence. After the first time, a connection reads only the copies that have changed. */
 export async function observe(db: Database): Promise<DatabaseState> {
   if (!known.has(db)) await assertConverted(db)
-  const before = known.get(db) ?? { version: 0, copies: [], filters: [] }
+  const before = known.get(db) ?? { version: 0, copies: [], filters: [], writers: [], nowMs: 0 }
   const reading = await read(db, before.version)
   const after = updated(before, reading)
   known.set(db, after)

@@ -6,9 +6,9 @@ import type { DatabaseAddress } from '../address.ts'
 import { connectUntil } from './connections.ts'
 import type { Connections } from './connections.ts'
 import { union } from './../key-sets.ts'
-import { dutiesByShard } from './duties.ts'
 import type { Obstacle } from './obstacles.ts'
 import { Peer } from './peers.ts'
+import { isCalledOff, mayBeCalledOff } from './plan/call-off.ts'
 import { plan } from './plan/plan.ts'
 import type { AgentLimits, Duty, Facts, Step, Wait } from './plan/step.ts'
 import { Schedule } from './schedule.ts'
@@ -61,7 +61,7 @@ export class Reconciler {
   readonly #schedule: Schedule
   readonly #sleep: InterruptibleSleep
   readonly #upkeep: StreamUpkeep
-  readonly #freezes = new Map<Batch, AbortController>()
+  readonly #callOffs = new Map<Batch, AbortController>()
   #refusedMs = -Infinity
   #waits: readonly Wait[] = []
   #forbidden: readonly { readonly keys: readonly KeyRange[]; readonly untilMs: number }[] = []
@@ -126,7 +126,7 @@ export class Reconciler {
       const duties = dutiesNow()
       if (duties !== undefined) {
         const begunMs = clock.nowMs()
-        this.#callOffFreezes(duties)
+        this.#callOff(duties)
         const planned = plan(this.factsOf(local, duties))
         const steps = planned.filter((each) => each.kind !== 'wait')
         this.#waits = planned.filter((each) => each.kind === 'wait')
@@ -143,11 +143,9 @@ export class Reconciler {
     }
   }
 
-  /** Writes must not wait for a long transaction when the transfer has stopped waiting for it. */
-  #callOffFreezes(duties: readonly Duty[]): void {
-    const isThawed = (step: Step): boolean =>
-      step.kind === 'freeze' && dutiesByShard(duties).get(step.duty.shard)?.freeze === undefined
-    for (const [batch, thawed] of this.#freezes) if (batch.some(isThawed)) thawed.abort(new Error('it has thawed'))
+  #callOff(duties: readonly Duty[]): void {
+    for (const [batch, callOff] of this.#callOffs)
+      if (batch.some((step) => isCalledOff(step, duties))) callOff.abort(new Error('it was called off'))
   }
 
   #peer(node: NodeId): Peer {
@@ -176,13 +174,13 @@ export class Reconciler {
     const hasTwin = [...this.peers.values()].some(({ system = local.system }) => system === local.system)
     const twin = hasTwin ? { place: nodes.indexOf(self), count: nodes.length } : undefined
     const begunMs = clock.nowMs()
-    if (step.kind === 'freeze') this.#freezes.set(batch, new AbortController())
-    const thawed = this.#freezes.get(batch)?.signal
+    if (mayBeCalledOff(step)) this.#callOffs.set(batch, new AbortController())
+    const calledOff = this.#callOffs.get(batch)?.signal
     let failure: string | undefined
     try {
       log.debug(fields, 'step begun')
       const context = { self, local, clock, log, signal, connectTo, addressOf, twin, leaseLeft, isReleased, record }
-      await connections.use((db) => runSteps({ ...context, db, ...(thawed && { thawed }) }, batch), signal)
+      await connections.use((db) => runSteps({ ...context, db, ...(calledOff && { calledOff }) }, batch), signal)
       if (step.afterMs === undefined) this.#changedMs = clock.nowMs()
       const isWarning =
         (step.kind === 'drop-slot' && step.overLimit) ||
@@ -195,13 +193,13 @@ export class Reconciler {
           : 'info'
       log[level]({ ...fields, tookMs: Math.round(clock.nowMs() - begunMs) }, 'step done')
     } catch (error) {
-      failure = isOutdatedPlan(error) || thawed?.aborted ? undefined : messageOf(error)
+      failure = isOutdatedPlan(error) || calledOff?.aborted ? undefined : messageOf(error)
       if (step.kind === 'synchronize' && isMeridianError(error, 'FORBIDDEN')) this.#refusedMs = clock.nowMs()
       // Only the message: the details of a database's error may hold the application's rows.
       if (!ended.aborted && failure !== undefined) log.warn({ ...fields, reason: failure }, 'step failed')
     }
     done.abort(new Error('the step has ended'))
-    this.#freezes.delete(batch)
+    this.#callOffs.delete(batch)
     peer?.wake()
     this.#schedule.ended(batch, clock.nowMs(), failure)
     this.wake()

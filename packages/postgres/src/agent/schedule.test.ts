@@ -26,6 +26,12 @@ it('counts a delay anew after a break or progress', () => {
   expect([take(0, 1), take(10, 2), schedule.take([], [], 15).length, take(20, 2), take(30, 2)]).toEqual([0, 0, 0, 0, 1])
 })
 
+it('cuts a delay short without counting it anew', () => {
+  const schedule = new Schedule(() => 0)
+  const take = (nowMs: number, more = {}): number => schedule.take([spare({ afterMs: 50, ...more })], [], nowMs).length
+  expect([take(0), take(9, { soonerMs: 10 }), take(10), take(11, { soonerMs: 10 })]).toEqual([0, 0, 0, 1])
+})
+
 it('tells a failure for as long as its step is planned, and pauses before the next try', () => {
   const schedule = new Schedule(() => 0.5)
   schedule.ended(schedule.take([spare()], [], 0)[0] ?? expect.unreachable(), 0, 'no slot is free')

@@ -9,6 +9,7 @@ const RETRY = { delayMsMin: 100, delayMsMax: 5_000 }
 const LONG: ReadonlySet<Step['kind']> = new Set([
   'claim',
   'copy',
+  'replace',
   'subscribe',
   'narrow',
   'fetch',
@@ -130,7 +131,8 @@ export class Schedule {
         plannedMs: nowMs,
       }
       this.#pending.set(id, pending)
-      if (pending.dueMs > nowMs || claims.blocks(step)) continue
+      const savedMs = step.soonerMs === undefined || pending.failures > 0 ? 0 : (step.afterMs ?? 0) - step.soonerMs
+      if (pending.dueMs - savedMs > nowMs || claims.blocks(step)) continue
       const size = sizeMax(step, pending.failures)
       const group = `${groupOf(step)} ${size}`
       const batch = filling.get(group)

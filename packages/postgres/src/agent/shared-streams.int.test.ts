@@ -4,6 +4,8 @@ import { rows, value } from '../connection.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer } from '../testing/index.ts'
 import { steadyPublication } from './names.ts'
+import { blockingWriter } from './plan/writers.ts'
+import { recopy } from './proof/recopy.ts'
 import { filterFor, markOf, steadyFrom } from './state-queries.ts'
 
 vi.setConfig({ testTimeout: 400_000 })
@@ -11,7 +13,9 @@ let server: PostgresServer
 // With so little memory, PostgreSQL would send a transaction of a thousand rows before its commit.
 beforeAll(
   async () =>
-    void (server = await startPostgres({ settings: { logical_decoding_work_mem: '64kB', max_connections: '200' } })),
+    void (server = await startPostgres({
+      settings: { logical_decoding_work_mem: '64kB', max_connections: '200', max_prepared_transactions: '1' },
+    })),
 )
 afterAll(() => server[Symbol.asyncDispose]())
 
@@ -180,4 +184,57 @@ it('lists exactly what a takeover of some tenants lost, although their stream ha
   ])
   // A range that lost nothing is not copied again.
   expect(await a.sql(untouched)).toEqual(before)
+})
+
+it('keeps its standbys behind a forgotten transaction of another database, and names that with a remedy', async () => {
+  await using pool = await startPool(server, 'bigint', '', { slotBytesMax: 20e6 })
+  const { a, b, c } = pool
+  const ranges = pool.layOut([])
+  pool.tell()
+  await pool.settled()
+  await pool.until('the first copies have ended', () => slotsOf(pool).length === 6)
+  const slots = slotsOf(pool)
+  const other = await (await server.createDatabase('other')).session('postgres')
+  await other.query('begin; create table forgotten ()')
+  const pid = await value<number>(other, 'select pg_backend_pid()')
+  for (const id of [1, 2, 3]) {
+    await a.sql(`select pg_logical_emit_message(false, 'filler', repeat('x', 8000000))`)
+    await a.sql(`insert into notes values (1, ${id})`)
+    await pool.until('all slots are confirmed', () =>
+      pool.sites
+        .map((site) => site.facts().local)
+        .every(({ lsn, slots: own }) =>
+          own.every(({ confirmed, retainedBytes }) => lsn - (confirmed ?? 0) < 4e6 && retainedBytes > id * 8e6),
+        ),
+    )
+  }
+  await allHave(pool, '1:1 1:2 1:3')
+  expect(slotsOf(pool)).toEqual(slots)
+  // The agent's role may not see when it began.
+  await pool.until('its age is counted', () => (a.facts().local.writers[0]?.ageMs ?? 0) > 500)
+  expect(a.facts().local.writers[0]).toMatchObject({ pid, database: 'other', isHere: false })
+
+  // One that must copy again keeps its rows, and takes over with them.
+  for (const site of [b, c])
+    await recopy(await site.database.connect(), { shard: b.facts().duties[0].shard, differs: false })
+  const admin = await a.database.connect('postgres')
+  const waiting = `select count(*) = 2 from pg_stat_activity where application_name = 'meridian peer' and query ~ 'running::xid'`
+  await pool.until('both wait for the transaction', () => value(admin, waiting))
+  await other.query(`prepare transaction 'it''s left'`)
+  pool.give(ranges, B)
+  pool.tell([B])
+  await pool.until('it takes writes', () => b.positions()[0]?.role === 'serving')
+  expect([await notesOf(b), await notesOf(c), c.facts().local.copies[0]?.state]).toEqual([
+    '1:1 1:2 1:3',
+    '1:1 1:2 1:3',
+    'sealed',
+  ])
+
+  await pool.until('it is seen as prepared', () => b.facts().local.writers[0]?.gid)
+  const { local } = b.facts()
+  const advice = blockingWriter({ ...local, writers: local.writers.map((each) => ({ ...each, ageMs: 60_000 })) })
+  await other.query(/`(.*)`/.exec(advice ?? '')?.[1] ?? expect.unreachable())
+  pool.tell([C])
+  await b.sql('insert into notes values (1, 4)')
+  await allHave(pool, '1:1 1:2 1:3 1:4', [c])
 })

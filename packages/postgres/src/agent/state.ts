@@ -218,6 +218,19 @@ export interface Slot {
   readonly retainedBytes: number
 }
 
+/** A transaction that has written, and has not ended. */
+export interface Writer {
+  readonly xid: string
+  readonly database: string
+  /** It is one of this database. */
+  readonly isHere: boolean
+  /** A prepared transaction has no process, but a name. */
+  readonly pid: number | null
+  readonly gid: string | null
+  /** At least. If its start is hidden from the agent's role, this counts from its first sight. */
+  readonly ageMs: number
+}
+
 export interface Subscription {
   readonly name: string
   readonly oid: number
@@ -304,6 +317,8 @@ export interface Overview {
   readonly slots: readonly Slot[]
   /** Nobody reads it. It keeps the WAL that a list of lost transactions may need: a stream also confirms rows that it skips. */
   readonly spare: Slot | null
+  /** The oldest of this database, and the oldest of the server's others. The older one comes first. */
+  readonly writers: readonly Writer[]
   readonly subscriptions: readonly Subscription[]
   readonly publications: readonly Publication[]
   readonly unclaimed: readonly KeyRange[]

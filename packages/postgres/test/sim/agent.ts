@@ -1,6 +1,7 @@
 import type { ShardPosition } from '@meridian/protocol'
 import type { NodeId, ShardId } from '@meridian/topology'
 import { GateDuties } from '../../src/agent/gate-duties.ts'
+import { isCalledOff } from '../../src/agent/plan/call-off.ts'
 import { needsPeers } from '../../src/agent/plan/owner.ts'
 import { plan } from '../../src/agent/plan/plan.ts'
 import { AGENT_LIMITS } from '../../src/agent/plan/step.ts'
@@ -20,6 +21,8 @@ import type { World } from './world.ts'
 /** A step takes a whole tick here, so a new term waits longer for its filters. */
 const LIMITS = { ...AGENT_LIMITS, idleMs: 5_000, deleteAfterMs: 8_000, synchronousWaitMs: 6_000, settleMs: 6_000 }
 
+const SLOW_STEP_MS = 15_000
+
 const pairOf = ({ shard, generation }: Duty): string => `${shard} ${generation}`
 
 /** The spare slot moves on as often as under a heavy load. */
@@ -31,8 +34,14 @@ export class Agent {
   planned: readonly Planned[] = []
   /** Some of its steps hang for seconds. */
   isSlow = false
+  /** Each step of this kind hangs first. */
+  slowKind: string | undefined
   /** It gets no assignment until then. */
   deafUntilMs = 0
+  /** Its readings of other databases take too long until then. */
+  blindUntilMs = 0
+  /** It sends no mark until then. */
+  muteUntilMs = 0
   readonly #world: World
   readonly #db: Database
   readonly #schedule: Schedule
@@ -88,7 +97,8 @@ export class Agent {
   }
 
   read(peer: Database): void {
-    if (this.#db.reaches(peer)) return void this.#peers.set(peer.node, { ...peer.observe(), gates: [], open: {} })
+    if (this.#db.reaches(peer) && this.#db.clock.nowMs >= this.blindUntilMs)
+      return void this.#peers.set(peer.node, { ...peer.observe(), gates: [], open: {} })
     this.#peers.set(peer.node, 'no answer')
     for (const batch of this.#running.keys())
       if ('peer' in batch[0] && batch[0].peer === peer.node) this.#end(batch, 'no answer')
@@ -103,13 +113,15 @@ export class Agent {
     const leaseEnd = (duty: Duty) => this.#leaseEnd(duty)
     const context = { world, db, local: facts.local, leaseEnd, record: this.#record }
     for (const batch of this.#schedule.take(steps, this.#schedule.running, db.clock.nowMs))
-      this.#running.set(batch, carryOut(context, batch))
+      this.#running.set(batch, carryOut({ ...context, isCalledOff: () => this.#isCalledOff(batch) }, batch))
   }
 
   /** Each running step does up to two transactions. */
   work(): void {
     const { random, clock } = this.#world
     for (const [batch, work] of this.#running) {
+      if (batch[0].kind === this.slowKind && !this.#stuckUntilMs.has(batch))
+        this.#stuckUntilMs.set(batch, clock.nowMs + SLOW_STEP_MS)
       if ((this.#stuckUntilMs.get(batch) ?? 0) > clock.nowMs) continue
       if (this.isSlow && random.int(5) === 0) {
         this.#stuckUntilMs.set(batch, clock.nowMs + random.int(8_000))
@@ -123,6 +135,10 @@ export class Agent {
         this.#end(batch, error.message)
       }
     }
+  }
+
+  #isCalledOff(batch: Batch): boolean {
+    return this.#world.mutant.flaw !== 'no call-off' && batch.some((step) => isCalledOff(step, this.duties ?? []))
   }
 
   #leaseEnd(duty: Duty): number {

@@ -18,7 +18,7 @@ export class Applications {
   write(tenant: string, isLong = false): void {
     const db = this.#world.databases.find((each) => each.admits(tenant))
     if (db === undefined) return
-    const transaction = { inserted: [this.#rowOf(tenant)], publications: db.disk.publications }
+    const transaction = { inserted: [this.#rowOf(tenant)], publications: db.disk.publications, sinceMs: db.clock.nowMs }
     db.transactions.add(transaction)
     if (!isLong) this.#commit(db, transaction)
   }

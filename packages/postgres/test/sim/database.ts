@@ -36,6 +36,7 @@ export interface Commit {
 /** Of an application. One with an LSN has committed, and waits for the synchronous standby. */
 export interface Transaction extends Pick<Commit, 'publications'> {
   readonly inserted: Row[]
+  readonly sinceMs: number
   lsn?: number
 }
 
@@ -63,6 +64,7 @@ export interface Entry {
 export const SPARE = 'spare'
 const FORM = { tables: 't', columns: 'c' }
 const SCHEMA = { version: 0, digest: '', level: 0, freezes: 0, isPaused: false }
+const WRITER = { xid: '', database: '', pid: 0, gid: null }
 const UNSET = { barrier: null, synchronous: null, level: 0, freezes: 0, frozenAt: null, handover: null }
 
 const emptyDisk = () => ({
@@ -113,6 +115,8 @@ export class Database {
   readonly workers = new Map<string, { readonly pid: number; waitsSinceMs?: number | undefined }>()
   readonly activeSlots = new Set<string>()
   readonly transactions = new Set<Transaction>()
+  /** Since when a transaction is open in another database of the server. */
+  forgottenMs: number | undefined
   /** Their ends, by gate. */
   readonly leases = new Map<ShardId, number>()
   #start = { id: 'first', replayed: 0, isPromoted: false }
@@ -192,6 +196,7 @@ export class Database {
 
   stop(): void {
     this.isUp = false
+    this.forgottenMs = undefined
     for (const lost of [this.workers, this.transactions, this.leases]) lost.clear()
   }
 
@@ -250,6 +255,9 @@ export class Database {
       marks: [disk.mark, ...subscriptions.map(({ mark }) => mark).filter((mark) => mark !== undefined)],
       slots: slots.filter(({ name }) => name !== SPARE),
       spare: slots.find(({ name }) => name === SPARE) ?? null,
+      writers: [this.forgottenMs, this.transactions.values().next().value?.sinceMs]
+        .flatMap((ms, at) => (ms === undefined ? [] : { ...WRITER, isHere: at > 0, ageMs: this.clock.nowMs - ms }))
+        .toSorted((a, b) => b.ageMs - a.ageMs),
       subscriptions: subscriptions.map(({ stream: { name }, enabled, flushes, isCopied, errors, origin }) => ({
         name,
         oid: 0,

@@ -5,6 +5,7 @@ import { hasStream, positionOf } from '../../src/agent/state-queries.ts'
 import { detached } from '../../src/agent/steps/detach.ts'
 import type { Copy, Position } from '../../src/agent/state.ts'
 import { GLOBAL, isIn } from './database.ts'
+import { Violation } from './ledger.ts'
 import { replicate } from './replication.ts'
 import { reached } from './steps/streams.ts'
 import { abort } from './transfer.ts'
@@ -107,6 +108,18 @@ const EVENTS = {
     void Object.assign(agents.get(node) ?? {}, { deafUntilMs: clock.nowMs + LAG_MS }),
   /** Its word that the standby is in step arrives late. */
   delay: ({ synchronous }, { node }) => void synchronous.delayed.add(node),
+  'slow-step': ({ agents }, { node }, slowKind) => void Object.assign(agents.get(node) ?? {}, { slowKind }),
+  blind: ({ agents, clock }, { node }) =>
+    void Object.assign(agents.get(node) ?? {}, { blindUntilMs: clock.nowMs + LAG_MS }),
+  mute: ({ agents, clock }, { node }) =>
+    void Object.assign(agents.get(node) ?? {}, { muteUntilMs: clock.nowMs + LAG_MS }),
+  keeps: ({ ledger }, db) => void (ledger.keeper = db),
+  /** A session of another database of its server leaves a transaction open, until `start`. */
+  'forget-commit': ({ clock }, db) => void (db.forgottenMs ??= clock.nowMs),
+  /** It must take writes by now. */
+  serves(world, db, tenant) {
+    if (!db.admits(tenant)) throw new Violation('planning ends', `${db.node} is closed at ${world.clock.nowMs}`)
+  },
   /** For a moment, the range is missing from its assignments. */
   gap({ agents }, { node }, tenant) {
     const agent = agents.get(node)
@@ -114,6 +127,7 @@ const EVENTS = {
   },
   start(world, db) {
     db.isCut = false
+    db.forgottenMs = undefined
     db.severed.clear()
     world.synchronous.delayed.delete(db.node)
     if (!db.isUp) db.start(false)
@@ -164,6 +178,19 @@ const EVENTS = {
     for (const source of [db.node, owner])
       for (const each of third.disk.subscriptions.values())
         if (each.stream.source === source) replicate(world, third, each, Infinity)
+  },
+  /** It is restored to the start of its first copy, while the handover of that is on its way. */
+  'restore-copying'(world, db, tenant) {
+    const { disk } = world.database(world.ranges.of(tenant).owner)
+    while (db.copyOf(tenant)?.state !== 'copying') world.run(1)
+    const backup = db.snapshot()
+    for (const each of backup.subscriptions.values()) Object.assign(each, { mark: undefined, enabled: true })
+    while (disk.mark.handover === null) world.run(1)
+    const at = disk.wal.findIndex(({ mark }) => mark?.handover)
+    for (const name of backup.subscriptions.keys()) disk.slots.set(name, Math.min(at, disk.slots.get(name) ?? at))
+    world.backups.set(db.node, backup)
+    play(world, `restore ${db.node}`)
+    play(world, `start ${db.node}`)
   },
   /** Makes it a standby, or removes it. */
   standby({ ranges, transfers }, { node }, tenant) {

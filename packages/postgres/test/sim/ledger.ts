@@ -14,6 +14,8 @@ export type Rule =
   | 'exact list'
   | 'residency'
   | 'no needless stream'
+  | 'no needless copy'
+  | 'no copy goes early'
   | 'synchronous'
   | 'in step'
   | 'strict'
@@ -38,6 +40,8 @@ export class Ledger {
   isIntact = true
   /** All copies and streams are there, and no fault is to come. */
   isCalm = false
+  /** It is to keep its complete copies, however slow the agents are. */
+  keeper: Database | undefined
   /** By standby: rows in which it differs from its owner, while no mark can show that. See "Limits" in restore.md. */
   readonly unnoticed = new Map<Database, Set<Row>>()
   /** The rows that each database had before its last restore. */
@@ -94,6 +98,16 @@ export class Ledger {
 
   checkNeeded(db: Database, what: string): void {
     if (this.isCalm) throw new Violation('no needless stream', `${db.node} makes ${what}`)
+  }
+
+  checkKept(db: Database): void {
+    if (db === this.keeper) throw new Violation('no needless copy', `${db.node} gives a complete copy up`)
+  }
+
+  /** @param plannedMs of the step that is about to give rows up, or to delete them */
+  checkReplaceable(db: Database, source: Database, plannedMs: number): void {
+    if ((source.forgottenMs ?? Infinity) < plannedMs)
+      throw new Violation('no copy goes early', `${db.node} lets its rows go, and ${source.node} can make no slot`)
   }
 
   /** A list has the rows that the successor began without. Only those of an earlier term may be left to a gap. */

@@ -9,6 +9,9 @@ export type Flaw =
   | 'no guard'
   | 'no outwait'
   | 'no patience'
+  | 'no wait for the copy'
+  | 'no call-off'
+  | 'ready unseen'
   | 'no stop'
   | 'any handover'
   | 'no versions'
@@ -37,6 +40,14 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
   ['admits the rows of every stream', 'last copy', { flaw: 'no guard' }],
   ['lets a new filter tear a transaction', 'complete copy', { flaw: 'no outwait' }],
   ['does not wait for the stream of the old owner', 'no needless stream', { flaw: 'no patience' }],
+  ['takes an owner that it cannot read for ready to follow', 'no needless copy', { flaw: 'ready unseen' }],
+  [
+    'opens before its own slow steps have set the filters',
+    'no needless copy',
+    doing((step, { limits }) => (step.kind === 'begin' && step.afterMs ? { ...step, afterMs: limits.settleMs } : step)),
+  ],
+  ['gives a copy up before the next can begin', 'no copy goes early', { flaw: 'no wait for the copy' }],
+  ['lets a takeover wait for a copy that cannot begin', 'planning ends', { flaw: 'no call-off' }],
   ['overwrites what a worker has stored', 'no needless stream', { flaw: 'no versions' }],
   ['reads on after a thaw of keys that it has taken over', 'synchronous', { flaw: 'no stop' }],
   ['takes a first copy that has passed its handover', 'planning ends', { flaw: 'any handover' }],

@@ -49,7 +49,7 @@ function unrestOf(world: World): string | undefined {
 /** Ends all faults, and lets the operator act until nothing is left to do. */
 function finish(world: World): void {
   for (const { node } of world.databases) play(world, `start ${node}`)
-  for (const agent of world.agents.values()) agent.isSlow = false
+  for (const agent of world.agents.values()) Object.assign(agent, { isSlow: false, slowKind: undefined })
   world.run(10)
   world.applications.isBusy = false
   const isNowhere = (range: Range) =>

@@ -100,6 +100,18 @@ const HOME_STORIES: readonly (readonly Event[])[] = [
   ['lose-slots us'],
 ]
 
+/** The first move from `us` to `ap` on a busy machine, with the version of PostgreSQL. */
+const BUSY_STORIES: readonly (readonly [number, ...Event[]])[] = [
+  [15, 'slow-step ap outwait', 'transfer ap'],
+  [17, 'slow-step us subscribe', 'transfer ap', 'wait us 16', 'blind ap'],
+]
+
+/** `eu` must copy again, and no slot can be made at `us`. */
+const FORGOTTEN_STORIES: readonly (readonly Event[])[] = [
+  ['lose-slots us', REST, 'takeover eu', 'wait us 30', 'serves eu'],
+  ['recopy eu 1.0', REST, 'seize eu', 'wait us 30', 'serves eu'],
+]
+
 /** With those whose timing only the model can play. */
 const SYNCHRONOUS_STORIES: readonly (readonly Event[])[] = [
   // The standby dies, then the owner, and the stale standby comes back first.
@@ -132,6 +144,18 @@ export const STORY_TRACES: readonly Trace[] = [
     events: events.flatMap((event) => [REST, event]),
   })),
   { seed: 0, majors: [17, 17, 17], events: [REST, REST, 'calm us', 'outrun eu'] },
+  { seed: 0, majors: [17, 17], events: ['restore-copying eu'] },
+  ...BUSY_STORIES.map(([major, ...events]): Trace => ({
+    seed: 0,
+    majors: [major, major, major],
+    standbys: [nodeId('eu')],
+    events: [REST, 'keeps us', ...events, REST, REST, 'serves ap'],
+  })),
+  ...FORGOTTEN_STORIES.map((events): Trace => ({
+    seed: 0,
+    majors: [17, 17],
+    events: [REST, 'forget-commit us', ...events],
+  })),
   ...HOME_STORIES.map((events): Trace => ({
     seed: 0,
     majors: [17, 17, 17],

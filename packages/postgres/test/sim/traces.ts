@@ -49,3 +49,20 @@ export function traceOf(seed: number): Trace {
 
 /** The same faults, with global rows. */
 export const globalTraceOf = (seed: number): Trace => ({ ...traceOf(seed), hasGlobalRows: true })
+
+/** The first move to `ap` on a busy machine. Nothing fails, so the old owner must follow without a new copy. */
+export function busyTraceOf(seed: number): Trace {
+  const random = seededRandom(~seed)
+  const major = random.pick([15, 17])
+  const delay = (): Event[] => [
+    `${random.pick<Kind>(['slow', 'blind', 'mute', 'deaf'])} ${random.pick(NODES)}`,
+    `wait us ${random.int(12)}`,
+    'transfer ap c',
+  ]
+  return {
+    seed,
+    majors: NODES.map(() => major),
+    standbys: [NODES[1]],
+    events: ['wait us 60', 'split us c', 'wait us 20', 'keeps us', ...Array.from({ length: 16 }, delay).flat()],
+  }
+}

@@ -46,7 +46,8 @@ function hasPassed(world: World, target: Database, range: Range): boolean {
   )
     return false
   if (isAheadOf(facts.local, first, facts.peers.get(first.source))) return true
-  if (!isReadyToLead(facts, duty) || !compare(world, target, first.stream, copies)) return false
+  const isExcused = world.mutant.flaw === 'ready unseen' && typeof facts.peers.get(first.source) !== 'object'
+  if (!(isExcused || isReadyToLead(facts, duty)) || !compare(world, target, first.stream, copies)) return false
   return world.position(target.node, range)?.installing === false
 }
 

@@ -172,7 +172,7 @@ export class World {
       agent.renewLeases(led, nowMs + LEASE_MS)
     }
     const synchronous = disk.synchronousNames === '' ? null : (this.synchronousStandbyOf(node) ?? null)
-    if (disk.boot.standing === 'resumed') db.sendMark({ ...db.nextMark(), synchronous })
+    if (disk.boot.standing === 'resumed' && nowMs >= agent.muteUntilMs) db.sendMark({ ...db.nextMark(), synchronous })
   }
 
   #replicate(): void {

@@ -8,7 +8,7 @@ import { planFetch } from './fetch.ts'
 import { isSent } from './filters.ts'
 import { planLastCopy, waitForPerson } from './last-copy.ts'
 import { reachable, waitForPeers } from './step.ts'
-import type { Duty, Facts, Planned } from './step.ts'
+import type { Duty, Facts, Planned, Step } from './step.ts'
 import { mayOpen, whyClosed } from './synchronous.ts'
 
 const isTermOf = (copy: Copy, duty: Duty): copy is Term =>
@@ -81,7 +81,16 @@ function planBegin(facts: Facts, duty: Duty, opens: boolean): Planned[] {
   }
   // A standby whose filter is not ready misses the term, and copies everything again.
   const isEarly = parts.some((part) => !isTerm(part) && !isSent(facts, part))
-  return [{ kind: 'begin', on: duty, duty, parts, opens, ...(isEarly && { afterMs: facts.limits.settleMs }) }]
+  return [{ kind: 'begin', on: duty, duty, parts, opens, ...(isEarly && settling(facts)) }]
+}
+
+/** On a busy machine, the agent's own steps take longer than `settleMs`. They get this many times as long. */
+const OWN_STEPS_FACTOR = 5
+
+/** How long a term waits for its filters. Only a transaction of an application, which may never end, cuts that short. */
+function settling({ local, limits: { settleMs } }: Facts): Pick<Step, 'afterMs' | 'soonerMs'> {
+  const isHeldUp = local.writers.some(({ isHere, ageMs }) => isHere && ageMs >= settleMs)
+  return { afterMs: OWN_STEPS_FACTOR * settleMs, ...(isHeldUp && { soonerMs: settleMs }) }
 }
 
 /** Nothing, if a term can begin with these rows. An incomplete copy never opens: the former owner would delete what it lacks. */

@@ -5,6 +5,7 @@ import type { Copy, DatabaseState, Mark, Position, SchemaState, Slot, Subscripti
 import { plan } from './plan.ts'
 import { AGENT_LIMITS } from './step.ts'
 import type { Duty, Facts, Planned } from './step.ts'
+import { forgottenWriter } from './writers.ts'
 
 // What the simulation has no event for, or meets seldom. Each case changes a pool at rest, in which `eu` follows `us`.
 
@@ -56,6 +57,10 @@ const subscription = (more: Partial<Subscription>) => ({
 const endedAt = (endedMs: number, endedLsn: number | null = null) => ({
   boots: [{ id: 'first', system: null, endedMs, endedLsn }],
 })
+const STOPPED = subscription({ running: false })
+const writing = (ageMs: number, isHere = false) => ({
+  writers: [{ xid: '7', database: 'other', isHere, pid: 42, gid: null, ageMs }],
+})
 const givenUp = (was: Position = WRITTEN) => ({ copies: [{ ...VOID, was }] })
 const sealed: Copy = { ...term, state: 'sealed', position: WRITTEN }
 
@@ -76,6 +81,15 @@ describe('a leader', () => {
     ['closes when it does not lead', { role: 'none' }, {}, 'down', 'close'],
   ])('%s', (_, duty, local, peer, expected) => {
     expect(stepsOn(factsOf(US, local, peer, duty))).toBe(expected)
+  })
+
+  it('waits longer for its own steps than for a transaction of its database', () => {
+    const waits = [{}, writing(5_000), writing(5_000, true)].map((more) => {
+      const facts = factsOf(US, { ...EMPTY, copies: [sealed], filters: [], ...more }, {}, { generation: 2 })
+      const begin = plan(facts).find((step) => step.kind === 'begin')
+      return begin?.soonerMs ?? begin?.afterMs
+    })
+    expect(waits).toEqual([5_000, 5_000, 1_000])
   })
 
   it('pauses all writes for a change of the schema', () => {
@@ -115,6 +129,12 @@ describe('a standby', () => {
     ['keeps those of a later mark', givenUp(), endedAt(1_999), 'unlisted'],
     ['and those of a later commit', givenUp(), endedAt(2_000, 499), 'unlisted'],
     ['saves rows that differed', givenUp({ ...WRITTEN, differs: true }), {}, 'save'],
+    ['replaces a copy that cannot go on', { copies: [sealed] }, {}, 'replace'],
+    ['names the transaction that this waits for', { copies: [sealed] }, writing(60_000), 'replace, obstacle'],
+    ['keeps it while no stream from the owner runs', { copies: [sealed], ...STOPPED }, {}, 'obstacle'],
+    ['and so it keeps rows that it has given up', { ...givenUp(), ...STOPPED }, {}, 'obstacle'],
+    ['keeps it while the owner has other columns', { copies: [sealed] }, { columns: 'd' }, 'obstacle'],
+    ['keeps it while the owner does not send its keys', { copies: [sealed] }, { filters: [] }, 'wait'],
     ['copies nothing over kept rows', { copies: [{ ...VOID, isKept: true }] }, {}, 'obstacle'],
   ])('%s', (_, local, peer, expected) => {
     expect(stepsOn(factsOf(EU, local, peer))).toBe(expected)
@@ -147,7 +167,8 @@ describe('rows of a third database after a takeover', () => {
   ])('%s', (_, was, us, taken, expected) => {
     const position = { ...term.position, node: AP, term: 'next', generation: 2 }
     const next = { ...term, position, since: position, history: { [US]: { ...WRITTEN, ...taken } } }
-    const facts = factsOf(EU, givenUp({ ...WRITTEN, ...was }), us, { generation: 2 })
+    const streams = standby.streams.map((each) => ({ ...each, source: AP }))
+    const facts = factsOf(EU, { ...givenUp({ ...WRITTEN, ...was }), streams }, us, { generation: 2 })
     const peers = new Map(facts.peers).set(AP, { ...owner, node: AP, copies: [next] })
     expect(stepsOn({ ...facts, peers })).toBe(expected)
   })
@@ -182,17 +203,34 @@ describe('a stream', () => {
 })
 
 describe('a slot', () => {
-  const huge = { retainedBytes: AGENT_LIMITS.slotBytesMax + 1, active: true }
-  it.each<[string, string, Partial<Slot>, string]>([
-    ['with too much WAL is dropped at once', STREAM, huge, 'drop-slot'],
-    ['of somebody else is never dropped', 'debezium', huge, ''],
-    ['nor that of their first copy', 'pg_7_sync_8_9', huge, ''],
-    ['of a first copy stays', 'pg_0_sync_8_1', {}, ''],
-    ['unless that was abandoned', 'pg_6_sync_8_1', {}, 'drop-slot later'],
-  ])('%s', (_, name, more, expected) => {
-    const slots = [{ name, active: false, lost: false, confirmed: 0, retainedBytes: 0, ...more }]
-    expect(stepsOn(factsOf(US, { slots }, { system: '1' }), name)).toBe(expected)
+  const lsn = AGENT_LIMITS.slotBytesMax + 1
+  const behind = { confirmed: 0, retainedBytes: lsn }
+  const OURS = { system: '1' }
+  it.each<[string, string, Partial<Slot>, Peer, string]>([
+    ['whose reader is too far behind is dropped at once', STREAM, behind, 'down', 'drop-slot'],
+    ['also if that still reads', STREAM, { ...behind, active: true }, marks(standby, { wallMs: 0 }), 'drop-slot'],
+    ['but not if it has the last marks', STREAM, { ...behind, active: true }, {}, ''],
+    ['whose WAL an open transaction holds stays', STREAM, { retainedBytes: lsn }, 'down', ''],
+    ['of somebody else is never dropped', 'debezium', behind, OURS, ''],
+    ['nor that of their first copy', 'pg_7_sync_8_9', behind, OURS, ''],
+    ['of a first copy stays', 'pg_0_sync_8_1', {}, OURS, ''],
+    ['unless that is too far behind', 'pg_0_sync_8_1', behind, OURS, 'drop-slot'],
+    ['or was abandoned', 'pg_6_sync_8_1', {}, OURS, 'drop-slot later'],
+  ])('%s', (_, name, more, peer, expected) => {
+    const slots = [{ name, active: false, lost: false, confirmed: lsn, retainedBytes: 0, ...more }]
+    expect(stepsOn(factsOf(US, { slots, lsn }, peer), name)).toBe(expected)
   })
+})
+
+it.each([
+  [299_000, 0, undefined],
+  [300_000, 0, /process 42 in the database other has been open for at least 5.0 min.*pg_terminate_backend\(42\)/],
+  [4_000, 2 ** 30, undefined],
+  [5_000, 2 ** 30, /keeps its WAL \(1 GiB so far\)/],
+])('a transaction that is open for %i ms, and holds %i bytes, is named: %s', (ageMs, retainedBytes, expected) => {
+  const spare = owner.spare && { ...owner.spare, retainedBytes }
+  const text = forgottenWriter(factsOf(US, { ...writing(ageMs), spare, slots: [] }, {}))
+  expect(text).toEqual(expected && expect.stringMatching(expected))
 })
 
 describe('the synchronous mode', () => {

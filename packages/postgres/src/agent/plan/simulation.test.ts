@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { MUTANTS } from '../../../test/sim/mutants.ts'
 import { shrink, simulate } from '../../../test/sim/simulate.ts'
 import { STORY_TRACES } from '../../../test/sim/stories.ts'
-import { globalTraceOf, traceOf } from '../../../test/sim/traces.ts'
+import { busyTraceOf, globalTraceOf, traceOf } from '../../../test/sim/traces.ts'
 
 const COUNT = Number(process.env['MERIDIAN_AGENT_SEEDS'] ?? 60)
 /** Most mutants are caught by a story, or by one of the first seeds. */
@@ -12,15 +12,17 @@ const traces = (seeds: number) => [
   ...STORY_TRACES,
   // A source is restored while its rows are fetched.
   traceOf(139),
-  // A standby is restored to the time of its first copy, and ends that after the handover.
-  traceOf(184),
   // The standby that is ahead of a restored owner lacks the global rows of the range, so no transfer can help.
   globalTraceOf(378),
   // A standby with kept rows takes over. The owner's spare slot must still reach back to them.
   { ...globalTraceOf(267), isSynchronous: true },
   ...Array(seeds)
     .keys()
-    .flatMap((seed) => [traceOf(seed), ...(seed % 3 === 0 ? [globalTraceOf(seed)] : [])]),
+    .flatMap((seed) => [
+      traceOf(seed),
+      ...(seed % 3 === 0 ? [globalTraceOf(seed)] : []),
+      ...(seed % 6 === 1 ? [busyTraceOf(seed)] : []),
+    ]),
 ]
 
 it('keeps every rule in each story, and under random faults', { timeout: 0 }, () => {

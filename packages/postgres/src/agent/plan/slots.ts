@@ -8,6 +8,7 @@ import { isDismissed, isKeptForList } from '../upgrade/old-streams.ts'
 import { copiesOn, liveKeys, ownTerms } from './copy-index.ts'
 import { MAKING_MS, peerState, reachable } from './step.ts'
 import type { Facts, Step } from './step.ts'
+import { forgottenWriter } from './writers.ts'
 
 const SPARE = 'spare slot'
 /** Each advance writes lines into PostgreSQL's log, so a spare slot with little WAL waits longer. */
@@ -30,9 +31,13 @@ function planSlot(facts: Facts, slot: Slot): Step[] {
   const { slotBytesMax, idleMs } = facts.limits
   const copied = parseCopySlotName(slot.name)
   if (copied === undefined && !isStreamName(slot.name)) return []
-  // That of a first copy may belong to somebody else's subscription.
-  if (slot.retainedBytes > slotBytesMax && (copied === undefined || !slot.active))
-    return [drop(slot, `it holds ${slot.retainedBytes} bytes of WAL, and the limit is ${slotBytesMax}`, true)]
+  // What an open transaction holds does not count. The reader is not to blame, and all other slots hold that too.
+  const unread = slot.confirmed === null ? slot.retainedBytes : facts.local.lsn - slot.confirmed
+  if (
+    unread > slotBytesMax &&
+    !(copied === undefined ? isInSync(facts, slot) : slot.active || isForeign(facts, copied))
+  )
+    return [drop(slot, `its reader is ${unread} bytes of WAL behind, and the limit is ${slotBytesMax}`, true)]
   if (slot.lost && copied === undefined) return [drop(slot, 'PostgreSQL has removed its WAL', true)]
   if (copied !== undefined)
     return !slot.active && isOrphan(facts, copied) ? [{ ...drop(slot, 'nobody will read it'), afterMs: idleMs }] : []
@@ -50,6 +55,17 @@ function planSlot(facts: Facts, slot: Slot): Step[] {
   const isDone = theirs.marks.some(({ handover }) => handover?.stream === slot.name)
   return [{ ...drop(slot, 'nobody will read it'), ...(!isDone && { afterMs: MAKING_MS }) }]
 }
+
+/** Its reader has the last marks. After a burst of WAL, it confirms them a moment later. */
+const isInSync = (facts: Facts, { name, active }: Slot): boolean =>
+  active &&
+  reachable(facts).some(
+    (reader) => facts.local.nowMs - (markOf(reader, name)?.wallMs ?? -Infinity) < facts.limits.idleMs,
+  )
+
+/** Whether the slot of a first copy belongs to a subscription of a server outside the pool. */
+const isForeign = (facts: Facts, { system }: { readonly system: string }): boolean =>
+  reachable(facts).filter((peer) => peer.system !== system).length === facts.peers.size
 
 /** Its reader ends such a stream by itself, but only while its agent runs. */
 function isUnneeded(facts: Facts, { name }: Slot, reader: NodeId): boolean {
@@ -85,7 +101,8 @@ function planSpare(facts: Facts): Step[] {
     .filter((needed) => needed >= confirmed && local.lsn - needed <= limits.slotBytesMax)
     .reduce((a, b) => Math.min(a, b), local.lsn)
   if (lsn <= confirmed) return []
-  const isLarge = spare.retainedBytes > ADVANCE.bytes && lsn - confirmed > ADVANCE.bytes / 16
+  // Behind a forgotten transaction, each advance reads all WAL since its start, and frees none.
+  const isLarge = spare.retainedBytes > ADVANCE.bytes && lsn - confirmed > ADVANCE.bytes / 16 && !forgottenWriter(facts)
   const afterMs = local.lsn - confirmed > limits.slotBytesMax ? 0 : isLarge ? ADVANCE.aboveMs : ADVANCE.belowMs
   return [{ kind: 'advance-spare', on: SPARE, lsn, afterMs }]
 }

@@ -11,13 +11,15 @@ import {
   markOf,
   steadyFrom,
   stillKnows,
+  subscriptionOf,
 } from '../state-queries.ts'
 import type { Copy, DatabaseState, Position, StreamCopy, Term, VoidCopy } from '../state.ts'
 import { planLastCopy } from './last-copy.ts'
 import { claim } from './owner.ts'
 import { reachable, waitForPeers } from './step.ts'
-import type { Duty, Facts, Planned } from './step.ts'
+import type { Duty, Facts, Planned, Wait } from './step.ts'
 import { otherForm } from './streams.ts'
+import { blockingWriter } from './writers.ts'
 
 /** The owner's database, and its term for some keys of the duty. */
 interface Owner {
@@ -32,7 +34,8 @@ const abandon = (copy: Copy, why: string): Planned[] => [{ kind: 'abandon', on: 
 
 /**
  * The next steps for a shard that this node follows. A copy that is exactly where a term begins needs none: its stream lets
- * it continue. Any other is deleted and copied again, but only while the owner is seen to have the rows.
+ * it continue. Any other is deleted and copied again, but only while the owner is seen to have the rows, and
+ * the new copy can begin.
  */
 export function planFollow(facts: Facts, duty: Duty): Planned[] {
   const copies = within(facts.local.copies, duty)
@@ -89,12 +92,45 @@ function planPart(facts: Facts, duty: Duty, copy: Copy, owner: Owner): Planned[]
       ? abandon(copy, 'the owner has stopped sending it')
       : [waitForPeers(facts, copy, 'the first copy waits')]
   }
-  if (mayContinue(facts, copy.position, owner)) return []
-  const obstacle = otherForm(facts.local, owner.state)
-  return obstacle
-    ? [{ kind: 'wait', on: copy, obstacle }]
-    : abandon(copy, 'the owner did not continue from its position')
+  return mayContinue(facts, copy.position, owner) ? [] : planReplace(facts, copy, owner)
 }
+
+const waitOn = (on: Copy, obstacle: string | undefined): Wait => ({ kind: 'wait', on, ...(obstacle && { obstacle }) })
+
+/** The steps that make a copy wait for the owner's open transactions. This tells people which. */
+function writerWaits(copy: Copy, source: DatabaseState): Wait[] {
+  const obstacle = blockingWriter(source)
+  return obstacle === undefined ? [] : [waitOn(copy, obstacle)]
+}
+
+/** Until it is given up, the copy can take over. */
+function planReplace(facts: Facts, copy: Copy, owner: Owner): Planned[] {
+  const { state, term } = owner
+  const obstacle = otherForm(facts.local, state) ?? whyNotReplaced(facts, owner)
+  if (obstacle !== undefined || !isOffered(facts, copy, owner)) return [waitOn(copy, obstacle)]
+  const why = 'the owner did not continue from its position'
+  return [
+    { kind: 'replace', on: copy, copy, peer: term.position.node, term: clip(term, copy), why },
+    ...writerWaits(copy, state),
+  ]
+}
+
+/** Why a new copy would fail, or never get a stream to follow. The steady stream shows that this server reaches the owner's. */
+function whyNotReplaced({ local }: Facts, { state, term: { position } }: Owner): string | undefined {
+  if (state.columns !== local.columns && state.schema.level === local.schema.level)
+    return 'its old rows stay, because the tables are not as at the owner. Make the same change in every region, and run `meridian postgres install`'
+  const stream = steadyFrom(local, position.node)?.name ?? ''
+  const mark = markOf(local, stream)
+  if (subscriptionOf(local, stream)?.running && mark !== undefined && !mark.hasHole) return undefined
+  return blockingWriter(state) ?? `its old rows stay until a stream from ${position.node} runs. Then it copies again`
+}
+
+/** Whether the owner sends these keys, and it is their turn. */
+const isOffered = ({ local, self }: Facts, copy: Copy, { state, term }: Owner): boolean =>
+  // Adopted keys take writes without a lease or a barrier until their shard is opened.
+  overlapping(state.unclaimed, copy).length === 0 &&
+  holds(filterFor(state, self)?.keys ?? [], copy) &&
+  local.streams.filter(({ kind, source }) => kind === 'temporary' && source === term.position.node).length < COPIES_MAX
 
 function planFollowing(facts: Facts, copy: StreamCopy, { position, history }: Term): Planned[] {
   if (copy.source === position.node) return []
@@ -116,18 +152,17 @@ function mayContinue({ local }: Facts, at: Position, { state, term: { position }
   return stream !== undefined && (markOf(local, stream.name)?.n ?? 0) < position.n
 }
 
-function planCopy(facts: Facts, copy: VoidCopy, { state, term }: Owner): Planned[] {
-  const { local, self } = facts
-  const obstacle = otherForm(local, state)
-  if (obstacle !== undefined) return [{ kind: 'wait', on: copy, obstacle }]
+function planCopy(facts: Facts, copy: VoidCopy, owner: Owner): Planned[] {
+  const [{ local }, { state, term }] = [facts, owner]
+  const form = otherForm(local, state)
+  if (form !== undefined) return [waitOn(copy, form)]
   const first = planLastCopy(facts, copy, term)
   if (first.length > 0) return first
+  const obstacle = copy.was && whyNotReplaced(facts, owner)
+  if (obstacle !== undefined || !isOffered(facts, copy, owner)) return [waitOn(copy, obstacle)]
   const peer = term.position.node
-  const isReady =
-    // Adopted keys take writes without a lease or a barrier until their shard is opened.
-    overlapping(state.unclaimed, copy).length === 0 &&
-    holds(filterFor(state, self)?.keys ?? [], copy) &&
-    local.streams.filter(({ kind, source }) => kind === 'temporary' && source === peer).length < COPIES_MAX
-  if (!isReady) return [{ kind: 'wait', on: copy }]
-  return streamsFor(local, copy).map((part) => ({ kind: 'copy', ...part, peer, term: clip(term, part.on) }))
+  return [
+    ...streamsFor(local, copy).map((part): Planned => ({ kind: 'copy', ...part, peer, term: clip(term, part.on) })),
+    ...writerWaits(copy, state),
+  ]
 }

@@ -28,7 +28,7 @@ export interface Duty extends KeyRange {
 }
 
 export interface AgentLimits {
-  /** A slot that holds more WAL back is dropped. Its standby copies again. */
+  /** A slot whose reader is further behind, in bytes of WAL, is dropped. Its standby copies again. */
   readonly slotBytesMax: number
   /** How long the rows of a range stay after this region has stopped following it, ms. */
   readonly deleteAfterMs: number
@@ -36,7 +36,7 @@ export interface AgentLimits {
   readonly synchronousWaitMs: number
   /** How long a stream or slot may stand still before it is given up, ms. */
   readonly idleMs: number
-  /** How long a new term waits for transactions that are older than the filters of its standbys, ms. */
+  /** How long a new term waits for transactions of applications that are older than the filters of its standbys, ms. */
   readonly settleMs: number
   /** How long a step of a schema tries to get its locks, ms. */
   readonly lockWaitMs: number
@@ -106,6 +106,8 @@ export type Action =
   | { readonly kind: 'claim'; readonly shard: ShardId; readonly keys: KeyRange }
   // The global rows have a stream of their own: `isHome`.
   | { readonly kind: 'copy'; readonly peer: NodeId; readonly term: Term; readonly isHome?: true }
+  // Gives a complete copy up, once a copy of `term` can begin.
+  | { readonly kind: 'replace'; readonly peer: NodeId; readonly term: Term; readonly copy: Copy; readonly why: string }
   | { readonly kind: 'seal' | 'unfollow'; readonly copy: StreamCopy }
   | { readonly kind: 'abandon'; readonly copy: Copy; readonly why: string }
   | { readonly kind: 'release' | 'forget'; readonly copy: Copy }
@@ -172,6 +174,8 @@ export type Step = Action & {
   /** It runs only after it was planned for so long without a break, and with the same `progress`. */
   readonly afterMs?: number
   readonly progress?: number
+  /** While this is set, it is due after this shorter time. The time for which it was planned before counts. */
+  readonly soonerMs?: number
 }
 
 /** Why nothing can be done for some keys, or for a stream. */

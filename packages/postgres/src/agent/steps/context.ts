@@ -17,8 +17,8 @@ export interface StepContext {
   readonly clock: Clock
   readonly log: Logger
   readonly signal: AbortSignal
-  /** For a freeze: aborts when one of its shards is to take writes again. */
-  readonly thawed?: AbortSignal
+  /** Aborts when the step is to stop waiting for transactions: see `isCalledOff`. */
+  readonly calledOff?: AbortSignal
   /** A new connection, which ends with the step. */
   readonly connectTo: (peer: NodeId, options?: Pick<ConnectOptions, 'replication'>) => Promise<Database>
   readonly addressOf: (peer: NodeId) => DatabaseAddress

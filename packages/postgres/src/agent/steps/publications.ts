@@ -1,5 +1,5 @@
 import type { KeyRange, NodeId } from '@meridian/topology'
-import { rows, transaction, value } from '../../connection.ts'
+import { rows, transaction } from '../../connection.ts'
 import type { Database } from '../../connection.ts'
 import { readInstallation } from '../../install/installation.ts'
 import type { Installation } from '../../install/installation.ts'
@@ -15,8 +15,7 @@ import type { Filter } from '../state.ts'
 import { durably } from './context.ts'
 import type { StepContext } from './context.ts'
 import { nextMark, sendMark } from './marks.ts'
-
-const OUTWAIT_MS = { first: 2, most: 200 }
+import { outlast } from './outlast.ts'
 
 export async function lockPublications(db: Database): Promise<void> {
   await db.query(`select ${LOCK_PUBLICATIONS}`)
@@ -79,14 +78,12 @@ export function widen(db: Database, { name, reader, added }: ActionOf<'publish'>
 }
 
 /**
- * Waits for the transactions that are older than a filter. PostgreSQL may decode them with the old one, and some versions
+ * Waits for this database's transactions that are older than a filter. PostgreSQL may decode them with the old one, and some versions
  * then keep that until the publication changes again.
  */
-export async function outwait({ db, local, clock, signal }: StepContext, name: string): Promise<void> {
-  const horizon = await value<string>(db, 'select pg_current_xact_id()')
-  const isPassed = 'select $1::xid8 < pg_snapshot_xmin(pg_current_snapshot())'
-  for (let ms = OUTWAIT_MS.first; !(await value(db, isPassed, [horizon])); ms = Math.min(2 * ms, OUTWAIT_MS.most))
-    await clock.sleep(ms, signal)
+export async function outwait(context: StepContext, name: string): Promise<void> {
+  const { db, local } = context
+  await outlast(context, db, 'database')
   await withFilters(db, async (filters) => {
     const [filter, planned] = [filters.find((each) => each.name === name), filterOf(local, name)]
     if (filter === undefined || planned === undefined) return

@@ -8,6 +8,7 @@ import type { Batch } from '../schedule.ts'
 import type { StepContext } from './context.ts'
 import { abandon, detach, seal } from './detach.ts'
 import { beat } from './marks.ts'
+import { awaitCopyStart } from './outlast.ts'
 import { narrow, outwait, unpublish, widen } from './publications.ts'
 import { claim, forget, released } from './rows.ts'
 import { advanceSpare, createSpare, dropSlot } from './slots.ts'
@@ -46,6 +47,10 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
       each(steps, 'term'),
       steps[0].isHome,
     ),
+  async replace(context, steps) {
+    await awaitCopyStart(context, await context.connectTo(steps[0].peer))
+    await abandon(context.db, context.local, each(steps, 'copy'))
+  },
   seal: ({ db, local }, steps) => seal(db, local, each(steps, 'copy')),
   abandon: ({ db, local }, steps) => abandon(db, local, each(steps, 'copy')),
   unfollow: async (context, steps) => detach(context.db, context.local, await released(context, each(steps, 'copy'))),

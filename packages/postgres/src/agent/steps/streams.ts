@@ -18,8 +18,9 @@ import { durably } from './context.ts'
 import type { StepContext } from './context.ts'
 import { changeCopies, storeCopies } from './copies.ts'
 import { appliedLsn, detached, givenUp, reachedBy, sealed } from './detach.ts'
+import { awaitCopyStart } from './outlast.ts'
 import { narrow, publishAt } from './publications.ts'
-import { purge } from './purge.ts'
+import { purge, tableWithRows } from './purge.ts'
 import { createSlot, dropSlot } from './slots.ts'
 import { dropSubscription, reconnect, stopSubscription, subscribe } from './subscriptions.ts'
 import type { Source } from './subscriptions.ts'
@@ -52,8 +53,9 @@ export async function makeStream(
   const { kind, source } = wanted
   const { tables, timeline, schema } = local
   const [name, keys, copies] = [streamName(newId(), self), union(originals), kind !== 'steady']
-  if (copies) await (isHome ? narrow : purge)(db, keys)
   const other = await context.connectTo(source)
+  if (copies && !isHome && (await tableWithRows(db, keys)) !== undefined) await awaitCopyStart(context, other)
+  if (copies) await (isHome ? narrow : purge)(db, keys)
   for (const end of [db, other]) await pinStreamSettings(end)
   if (copies)
     await publishAt(

@@ -75,11 +75,11 @@ const gatesOver = ({ local }: StepContext, ranges: readonly KeyRange[]): ShardId
 ]
 
 async function drain(
-  { db, log, thawed }: StepContext,
+  { db, log, calledOff }: StepContext,
   shards: readonly ShardId[],
   keepsReaders = false,
 ): Promise<void> {
-  const sessions = await freezeShards(db, shards, { keepsReaders, ...(thawed && { signal: thawed }) })
+  const sessions = await freezeShards(db, shards, { keepsReaders, ...(calledOff && { signal: calledOff }) })
   if (sessions > 0) log.warn({ shard: shards[0], sessions }, 'sessions ended: their transactions held up a freeze')
 }
 

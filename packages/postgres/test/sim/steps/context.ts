@@ -17,6 +17,7 @@ export interface Context {
   readonly local: DatabaseState
   readonly leaseEnd: (duty: Duty) => number
   readonly record: KnownRecord
+  readonly isCalledOff: () => boolean
 }
 
 /** It yields between its transactions. There, others act, and its agent may die. */
@@ -43,4 +44,19 @@ export function assertFilters({ db, local }: Context): void {
 export function* outlast({ transactions }: Database): Work {
   const older = [...transactions]
   while (older.some((each) => transactions.has(each))) yield
+}
+
+/** As the making of a slot does. @param isCalledOff ends the wait, and its step */
+export function* outlastServer(db: Database, isCalledOff = () => false): Work {
+  const [{ forgottenMs }, own] = [db, outlast(db)]
+  while (!own.next().done || (forgottenMs !== undefined && db.forgottenMs === forgottenMs)) {
+    yield
+    if (isCalledOff()) throw new StepFailure(OUTDATED)
+  }
+}
+
+export function* awaitCopyStart(context: Context, source: NodeId): Work {
+  if (context.world.mutant.flaw !== 'no wait for the copy')
+    yield* outlastServer(connectTo(context, source), context.isCalledOff)
+  context.world.ledger.checkReplaceable(context.db, connectTo(context, source), context.local.nowMs)
 }

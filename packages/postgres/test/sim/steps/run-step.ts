@@ -6,7 +6,7 @@ import type { Copy } from '../../../src/agent/state.ts'
 import { voided } from '../../../src/agent/steps/copies.ts'
 import { keysOf } from '../../../src/key-sets.ts'
 import { SPARE } from '../database.ts'
-import { StepFailure, storeCopies } from './context.ts'
+import { awaitCopyStart, StepFailure, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
 import { list, save, settle, unlisted } from './lost.ts'
 import { narrow, outwait, purge, unpublish, widen } from './publications.ts'
@@ -60,6 +60,11 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
       steps.map(({ term }) => term),
       steps[0].isHome,
     ),
+  *replace(context, steps) {
+    yield* awaitCopyStart(context, steps[0].peer)
+    yield* abandon(context, copies(steps))
+    context.world.ledger.checkKept(context.db)
+  },
   seal: (context, steps) => seal(context, copies(steps)),
   abandon: (context, steps) => abandon(context, copies(steps)),
   unfollow: (context, steps) => detach(context, released(context, steps)),

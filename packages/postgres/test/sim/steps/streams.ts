@@ -8,7 +8,7 @@ import { voided } from '../../../src/agent/steps/copies.ts'
 import { detached, givenUp, reachedBy, sealed } from '../../../src/agent/steps/detach.ts'
 import { union } from '../../../src/key-sets.ts'
 import type { Database } from '../database.ts'
-import { connectTo, newId, outlast, storeCopies } from './context.ts'
+import { awaitCopyStart, connectTo, newId, outlastServer, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
 import { narrow, publish, purge, storeFilter } from './publications.ts'
 
@@ -22,6 +22,7 @@ export function* makeStream(
   const { world, db, local } = context
   const [name, keys] = [streamName(newId(db), db.node), union(originals)]
   world.ledger.checkNeeded(db, `a ${kind} stream from ${source}`)
+  if (!isHome && keys.some((each) => db.rowsOf(each).length > 0)) yield* awaitCopyStart(context, source)
   if (isHome) narrow(db, keys)
   else if (kind !== 'steady') yield* purge(context, keys)
   const [other, publication] = [connectTo(context, source), temporaryPublication(name)]
@@ -29,7 +30,7 @@ export function* makeStream(
   if (kind === 'temporary') storeFilter(other, { name: publication, reader: db.node, keys, settled: [] })
   // PostgreSQL shows the slot while it waits.
   other.disk.slots.set(name, other.disk.wal.length)
-  yield* outlast(other)
+  yield* outlastServer(other)
   connectTo(context, source).disk.slots.set(name, other.disk.wal.length)
   const { tables, timeline } = local
   const stream = { name, source, kind, tables, timeline, freezes: 0, madeMs: db.clock.nowMs, failover: false }
