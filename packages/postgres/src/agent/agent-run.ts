@@ -27,6 +27,7 @@ import { watchPartitions } from './new-partitions.ts'
 import { needsPeers } from './plan/owner.ts'
 import { AGENT_LIMITS } from './plan/step.ts'
 import type { Duty } from './plan/step.ts'
+import { forgottenWriter } from './plan/writers.ts'
 import type { Reported } from './positions.ts'
 import { takeRejoin } from './proof/boots.ts'
 import { Comparer } from './proof/comparer.ts'
@@ -179,7 +180,11 @@ export class AgentRun {
 
   /** What Meridian assumes of the database, does not find, and cannot mend. */
   get breaches(): string[] {
-    const all = [...this.#assumptions.notes, ...this.#sequences.notes]
+    const all = [
+      ...[forgottenWriter(this.reported()) ?? []].flat(),
+      ...this.#assumptions.notes,
+      ...this.#sequences.notes,
+    ]
     return all.length > BREACHES_MAX
       ? [...all.slice(0, BREACHES_MAX), `${all.length - BREACHES_MAX} more findings`]
       : all
