@@ -131,6 +131,12 @@ describe('a standby', () => {
     ['saves rows that differed', givenUp({ ...WRITTEN, differs: true }), {}, 'save'],
     ['replaces a copy that cannot go on', { copies: [sealed] }, {}, 'replace'],
     ['names the transaction that this waits for', { copies: [sealed] }, writing(60_000), 'replace, obstacle'],
+    [
+      'also in a first copy',
+      { copies: [{ ...term, state: 'copying', stream: STREAM, source: US }] },
+      writing(60_000),
+      'obstacle',
+    ],
     ['keeps it while no stream from the owner runs', { copies: [sealed], ...STOPPED }, {}, 'obstacle'],
     ['and so it keeps rows that it has given up', { ...givenUp(), ...STOPPED }, {}, 'obstacle'],
     ['keeps it while the owner has other columns', { copies: [sealed] }, { columns: 'd' }, 'obstacle'],

@@ -90,7 +90,7 @@ function planPart(facts: Facts, duty: Duty, copy: Copy, owner: Owner): Planned[]
     if (copy.position.term !== owner.term.position.term) return abandon(copy, 'its term ended during the first copy')
     return filter && !holds(filter.keys, copy)
       ? abandon(copy, 'the owner has stopped sending it')
-      : [waitForPeers(facts, copy, 'the first copy waits')]
+      : [{ ...waitOn(copy, blockingWriter(owner.state)), ...waitForPeers(facts, copy, 'the first copy waits') }]
   }
   return mayContinue(facts, copy.position, owner) ? [] : planReplace(facts, copy, owner)
 }
