@@ -80,13 +80,14 @@ it.for(CASES)('$name migrates all regions through `schema run` under writes, wit
   await write(tool.later)
   const databases = sites.flatMap(({ database }) => ['--database', database.url()])
   const args = [MAIN, '--server', regions.serverOf('ap'), 'schema', 'run', 'shop', ...databases, '--']
-  const migrate = (line: string) => promisify(execFile)(process.execPath, [...args, ...line.split(' ')], { cwd, env })
+  const migrate = (words = tool.line.split(' ')) =>
+    promisify(execFile)(process.execPath, [...args, ...words], { cwd, env })
   if (tool.isRestricted) {
-    await expect(migrate(tool.line)).rejects.toThrow(/database holds every tenant.*tenant by tenant through the proxy/)
+    await expect(migrate()).rejects.toThrow(/database holds every tenant.*tenant by tenant through the proxy/)
     await write(tool.remedy)
-    if (tool.retry !== undefined) await migrate(tool.retry)
+    if (tool.retry !== undefined) await migrate([`${servers[0]?.programs.bin}/psql`, '-Xc', tool.retry])
   }
-  await migrate(tool.line)
+  await migrate()
   await wrote()
   stopped.abort()
   await writers

@@ -16,7 +16,7 @@ export interface MigrationTool {
   readonly later: Files
   /** Replaces what cannot run if no database holds every tenant: the backfill is in SQL, and `notes` stays empty. */
   readonly remedy: Files
-  /** Lets it try a migration again that has failed. */
+  /** SQL that lets it try a migration again that has failed. */
   readonly retry?: string
 }
 
@@ -201,7 +201,8 @@ with sa.create_engine(os.environ["DATABASE_URL"]).connect() as connection:
       Object.entries(SQL).map(([name, sql], at) => [`migrations/${at}_${name}/migration.sql`, sql]),
     ),
     remedy: { 'migrations/3_table/migration.sql': EMPTY_TABLE },
-    retry: 'prisma migrate resolve --rolled-back 3_table',
+    // What `prisma migrate resolve --rolled-back` does, which needs the native engine.
+    retry: `update _prisma_migrations set rolled_back_at = now() where migration_name = '3_table'`,
   },
   {
     name: 'goose',
