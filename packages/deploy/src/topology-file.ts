@@ -1,10 +1,9 @@
 import { globSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { readFileUpTo } from '@meridian/loop'
-import { DISPLAY_NAME_CHARS_MAX, MeridianError, NODE_CAPACITY_MAX } from '@meridian/topology'
+import { DISPLAY_NAME_CHARS_MAX, MeridianError, NODE_CAPACITY_MAX, typedText } from '@meridian/topology'
 import { z } from 'zod'
 import { callRatesField } from './call-rates.ts'
-import { configText } from './config-text.ts'
 import {
   byteSizeField,
   copyBudgetField,
@@ -211,7 +210,7 @@ export async function loadDeployedTopology(path: string, ...folders: readonly st
 /** The text of a configuration file. @throws MeridianError CONFIG_INVALID when it cannot be read. */
 export async function readConfig(path: string, bytesMax?: number): Promise<string> {
   try {
-    return configText(await readFileUpTo(path, bytesMax), path)
+    return typedText(await readFileUpTo(path, bytesMax), path)
   } catch (error) {
     throw error instanceof MeridianError ? error : fileRefusal(path, 'read', error)
   }

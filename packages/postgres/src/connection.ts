@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
-import { codeOf, MeridianError, messageOf } from '@meridian/topology'
+import { codeOf, MeridianError, messageOf, typedText } from '@meridian/topology'
 import pg from 'pg'
 import type { ClientBase, Client, QueryResultRow } from 'pg'
 import { formatAddress } from './address.ts'
@@ -106,7 +106,7 @@ export async function withDatabase<T>(
 /** The first line of the file of the address, or else from `PGPASSWORD`. It is read at each call, so it can be rotated. */
 export async function passwordOf({ passwordFile }: DatabaseAddress): Promise<string | undefined> {
   if (passwordFile === undefined) return process.env['PGPASSWORD']
-  return (await read('password file', passwordFile)).replace(/^\uFEFF|[\r\n].*/gs, '')
+  return (await read('password file', passwordFile)).replace(/\n.*/s, '')
 }
 
 /** The rows of a statement. */
@@ -157,9 +157,8 @@ export async function tlsOf(address: DatabaseAddress, host: string): Promise<Con
 }
 
 async function read(what: string, file: string): Promise<string> {
-  try {
-    return await readFile(file, 'utf8')
-  } catch (error) {
+  const bytes = await readFile(file).catch((error: unknown) => {
     throw new MeridianError('CONFIG_INVALID', `cannot read the ${what} ${file}: ${String(codeOf(error))}`)
-  }
+  })
+  return typedText(bytes, file)
 }

@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { readFileUpTo } from '@meridian/loop'
 import { EXIT_CODES, WebhookServiceDefinition } from '@meridian/protocol'
 import type { Webhook } from '@meridian/protocol'
-import { formatMs, MeridianError, messageOf } from '@meridian/topology'
+import { formatMs, MeridianError, messageOf, typedText } from '@meridian/topology'
 import { sinceMs } from '../audit-logs.ts'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
@@ -206,7 +206,7 @@ async function readSecret({ stdin, signal }: CommandContext, path: string): Prom
       throw new MeridianError('INVALID_ARGUMENT', `cannot read the secret from ${path}: ${messageOf(error)}`)
     },
   )
-  const secret = Buffer.from(bytes).toString().trim()
+  const secret = typedText(Buffer.from(bytes), path === '-' ? 'stdin' : path).trim()
   if (secret === '') throw new MeridianError('INVALID_ARGUMENT', `${path === '-' ? 'stdin' : path} holds no secret`)
   return secret
 }

@@ -1,7 +1,7 @@
 import { readFileUpTo } from '@meridian/loop'
 import { fibreFloorRttMs } from '@meridian/tax'
 import type { Coordinates } from '@meridian/tax'
-import { MeridianError, regionId } from '@meridian/topology'
+import { MeridianError, regionId, typedText } from '@meridian/topology'
 import { z } from 'zod'
 import { fileRefusal } from '../file-refusal.ts'
 import { parseYaml } from '../yaml-document.ts'
@@ -206,11 +206,11 @@ function matrixProblems({ regions, rttMs }: z.output<typeof schema>): Problem[] 
 
 /** @throws MeridianError CONFIG_INVALID when the file is unreadable, or as `parseWanMatrix`. */
 export async function loadWanMatrix(path: string): Promise<WanMatrix> {
-  let text: string
+  let bytes: Buffer
   try {
-    text = String(await readFileUpTo(path))
+    bytes = await readFileUpTo(path)
   } catch (cause) {
     throw fileRefusal(path, 'read', cause)
   }
-  return parseWanMatrix(text, path)
+  return parseWanMatrix(typedText(bytes, path), path)
 }

@@ -63,7 +63,7 @@ test.each([
 })
 
 test('the users file may have further fields, and roles without a password, which cannot log in', async () => {
-  const users = new Users('"a" "x""y" ""\r\n"b" "" ""\n"c" ""\n"d" "z" ; a comment', 'users')
+  const users = new Users('"a" "x""y" ""\r"b" "" ""\r\n"c" ""\n"d" "z" ; a comment', 'users')
   const accepts = async (name: string, password: string): Promise<boolean> => {
     const secret = await users.find(name).secret()
     return secret.storedKey.equals((await deriveKeys(password, secret)).storedKey)

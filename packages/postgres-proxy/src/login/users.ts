@@ -1,5 +1,5 @@
 import { createHmac, randomBytes } from 'node:crypto'
-import { MeridianError } from '@meridian/topology'
+import { linesOf, MeridianError } from '@meridian/topology'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { deriveKeys, isSameSalting, parseSecret } from './scram.ts'
 import type { Keys, Salting, Secret } from './scram.ts'
@@ -33,9 +33,10 @@ export class Users {
    * @throws MeridianError CONFIG_INVALID; it names a line, and never quotes it
    */
   constructor(text: string, file: string) {
-    for (const [index, line] of text.split('\n').entries()) {
+    for (const [index, line] of linesOf(text).entries()) {
       if (/^\s*([#;]|$)/.test(line)) continue
       const refuse = (why: string) => new MeridianError('CONFIG_INVALID', `${file}, line ${index + 1}: ${why}`)
+      if (line.includes('\0')) throw refuse('the file has another encoding; save it as UTF-8')
       const [name, value] = (LINE.exec(line) ?? []).slice(1).map((part) => part.replaceAll('""', '"'))
       if (name === undefined || value === undefined) throw refuse('write "name" "secret", both in double quotes')
       // A role without a password cannot log in.

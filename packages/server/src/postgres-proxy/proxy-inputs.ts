@@ -9,7 +9,7 @@ import { findInstallation, withDatabase } from '@meridian/postgres'
 import type { DatabaseAddress } from '@meridian/postgres'
 import { Users } from '@meridian/postgres-proxy'
 import type { ServedKeyspace } from '@meridian/postgres-proxy'
-import { codeOf, keyspaceName, MeridianError } from '@meridian/topology'
+import { codeOf, keyspaceName, MeridianError, typedText } from '@meridian/topology'
 import { z } from 'zod'
 
 const READ_EVERY_MS = 5000
@@ -65,7 +65,7 @@ export function usersOf({ id, usersFile }: ProxyPlace, { passwordFile }: Databas
   if (file === undefined) throw new MeridianError('CONFIG_INVALID', `the proxy ${id} needs a usersFile`)
   return new Reread(
     async () => [await readFileUpTo(file, USERS_BYTES_MAX)],
-    ([text]) => new Users(String(text), file),
+    ([bytes = Buffer.of()]) => new Users(typedText(bytes, file), file),
   )
 }
 

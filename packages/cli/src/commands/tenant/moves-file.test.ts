@@ -12,18 +12,38 @@ it.each([
   ['sep=|\nMoves, as of May\nowner|to|tenant\nus|eu|42', '4:42>eu'],
   ['country\tregion\n# a comment, with "\n#1\teu', '3:#1>eu'],
   ['" a,""b",eu\no\'b;c,eu', '1: a,"b>eu 2:o\'b;c>eu'],
+  ...['to_region', 'Move to', 'Destination region', 'New owner', 'targetRegion'].map((heading) => [
+    `tenant,region,${heading}\n42,us-east,eu-west`,
+    '2:42>eu-west',
+  ]),
+  ['tenant,Current region,region,plan\n42,us-east,eu-west,free', '2:42>eu-west'],
+  ['Tenant name,Tenant ID,region\nAcme,42,eu', '2:42>eu'],
+  ['Prepared by,Anna\ntenant,region\n42,eu', '3:42>eu'],
+  ['42,eu\n7,us\ntenant,region', '1:42>eu 2:7>us'],
   ['TO,ap\nFR,eu', '1:TO>ap 2:FR>eu'],
 ])('reads %j', (text, moves) => expect(read(text)).toBe(moves))
 
 it('takes the region of --to for a list of tenants', () => {
   expect(read('tenant\n1\n2', 'eu')).toBe('2:1>eu 3:2>eu')
+  expect(read('EU customers\ntenant\nacme', 'eu')).toBe('3:acme>eu')
+  expect(read('Tenants\ntenant\n7', 'eu')).toBe('3:7>eu')
+  expect(read('EU customers\n\ntenant,name\nacme,Acme Ltd', 'eu')).toBe('4:acme>eu')
+  expect(() => read('EU customers\nacme\nzeta', 'eu')).toThrow(':1 "EU customers" may be a title')
+  expect(() => read('acme\ntenant\nzeta', 'eu')).toThrow(':1 "acme" is above the header')
   expect(() => read('1\n2,us', 'eu')).toThrow('eu.csv:2 "us" differs from --to eu')
 })
 
 it.each([
   ['', ':1 no tenant is named'],
+  ['1,eu\n,us', ':2 this line has no tenant'],
   ['1,eu\n2', ':2 "2" has no region'],
   ['1,eu\n1,000,eu', ':2 there are more columns'],
   ['1,eu\n"2,eu\n3,eu', ':2 a quotation mark'],
+  ['tenant,region,Ziel\n42,us-east,eu-west', ':1 the columns "region" and "Ziel" could both be the region to move to'],
+  ['tenant,to,target\n42,us,eu', ':1 the columns "to" and "target" could both'],
+  ['tenant,region,region\n42,us,eu', ':1 the columns "region" and "region" could both'],
+  ['tenant,tenant_id,to\nacme,42,eu', ':1 the columns "tenant" and "tenant_id" could both be the tenant'],
+  ['tenant,current region\n42,us', ':1 no column has the heading "region"'],
+  ['Author,Anna\ntenant,region\nacme,eu', ':1 "Author" is above the header'],
   ['id,name,region\n1,a,eu', ':1 no column has the heading "tenant"'],
 ])('refuses %j', (text, message) => expect(() => read(text)).toThrow(message))

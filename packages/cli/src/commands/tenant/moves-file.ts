@@ -1,17 +1,16 @@
 import { readConfig } from '@meridian/deploy'
 import type { TenantOrder } from '@meridian/protocol'
-import { MeridianError, messageOf, quoted, TENANT_ORDERS_MAX } from '@meridian/topology'
+import { linesOf, MeridianError, messageOf, quoted, TENANT_ORDERS_MAX } from '@meridian/topology'
 import { CsvError, parse } from 'csv-parse/sync'
+import { columnsOf, namesRegion, namesTenant } from './moves-file-columns.ts'
 import { parseTenant } from './tenant-path.ts'
 
 const BYTES_MAX = 3 * 1024 * 1024
 const DELIMITERS = [',', ';', '\t', '|']
 /** Lines above the header, such as a title. */
 const TITLE_LINES_MAX = 10
-/** Headings, the best first, as `headingOf` gives them. */
-const TENANT = ['tenant', 'tenantid', 'tenants', 'escapedtenant']
-const REGION = ['to', 'target', 'destination', 'newowner', 'newregion', 'targetregion', 'region', 'owner']
 const REGION_ID = /^[a-z][a-z\d-]*$/
+const NUMBER_OR_UUID = /^(-?\d+|[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12})$/i
 
 export type Move = Pick<TenantOrder, 'tenant' | 'owner' | 'line' | 'from'>
 interface Row {
@@ -33,35 +32,45 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
     throw new MeridianError('CONFIG_INVALID', `${file}:${line} ${what}`, { details: { file } })
   }
   if (text.includes('\0')) refuse(1, 'this is not text: save the table as CSV')
-  const rows = rowsOf(text.replace(/\r+\n|\r/g, '\n'), refuse)
-  const isHeader = ({ cells }: Row): boolean => columnOf(cells, TENANT) >= 0 || columnOf(cells.slice(1), REGION) >= 0
-  const isWhole = ({ cells }: Row): boolean => isHeader({ cells, line: 0 }) && columnOf(cells, REGION) >= 0
-  const header = rows.slice(0, TITLE_LINES_MAX).find(isWhole) ?? rows.slice(0, 1).find(isHeader)
+  const all = rowsOf(linesOf(text).join('\n'), refuse)
+  const header = headerOf(all)
   const headings = header?.cells ?? ['tenant', 'region']
-  const named = headings.flatMap((cell, at) => (cell === '' ? [] : at))
-  const other = (than: number): number => (named.length === 2 ? (named.find((at) => at !== than) ?? -1) : -1)
-  const regionAt = columnOf(headings, REGION)
-  const fromAt = columnOf(headings, ['from'])
-  const tenantAt = columnOf(headings, TENANT) < 0 ? other(regionAt) : columnOf(headings, TENANT)
+  const rows = all.filter(({ cells }) => header === undefined || cells.join() !== headings.join())
+  const below = rows.filter(({ line }) => line > (header?.line ?? 0)).map(({ cells }) => cells)
+  const { tenantAt, regionAt, fromAt, isEscaped } = columnsOf(headings, below, to !== undefined, (what) =>
+    refuse(header?.line ?? 1, what),
+  )
   if (tenantAt < 0) refuse(header?.line ?? 1, 'no column has the heading "tenant"')
   if (regionAt < 0 && to === undefined)
     refuse(header?.line ?? 1, 'no column has the heading "region": add it, or use --to')
   const tenantOf = (cell: string, line: number): string => {
     try {
-      return headingOf(headings[tenantAt] ?? '') === 'escapedtenant' ? parseTenant(cell) : cell
+      return isEscaped ? parseTenant(cell) : cell
     } catch (error) {
       return refuse(line, messageOf(error))
     }
   }
+  const tenants = below.map((cells) => cells[tenantAt] ?? '')
   const moves = rows.flatMap(({ cells, line }): Move[] => {
     const [tenant = '', region = ''] = [cells[tenantAt], cells[regionAt]?.trim().toLowerCase()]
-    if (header !== undefined && (cells.join() === headings.join() || (line < header.line && !REGION_ID.test(region))))
-      return []
+    if (header !== undefined && line < header.line) {
+      // Sorting a file puts its header below some of its lines.
+      const couldMove = tenant !== '' && (REGION_ID.test(region) || (region === '' && to !== undefined))
+      if (!couldMove || isUnlike(tenant, tenants)) return []
+      if (!NUMBER_OR_UUID.test(tenant) || region === '')
+        refuse(
+          line,
+          `${quoted(tenant)} is above the header: move it below, or begin the line with "# " if it is a title`,
+        )
+    }
+    if (header === undefined && line === rows[0]?.line && region === '' && isUnlike(tenant, tenants.slice(1)))
+      refuse(line, `${quoted(tenant)} may be a title or a header: put the line "tenant" above the first tenant`)
     if (cells.slice(headings.length).some((cell) => cell !== ''))
       refuse(
         line,
         `there are more columns than ${headings.join(', ')}: name them in a header, or put the tenant in quotes`,
       )
+    if (tenant === '') refuse(line, 'this line has no tenant: add it, or remove the line')
     if (region !== '' && to !== undefined && region !== to) refuse(line, `${quoted(region)} differs from --to ${to}`)
     const from = cells[fromAt]?.toLowerCase() ?? ''
     return [
@@ -79,10 +88,22 @@ export function parseMoves(text: string, file: string, to?: string): Move[] {
   return moves
 }
 
-const headingOf = (cell: string): string => cell.toLowerCase().replace(/[\s_-]/g, '')
+function headerOf(rows: readonly Row[]): Row | undefined {
+  const top = rows.slice(0, TITLE_LINES_MAX)
+  const kinds = [
+    ({ cells }: Row): boolean => namesTenant(cells) && namesRegion(cells),
+    ({ cells }: Row): boolean => namesRegion(cells.slice(1)),
+    // A title such as "Tenants" may stand right above it.
+    ({ cells }: Row, at: number): boolean => namesTenant(cells) && !namesTenant(top[at + 1]?.cells ?? []),
+  ]
+  return kinds.map((kind) => top.find(kind)).find(Boolean)
+}
 
-const columnOf = (cells: readonly string[], headings: readonly string[]): number =>
-  headings.map((heading) => cells.map(headingOf).indexOf(heading)).find((at) => at >= 0) ?? -1
+/** Whether a text is of another form than all these tenants: they are numbers or UUIDs, or only it has several words. */
+const isUnlike = (text: string, tenants: readonly string[]): boolean =>
+  tenants.length > 0 &&
+  ((!NUMBER_OR_UUID.test(text) && tenants.every((each) => NUMBER_OR_UUID.test(each))) ||
+    (/\s/.test(text) && !tenants.some((each) => /\s/.test(each))))
 
 /** Rows that are neither empty nor a comment. A tenant may begin with "#", so a comment has a space after it. */
 function rowsOf(text: string, refuse: (line: number, what: string) => never): Row[] {
