@@ -136,6 +136,9 @@ export async function startSchemaRegions(options: RegionsOptions) {
     async sound(): Promise<void> {
       await regions.settled()
       expect(await regions.differences()).toEqual([])
+      expect(
+        options.servers.flatMap((server) => server.logs().match(/copies are in doubt, because (?!%).*/g) ?? []),
+      ).toEqual([])
       for (const site of sites) {
         const statements = await ran(site)
         expect(statements).toEqual([...new Set(statements)])
