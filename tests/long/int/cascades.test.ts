@@ -55,6 +55,15 @@ describe('the cascade of a deleted global row', () => {
     await obstruct(eu)
     await remove(regions, us, 1)
     await regions.noted(eu, new RegExp(`tenant ${AWAY}: the cascade .* not now`))
+    await regions.until('status names it', async () =>
+      (await regions.command('status', [0, 6]))
+        .replaceAll(/\s+/g, ' ')
+        .includes(`tenant ${AWAY}: the cascade of a deleted global row fails: SQLSTATE P0001`),
+    )
+    const urls = regions.sites.map(({ database }) => database.url()).join(' ')
+    expect(await regions.command(`postgres verify ${urls} --timeout 60s`, [6])).toMatch(
+      /rows of public.members still refer to a deleted row of public.users .*not now/,
+    )
     await regions.until('the home moves', () => regions.command('range transfer shop/ --to eu'))
     await regions.settled()
     await expect(eu.sql('insert into users values (1)')).rejects.toThrow(REUSE)

@@ -3,6 +3,7 @@ import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
 import { invalidField, isMeridianError, MeridianError, messageOf, TENANT_ORDERS_MAX } from '@meridian/topology'
 import type { AgentRun } from '../agent/agent-run.ts'
+import { stuckLines } from '../global/stuck-cascades.ts'
 import { describeTables } from './describe-tables.ts'
 import { measureDisk } from './measure-disk.ts'
 import { keysOf, measureTenants } from './measure-tenants.ts'
@@ -34,7 +35,8 @@ export function tenantService(current: () => AgentRun): Service {
     describeTables: async () => {
       const { session, breaches } = current()
       const tables = await session.forSteps.use(describeTables).catch(failed)
-      return { keyspace: session.state.keyspace, ...tables, breaches }
+      const cascades = await session.forSteps.use(stuckLines).catch(failed)
+      return { keyspace: session.state.keyspace, ...tables, breaches: [...breaches, ...cascades] }
     },
     measureDisk: async () => current().session.forSteps.use(measureDisk).catch(failed),
     countMixedWrites: async (request) => {
