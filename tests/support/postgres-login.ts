@@ -77,6 +77,9 @@ export async function startLoginRegions(options: RegionsOptions, standbys?: read
       await bank.wrote(eu, 2, [11])
       await regions.settled(standbys?.length)
       expect(await regions.differences()).toEqual([])
+      expect(
+        options.servers.flatMap((server) => server.logs().match(/copies are in doubt, because (?!%).*/g) ?? []),
+      ).toEqual([])
     },
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   }
