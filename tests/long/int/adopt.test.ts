@@ -67,11 +67,13 @@ it('adopts on bare servers under writes, asks first, waits for a restart, outlas
   const adopt = [...plain, '--admin', 'postgres', '--admin-password-file', us.passwordFile]
   const before = await client(us, 'pg_dump', 'studio')
   expect((await meridian(...plain, '--yes')).err).toContain('--admin')
-  expect((await meridian(...adopt)).err).toContain('confirm with --yes')
-  const planned = await meridian(...adopt, '--dry-run')
+  expect((await meridian(...adopt)).err).toMatch(/marks REVIEW.*confirm with --yes/s)
+  const planned = await meridian(...adopt, '--dry-run', '--all')
   for (const text of [
     'create the roles agent, app, meridian',
     'create the database studio',
+    'jobs (local): no standby has its rows',
+    'TRUNCATE of a tenant or global table is refused',
     'restarted it for wal_level',
   ])
     expect(planned.out).toContain(text)
@@ -81,7 +83,7 @@ it('adopts on bare servers under writes, asks first, waits for a restart, outlas
   const outcome = async (): Promise<unknown> => JSON.parse((await meridian(...adopt, '--yes', '--json')).out)
   const killed = async (step: (kills: number) => number): Promise<number> => {
     let kills = 0
-    while (await isKilledAfter(step(kills), folder.path, [...adopt, '--yes'])) kills++
+    while (await isKilledAfter(step(kills), folder.path, [...adopt, '--yes', '--all'])) kills++
     return kills
   }
   let writer = await startWriter(source)

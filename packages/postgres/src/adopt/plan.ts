@@ -4,7 +4,9 @@ import { check } from '../check/check.ts'
 import type { Finding } from '../check/finding.ts'
 import { serverFindings, unusableServer } from '../check/server-findings.ts'
 import { value } from '../connection.ts'
+import type { KeyType } from '../keys.ts'
 import { copiedTables } from '../tables-file.ts'
+import type { Tables } from '../tables-file.ts'
 import { needsRestart, sortFindings } from './fixes.ts'
 import { Connections, findMembers } from './members.ts'
 import type { Adoption, Member, Obstacle } from './members.ts'
@@ -15,12 +17,17 @@ export interface AdoptionPlan {
   readonly source: string
   readonly databases: readonly {
     readonly database: string
-    readonly steps: readonly { readonly title: string; readonly sql: readonly string[] }[]
+    /** A step of which there may be one for each table has a `code`: that of the finding that it fixes, or `via`. */
+    readonly steps: readonly { readonly title: string; readonly sql: readonly string[]; readonly code?: string }[]
     /** Settings that will need a restart of its server. */
     readonly restart: readonly string[]
   }[]
   readonly obstacles: readonly Obstacle[]
   readonly warnings: number
+  /** Those warnings. They are of the source. */
+  readonly findings: readonly Finding[]
+  /** What works now, and no longer afterwards, although one database owns everything. */
+  readonly limits: readonly string[]
 }
 
 /** What depends on the role that looks. */
@@ -58,12 +65,12 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
     ]
     const steps = [
       ...titles.map((title) => ({ title, sql: [] })),
-      ...sorted.fixes.map(({ subject, code, fix }) => ({ title: `fix ${subject} [${code}]`, sql: fix })),
+      ...sorted.fixes.map(({ subject, code, fix }) => ({ title: `fix ${subject} [${code}]`, sql: fix, code })),
       ...(own === undefined ? [{ title: 'fix the copied tables and sequences likewise', sql: [] }] : []),
       ...adoption.tables.tables.flatMap(({ name, column, via }) =>
         via === undefined || own?.installed
           ? []
-          : { title: `add ${column} to ${name}, and fill it through ${via}`, sql: [] },
+          : { title: `add ${column} to ${name}, and fill it through ${via}`, sql: [], code: 'via' },
       ),
       { title: `install the fence on ${counted(copied.length, 'table')}`, sql: [] },
     ]
@@ -71,9 +78,25 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
     databases.push({ database: member.name, steps, restart })
     obstacles.push(...sorted.obstacles.map((each) => ({ database: member.name, ...each })))
   }
-  const warnings =
-    checked[filled.indexOf(source)]?.findings.filter(({ severity }) => severity === 'warning').length ?? 0
-  return { source: source.name, databases, obstacles, warnings }
+  const { findings: found = [], keyType } = checked[filled.indexOf(source)] ?? {}
+  const findings = found.filter(({ severity }) => severity === 'warning')
+  const limits = limitsOf(adoption.tables, keyType)
+  return { source: source.name, databases, obstacles, warnings: findings.length, findings, limits }
+}
+
+function limitsOf({ keyspace, tables }: Tables, keyType: KeyType | undefined): string[] {
+  const children = tables.filter(({ via }) => via !== undefined).length
+  return [
+    'TRUNCATE of a tenant or global table is refused. Use DELETE',
+    `DDL by hand on them is refused once they replicate. Use meridian schema run ${keyspace}`,
+    'DDL on a table after a write to it, in one transaction, needs SET CONSTRAINTS ALL IMMEDIATE',
+    ...(keyType === 'bigint' ? ['a negative tenant is refused'] : []),
+    ...(children === 0
+      ? []
+      : [
+          `the rows of ${counted(children, 'child table')} keep the tenant of their parent, in a column that SELECT * and COPY meet`,
+        ]),
+  ]
 }
 
 /** Undefined while the role is missing. */

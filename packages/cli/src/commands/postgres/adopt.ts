@@ -1,9 +1,9 @@
-import { proxyName } from '@meridian/deploy'
+import { parseYaml, proxyName, readConfig } from '@meridian/deploy'
 import { pollUntil } from '@meridian/loop'
-import { formatAddress, value, withDatabase } from '@meridian/postgres'
+import { formatAddress, tablesFile, value, withDatabase } from '@meridian/postgres'
 import type { DatabaseAddress } from '@meridian/postgres'
-import { adoptDatabases, planAdoption } from '@meridian/postgres/adopt'
-import type { Adoption, AdoptionPlan, Obstacle } from '@meridian/postgres/adopt'
+import { adoptDatabases, planAdoption, reviewsIn } from '@meridian/postgres/adopt'
+import type { Adoption, Obstacle } from '@meridian/postgres/adopt'
 import { EXIT_CODES } from '@meridian/protocol'
 import { counted, isMeridianError, MeridianError } from '@meridian/topology'
 import type { NodeRecord } from '@meridian/topology'
@@ -15,9 +15,12 @@ import { nodesIn } from '../../node-view.ts'
 import { findPlaces } from '../../place.ts'
 import { printable } from '../../printable.ts'
 import type { CommandContext } from '../../program.ts'
-import { explained, findDatabases, loadTables } from './databases.ts'
+import { explained, findDatabases } from './databases.ts'
 import { awaitsKeyspace, openKeyspace } from './open-keyspace.ts'
 import { findingLines } from './finding-lines.ts'
+import { screenLines } from './finding-screen.ts'
+import { planLines } from './plan-lines.ts'
+import type { Proposal } from './plan-lines.ts'
 import type { SetupOptions } from './setup.ts'
 
 export interface AdoptOptions extends SetupOptions {
@@ -37,6 +40,8 @@ interface Outcome {
 }
 
 const AGAIN = 'Then run this command again: it goes on from here.'
+const STEPS_NOTED = 6
+const REFUSAL_ROWS = 25
 
 export async function runAdopt(
   context: CommandContext,
@@ -44,8 +49,11 @@ export async function runAdopt(
   options: AdoptOptions,
 ): Promise<void> {
   const { terminal, signal } = context
-  const tables = await loadTables(options.tables)
-  if (tables === undefined) throw new Error('assertion: --tables is mandatory')
+  const file = options.tables
+  if (file === undefined) throw new Error('assertion: --tables is mandatory')
+  const text = await readConfig(file)
+  const [tables, reviews] = [parseYaml(tablesFile, text, file), reviewsIn(text)]
+  const { keyspace } = tables
   if (options.admin === undefined && options.adminPasswordFile !== undefined)
     throw new MeridianError('INVALID_ARGUMENT', '--admin-password-file needs --admin')
   const adoption: Adoption = {
@@ -60,12 +68,12 @@ export async function runAdopt(
   try {
     terminal.progress('checking the databases')
     const plan = await planAdoption(adoption).catch((error: unknown) => withAdvice(adoption, error))
-    const { lines, ...outcome } = await carryOut(context, adoption, plan, options)
+    const { lines, ...outcome } = await carryOut(context, adoption, { ...plan, keyspace, file, reviews }, options)
     const ok = outcome.state === 'done' || outcome.state === 'planned'
-    const { source, databases, warnings } = plan
+    const { obstacles: _obstacles, ...planned } = plan
     const dryRun = options.dryRun === true
     terminal.show(
-      () => ({ ok, dryRun, keyspace: tables.keyspace, source, databases, warnings, obstacles: [], ...outcome }),
+      () => ({ ok, dryRun, keyspace, ...planned, reviews, obstacles: [], ...outcome }),
       () => lines,
     )
     if (!ok) context.exitWith(EXIT_CODES.findings)
@@ -86,19 +94,20 @@ function withAdvice({ admin }: Adoption, error: unknown): never {
 async function carryOut(
   context: CommandContext,
   adoption: Adoption,
-  plan: AdoptionPlan,
+  plan: Proposal,
   options: AdoptOptions,
 ): Promise<Outcome> {
   const { terminal } = context
-  if (plan.obstacles.length > 0) return refusal(context, plan.obstacles, 'Nothing was changed.')
-  if (!terminal.json) terminal.printAll(planLines(plan, adoption))
+  const isWhole = options.all === true
+  if (plan.obstacles.length > 0) return refusal(context, plan.obstacles, 'Nothing was changed.', isWhole)
+  if (!terminal.json) terminal.printAll(planLines(terminal.layout, plan, isWhole))
   if (options.dryRun === true) return { state: 'planned', lines: [DRY_RUN_NOTE] }
-  await confirm(context, options.yes === true, 'This changes the databases. Their writes go on.', 'adopt')
-  const report = (database: string, done: string): void => terminal.note(`${database}: ${done}`)
+  await ask(context, plan, options.yes === true)
+  const report = reporter(context, isWhole || terminal.json)
   const { obstacles, restarts } = await adoptDatabases(adoption, plan, report).catch((error: unknown) =>
     withAdvice(adoption, error),
   )
-  if (obstacles.length > 0) return refusal(context, obstacles, 'The steps so far stay.')
+  if (obstacles.length > 0) return refusal(context, obstacles, 'The steps so far stay.', isWhole)
   if (restarts.length === 0) return createKeyspace(context, adoption, options.agentTimeout)
   const lines = restarts.map(
     ({ database, settings }) => `Restart the server of ${database}, for ${settings.join(', ')}.`,
@@ -106,29 +115,39 @@ async function carryOut(
   return { state: 'needs-restart', restarts, lines: [...lines.map(printable), AGAIN] }
 }
 
-function planLines({ source, databases, warnings }: AdoptionPlan, { tables }: Adoption): string[] {
-  return [
-    ...databases.flatMap(({ database, steps, restart }) => [
-      database,
-      ...steps.flatMap(({ title, sql }) => [`  ${title}`, ...sql.map((statement) => `      ${statement};`)]),
-      ...(restart.length === 0
-        ? []
-        : [`  stop before the fence, until you have restarted it for ${restart.join(', ')}`]),
-    ]),
-    'the cluster',
-    '  with mTLS, give the proxies the role router',
-    `  open the keyspace ${tables.keyspace}, unless it is open: the region of ${source} owns it, and the others are standbys`,
-    '  from then on, writes need the agent of their owner',
-    ...(warnings === 0 ? [] : [`${counted(warnings, 'warning')}: see meridian postgres check`]),
-    '',
-  ].map(printable)
+/** @throws MeridianError unless the user agrees */
+async function ask(context: CommandContext, { reviews, file }: Proposal, isGiven: boolean): Promise<void> {
+  const marks = `${file} has ${counted(reviews.length, 'mark')} REVIEW. A wrong kind loses rows, or spreads them to every region.`
+  await confirm(context, isGiven || reviews.length === 0, marks, 'reviewed')
+  await confirm(context, isGiven, 'This changes the databases. Their writes go on.', 'adopt')
 }
 
-function refusal({ terminal }: CommandContext, obstacles: readonly Obstacle[], changes: string): Outcome {
-  const lines = [...Map.groupBy(obstacles, ({ database }) => database)].flatMap(([database, found]) => [
-    printable(database),
-    ...found.flatMap((finding) => findingLines(terminal.layout, finding)),
-  ])
+/** After the first few steps, one line of progress stands for the others. */
+function reporter({ terminal }: CommandContext, isWhole: boolean): (database: string, done: string) => void {
+  let steps = 0
+  return (database, done) => {
+    if (++steps <= STEPS_NOTED || isWhole) return terminal.note(`${database}: ${done}`)
+    if (steps === STEPS_NOTED + 1) terminal.note('more steps follow; --all lists them')
+    terminal.progress(`${database}: step ${steps}, ${done}`)
+  }
+}
+
+function refusal(
+  { terminal }: CommandContext,
+  obstacles: readonly Obstacle[],
+  changes: string,
+  isWhole: boolean,
+): Outcome {
+  const reports = [...Map.groupBy(obstacles, ({ database }) => database)].map(([database, found]) => ({
+    database,
+    findings: found.map(({ database: _database, ...finding }) => finding),
+  }))
+  const lines = isWhole
+    ? reports.flatMap(({ database, findings }) => [
+        printable(database),
+        ...findings.flatMap((finding) => findingLines(terminal.layout, finding)),
+      ])
+    : screenLines(terminal.layout, reports, REFUSAL_ROWS)
   const needs = obstacles.flatMap(({ fixNeeds }) => fixNeeds)
   const advice = [
     ...(needs.includes('superuser') ? ['With --admin ROLE, it runs the fixes that need a superuser.'] : []),
@@ -153,7 +172,11 @@ async function createKeyspace(context: CommandContext, adoption: Adoption, timeo
     }
   const waiting = (...why: string[]): Outcome => ({
     state: 'needs-agents',
-    lines: ['All databases have the fence, and the application writes as before.', ...why.map(printable), AGAIN],
+    lines: [
+      `All databases have the fence. ${formatAddress(database)} takes the writes, within the limits that the plan names.`,
+      ...why.map(printable),
+      AGAIN,
+    ],
   })
   try {
     await findPlaces(context.options)

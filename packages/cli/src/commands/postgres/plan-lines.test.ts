@@ -1,0 +1,83 @@
+import type { Finding } from '@meridian/postgres'
+import { reviewsIn } from '@meridian/postgres/adopt'
+import { expect, it } from 'vitest'
+import { planLines } from './plan-lines.ts'
+import type { Proposal } from './plan-lines.ts'
+
+const layoutOf = (width: number) => ({ width, paint: (_: string, text: string) => text })
+const many = <T>(count: number, make: (n: number) => T): T[] => Array.from({ length: count }, (_, n) => make(n))
+const warning = (code: string, subject: string): Finding => ({
+  severity: 'warning',
+  code,
+  subject,
+  message: 'is odd.',
+  fix: [],
+  fixNeeds: [],
+})
+
+function proposal(tables: number): Proposal {
+  const steps = [
+    ...many(tables, (n) => ({
+      title: `fix t${n} [sequence]`,
+      sql: [`alter sequence s${n} increment 16`],
+      code: 'sequence',
+    })),
+    ...many(tables, (n) => ({ title: `add team to t${n}, and fill it through up`, sql: [], code: 'via' })),
+    { title: `install the fence on ${tables} tables`, sql: [] },
+  ]
+  const file = [
+    'global:',
+    ...many(tables, (n) => `  - g${n} # REVIEW: doubt ${n}`),
+    'local:',
+    '  - tasks',
+    '    # REVIEW: team names a tenant',
+  ]
+  return {
+    keyspace: 'shop',
+    source: 'us',
+    file: 'shop.yaml',
+    reviews: reviewsIn(file.join('\n')),
+    databases: [
+      { database: 'us', steps, restart: ['wal_level'] },
+      ...many(3, (n) => ({
+        database: `eu${n}`,
+        steps: [{ title: 'create the database shop', sql: [] }, ...steps.slice(tables)],
+        restart: [],
+      })),
+    ],
+    obstacles: [],
+    warnings: tables + 1,
+    findings: [
+      ...many(tables, (n) => warning(['child', 'no-key', 'shared', 'setting'][n % 4], `t${n}`)),
+      warning('unlisted', 'forgotten'),
+    ],
+    limits: many(5, (n) => `limit ${n}`),
+  }
+}
+
+it.each([80, Infinity])(
+  'fits the plan of 300 tables to a screen of width %d, with the dangerous things first',
+  (width) => {
+    const lines = planLines(layoutOf(width), proposal(300), false)
+    expect(lines.length).toBeLessThanOrEqual(36)
+    expect(lines.filter(({ length }) => length > Math.min(width, 120))).toEqual([])
+    expect(lines.slice(0, 2)).toEqual([
+      '301 marks REVIEW in shop.yaml: a wrong kind loses rows, or spreads them',
+      '  tasks (local): team names a tenant',
+    ])
+    expect(lines.join(' ').replaceAll(/ +/g, ' ')).toMatch(
+      /and 294 more.*limit 4.*301 warnings: [a-z ]+ 1 unlisted, such as forgotten.*restarted it for wal_level; fix 300 sequence; add and fill the tenant column of 300 child tables.*eu0, eu1, eu2 create the database.*--all/,
+    )
+  },
+)
+
+it('leaves nothing out on request', () => {
+  const text = planLines(layoutOf(80), proposal(300), true).join('\n')
+  for (const part of [
+    'g299 (global): doubt 299',
+    'alter sequence s299 increment 16;',
+    'add team to t299',
+    'forgotten: is odd.',
+  ])
+    expect(text).toContain(part)
+})

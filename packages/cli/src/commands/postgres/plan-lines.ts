@@ -1,0 +1,137 @@
+import type { Finding } from '@meridian/postgres'
+import type { AdoptionPlan, Review } from '@meridian/postgres/adopt'
+import { counted } from '@meridian/topology'
+import { cutTo, wrapText } from '../../print/table.ts'
+import type { Layout } from '../../print/table.ts'
+import { printable } from '../../printable.ts'
+import { reportLines, WIDTH_MAX } from './finding-lines.ts'
+import { byDanger } from './finding-order.ts'
+
+/** What `adopt` asks about. */
+export interface Proposal extends AdoptionPlan {
+  readonly keyspace: string
+  /** The tables file, and its marks. */
+  readonly file: string
+  readonly reviews: readonly Review[]
+}
+
+type Planned = AdoptionPlan['databases'][number]
+
+const ROWS_MAX = 32
+/** Of each part of a plan that does not fit. */
+const ROWS = { reviews: 8, warnings: 4, steps: 8 }
+
+/** The plan, with the dangerous things first. Unless it `isWhole`, it is cut down to a screen. */
+export function planLines(layout: Layout, plan: Proposal, isWhole: boolean): string[] {
+  const { reviews, findings, databases, source } = plan
+  const width = Math.min(layout.width, WIDTH_MAX)
+  const whole = arranged(plan, {
+    reviews: reviews.map(({ list, table, doubt }) => printable(`  ${table} (${list}): ${doubt}`)),
+    warnings: reportLines(layout, [{ database: source, findings }])
+      .slice(1)
+      .filter(Boolean),
+    steps: databases.flatMap(stepLines),
+  })
+  const rows = whole.reduce((sum, { length }) => sum + (Math.ceil(length / width) || 1), 0)
+  if (isWhole || rows <= ROWS_MAX) return [...whole, '']
+  const brief = arranged(plan, {
+    reviews: briefReviews(reviews),
+    warnings: briefWarnings(findings),
+    steps: briefSteps(databases, width),
+  })
+  const cut = brief.map((line) => cutTo(printable(line), width))
+  return [...cut, 'This is a summary. --all prints every mark, warning and statement.', '']
+}
+
+function arranged(plan: Proposal, parts: Record<keyof typeof ROWS, readonly string[]>): string[] {
+  const { keyspace, source, file, reviews, warnings, limits } = plan
+  const section = (count: number, head: string, lines: readonly string[]): string[] =>
+    count === 0 ? [] : [printable(head), ...lines]
+  return [
+    ...section(
+      reviews.length,
+      `${counted(reviews.length, 'mark')} REVIEW in ${file}: a wrong kind loses rows, or spreads them`,
+      parts.reviews,
+    ),
+    'from then on',
+    ...limits.map((limit) => `  ${limit}`),
+    '  once the keyspace is open, writes need the agent of their owner',
+    '  after a move, a transaction cannot write for two owners, nor pass a row between them',
+    ...section(warnings, `${counted(warnings, 'warning')}: see meridian postgres check`, parts.warnings),
+    ...parts.steps,
+    'the cluster',
+    '  with mTLS, give the proxies the role router',
+    printable(`  open the keyspace ${keyspace}, unless it is open: the region of ${source} owns it`),
+  ]
+}
+
+const restartOf = ({ restart }: Planned): string[] =>
+  restart.length === 0 ? [] : [`stop before the fence, until you have restarted it for ${restart.join(', ')}`]
+
+const stepLines = (planned: Planned): string[] =>
+  [
+    planned.database,
+    ...planned.steps.flatMap(({ title, sql }) => [`  ${title}`, ...sql.map((statement) => `      ${statement};`)]),
+    ...restartOf(planned).map((text) => `  ${text}`),
+  ].map(printable)
+
+/** One row for each group. If they are too many, the last row names the others. */
+function inRows<T>(
+  groups: readonly T[][],
+  rows: number,
+  rowOf: (group: T[]) => string,
+  restOf: (rest: T[]) => string,
+): string[] {
+  const shown = groups.length <= rows ? groups.length : rows - 1
+  const rest = groups.slice(shown).flat()
+  return [...groups.slice(0, shown).map(rowOf), ...(rest.length === 0 ? [] : [restOf(rest)])].map((row) => `  ${row}`)
+}
+
+const namesOf = (names: readonly string[]): string =>
+  names.length <= 2 ? names.join(', ') : `${names[0]} and ${names.length - 1} more`
+
+const briefReviews = (reviews: readonly Review[]): string[] =>
+  inRows(
+    [...Map.groupBy(reviews, ({ list, doubt }) => `${list} ${doubt}`).values()],
+    ROWS.reviews,
+    (same) => `${namesOf(same.map(({ table }) => table))} (${same[0]?.list}): ${same[0]?.doubt}`,
+    (rest) => `and ${rest.length} more: ${rest.map(({ table }) => table).join(', ')}`,
+  )
+
+function briefWarnings(findings: readonly Finding[]): string[] {
+  const byCode = (some: readonly Finding[]): Finding[][] => [...Map.groupBy(some, ({ code }) => code).values()]
+  const labelOf = (same: readonly Finding[]): string => `${same.length} ${same[0]?.code}`
+  return inRows(
+    byCode(findings.toSorted(byDanger)),
+    ROWS.warnings,
+    (same) => `${labelOf(same)}, such as ${same[0]?.subject}: ${same[0]?.message}`,
+    (rest) => `and ${byCode(rest).map(labelOf).join(', ')}`,
+  )
+}
+
+/** Databases with the same steps share their rows. */
+function briefSteps(databases: readonly Planned[], width: number): string[] {
+  const summaries = [...Map.groupBy(databases, (planned) => summaryOf(planned, width))]
+  const rows = Math.max(2, Math.floor((ROWS.steps + 2) / summaries.length) - 1)
+  return summaries.flatMap(([summary, same]) => {
+    const lines = wrapText(summary, width - 2)
+    return [
+      same.map(({ database }) => database).join(', '),
+      ...[...lines.slice(0, rows - 1), lines.slice(rows - 1).join(' ')].filter(Boolean).map((line) => `  ${line}`),
+    ]
+  })
+}
+
+/** A restart comes first, because it needs a person. */
+function summaryOf(planned: Planned, width: number): string {
+  const { steps } = planned
+  const children = steps.filter(({ code }) => code === 'via')
+  const fixes = steps.filter(({ code }) => code !== undefined && code !== 'via')
+  const codes = [...Map.groupBy(fixes, ({ code }) => code)].map(([code, { length }]) => `${length} ${code}`)
+  const texts = steps.flatMap((step) => {
+    if (step === children[0]) return `add and fill the tenant column of ${counted(children.length, 'child table')}`
+    if (step === fixes[0]) return `fix ${codes.join(', ')}`
+    return step.code === undefined ? cutTo(step.title, width) : []
+  })
+  return [...restartOf(planned), ...texts].join('; ')
+}
