@@ -45,6 +45,12 @@ it('says what a move would break, keeps the global rows everywhere, and moves th
     /tenant 42 had 2 transactions since \S+Z that also wrote users; away from the home they are refused.*earlier ones are unknown/,
   )
 
+  await commit(us, 'insert into notes values (8, 9); update notes set tenant = 9 where id = 9')
+  await commit(us, 'delete from notes where id = 9')
+  expect(await said('tenant move shop/8 --to eu --dry-run')).toMatch(
+    /1 transaction since \S+Z passed rows of notes between tenant 8 and tenant 9; with different owners they are refused/,
+  )
+
   expect(await said('tenant restrict shop/0 --to us')).toMatch(/RESIDENCY_VIOLATION.*keep them from eu/)
   expect(await said('residency set shop/5 --regions us')).toMatch(/RESIDENCY_VIOLATION.*tenants from shop\/1 on/)
   expect(await said('tenant move shop/0 --to us --standbys none')).toMatch(/^exit 2 .*eu would lose the global rows/)

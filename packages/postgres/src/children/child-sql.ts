@@ -88,8 +88,8 @@ begin
       lateral (select case whose when 'parent' then is_given else matches end from meridian.parent_link(c, v.attnum, '($1)')) one (given)
     where c.relation = target and given is not null;
   if statement is null then return false; end if;
-  -- The application's triggers run, and expect its names.
-  perform set_config('search_path', format('pg_catalog, %s, public, pg_temp', relnamespace::regnamespace), true) from pg_class where oid = target;
+  -- The application's triggers run. The statement has only qualified names.
+  perform set_config('search_path', meridian.application_path(), true);
   execute statement using image;
   get diagnostics changed = row_count;
   return changed > 0;

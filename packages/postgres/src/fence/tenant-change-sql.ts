@@ -42,11 +42,14 @@ do $$ begin
   end if;
 end $$;
 
--- Whether this database owns every tenant. Then every freeze waits for the transaction.
-create or replace function meridian.holds_all() returns boolean language plpgsql as $$
+-- Whether this database owns every tenant. Then every freeze waits for the transaction, and it counts as a write
+-- of this table's global rows and of tenants without a name.
+create or replace function meridian.holds_all(part regclass) returns boolean language plpgsql as $$
 declare
+  entry text := concat(' ', part::oid, ';');
   s record;
 begin
+  if strpos(current_setting('meridian.holds_all', true), entry) > 0 then return true; end if;
   perform pg_advisory_xact_lock_shared(${FENCE_LOCKS}, version) from meridian.fence;
   select bool_and(start_key = below) and bool_or(end_key = '') as is_whole, bool_and(opening is null or state = 'open') as is_open,
       (select version from meridian.fence) as seen into s
@@ -55,6 +58,8 @@ begin
   if not s.is_open or pg_sequence_last_value('meridian.narrowed') > s.seen then
     perform meridian.refuse('RANGE_FROZEN', 'This write concerns all tenants, and a range is not open.');
   end if;
+  insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), '/*;', entry, '');
+  perform set_config('meridian.holds_all', concat(current_setting('meridian.holds_all', true), entry), true);
   return true;
 end $$;
 
@@ -102,7 +107,7 @@ begin
     if tenant is null then perform meridian.admit_global(part); else perform meridian.admit(tenant); end if;
   end loop;
   if was is null then reference := meridian.key_of_any_tenant(part); end if;
-  if reference is not null and not meridian.holds_all() then
+  if reference is not null and not meridian.holds_all(part) then
     raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = root::text, constraint = reference,
       message = format('meridian: a global row of %s cannot pass to a tenant, because tenants of other regions can refer to it by %I', root, reference),
       hint = 'Insert a new row, and delete the old one.';

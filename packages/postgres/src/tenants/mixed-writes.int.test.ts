@@ -58,6 +58,21 @@ it('counts serializable writers of one tenant side by side, and notes nothing fo
   expect(await value(db, `select to_regnamespace('meridian')`)).toBeUndefined()
 })
 
+it('counts the transactions that pass rows between two tenants under both, at any owner', async () => {
+  const { db, app } = await shop()
+  await app.query('insert into notes values (7, 1), (7, 2), (9, 3)')
+  await app.query('update notes set tenant = 8 where tenant = 7')
+  await app.query('update notes set tenant = 7 where id = 1; update notes set tenant = 8 where id = 1')
+  await app.query('begin; update notes set tenant = 8; rollback')
+  await foldMixedWrites(db, 'bigint', false)
+  const { counts } = await readMixedWrites(db, 'bigint', { tenants: [], pageToken: '', tenantChanges: true })
+  expect(counts).toMatchObject([
+    { tenant: '7', otherTenant: '8', table: 'notes', transactions: 2 },
+    { tenant: '8', otherTenant: '7', table: 'notes', transactions: 2 },
+  ])
+  expect(await value(db, 'select count(*)::int from meridian.tenant_change')).toBe(0)
+})
+
 it('pages through thousands of tenants, and counts those that a transaction does not name', async () => {
   const { app, read, counts } = await shop()
   await app.query(`do $$ begin for n in 0..309 loop

@@ -35,14 +35,24 @@ from taken, regexp_matches(gates, '/([0-9a-f-]*|[*]);', 'g') tag, regexp_matches
 where tag[1] <> $1 and strpos(cascaded, concat('/', tag[1], ';')) = 0 and length(tag[1]) <= 2048 and id[1]::bigint < 2 ^ 32 group by 1, 2
 on conflict (tenant, relation) do update set transactions = c.transactions + excluded.transactions, last_ms = excluded.last_ms`
 
+const FOLD_CHANGES = `
+with taken as (delete from meridian.tenant_change returning *)
+insert into meridian.tenant_change_count as c
+select tag[side], tag[3 - side], relation, count(distinct xid), min(at_ms), max(at_ms)
+from taken, regexp_match(tags, '^/([0-9a-f-]*);/([0-9a-f-]*);$') tag, generate_series(1, 2) side
+where tag[1] <> tag[2] and length(tags) <= 2048 group by 1, 2, 3
+on conflict (tenant, other, relation) do update set transactions = c.transactions + excluded.transactions, last_ms = excluded.last_ms`
+
 /**
- * Adds what the fence has noted to the counts. A database that is not the home forgets them: it would miss what came meanwhile.
+ * Adds what the fence has noted to the counts. A database that is not the home forgets those of global rows: it would miss
+ * what came meanwhile. It keeps those of rows that have changed their tenant.
  *
  * @param isHome undefined: not known yet
  */
 export function foldMixedWrites(db: Database, type: KeyType, isHome: boolean | undefined): Promise<void> {
   return transaction(db, async () => {
     await db.query('lock table meridian.mixed_since in exclusive mode')
+    await db.query(FOLD_CHANGES)
     if (isHome === false)
       return void (await db.query(
         'delete from meridian.mixed_write; delete from meridian.mixed_count; delete from meridian.mixed_since',
@@ -57,31 +67,38 @@ export function foldMixedWrites(db: Database, type: KeyType, isHome: boolean | u
 export async function readMixedWrites(
   db: Database,
   type: KeyType,
-  { tenants, pageToken }: Omit<CountMixedWritesRequest, 'keyspace'>,
+  { tenants, pageToken, tenantChanges = false }: Omit<CountMixedWritesRequest, 'keyspace'>,
 ): Promise<CountMixedWritesResponse> {
-  const [, tag = '', id = '0'] = /^([\da-f*-]+) (\d{1,10})$/.exec(pageToken) ?? []
-  if (pageToken !== '' && tag === '')
+  const [, tag = '', id = '0', otherTag = ''] = /^([\da-f*-]*) (\d{1,10})(?: ([\da-f-]*))?$/.exec(pageToken) ?? []
+  if (pageToken !== '' && id === '0')
     throw invalidField('pageToken', 'pageToken: give the nextPageToken of the page before')
-  const found = await rows<QualifiedName & { tenant: string; id: string; transactions: number; sinceWallMs: number }>(
+  const counts = tenantChanges
+    ? 'meridian.tenant_change_count'
+    : `(select *, ''::text as other from meridian.mixed_count) m`
+  const found = await rows<
+    QualifiedName & { tenant: string; other: string; id: string; transactions: number; sinceWallMs: number }
+  >(
     db,
-    `select tenant, relation::text as id, nspname as schema, relname as name, transactions::float8, first_ms::float8 as "sinceWallMs"
-     from meridian.mixed_count join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
-     where nspname <> 'meridian' and ($1::text[] is null or tenant = any($1)) and (tenant, relation) > ($2, $3::oid) order by tenant, relation limit ${PAGE_MAX}`,
-    [tenants.length === 0 ? null : [UNNAMED, ...tenants.map((each) => tagOf(type, each))], tag, id],
+    `select tenant, other, relation::text as id, nspname as schema, relname as name, transactions::float8, first_ms::float8 as "sinceWallMs"
+     from ${counts} join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
+     where nspname <> 'meridian' and ($1::text[] is null or tenant = any($1)) and (tenant, other, relation) > ($2, $3, $4::oid)
+     order by tenant, other, relation limit ${PAGE_MAX}`,
+    [tenants.length === 0 ? null : [UNNAMED, ...tenants.map((each) => tagOf(type, each))], tag, otherTag, id],
   )
   const last = found[PAGE_MAX - 1]
   return {
-    counts: found.map(({ tenant, transactions, sinceWallMs, ...table }) => ({
+    counts: found.map(({ tenant, other, transactions, sinceWallMs, ...table }) => ({
       tenant: tenantOf(type, tenant),
       table: formatTable(table),
       transactions,
       sinceWallMs,
+      ...(tenantChanges && { otherTenant: tenantOf(type, other) }),
     })),
     sinceWallMs: await value<number>(
       db,
       `select greatest(since_ms, meridian.now_ms() - ${KEPT_MS})::float8 from meridian.mixed_since`,
     ),
-    nextPageToken: last === undefined ? '' : `${last.tenant} ${last.id}`,
+    nextPageToken: last === undefined ? '' : `${last.tenant} ${last.id} ${last.other}`,
   }
 }
 
@@ -95,8 +112,8 @@ export async function keepCounting(run: AgentRun, clock: Clock, log: Logger, sig
     await clock.sleep(FOLD_EVERY_MS, signal)
     const fold = async (db: Database): Promise<void> => {
       await foldMixedWrites(db, session.state.keyType, isHome(run))
-      if (folds % EXPIRE_EVERY_FOLDS === 1)
-        await db.query(`delete from meridian.mixed_count where last_ms < meridian.now_ms() - ${KEPT_MS}`)
+      for (const table of folds % EXPIRE_EVERY_FOLDS === 1 ? ['mixed_count', 'tenant_change_count'] : [])
+        await db.query(`delete from meridian.${table} where last_ms < meridian.now_ms() - ${KEPT_MS}`)
     }
     await session.forSteps.use(fold).catch((error: unknown) => {
       signal.throwIfAborted()

@@ -1,6 +1,11 @@
-import type { MixedWrites, PlaceTenantsResponse } from '@meridian/protocol'
-import { counted, EMPTY_KEY, formatTenant, keyOfTenant, messageOf } from '@meridian/topology'
-import type { RangeDescriptor } from '@meridian/topology'
+import type {
+  CountMixedWritesRequest,
+  CountMixedWritesResponse,
+  MixedWrites,
+  PlaceTenantsResponse,
+} from '@meridian/protocol'
+import { counted, EMPTY_KEY, formatTenant, homeTenant, keyOfTenant, messageOf } from '@meridian/topology'
+import type { Key, KeyType, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { ServerParts } from '../server-parts.ts'
 import { agentIn } from '../tenants/ask-owners.ts'
 import type { Goal } from '../tenants/goals.ts'
@@ -18,6 +23,29 @@ type Breakage = Pick<PlaceTenantsResponse, 'warnings' | 'mixedWrites' | 'counted
 
 const timeText = (wallMs: number): string => `${new Date(wallMs).toISOString().slice(0, 19)}Z`
 
+/** All pages of one owner's counts. */
+async function countsOf(
+  server: ServerParts,
+  owner: RegionId,
+  first: RangeDescriptor,
+  request: Pick<CountMixedWritesRequest, 'tenants' | 'tenantChanges'>,
+  signal: AbortSignal,
+): Promise<Omit<CountMixedWritesResponse, 'nextPageToken'>> {
+  const agent = agentIn(server, owner, first)
+  const untilMs = server.clock.nowMs() + ASK_MS
+  const counts: MixedWrites[] = []
+  for (let pageToken = ''; ;) {
+    const timeoutMs = Math.max(1, untilMs - server.clock.nowMs())
+    const page = await agent.countMixedWrites(
+      { ...request, keyspace: first.keyspace, pageToken },
+      { timeoutMs, signal },
+    )
+    counts.push(...page.counts)
+    pageToken = page.nextPageToken
+    if (pageToken === '') return { ...page, counts }
+  }
+}
+
 /** What the home has counted. @param tenants empty: all @throws Error if that is not known */
 export async function mixedWritesOf(
   server: ServerParts,
@@ -25,17 +53,9 @@ export async function mixedWritesOf(
   tenants: string[],
   signal: AbortSignal,
 ): Promise<{ counts: MixedWrites[]; sinceWallMs: number }> {
-  const agent = agentIn(server, first.owner, first)
-  const untilMs = server.clock.nowMs() + ASK_MS
-  const counts: MixedWrites[] = []
-  for (let pageToken = ''; ;) {
-    const timeoutMs = Math.max(1, untilMs - server.clock.nowMs())
-    const page = await agent.countMixedWrites({ keyspace: first.keyspace, tenants, pageToken }, { timeoutMs, signal })
-    if (page.sinceWallMs === undefined) throw new Error('it does not serve as the home yet')
-    counts.push(...page.counts)
-    pageToken = page.nextPageToken
-    if (pageToken === '') return { counts, sinceWallMs: page.sinceWallMs }
-  }
+  const { counts, sinceWallMs } = await countsOf(server, first.owner, first, { tenants }, signal)
+  if (sinceWallMs === undefined) throw new Error('it does not serve as the home yet')
+  return { counts, sinceWallMs }
 }
 
 export function countText({ tenant, table, transactions, sinceWallMs }: MixedWrites): string {
@@ -52,8 +72,79 @@ export const youngCounts = ({ wallMs }: ServerParts, sinceWallMs: number): strin
       ]
     : []
 
-/** The transactions that would be refused, because the goals part their tenant and the home. @param goals in key order */
+/** The transactions that would be refused after the goals. @param goals in key order */
 export async function breakageOf(
+  server: ServerParts,
+  of: TenantKeyspace,
+  goals: readonly Goal[],
+  signal: AbortSignal,
+): Promise<Breakage> {
+  const [home, changes] = await Promise.all([
+    homeBreakage(server, of, goals, signal),
+    changeBreakage(server, of, goals, signal),
+  ])
+  return {
+    ...home,
+    warnings: [...changes.warnings, ...home.warnings],
+    mixedWrites: highestFirst([...changes.mixedWrites, ...home.mixedWrites]).slice(0, LISTED_MAX),
+  }
+}
+
+const highestFirst = (counts: readonly MixedWrites[]): MixedWrites[] =>
+  counts.toSorted((a, b) => b.transactions - a.transactions)
+
+const warningsOf = (all: readonly MixedWrites[], textOf: (count: MixedWrites) => string): string[] => [
+  ...all.slice(0, NAMED_MAX).map(textOf),
+  ...(all.length > NAMED_MAX ? [`and ${counted(all.length - NAMED_MAX, 'lower count')}`] : []),
+]
+
+function changeText(
+  type: KeyType,
+  { tenant, otherTenant = '', table, transactions, sinceWallMs }: MixedWrites,
+): string {
+  const sides = [tenant, otherTenant].map((each) =>
+    each === homeTenant(type) ? 'the global rows' : `tenant ${formatTenant(each)}`,
+  )
+  return `${counted(transactions, 'transaction')} since ${timeText(sinceWallMs)} passed rows of ${table} between ${sides.join(' and ')}; with different owners they are refused`
+}
+
+/** Those that change the tenant of a row, where the goals part the two tenants. */
+async function changeBreakage(
+  server: ServerParts,
+  { keyspace, type }: TenantKeyspace,
+  goals: readonly Goal[],
+  signal: AbortSignal,
+): Promise<Breakage> {
+  const first = server.ownership.lookupLocal(keyspace, EMPTY_KEY)
+  const moving = goals.filter(({ from, to }) => from.owner !== to.owner)
+  const targets = new Map(moving.map(({ key, to }) => [key, to.owner]))
+  const parts = ({ tenant, otherTenant }: MixedWrites): boolean => {
+    // An agent of 0.5.0 answers with its other counts.
+    if (otherTenant === undefined) return false
+    const [key, other] = [keyOfTenant(type, tenant), keyOfTenant(type, otherTenant)]
+    // If both move, the count comes twice.
+    if (targets.has(other) && other < key) return false
+    const ownerOf = (each: Key): RegionId => server.ownership.lookupLocal(keyspace, each).owner
+    return ownerOf(key) === ownerOf(other) && targets.get(key) !== (targets.get(other) ?? ownerOf(other))
+  }
+  const unknown: string[] = []
+  const ask = async ([owner, own]: [RegionId, Goal[]]): Promise<MixedWrites[]> => {
+    const request = { tenants: own.map(({ tenant }) => tenant), tenantChanges: true }
+    try {
+      return (await countsOf(server, owner, first, request, signal)).counts.filter(parts)
+    } catch (error) {
+      unknown.push(
+        `it is unknown whether rows pass between these tenants and others. ${owner} did not tell: ${messageOf(error)}`,
+      )
+      return []
+    }
+  }
+  const all = highestFirst((await Promise.all([...Map.groupBy(moving, ({ from }) => from.owner)].map(ask))).flat())
+  return { warnings: [...warningsOf(all, (count) => changeText(type, count)), ...unknown], mixedWrites: all }
+}
+
+/** Those that write a tenant and global rows, where the goals part that tenant and the home. */
+async function homeBreakage(
   server: ServerParts,
   { keyspace, type }: TenantKeyspace,
   goals: readonly Goal[],
@@ -76,11 +167,9 @@ export async function breakageOf(
   }
   try {
     const { counts, sinceWallMs } = await mixedWritesOf(server, first, asked, signal)
-    const all = counts.filter(parts).toSorted((a, b) => b.transactions - a.transactions)
-    const warnings = all.slice(0, NAMED_MAX).map(countText)
-    if (all.length > NAMED_MAX) warnings.push(`and ${counted(all.length - NAMED_MAX, 'lower count')}`)
-    warnings.push(...youngCounts(server, sinceWallMs))
-    return { warnings, mixedWrites: all.slice(0, LISTED_MAX), countedSinceWallMs: sinceWallMs }
+    const all = highestFirst(counts.filter(parts))
+    const warnings = [...warningsOf(all, countText), ...youngCounts(server, sinceWallMs)]
+    return { warnings, mixedWrites: all, countedSinceWallMs: sinceWallMs }
   } catch (error) {
     const text = `it is unknown whether transactions write these tenants and global rows; away from the home they are refused. ${first.owner} did not tell`
     return { ...nothing, warnings: [`${text}: ${messageOf(error)}`] }
