@@ -8,6 +8,7 @@ import { install, installSteps } from '../install/install.ts'
 import { uninstall } from '../install/uninstall.ts'
 import { keyOfTenant } from '../keys.ts'
 import { tablesFile } from '../tables-file.ts'
+import { foldMixedWrites, readMixedWrites } from '../tenants/mixed-writes.ts'
 import { isDraining, outcome } from '../testing/fenced-notes.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer } from '../testing/index.ts'
@@ -29,9 +30,9 @@ const shardOf = (n: number) => ({
 })
 const SCHEMA = `
   create table users (id int primary key);
-  create table sessions (id int primary key, gone int, t int references users on delete set null, twice int generated always as (id * 2) stored);
+  create table sessions (id int primary key, gone int, t int references users on delete set null on update cascade, twice int generated always as (id * 2) stored);
   alter table sessions drop gone;
-  create table orders (id int primary key, t int not null);
+  create table orders (id int primary key, t int not null, author int references users on delete set null);
   create table lines (id int primary key, order_id int not null references orders);
   create table parts (id int primary key, line int not null references lines);
   create table events (id int, t int) partition by list (t);
@@ -139,6 +140,28 @@ it.each([
   await app.query('commit')
   await freeze
   expect(await outcome(app, sql)).toBe('RANGE_FROZEN')
+})
+
+it('lets a global key change and be used again while it owns every tenant, and counts that', async () => {
+  const { db, app } = await shop()
+  await app.query('update users set id = 4 where id = 1; delete from users where id = 2')
+  await app.query('insert into users values (2); delete from users where id = 3; insert into users values (3)')
+  expect([await tenantsOf(db, 'sessions'), await value(db, 'select count(*)::int from meridian.tombstone')]).toEqual([
+    '1: 2:4',
+    0,
+  ])
+  await foldMixedWrites(db, 'bigint', true)
+  const { counts } = await readMixedWrites(db, 'bigint', { tenants: ['2'], pageToken: '' })
+  expect(counts).toMatchObject([{ tenant: '', table: 'users', transactions: 2 }])
+
+  await app.query('update orders set author = 2 where id = 2')
+  await removeShard(db, shardOf(2).id)
+  expect(await outcome(app, 'update users set id = 5 where id = 3')).toBe('0A000')
+  await app.query('delete from users where id = 2')
+  expect(await outcome(app, 'insert into users values (2)')).toBe('55000')
+  // The tenant is back before its cascade has run.
+  await openShards(db, [shardOf(2)], () => 3_600_000)
+  expect(await outcome(app, 'insert into users values (2)')).toBe('55000')
 })
 
 it('does not commit after the old tenant was lost', async () => {

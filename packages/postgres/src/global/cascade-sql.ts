@@ -17,12 +17,12 @@ create unlogged table if not exists meridian.stuck_cascade (place integer primar
 -- "resets" has SQL for the new value of each column that the action sets.
 drop function if exists meridian.references_to;
 create function meridian.references_to(graves jsonb) returns table (
-  relation text, keys jsonb, name name, action "char", child text, tenant_column name, source text, condition text, resets jsonb
+  relation text, keys jsonb, name name, action "char", child text, tenant_column name, source text, condition text, resets jsonb, refers text
 ) language sql stable as $$
   select g.relation, g.keys, conname, confdeltype, case c.relkind when 'p' then '' else 'only ' end || conrelid::regclass,
     (select nullif(t.tenant_column, '') from meridian.listed_table t where t.relation = coalesce(pg_partition_root(conrelid), conrelid)),
     format('jsonb_array_elements($1 -> %L) e (key), jsonb_to_record(e.key) k (%s)', g.relation, columns),
-    format('%s and not exists (select from %s p where %s%s)', refers, g.relation, is_present, covers), resets
+    format('%s and not exists (select from %s p where %s%s)', refers, g.relation, is_present, covers), resets, parts.refers
   from (select relation, jsonb_object_agg(relation, jsonb_agg(key)) over () as keys
         from jsonb_to_recordset(graves) t (relation text, key jsonb) group by 1) g
     join pg_constraint fk on confrelid = to_regclass(g.relation) and contype = 'f' and conparentid = 0 and ${isEnforcedSql('fk')}

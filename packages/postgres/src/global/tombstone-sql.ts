@@ -118,7 +118,21 @@ do $$ begin
   end if;
 end $$;
 
+-- Whether rows of this database still wait for the cascade of a key, although a row may have that key again.
+create or replace function meridian.awaits_cascade(relation text, key jsonb) returns boolean language plpgsql as $$
+declare
+  r record;
+  is_waiting boolean;
+begin
+  for r in select * from meridian.references_to(jsonb_build_array(jsonb_build_object('relation', relation, 'key', key))) where action in ('c', 'n', 'd') loop
+    execute format('select exists (select from %s c, %s where %s)', r.child, r.source, r.refers) into is_waiting using r.keys;
+    if is_waiting then return true; end if;
+  end loop;
+  return false;
+end $$;
+
 -- No other region would follow a changed key. Rows that wait for their cascade would come to refer to a reused one.
+-- So both work only while this database owns every tenant.
 create or replace function meridian.guard_keys() returns trigger language plpgsql ${AS_AGENT} as $$
 declare
   has_old_snapshot boolean := current_setting('transaction_isolation') in ('repeatable read', 'serializable');
@@ -135,8 +149,9 @@ begin
   if old_image = new_image then return new; end if;
   for r in select * from meridian.referable_keys(tg_relid, old_image) except select * from meridian.referable_keys(tg_relid, new_image) loop
     if r.action <> 'p' then
+      continue when meridian.holds_all(tg_relid);
       raise exception using errcode = '0A000', schema = tg_table_schema, table = tg_table_name,
-        message = format('meridian: a key of the global rows of %I cannot change, because tenants can refer to it', tg_table_name),
+        message = format('meridian: a key of the global rows of %I cannot change, because tenants of other regions can refer to it', tg_table_name),
         hint = 'Insert a new row, let the tenants refer to that, and delete the old one.';
     end if;
     -- PostgreSQL checks that the rows of this database stay covered. The tombstone makes the other databases check theirs.
@@ -146,6 +161,10 @@ begin
   for r in select relation, key from meridian.referable_keys(tg_relid, new_image) where action <> 'p'
       except select relation, key from meridian.referable_keys(tg_relid, old_image) loop
     if exists (select from meridian.tombstone where relation = r.relation and key = r.key) then
+      if meridian.holds_all(tg_relid) and not meridian.awaits_cascade(r.relation, r.key) then
+        delete from meridian.tombstone where relation = r.relation and key = r.key;
+        continue;
+      end if;
       raise exception using errcode = '55000', schema = tg_table_schema, table = tg_table_name,
         message = format('meridian: a row of %s with this key was deleted, and its cascade has not ended in all regions', r.relation),
         hint = 'Use another key, or try again later. If it lasts, see meridian status.';
