@@ -86,6 +86,7 @@ it('lists the half of such a change that a takeover has lost, and leaves the row
     { shard: '3.0', operation: 'insert', tenant: '2' },
   ])
   const operator = await b.database.session('meridian')
-  await operator.query((await value(agent, `select string_agg(statements, E'\\n') from meridian.lost`)) ?? '')
+  const script = await value<string>(agent, `select string_agg(statements, E'\\n') from meridian.lost`)
+  await operator.query(script ?? '')
   for (const site of pool.sites) await has(pool, site, '2:1L 3:2')
 })
