@@ -1,8 +1,10 @@
 import { install, tablesFile } from '@meridian/postgres'
+import type { DatabaseAddress } from '@meridian/postgres'
 import { TEST_PASSWORD } from '@meridian/postgres/testing'
+import type { NodeId } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import { BANK, startBank } from '../../support/postgres-bank.ts'
-import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
+import { nodeOf, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { Site } from '../../support/postgres-regions.ts'
 
 const count = async (site: Site, from: string): Promise<number> =>
@@ -31,7 +33,7 @@ describe('streams', () => {
     await regions.until('the copy shows its progress', () => (eu.positions()[0]?.copiedBytes ?? 0n) > 0n)
     await regions.command('range transfer shop/ --to eu --no-wait')
     await regions.until('the transfer tells it', async () =>
-      /copied [1-9]/.test(await regions.command('ops list --json')),
+      /copying to eu: \d+ %/.test(await regions.command('ops list --json')),
     )
     await bank.wrote(us, 20)
     expect(eu.positions()).toMatchObject([{ installing: true, role: 'follower' }])
@@ -39,6 +41,35 @@ describe('streams', () => {
     await eu.sql('select pg_advisory_unlock(1)')
     await bank.wrote(eu)
     expect(await bank.missing()).toEqual([])
+  })
+
+  it('cannot reach a database that an agent does not know: status says so, and moves are refused', async () => {
+    const peers = new Map<NodeId, DatabaseAddress>()
+    await using regions = await startPostgresRegions({ servers, agent: (name) => (name === 'us' ? { peers } : {}) })
+    const { us, eu, command, until } = regions
+    await regions.open([])
+    await until('the range takes writes', () => us.sql('insert into accounts values (1, 1, 7)'))
+    const cause = 'us-pg does not know the database of eu (eu-pg)'
+    const status = await until('status names it', async () => {
+      const told = await command('status', [0, 6])
+      return told.includes(cause) && told
+    })
+    expect(status).toMatch(/^Needs attention: .*agents do not know all databases/)
+    expect(status).not.toContain('eu-pg does not know')
+    for (const line of [
+      'range transfer shop/ --to eu',
+      'tenant move shop/1 --to eu',
+      'replication set shop --standbys eu',
+    ])
+      expect(await command(line, [1]), line).toContain(cause)
+    expect(await command('range transfer shop/ --to eu --dry-run', [6])).toContain(cause)
+
+    await us.stopAgent()
+    peers.set(nodeOf('eu'), eu.address)
+    await us.startAgent()
+    await until('status has no complaint', async () => !(await command('status', [0, 6])).includes('does not know'))
+    await until('the transfer', () => command('range transfer shop/ --to eu'))
+    expect(await eu.sql('select balance from accounts')).toEqual([{ balance: 7 }])
   })
 
   it('take new tables along, tell of other columns, and pass no TRUNCATE on', async () => {

@@ -324,6 +324,7 @@ export class AgentRun {
       clientAddress: hasMembers ? session.primary : config.clientAddress,
       member: {
         pool: config.pool,
+        peers: [...config.peers.keys()],
         abilities: [
           'split',
           'relabel',

@@ -43,6 +43,7 @@ export const IMPAIRMENTS = {
   'table-unlisted': ['warning', 'postgres/tables.md#kinds'],
   'table-changed': ['warning', 'postgres/tables.md#what-the-agent-watches'],
   'home-copy-missing': ['warning', 'postgres/global-tables.md#the-home'],
+  'peer-unknown': ['warning', 'operating/regions.md#add-a-region'],
   'versions-differ': ['notice', runbook('versionsdiffer')],
   'ranges-frozen': ['notice', 'operating/failover.md#planned-switchover'],
   drained: ['notice', 'operating/failover.md#failback'],

@@ -1,6 +1,6 @@
 import { pauseOf, pauseText, processesOf } from '@meridian/global'
 import type { Problem, RegionCounts } from '@meridian/protocol'
-import { counted, formatMs, getOrInsert, isUnfinished, versionText } from '@meridian/topology'
+import { counted, formatMs, getOrInsert, isUnfinished, unknownPeersText, versionText } from '@meridian/topology'
 import type { NodeRecord, RegionId, RegionRecord, SubjectRecord } from '@meridian/topology'
 import { impairment, IMPAIRMENTS, SEVERITIES } from '../region-health/impairments.ts'
 import type { Impairment, ImpairmentKind } from '../region-health/impairments.ts'
@@ -55,10 +55,14 @@ export function ofCluster({ globalView, nodesOf, tableWatch }: ViewParts): Impai
     [...globalView.regions.values()].flatMap((record) => versionsIn(record, nodesOf(record.region))),
   )
   const pause = pauseOf(globalView)
+  const pooled = [...globalView.regions.keys()].flatMap((region) =>
+    [...(nodesOf(region) ?? [])].filter(({ pool }) => pool !== undefined),
+  )
   return [
     ...(pause === undefined ? [] : [impairment('takeovers-paused', pauseText(pause))]),
     ...globalView.subjects.values().flatMap(ofRollout),
     ...(tableWatch?.findings ?? []),
+    ...pooled.flatMap((node) => unknownPeersText(node, pooled) ?? []).map((text) => impairment('peer-unknown', text)),
     ...(versions.size < 2
       ? []
       : [impairment('versions-differ', `versions differ: ${[...versions].toSorted().join(', ')}`)]),
