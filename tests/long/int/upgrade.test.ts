@@ -9,9 +9,9 @@ import { previousRelease, RELEASE_0_4, whyNoPreviousRelease } from '../../suppor
 
 const missing = await whyNoPreviousRelease(RELEASE_0_4)
 
-/** Agents of the previous release. `us` owns a range for each tenant. */
-async function startOld(options: RegionsOptions, tenants = [1, 42]) {
-  const home = await previousRelease(RELEASE_0_4)
+/** Agents of an earlier release. `us` owns a range for each tenant. */
+async function startOld(options: RegionsOptions, tenants = [1, 42], release = previousRelease(RELEASE_0_4)) {
+  const home = await release
   const old = await import(join(home, 'packages/postgres/src/index.ts'))
   const { RELEASE } = await import(join(home, 'packages/topology/src/index.ts'))
   const file = old.tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: BANK.tables })
@@ -98,7 +98,7 @@ async function statesOf(site: Site): Promise<string> {
   return copies.map(({ state }) => state).join(' ')
 }
 
-describe.skipIf(missing !== '')(`databases of the previous release${missing}`, () => {
+describe.skipIf(missing !== '')(`databases of 0.4.0${missing}`, () => {
   const servers = sharedServers(3)
   const two = (): RegionsOptions => ({ servers: servers.slice(0, 2) })
 
@@ -261,5 +261,31 @@ describe.skipIf(missing !== '')(`databases of the previous release${missing}`, (
       // The end of the test expects the schema.
       await site.sql('create schema meridian; create table meridian.agent (node text)')
     }
+  })
+})
+
+describe.skipIf(missing !== '')(`databases of the previous release${missing}`, () => {
+  const servers = sharedServers(2)
+
+  it('are upgraded under writes without a new copy, and keep their lost transactions', async () => {
+    await using regions = await startOld({ servers }, [1, 42], previousRelease())
+    const { us, eu, sites, bank, command } = regions
+    await loseOwner(regions)
+    regions.cutOff('us', false)
+    await regions.settled()
+    await command('region return us')
+    const copies = sites.map((site) => site.count('copy'))
+
+    await install(regions, sites)
+    for (const site of sites) {
+      await bank.wrote(eu)
+      await restart(regions, site)
+      await regions.settled()
+    }
+    await regions.until('the transfer', () => command(`range transfer ${at(42)} --to us`))
+    await bank.wrote(us, 3, [42])
+    await expectExactList(regions)
+    expect(await regions.differences()).toEqual([])
+    expect(sites.map((site) => site.count('copy'))).toEqual(copies)
   })
 })
