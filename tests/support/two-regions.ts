@@ -110,6 +110,7 @@ export async function startRegions(
   const { ownership, operation, settings, residency, access } = globalHandlers(
     () => ({ ...rig.parts(), ...more }) as GlobalParts,
   )
+  const servers = new Map<RegionId, AsyncDisposableStack>()
   const start = async (region: RegionId): Promise<string> => {
     const answer = (value: object) => () => Promise.resolve(value)
     const listRegions = () => {
@@ -157,12 +158,14 @@ export async function startRegions(
         addMember: answer({ steps: [], waiting: false }),
       }),
     ]
-    const { address } = stack.use(await serve({ listen: '127.0.0.1:0', log: silentLogger, services }))
+    const own = stack.use(new AsyncDisposableStack())
+    servers.set(region, own)
+    const { address } = own.use(await serve({ listen: '127.0.0.1:0', log: silentLogger, services }))
     await commit('put', memberKey(region), encodeRegion({ region, displayName: region, servers: [address] }))
     return address
   }
   for (const region of ['us', 'eu', 'ap']) await commit('delete', memberKey(regionId(region)))
-  const [east] = [await start(EAST), await start(WEST)]
+  const [east, west] = [await start(EAST), await start(WEST)]
   for (const keyspace of ['thin', 'wide'].map(keyspaceName)) {
     await rig.ownership.mutate(
       operationId(`create-${keyspace}`),
@@ -183,5 +186,16 @@ export async function startRegions(
     return commit('put', regionStoreKey(WEST), encodeRegionStore(record))
   }
   const owned = stack.move()
-  return { east, state, called, json, commit, loseThin, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  const stopEast = async (): Promise<void> => servers.get(EAST)?.disposeAsync()
+  return {
+    east,
+    west,
+    stopEast,
+    state,
+    called,
+    json,
+    commit,
+    loseThin,
+    [Symbol.asyncDispose]: () => owned.disposeAsync(),
+  }
 }

@@ -248,7 +248,11 @@ export class Membership {
           clientAddress,
           ...this.#heldSchemas(),
           ...(member && {
-            pool: { name: member.pool, abilities: [...member.abilities] },
+            pool: {
+              name: member.pool,
+              abilities: [...member.abilities],
+              peers: member.peers && { nodeIds: [...member.peers] },
+            },
             // A server that knows no pools would give this node any shard. With this, it refuses the node.
             oldestFormat: Math.max(release.oldestFormat, POOLS_VERSION),
           }),

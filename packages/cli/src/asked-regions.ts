@@ -3,8 +3,9 @@ import { isMeridianError, MeridianError, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { connectAt } from './connection.ts'
 import type { Connection } from './connection.ts'
-import { findPlaces } from './place.ts'
+import type { GlobalOptions } from './global-options.ts'
 import type { CommandContext } from './program.ts'
+import { isNoAnswer, reachablePlaces, unreached } from './reachable-places.ts'
 
 /** A region that needs longer gives no answer, ms. */
 const ANSWER_MS_MAX = 5000
@@ -28,10 +29,10 @@ export async function regionsToAsk(
 ): Promise<() => Promise<readonly AskedRegion[]>> {
   const { options, signal } = context
   const call = { timeoutMs: Math.min(options.timeoutMs, ANSWER_MS_MAX), signal }
-  const [home, ...others] = await findPlaces(options)
+  const [home, ...others] = await reachablePlaces(context)
   if (options.servers.length > 0) {
     const named = connections.use(await connectAt(context, { ...home, region: undefined }, { need: 'nothing' }))
-    return () => knownTo(named, options.region, call)
+    return () => knownTo(named, options, call)
   }
   const regions: AskedRegion[] = []
   for (const place of options.region === undefined ? [home, ...others] : [home]) {
@@ -44,17 +45,18 @@ export async function regionsToAsk(
 /** The region of the named servers comes first. */
 async function knownTo(
   named: Connection,
-  wanted: RegionId | undefined,
+  options: GlobalOptions,
   call: Required<CallOptions>,
 ): Promise<readonly AskedRegion[]> {
   const { client, place } = named
+  const { region: wanted } = options
   let own: RegionId
   try {
     own = regionId((await client.control.status(undefined, call)).region)
   } catch (error) {
     call.signal.throwIfAborted()
     if (!isMeridianError(error)) throw error
-    return [unknown(place.label, error)]
+    return [unknown(place.servers.join(', '), isNoAnswer(error) ? unreached(options, error) : error)]
   }
   const { regions } = client.router.map.global
   const asked = (region: RegionId): AskedRegion => ({
@@ -66,7 +68,9 @@ async function knownTo(
   if (wanted === own) return [asked(own)]
   if (!(await named.hasMap(call.timeoutMs, call.signal))) {
     const error = new MeridianError('UNAVAILABLE', `no map has arrived from ${own}, so other regions are not known`)
-    return wanted === undefined ? [asked(own), unknown('other regions', error)] : [unknown(wanted, error)]
+    return wanted === undefined
+      ? [asked(own), unknown('other regions', error)]
+      : [unknown(place.servers.join(', '), error)]
   }
   if (wanted === undefined) return [own, ...regions.keys().filter((region) => region !== own)].map(asked)
   if (regions.has(wanted)) return [asked(wanted)]

@@ -4,11 +4,14 @@ import type { ClientObserver } from '@meridian/client'
 import { silentLogger } from '@meridian/loop'
 import { isMeridianError, MeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
+import { rememberServers } from './contexts/known-servers.ts'
 import { debugLog } from './debug-log.ts'
 import { persistently } from './following.ts'
-import { findPlaces, placeFor } from './place.ts'
+import type { GlobalOptions } from './global-options.ts'
+import { placeFor } from './place.ts'
 import type { Place } from './place.ts'
 import type { CommandContext } from './program.ts'
+import { isNoAnswer, reachablePlaces, unreached } from './reachable-places.ts'
 
 /** How long a command that can work without the map of other regions waits for it, ms. */
 const PATIENCE_MS = 2000
@@ -31,8 +34,10 @@ export interface ConnectOptions {
 export class Connection implements AsyncDisposable {
   readonly place: Place
   readonly client: ConnectedClient
+  readonly #options: GlobalOptions
 
-  constructor(place: Place, client: ConnectedClient) {
+  constructor(place: Place, client: ConnectedClient, options: GlobalOptions) {
+    this.#options = options
     this.place = place
     this.client = client
   }
@@ -42,14 +47,15 @@ export class Connection implements AsyncDisposable {
     return this.client.hasMap(withinMs, signal)
   }
 
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.client.close()
+  async [Symbol.asyncDispose](): Promise<void> {
+    await rememberServers(this.#options, [...this.client.router.map.global.regions.values()])
+    await this.client.close()
   }
 }
 
 /** Connects a client as the options of the command say. */
 export async function connect(context: CommandContext, options: ConnectOptions): Promise<Connection> {
-  return connectAt(context, placeFor(await findPlaces(context.options), context.options, options.awayFrom), options)
+  return connectAt(context, placeFor(await reachablePlaces(context), context.options, options.awayFrom), options)
 }
 
 /** @throws MeridianError UNAVAILABLE when a required map did not arrive in time; as `checkedPlace` */
@@ -72,9 +78,17 @@ async function checkedPlace(context: CommandContext, place: Place): Promise<Plac
   ).catch((error: unknown) => {
     // Who may only read the map goes by its addresses.
     if (isMeridianError(error, 'FORBIDDEN')) return undefined
-    throw error
+    throw isMeridianError(error) && isNoAnswer(error) ? unreached(context.options, error) : error
   })
-  if (own?.region === region) return place
+  if (own?.region === region) {
+    if (place.servers.length === 1) return place
+    // A call that fails here must not go on to a named server of another region.
+    await arrival(context, asked, 'regions')
+    const others = [...router.map.global.regions.values()].flatMap((each) =>
+      each.region === region ? [] : each.servers,
+    )
+    return { ...place, servers: place.servers.filter((server) => !others.includes(server)) }
+  }
   await arrival(context, asked, 'global')
   const { regions } = router.map.global
   const servers = regions.get(region)?.servers
@@ -96,7 +110,7 @@ async function open(context: CommandContext, place: Place, options: ConnectOptio
     log,
     ...(observe === undefined ? {} : { observe }),
   })
-  const connection = new Connection(place, client)
+  const connection = new Connection(place, client, context.options)
   try {
     await arrival(context, connection, options.need)
     return connection

@@ -37,7 +37,9 @@ function transfer(way = ['follow', 'freeze', 'clean', 'done']): Pick<Operations,
     get: (operation) => {
       const phase = way.shift() ?? 'done'
       const ended = phase === 'done' || phase === 'aborted'
-      return Promise.resolve(operationSample({ operation, phase, ended, note: `it is in ${phase}` }))
+      return Promise.resolve(
+        operationSample({ operation, phase, ended, note: phase === 'follow' ? 'copying to eu: 40 %' : '' }),
+      )
     },
   }
 }
@@ -49,11 +51,11 @@ describe('following a transfer', () => {
     expect(progress.operation.phase).toBe('done')
     expect(progress.frozenMsMax).toBe(200)
     expect(stderr).toEqual([
-      '    0 ms  prepare\n',
-      '  100 ms  follow     it is in follow\n',
-      '  200 ms  freeze     it is in freeze\n',
-      '  300 ms  clean      it is in clean\n',
-      '  400 ms  done       it is in done\n',
+      '    0 ms  preparing eu\n',
+      '  100 ms  copying to eu: 40 %\n',
+      '  200 ms  pausing writes in us\n',
+      '  300 ms  opening in eu\n',
+      '  400 ms  moved\n',
     ])
   })
 

@@ -2,9 +2,8 @@ import type { Operations } from '@meridian/client'
 import { pollUntil } from '@meridian/loop'
 import { persistently as untilAnswered } from '@meridian/operations/context'
 import type { Operation } from '@meridian/protocol'
-import { formatMs, operationId } from '@meridian/topology'
+import { formatMs, operationId, transferWords } from '@meridian/topology'
 import { phaseLine } from './print/transfer.ts'
-import { printable } from './printable.ts'
 import type { CommandContext } from './program.ts'
 import { beginProgress, lookAgain } from './transfer-progress.ts'
 import type { TransferProgress } from './transfer-progress.ts'
@@ -47,10 +46,9 @@ export async function followTransfer(
     progress = next
     if (seen.phase === 'follow' && seen.note !== noted.note && sinceMs() - noted.atMs >= NOTE_EVERY_MS) {
       noted = { note: seen.note, atMs: sinceMs() }
-      terminal.note(`after ${formatMs(noted.atMs)} it waits ${printable(seen.note)}`)
+      terminal.note(`${formatMs(noted.atMs).padStart(8)}  ${transferWords(seen)}`)
     }
-    if (!seen.ended)
-      terminal.progress(`${seen.phase}, ${formatMs(sinceMs())}${seen.note === '' ? '' : `: ${seen.note}`}`)
+    if (!seen.ended) terminal.progress(`${formatMs(sinceMs()).padStart(8)}  ${transferWords(seen)}`)
     return next
   }
   return pollUntil(look, (seen) => seen.operation.ended, { clock, signal, everyMs: LOOK_EVERY_MS, first: progress })

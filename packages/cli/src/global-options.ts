@@ -4,7 +4,7 @@ import { durationMs, isAddress, isMeridianError, MeridianError, regionId } from 
 import type { RegionId } from '@meridian/topology'
 import { Option } from 'commander'
 import type { Command } from 'commander'
-import { contextName, knownContext, loginPath, readContexts } from './contexts/contexts-file.ts'
+import { contextName, knownContext, knownServersPath, loginPath, readContexts } from './contexts/contexts-file.ts'
 
 const TIMEOUT_MS_DEFAULT = 30_000
 
@@ -30,6 +30,8 @@ export interface GlobalOptions {
   readonly debug: boolean
   /** The named context from which servers, folders and login come. */
   readonly context?: string
+  /** File in which that context remembers the servers of all regions. Absent if the user named other servers. */
+  readonly knownServers?: string
   /** Why the wanted context cannot be used. Only a command that needs a cluster or a login fails with it. */
   readonly refusal?: MeridianError
 }
@@ -120,6 +122,7 @@ export function optionsInContext(raw: RawOptions, env: Environment): GlobalOptio
       // MERIDIAN_TLS and MERIDIAN_LOGIN may be those of another cluster.
       tls: raw.tls ?? context.tls ?? undefined,
       login: loginPath(path, name),
+      ...(raw.server === undefined && context.servers.length > 0 && { knownServers: knownServersPath(path, name) }),
     }
   } catch (error) {
     if (!isMeridianError(error)) throw error

@@ -57,6 +57,8 @@ export { raiseGenerations } from './restore/raise.ts'
 export { beginRestore, endRestore, KEPT_RULE_PREFIX, restoreRanges } from './restore/restore.ts'
 export type { RestoredRange } from './restore/restore.ts'
 export { checkRangeCan } from './ownership/pool-checks.ts'
+/** @internal */
+export { copyText } from './transfer/transfer-lag.ts'
 export { keepSpares } from './spares/spare-keeper.ts'
 export { openSettings } from './settings/settings-store.ts'
 export { regionLoss } from './takeover/region-loss.ts'
@@ -104,6 +106,6 @@ export { knownRegion } from './request-checks.ts'
 /** @internal */
 export { checkPermission } from './access/roles.ts'
 /** @internal */
-export { checkPoolIn } from './ownership/pool-checks.ts'
+export { checkPeers, checkPoolIn } from './ownership/pool-checks.ts'
 /** @internal */
 export type { SynchronousRecord } from './synchronous/synchronous-record.ts'

@@ -3,6 +3,7 @@ import type { ServiceError, StatusObject } from '@grpc/grpc-js'
 import type { MessageClock } from '@meridian/hlc'
 import { decodeErrorDetails, encodeErrorDetails, ERROR_TABLE, errorOfStatus } from '@meridian/protocol'
 import { cutText, isMeridianError, MeridianError } from '@meridian/topology'
+import { failureText } from './failure-text.ts'
 import { receiveStamp, stampField } from './stamped-message.ts'
 
 const DETAILS_TRAILER = 'meridian-error-bin'
@@ -40,8 +41,7 @@ export function fromServiceError(error: ServiceError, address: string, hlc?: Mes
     const told = decodeErrorDetails(trailer, error.details)
     if (told !== undefined) return told
   }
-  // grpc-js appends an empty note to some details, and its own timings to a deadline. The cause still has them.
-  const text = `${address}: ${error.details.replace(/ Resolution note: $|(?<=^Deadline exceeded after [\d.]+s),.*/, '')}`
+  const text = failureText(address, error.details)
   if (error.code === status.UNAVAILABLE && neverServed(error))
     return new MeridianError('UNAVAILABLE', text, { cause: error })
   if (error.code === status.UNIMPLEMENTED) {

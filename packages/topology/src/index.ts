@@ -414,3 +414,7 @@ export { checkRegions } from './ranges/ownership-rules.ts'
 export { followedKey, JOB_INPUT_PREFIX, jobInputKey, LAST_PLACEMENT_KEY } from './records/records.ts'
 /** @internal */
 export { formatBound, formatBounds, formatPlace } from './keys/integer-key.ts'
+/** @internal */
+export { peerObjection, unknownPeersText } from './nodes/unknown-peers.ts'
+/** @internal */
+export { transferWords } from './transfer-words.ts'

@@ -1,8 +1,10 @@
 import { createProgram } from '@meridian/cli'
 import { MeridianClient } from '@meridian/client'
 import { MemoryBus } from '@meridian/feed/memory'
+import { tempDir } from '@meridian/testkit'
 import { RESTORE_KEY } from '@meridian/topology'
 import { expect, test } from 'vitest'
+import { recordedRun } from '../../../packages/cli/test/recorded-run.ts'
 import { operationContext } from '../../../packages/cli/src/operation-context.ts'
 import { lostWithHost } from '../../../packages/operations/src/membership/replaced-ranges.ts'
 import { run } from '../../support/run-command.ts'
@@ -23,6 +25,40 @@ test('--region names the region that is asked, also if --server is of another on
     expect((await json(`node undrain n1 --region ${region}`)).error.message).toContain(`${region} was asked`)
   for (const line of ['status', 'tax', 'node undrain n1'])
     expect(await json(`${line} --region nowhere`), line).toMatchObject({ error: { code: 'REGION_UNKNOWN' } })
+})
+
+test('a context whose region is lost reaches another one, or else blames its own servers', async () => {
+  await using regions = await startRegions()
+  await using home = await tempDir('contexts')
+  const json = async (line: string) => {
+    const { exit, stdout } = await recordedRun(`${line} --json --timeout 2s`.split(' '), { env: { HOME: home.path } })
+    return { exit, ...JSON.parse(stdout) }
+  }
+  for (const name of ['used', 'new']) await json(`context add ${name} --server ${regions.east}`)
+  await json(`context add both --server ${regions.east} --server ${regions.west}`)
+  expect(await json('--context used range list')).toMatchObject({ exit: 0 })
+  await regions.stopEast()
+
+  const west = { region: WEST, status: { server: `${WEST}-s1` } }
+  for (const name of ['used', 'both']) {
+    expect(await json(`--context ${name} --region ${WEST} status`)).toMatchObject({ exit: 0, regions: [west] })
+    expect(await json(`--context ${name} status`)).toMatchObject({
+      exit: 6,
+      regions: [west, { region: EAST, error: { code: 'UNAVAILABLE' } }],
+    })
+    expect((await json(`--context ${name} --region ${WEST} node undrain n1`)).error.message).toContain(
+      `${WEST} was asked`,
+    )
+  }
+
+  const { regions: told } = await json(`--context new --region ${WEST} status`)
+  expect(told).toMatchObject([{ region: regions.east }])
+  const { error } = await json(`--context new --region ${WEST} range list`)
+  for (const { message } of [error, told[0].error]) {
+    expect(message).toContain(`${regions.east} does not answer: nothing listens there`)
+    const advice = /"meridian (.*) HOST:PORT"/.exec(message)?.[1]
+    expect(await json(`${advice} ${regions.west} --region ${WEST} status`)).toMatchObject({ exit: 0, regions: [west] })
+  }
 })
 
 test('without the map, status and wait say what they do not know', async () => {

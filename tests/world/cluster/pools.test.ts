@@ -128,12 +128,12 @@ it('a transfer tells the progress and the obstacle of its copy, and freezes when
   const usual = west.asStandby
   west.asStandby = () => ({
     installing: true,
-    copiedBytes: 2n ** 20n,
+    copiedBytes: 2n ** 28n,
     totalBytes: 2n ** 30n,
     obstacle: 'table t\nis missing',
   })
   await said('range transfer shop/ --to eu-west --no-wait --operation move')
-  const note = /copied 1 MiB of about 1 GiB; shard \d+\.0: table t is missing/
+  const note = /copying to eu-west: 25 %; shard \d+\.0: table t is missing/
   await waitFor('the note', async () => note.test(await told('ops show move')), PATIENCE)
   west.asStandby = (shard) => ({ ...usual(shard), ...(shard.ownerToken?.epoch === 1n && { lastIndex: 1n }) })
   await waitFor('the new owner', () => isLedBy(west), PATIENCE)

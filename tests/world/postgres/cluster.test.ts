@@ -250,7 +250,7 @@ describe.runIf(IS_WHOLE)('further', () => {
       using held = await hold(target, 'first copy')
       const running = outputOf(spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] }))
       await cluster.until('the copy waits', () => held.isReached())
-      await cluster.until('the command tells', () => /it waits .*copied [\d.]+ [KM]iB/.test(running.text.err))
+      await cluster.until('the command tells', () => /copying to \S+: \d+ %/.test(running.text.err))
       for (const kind of ['agent', 'database'] as const) await cluster.kill(target.processes[kind])
     }
     for (const kind of ['agent', 'database'] as const) await cluster.start(target.processes[kind])

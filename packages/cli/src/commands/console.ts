@@ -5,10 +5,10 @@ import { withExamples } from '../command-help.ts'
 import { connectAt } from '../connection.ts'
 import { startRelay } from '../console/relay.ts'
 import { ApiServer } from '../console/servers.ts'
-import { findPlaces } from '../place.ts'
 import type { Place } from '../place.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
+import { reachablePlaces } from '../reachable-places.ts'
 import { wholeNumber } from '../whole-number.ts'
 
 interface ConsoleOptions {
@@ -33,7 +33,7 @@ export function addConsole(program: Command): void {
 async function openConsole(context: CommandContext, options: ConsoleOptions): Promise<void> {
   const { terminal, signal } = context
   const port = wholeNumber('--port', options.port, 0, 65_535)
-  const places = await findPlaces(context.options)
+  const places = await reachablePlaces(context)
   const all = context.options.servers.length > 0 ? [places[0], await othersOf(context, places[0])] : places
   let isFirst = true
   await using _ = await startRelay({

@@ -3,7 +3,14 @@ import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import { MeridianError } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
-import { changeContexts, contextName, knownContext, loginPath, readContexts } from '../contexts/contexts-file.ts'
+import {
+  changeContexts,
+  contextName,
+  knownContext,
+  knownServersPath,
+  loginPath,
+  readContexts,
+} from '../contexts/contexts-file.ts'
 import type { NamedContext } from '../contexts/contexts-file.ts'
 import { contextsPath } from '../global-options.ts'
 import type { RawOptions } from '../global-options.ts'
@@ -28,7 +35,8 @@ function addAdd(group: Command): void {
     .command('add')
     .summary('Add a context.')
     .description(
-      'Keeps --server, --tls and --nats under a name, or --data for a local cluster. The servers are those of one region. ' +
+      'Keeps --server, --tls and --nats under a name, or --data for a local cluster. Name a server of each region, so that ' +
+        'commands work when one is lost. A context also remembers the servers that it has seen in the map. ' +
         'It does not connect, and does not make the context the current one.',
     )
     .argument('<name>', 'name of the context', contextName)
@@ -53,7 +61,7 @@ function addAdd(group: Command): void {
     })
   withExamples(
     command,
-    'meridian context add prod --server db1:7100 --server db2:7100 --tls ~/prod',
+    'meridian context add prod --server us1:7100 --server eu1:7100 --tls ~/prod',
     'meridian context add local --data .meridian/world',
   )
 }
@@ -143,8 +151,8 @@ function addRemove(group: Command): void {
     .argument('<name>', 'name of the context', contextName)
     .action(async (name: string, _: unknown, self: Command) => {
       const path = pathOf(self)
-      // First, so that a later context of this name never finds it.
-      await rm(loginPath(path, name), { force: true })
+      // First, so that a later context of this name never finds them.
+      for (const pathOfOwn of [loginPath, knownServersPath]) await rm(pathOfOwn(path, name), { force: true })
       const changed = await changeContexts(path, ({ current, contexts }) => ({
         current: current === name ? null : current,
         contexts: contexts.filter((each) => each.name !== name),

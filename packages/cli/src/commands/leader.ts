@@ -2,9 +2,8 @@ import type { Command } from 'commander'
 import { MeridianError, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
-import { connectAt } from '../connection.ts'
+import { connect } from '../connection.ts'
 import type { Connection } from '../connection.ts'
-import { findPlaces } from '../place.ts'
 import { leaderJson, leaderLines } from '../print/leader.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
@@ -69,8 +68,7 @@ async function preferred(context: CommandContext, region: RegionId | undefined, 
 }
 
 async function connected(context: CommandContext): Promise<Connection> {
-  const [home] = await findPlaces(context.options)
-  return connectAt(context, home, { need: 'nothing' })
+  return connect(context, { need: 'nothing' })
 }
 
 function call({ options, signal }: CommandContext) {

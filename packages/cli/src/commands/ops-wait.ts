@@ -6,8 +6,7 @@ import type { OperationId } from '@meridian/topology'
 import { withExamples } from '../command-help.ts'
 import { connect } from '../connection.ts'
 import { NOTE_EVERY_MS, persistently } from '../following.ts'
-import { operationJson, operationPage, phaseText } from '../print/operations.ts'
-import { printable } from '../printable.ts'
+import { operationJson, operationPage, progressText } from '../print/operations.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
 import { callOptions } from './range-results.ts'
@@ -45,7 +44,7 @@ export async function untilDone(
   try {
     for (let noted = { phase: '', line: '', atMs: 0 }; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
       const seen = await persistently(context, () => operations.get(operation, callOptions(context)))
-      const line = phaseText(seen.phase) + (seen.note === '' ? '' : `: ${printable(seen.note)}`)
+      const line = progressText(seen)
       if (seen.ended && seen.phase === 'done') return seen
       if (seen.ended)
         throw new MeridianError('TRANSFER_ENDED', `${operation} ended as ${line}`, { details: { operation } })

@@ -11,7 +11,8 @@ import { withExamples } from '../command-help.ts'
 import { connect, connectAt } from '../connection.ts'
 import type { Connection } from '../connection.ts'
 import { persistently } from '../following.ts'
-import { findPlaces, placeFor } from '../place.ts'
+import { placeFor } from '../place.ts'
+import { reachablePlaces } from '../reachable-places.ts'
 import { evacuationJson, evacuationLines, progressText } from '../print/evacuation.ts'
 import { operationJson, operationPage } from '../print/operations.ts'
 import { isFree, plannedJson, plannedLines, plannedOf } from '../print/planned.ts'
@@ -187,7 +188,7 @@ async function begin(context: CommandContext, request: EvacuationOrder, mark = '
   // 0.2.0 finds the ranges of a return by ids of this form.
   const asked = operationId(`${request.verb}:${request.region}:${mark}${randomBytes(4).toString('hex')}`)
   terminal.note(`operation ${asked}`)
-  const places = await findPlaces(options)
+  const places = await reachablePlaces(context)
   const preferred = placeFor(places, options, request.region)
   const others = options.region === undefined ? places.filter((place) => place !== preferred) : []
   for (const place of [preferred, ...others]) {

@@ -1,7 +1,6 @@
 import type { Command } from 'commander'
 import { withExamples } from '../command-help.ts'
-import { connectAt } from '../connection.ts'
-import { findPlaces } from '../place.ts'
+import { connect } from '../connection.ts'
 import { rttLines } from '../print/rtt.ts'
 import { contextOf } from '../program.ts'
 import type { CommandContext } from '../program.ts'
@@ -22,8 +21,7 @@ export function addRtt(program: Command): void {
 
 async function rtt(context: CommandContext, watch: boolean): Promise<void> {
   const { options, signal, terminal } = context
-  const [home] = await findPlaces(options)
-  await using connection = await connectAt(context, home, { need: 'nothing' })
+  await using connection = await connect(context, { need: 'nothing' })
   await showing(context, watch, async () => {
     const rtts = await connection.client.control.rtts(undefined, { timeoutMs: options.timeoutMs, signal })
     return { json: { rtts }, lines: rttLines(rtts, terminal.layout) }

@@ -48,7 +48,7 @@ async function status(context: CommandContext, watch: boolean): Promise<void> {
     ])
     const textsOf = (...kinds: string[]) => problems?.flatMap(({ kind, text }) => (kinds.includes(kind) ? text : []))
     const [halts, tables] = [textsOf('rollout-halted'), textsOf('table-unlisted', 'table-changed', 'home-copy-missing')]
-    world = { regions, operations, backups, halts, tables }
+    world = { regions, operations, backups, halts, tables, strangers: textsOf('peer-unknown') }
     const [wallMs, { layout }] = [context.now().getTime(), terminal]
     const lines = [summaryLine(world, wallMs, layout), '', ...statusLines(world, wallMs, layout)]
     return { json: statusJson(world), lines }

@@ -32,6 +32,8 @@ export function contextName(text: string): string {
 /** Each context has its own login, so that no cluster gets the tokens of another. */
 export const loginPath = (file: string, name: string): string => join(dirname(file), 'logins', `${name}.json`)
 
+export const knownServersPath = (file: string, name: string): string => join(dirname(file), 'servers', `${name}.json`)
+
 /** @throws MeridianError INVALID_ARGUMENT */
 export function knownContext({ contexts }: Contexts, name: string): NamedContext {
   const found = contexts.find((each) => each.name === name)

@@ -39,10 +39,11 @@ describe('the list of operations', () => {
 
   it('shows what each operation changes and its age', () => {
     expect(operationLines([operationSample({ phase: 'follow', note: 'lag 1200' }), takeover], nowMs, layout)).toEqual([
-      'operation      phase   what                            age  note',
-      'cli-1          follow  cities range 12: us -> eu     7.9 s  lag 1200',
-      'takeover:us:4  taking  us: 40 ranges taken, 17 left  7.9 s  eu-west is the first',
-      '                                                            standby that copies',
+      'operation      phase    what                            age  note',
+      'cli-1          copying  cities range 12: us -> eu     7.9 s  lag 1200',
+      'takeover:us:4  taking   us: 40 ranges taken, 17 left  7.9 s  eu-west is the',
+      '                                                             first standby that',
+      '                                                             copies',
     ])
     expect(operationLines([], nowMs, layout)).toEqual(['no operations'])
   })
@@ -53,8 +54,8 @@ describe('the list of operations', () => {
       'kind       transfer',
       'what       cities range 12: us -> eu',
       'generation 4 at its start',
-      'phase      prepare',
-      'note       -',
+      'phase      preparing',
+      'note       preparing eu',
       'reason     upgrade',
       'started    1970-01-01T00:16:40.000Z, 7.9 s ago',
       'updated    1970-01-01T00:16:40.500Z',

@@ -1,6 +1,7 @@
 import type { Operation } from '@meridian/protocol'
-import { formatMs } from '@meridian/topology'
+import { formatMs, transferWords } from '@meridian/topology'
 import { printable } from '../printable.ts'
+import { FROZEN_PHASES } from '../transfer-progress.ts'
 import { rowsShown, tableLines, wrapText } from './table.ts'
 import type { Layout } from './table.ts'
 
@@ -45,10 +46,10 @@ export function operationLines(operations: readonly Operation[], wallMs: number,
     ],
     shown.map((operation) => [
       printable(operation.operation),
-      { text: phaseText(operation.phase), tone: toneOf(operation) },
+      { text: phaseText(operation.phase, operation.kind), tone: toneOf(operation) },
       operationSubject(operation),
       ageText(operation, wallMs),
-      printable(operation.note),
+      noteText(operation),
     ]),
     layout,
   )
@@ -68,8 +69,8 @@ export function operationPage(operation: Operation, wallMs: number, layout: Layo
     ...fact('what', operationSubject(operation)),
     ...(kind === 'takeover' ? fact('term', `${generation}`) : []),
     ...(kind === 'transfer' ? fact('generation', `${generation} at its start`) : []),
-    `${'phase'.padEnd(LABEL_WIDTH)} ${layout.paint(toneOf(operation), phaseText(phase))}`,
-    ...fact('note', operation.note === '' ? '-' : operation.note),
+    `${'phase'.padEnd(LABEL_WIDTH)} ${layout.paint(toneOf(operation), phaseText(phase, kind))}`,
+    ...fact('note', noteText(operation) || '-'),
     ...fact('reason', operation.reason === '' ? '-' : operation.reason),
     ...(operation.requester === '' ? [] : fact('requester', operation.requester)),
     ...fact('started', started === null ? '-' : `${started}, ${ageText(operation, wallMs)} ago`),
@@ -83,8 +84,27 @@ const PHASE_TEXTS: ReadonlyMap<string, string> = new Map([
   ['purge', 'deleting forbidden copies'],
 ])
 
+const TRANSFER_PHASE_TEXTS: ReadonlyMap<string, string> = new Map([
+  ['prepare', 'preparing'],
+  ['follow', 'copying'],
+  ...[...FROZEN_PHASES].map((phase) => [phase, 'switching'] as const),
+  ['clean', 'finishing'],
+])
+
 /** For people. JSON has the phase as it is stored. */
-export const phaseText = (phase: string): string => PHASE_TEXTS.get(phase) ?? printable(phase)
+export const phaseText = (phase: string, kind = ''): string =>
+  (kind === 'transfer' ? TRANSFER_PHASE_TEXTS : PHASE_TEXTS).get(phase) ?? printable(phase)
+
+const isRunningTransfer = ({ kind, ended }: Operation): boolean => kind === 'transfer' && !ended
+
+const noteText = (operation: Operation): string =>
+  printable(isRunningTransfer(operation) ? transferWords(operation) : operation.note)
+
+/** What it does now, or how it ended, on one line. */
+export const progressText = (operation: Operation): string =>
+  isRunningTransfer(operation)
+    ? noteText(operation)
+    : [phaseText(operation.phase), noteText(operation)].filter((text) => text !== '').join(': ')
 
 function toneOf({ phase, ended, left }: Operation) {
   if (phase === 'done') return left > 0 ? 'bad' : 'good'

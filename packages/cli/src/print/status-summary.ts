@@ -6,7 +6,7 @@ import type { Layout } from './table.ts'
 
 /** One line that says whether all is well. A part that gave no answer is never well. */
 export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout): string {
-  const { regions, operations, backups, halts, tables = [] } = world
+  const { regions, operations, backups, halts, tables = [], strangers = [] } = world
   const answers = regions.flatMap(({ region, answer }) => (answer.ok ? [{ region, ...answer }] : []))
   const impaired = answers.filter(
     ({ status, health }) =>
@@ -24,6 +24,7 @@ export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout):
     answers.some(({ status }) => status.takeoverPause !== undefined) && 'takeovers are paused',
     (halts ?? []).length > 0 && 'a rollout has halted',
     tables.length > 0 && 'tables need attention',
+    strangers.length > 0 && 'agents do not know all databases',
     overdueLines(backups ?? [], wallMs, layout).length > 0 && 'a backup is overdue',
   ].filter((text) => text !== false)
   const hint = silent.length === 0 ? '' : ' Writes may have stopped there: meridian outage list'

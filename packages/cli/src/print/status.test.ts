@@ -202,8 +202,8 @@ test('the status shows what works without the global tier, for how long, and run
   expect(told.slice(-4)).toEqual([
     '',
     'operations',
-    'operation  phase   what                         age  note',
-    'cli-1      freeze  cities range 12: us -> eu  2.0 s',
+    'operation  phase      what                         age  note',
+    'cli-1      switching  cities range 12: us -> eu  2.0 s  pausing writes in us',
   ])
   expect(statusJson(world)).toMatchObject({
     regions: [{ health: { continuesMs: 7900n, works: [expect.any(String)] } }],

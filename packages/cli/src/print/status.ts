@@ -42,15 +42,18 @@ export interface WorldStatus {
   readonly halts?: readonly string[] | undefined
   /** Findings about tables: those of no kind, and global ones that a region lacks. */
   readonly tables?: readonly string[] | undefined
+  /** One text for each agent that does not know a database of its pool. */
+  readonly strangers?: readonly string[] | undefined
 }
 
-export function statusJson({ regions, operations, backups, halts, tables }: WorldStatus) {
+export function statusJson({ regions, operations, backups, halts, tables, strangers }: WorldStatus) {
   return {
     regions: regions.map(regionJson),
     operations: operations?.map(operationJson) ?? null,
     takeoverPause: pauseJson(pauseIn(regions)),
     ...(halts && { haltedRollouts: halts }),
     ...(tables && { tableFindings: tables }),
+    ...(strangers && { unknownPeers: strangers }),
     ...(backups && { backups: backups.map(backupPlaceJson) }),
   }
 }
@@ -107,7 +110,7 @@ function positionJson({ stream, position, ageMs }: GetStatusResponse['positions'
 
 /** @param wallMs current time, for the ages of operations */
 export function statusLines(
-  { regions, operations = [], backups = [], halts = [], tables = [] }: WorldStatus,
+  { regions, operations = [], backups = [], halts = [], tables = [], strangers = [] }: WorldStatus,
   wallMs: number,
   layout: Layout,
 ): string[] {
@@ -120,8 +123,10 @@ export function statusLines(
   const pause = pauseIn(regions)
   if (pause !== undefined) lines.push('', ...pauseLines(pause, layout))
   lines.push(...overdueLines(backups, wallMs, layout), ...haltedLines(halts, layout))
-  if (tables.length > 0)
-    lines.push('', layout.paint('bad', 'tables'), ...tables.flatMap((text) => complaintLines(text, layout.width)))
+  for (const [title, texts] of Object.entries({ tables, agents: strangers })) {
+    if (texts.length > 0)
+      lines.push('', layout.paint('bad', title), ...texts.flatMap((text) => complaintLines(text, layout.width)))
+  }
   if (operations.length === 0) return lines
   // A job that places tenants must not be lost among its thousand transfers.
   const hidden = new Set(operations.filter(({ kind }) => kind === 'transfer').slice(TRANSFERS_MAX))

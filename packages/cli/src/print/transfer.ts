@@ -1,5 +1,5 @@
 import type { RangeDescriptor } from '@meridian/topology'
-import { formatMs } from '@meridian/topology'
+import { formatMs, transferWords } from '@meridian/topology'
 import { phaseTimes } from '../transfer-progress.ts'
 import type { TransferProgress } from '../transfer-progress.ts'
 import { operationJson } from './operations.ts'
@@ -26,7 +26,5 @@ export function transferLine(progress: TransferProgress, range: RangeDescriptor,
 
 /** One line for a new phase. */
 export function phaseLine({ phases, operation }: TransferProgress): string {
-  const last = phases.at(-1)
-  const note = operation.note === '' ? '' : `  ${operation.note}`
-  return `${formatMs(last?.atMs ?? 0).padStart(8)}  ${(last?.phase ?? '').padEnd(9)}${note}`.trimEnd()
+  return `${formatMs(phases.at(-1)?.atMs ?? 0).padStart(8)}  ${transferWords(operation)}`
 }

@@ -42,7 +42,7 @@ import { bounded, knownRegion } from '../request-checks.ts'
 import { checkedRule } from '../residency/handlers.ts'
 import { keepOpening } from './openings.ts'
 import type { Company, OwnershipService } from './ownership-service.ts'
-import { checkPoolIn, checkRangeCan, rangeCan } from './pool-checks.ts'
+import { checkPeers, checkPoolIn, checkRangeCan, rangeCan } from './pool-checks.ts'
 import { mutateOrPreview } from './preview.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 import { checkMergedShards, checkSameShards, checkShardBounds, shardToCut } from './shard-bounds.ts'
@@ -90,6 +90,7 @@ export function ownershipHandlers(
       const pool = poolName(request.pool)
       checkClusterVersion(globalView.clusterVersion, POOLS_VERSION, 'for pools')
       checkPoolIn(nodesOf, { pool }, [owner, ...standbys])
+      checkPeers(nodesOf, { pool }, owner, standbys)
       const placed = { ...command, pool }
       const placement = {
         ...rule,
@@ -135,7 +136,9 @@ export function ownershipHandlers(
         const range = parts().globalView.ranges.find(keyspace, start)
         // A standby whose nodes are gone may stay in the list.
         const added = [owner, ...standbys].filter((each) => each !== range?.owner && !range?.standbys.includes(each))
-        if (range !== undefined) checkPoolIn(parts().nodesOf, range, owner === range.owner ? added : [owner, ...added])
+        if (range === undefined) continue
+        checkPoolIn(parts().nodesOf, range, owner === range.owner ? added : [owner, ...added])
+        checkPeers(parts().nodesOf, range, owner, added)
       }
       return mutate(call, request, { kind: 'assign', keyspace, assignments, ...expectedOf(request.expected) })
     },

@@ -1,4 +1,4 @@
-import { inability, MeridianError, poolCan, poolObjection } from '@meridian/topology'
+import { inability, MeridianError, peerObjection, poolCan, poolObjection } from '@meridian/topology'
 import type { Ability, InPool, NodeRecord, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 
@@ -18,6 +18,19 @@ export function checkPoolIn(nodesOf: NodesOf, range: InPool, regions: readonly R
     )
   }
 }
+
+/** @throws MeridianError NOT_ENOUGH_NODES if no rows can pass between the region and one of the others */
+export function checkPeers(nodesOf: NodesOf, range: InPool, region: RegionId, others: readonly RegionId[]): void {
+  const objection = peerObjection(nodesOf, range, region, others)
+  if (objection !== undefined)
+    throw new MeridianError('NOT_ENOUGH_NODES', `${objection}. For all such agents, see: meridian status`, {
+      details: { region, pool: range.pool ?? '' },
+    })
+}
+
+/** The regions that the target of a transfer must know. A standby needs only the owner: the way out of a region stays open. */
+export const partnersOf = ({ owner, standbys }: Placed, target: RegionId): RegionId[] =>
+  standbys.includes(target) ? [owner] : [owner, ...standbys]
 
 /** A range can do only what its nodes in all its regions can: each of them may become its owner. */
 const nodesOfRange = (nodesOf: NodesOf, { owner, standbys }: Placed): NodeRecord[] =>

@@ -1,13 +1,15 @@
 import { toWireRange } from '@meridian/protocol'
 import type { PlannedTransfer as WirePlanned, PlanTransfersRequest } from '@meridian/protocol'
-import { formatMs, invalidField, keyOfBytes, keyspaceName, shardCount } from '@meridian/topology'
+import { formatMs, invalidField, keyOfBytes, keyspaceName, peerObjection, shardCount } from '@meridian/topology'
 import type { Page, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
+import { partnersOf } from '../ownership/pool-checks.ts'
 import { knownRegion } from '../request-checks.ts'
 import type { Authority, RegionSight } from '../takeover/authority.ts'
 import type { StandbyFacts } from '../takeover/takeover-plan.ts'
 import { unfinishedObstacle } from '../ownership/schema-guard.ts'
+import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 import { planTransfer, prevents, returnTargetOf } from './transfer-plan.ts'
 import type { PlannedTransfer, PlanWorld } from './transfer-plan.ts'
 import { suspicionOf } from './transfer-requests.ts'
@@ -40,6 +42,7 @@ export interface PlanParts {
   readonly globalView: Pick<GlobalView, 'range' | 'ranges' | 'regions' | 'drained' | 'journal' | 'subjects'>
   readonly authority: Pick<Authority, 'regions'>
   readonly copies: CopySights
+  readonly nodesOf?: NodesOf
   readonly wallMs: () => number
 }
 
@@ -94,7 +97,7 @@ export function planReturn(region: RegionId, world: PlanWorld): readonly Planned
 
 /** What this server knows for plans of transfers. */
 export function planWorldOf(server: PlanParts): PlanWorld {
-  const { authority, copies, globalView, wallMs } = server
+  const { authority, copies, globalView, nodesOf, wallMs } = server
   const sights = new Map(authority.regions().map((sight) => [sight.region, sight]))
   // Thousands of ranges have the same few targets, and each answer reads the whole journal.
   const suspicions = new Map<RegionId, string | undefined>()
@@ -107,6 +110,7 @@ export function planWorldOf(server: PlanParts): PlanWorld {
     },
     illness: (region) => illnessOf(sights.get(region)),
     unfinished: (keyspace) => unfinishedObstacle(server.globalView.subjects, keyspace),
+    strangers: (range, target) => nodesOf && peerObjection(nodesOf, range, target, partnersOf(range, target)),
     standbyFacts: (range, region) => copies.standbyFacts(range, region),
     shards: (range) => shardsIn(copies.ownerPage(range)),
     lagEntries: (range, region) => copies.load(range)?.lagEntries.get(region),

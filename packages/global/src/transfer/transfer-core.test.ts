@@ -141,7 +141,19 @@ describe('a target that copies', () => {
     bytes.map((copiedBytes, place) => [10_000 + place * 0.6 * installMsMax, { installing: true, copiedBytes }] as const)
 
   it.each<[string, Parameters<typeof after>[0], string, string]>([
-    ['goes on as long as bytes arrive', copying(1n, 2n, 3n, 4n), 'note', 'copied 24 B'],
+    ['goes on as long as bytes arrive', copying(1n, 2n, 3n, 4n), 'note', 'copying to eu: 24 B so far'],
+    [
+      'tells its share',
+      [[10_000, { installing: true, copiedBytes: 2n, totalBytes: 5n }]],
+      'note',
+      'copying to eu: 40 %',
+    ],
+    [
+      'is not complete by an estimate',
+      [[10_000, { installing: true, copiedBytes: 9n, totalBytes: 5n }]],
+      'note',
+      ': 99 %',
+    ],
     ['is given up when none do', copying(1n, 1n, 1n), 'abort', 'no progress'],
     ['is given up when it only starts over', copying(5n, 1n, 4n), 'abort', 'no progress'],
     [

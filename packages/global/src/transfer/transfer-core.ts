@@ -172,7 +172,7 @@ function commanded(
 function waiting(
   state: TransferState,
   { entry }: TransferFacts,
-  { note, asks }: Finding,
+  { note: waits, doing: note = waits, asks }: Finding,
   nowMs: number,
 ): readonly [TransferState, readonly TransferEffect[]] {
   // While writes are refused, a note is not worth a commit. After that the note says how the transfer ended, and stays.

@@ -40,6 +40,8 @@ export interface Finding {
   /** Leads to the next phase. Undefined: the transfer still waits. */
   readonly signal: TransferSignal | undefined
   readonly note: string
+  /** What the journal says instead while the transfer waits. */
+  readonly doing?: string
   readonly score: number
   readonly asks: readonly TransferEffect[]
   /** A replica of the target is being filled, which the score does not show. */
@@ -88,7 +90,7 @@ export function find(state: TransferState, facts: TransferFacts): Finding {
   if (target === undefined || target.generation !== entry.generation || target.role !== 'standby') {
     return waits(`for ${entry.target} to follow the range`)
   }
-  if (phase === 'prepare') return waits(`${entry.target} follows the range`, { signal: 'paged' })
+  if (phase === 'prepare') return waits(`copying to ${entry.target}`, { signal: 'paged' })
   if (source === undefined || source.generation !== entry.generation || source.role !== 'owner') {
     return waits(`for ${entry.source} to publish its page`)
   }
@@ -154,10 +156,11 @@ function following(
     return waits(refusal, { refusal })
   }
   if (far > 0 || all !== source.shards.length) {
-    const lacks = known < all ? '' : `, ${worst.text} at worst`
-    const note = `for ${entry.target} to copy: ${far} of ${all} shards are far behind${lacks}${copyText(told)}`
     const installing = told.some((position) => position.installing)
-    return waits(note + obstacleText([...told, ...positionsOf(state, source.shards)]), { asks, score, installing })
+    const howFar = installing || known < all ? copyText(told) : `: behind by ${worst.text} at worst`
+    const end = howFar + obstacleText([...told, ...positionsOf(state, source.shards)])
+    const doing = `${told.length === 0 ? 'waiting for an answer from' : 'copying to'} ${entry.target}${end}`
+    return waits(`for ${entry.target} to copy${end}`, { doing, asks, score, installing })
   }
   if (told.some(({ comparison = 'passed' }) => comparison !== 'passed'))
     return waits(`for ${entry.target} to compare its data with ${entry.source}`, { asks, score })

@@ -40,14 +40,16 @@ function lagBehind({ behindMs, lastIndex }: Position, lead: Position, timing: Tr
   }
 }
 
-/** The end of a note, such as "; copied 1.2 GiB of about 4 GiB". Empty if no replica tells its progress. */
-export function copyText(positions: readonly Position[]): string {
-  const copying = positions.filter(({ installing, copiedBytes }) => installing && copiedBytes !== undefined)
-  if (copying.length === 0) return ''
-  const size = (of: 'copiedBytes' | 'totalBytes'): string =>
-    formatByteSize(copying.reduce((sum, position) => sum + Number(position[of] ?? 0n), 0))
-  const isTotalKnown = copying.every(({ totalBytes }) => totalBytes !== undefined)
-  return `; copied ${size('copiedBytes')}${isTotalKnown ? ` of about ${size('totalBytes')}` : ''}`
+/** The end of a note: ": 40 %", or ": 1.2 GiB so far" while a replica does not know the whole. Empty if nothing has arrived. */
+export function copyText(positions: readonly Pick<Position, 'installing' | 'copiedBytes' | 'totalBytes'>[]): string {
+  const copying = positions.filter(({ installing }) => installing)
+  const sum = (of: 'copiedBytes' | 'totalBytes'): number =>
+    copying.reduce((bytes, position) => bytes + Number(position[of] ?? 0n), 0)
+  const [copied, total] = [sum('copiedBytes'), sum('totalBytes')]
+  // The total is an estimate, and a copy that still runs is not complete.
+  if (total > 0 && copying.every(({ totalBytes }) => totalBytes !== undefined))
+    return `: ${Math.min(99, Math.floor((100 * copied) / total))} %`
+  return copied === 0 ? '' : `: ${formatByteSize(copied)} so far`
 }
 
 /** The end of a note: the first obstacle that a replica names. Empty if none does. */

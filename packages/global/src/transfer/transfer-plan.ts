@@ -12,6 +12,8 @@ export interface PlanWorld {
   readonly illness: (region: RegionId) => string | undefined
   /** Why no range of a keyspace may be transferred. Undefined: they may. */
   readonly unfinished?: (keyspace: string) => string | undefined
+  /** Why no rows of the range can pass to or from the target. Undefined: they can. */
+  readonly strangers?: (range: RangeDescriptor, target: RegionId) => string | undefined
   readonly standbyFacts: (range: RangeId, region: RegionId) => StandbyFacts
   /** Number of shards of a range. 0 if not known. */
   readonly shards: (range: RangeId) => number
@@ -99,6 +101,8 @@ function obstaclesOf(range: RangeDescriptor, target: RegionId | undefined, world
   if (forbidden !== undefined) return [...found, { text: `${target} ${forbidden}`, blocks: true }]
   const unfinished = world.unfinished?.(range.keyspace)
   if (unfinished !== undefined) add(true, unfinished)
+  const strangers = world.strangers?.(range, target)
+  if (strangers !== undefined) add(true, strangers)
   const weakness = range.status === 'vacant' ? undefined : world.illness(range.owner)
   if (weakness !== undefined) add(true, `${range.owner} ${weakness}, and a transfer needs it`)
   if (!range.standbys.includes(target) && range.standbys.length >= STANDBYS_MAX) {

@@ -7,7 +7,7 @@ import type { GlobalView } from '../global-view.ts'
 import { encodeJournal, hasEnded } from '../journal/journal.ts'
 import type { JournalEntry, TransferEntry } from '../journal/journal.ts'
 import type { OwnershipService } from '../ownership/ownership-service.ts'
-import { checkPoolIn } from '../ownership/pool-checks.ts'
+import { checkPeers, checkPoolIn, partnersOf } from '../ownership/pool-checks.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 import { Gathering, whileWanted } from './gathering.ts'
 import { SharedCommits } from './shared-commits.ts'
@@ -74,7 +74,10 @@ export class Transfers {
     if (suspect !== undefined && request.evenSuspect !== true) throw new MeridianError('RANGE_BUSY', suspect)
     await this.#catchUps.add(signal)
     const found = ownership.lookupLocal(keyspace, key)
-    if (nodesOf !== undefined) checkPoolIn(nodesOf, found, [target])
+    if (nodesOf !== undefined) {
+      checkPoolIn(nodesOf, found, [target])
+      checkPeers(nodesOf, found, target, partnersOf(found, target))
+    }
     const { start, generation } = found
     const expected = [{ start, generation: request.expectedGeneration ?? generation }]
     let begun: TransferEntry | undefined

@@ -10,6 +10,7 @@ import type { KeyRange, ShardId } from '@meridian/topology'
 import { writingMs } from '../fence/fence.ts'
 import { overlapping } from '../key-sets.ts'
 import type { AgentRun } from './agent-run.ts'
+import { withTotalBytes } from './copy-progress.ts'
 import { dutiesByShard } from './duties.ts'
 import { holdingsOf } from './holdings.ts'
 import { withHomeLsns } from './home/applied-lsn.ts'
@@ -80,7 +81,8 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
           return run.comparer.forTransfer(patient, duty, operation, () => isReadyToLead(state, duty))
         }
         const facts = compareFor || awaited ? await forHome(run) : undefined
-        const positions = told.map((position) => {
+        const positions = told.map((plain) => {
+          const position = withTotalBytes(run, state, plain, clock.nowMs())
           const duty = facts && dutiesByShard(facts.duties).get(parseShardId(position.shardId))
           const waiting = facts && duty && heldForHome(facts, duty, position)
           return waiting ?? (compareFor ? forTransfer(position, compareFor) : position)

@@ -20,7 +20,7 @@ export const HELD_MS = 500
 
 /** @param awaited see `AwaitedPositions`. @returns what the data node at `address` reports about its logs, unchanged */
 export async function askLogPositions(
-  pool: ChannelPool,
+  pool: Pick<ChannelPool, 'channel'>,
   address: string,
   shards: readonly ShardId[],
   signal: AbortSignal,

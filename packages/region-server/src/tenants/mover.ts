@@ -9,10 +9,12 @@ import {
   isMeridianError,
   operationId,
   OWNERSHIP_BATCH_MAX,
+  transferWords,
 } from '@meridian/topology'
 import type { KeyspaceName, OperationId, OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
 import { REASON_CHARS_MAX } from '@meridian/protocol'
 import type { ServerParts } from '../server-parts.ts'
+import { CopyWatch } from './copy-watch.ts'
 import type { Goal } from './goals.ts'
 import { hasForeignRule, nextStep, withRuns } from './next-step.ts'
 import type { GoalInRun, Step } from './next-step.ts'
@@ -25,6 +27,15 @@ const RULES_MAX = 32
 /** A tenant is given up when its next step has failed for so long, ms. */
 const PATIENCE_MS = 60_000
 const PAUSE_MS = { least: 25, most: 250, afterError: 500 }
+
+const STEP_WORDS: Readonly<Record<Exclude<Step['kind'], 'copy'>, string>> = {
+  cut: 'giving it a range of its own',
+  rule: 'changing its residency',
+  standbys: 'changing its standbys',
+  transfer: 'beginning its move',
+  busy: 'waiting for another change of its range',
+  done: 'done',
+}
 
 /** The next step of one range, and the tenants in it. */
 interface Task {
@@ -45,6 +56,7 @@ export class Mover {
   /** The ids of its transfers and changes begin with this. */
   readonly #prefix: string
   readonly #troubles = new Map<Goal, { readonly sinceMs: number; readonly why: string }>()
+  readonly #copies: CopyWatch
   #waves = new Waves([])
   #failures = 0
   #hasErred = false
@@ -54,6 +66,7 @@ export class Mover {
     this.#job = job
     this.#keyspace = keyspace
     this.#signal = signal
+    this.#copies = new CopyWatch(server, signal)
     this.#prefix = `${job.operation.slice(0, 30)}:${hash('sha256', `${job.operation} ${job.startedWallMs}`).slice(0, 8)}:`
   }
 
@@ -230,8 +243,8 @@ export class Mover {
   #doing({ range, step, goal }: Task): string {
     const trouble = this.#troubles.get(goal)
     if (trouble !== undefined) return trouble.why
-    if (step.kind === 'copy') return `copying to ${step.region}`
+    if (step.kind === 'copy') return this.#copies.textOf(range, step.region)
     const entry = step.kind === 'busy' ? this.#server.globalView.journal.get(range.operation) : undefined
-    return entry === undefined ? step.kind : `transfer in phase ${entry.phase}${entry.note && ` (${entry.note})`}`
+    return entry?.kind === 'transfer' ? transferWords(entry) : STEP_WORDS[step.kind]
   }
 }

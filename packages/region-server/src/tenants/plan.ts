@@ -1,4 +1,4 @@
-import { checkPoolIn, knownRegion, planTransfer, planWorldOf } from '@meridian/global'
+import { checkPeers, checkPoolIn, knownRegion, planTransfer, planWorldOf } from '@meridian/global'
 import type { Permission, TenantOrder } from '@meridian/protocol'
 import {
   checkRegions,
@@ -121,8 +121,16 @@ function checkGoal({ nodesOf }: ServerParts, range: RangeDescriptor, { tenant, t
   for (const region of regionsOf(to)) {
     const objection = residencyObjection(others, region) ?? residencyObjection(to, region)
     if (objection !== undefined) throw new MeridianError('RESIDENCY_VIOLATION', `${path}: ${region} ${objection}`)
-    if (!regionsOf(range).includes(region)) checkPoolIn(nodesOf, range, [region])
+    if (regionsOf(range).includes(region)) continue
+    checkPoolIn(nodesOf, range, [region])
+    checkPeers(
+      nodesOf,
+      range,
+      region,
+      region === to.owner ? [...new Set([...regionsOf(range), ...to.standbys])] : [to.owner],
+    )
   }
+  if (to.owner !== range.owner) checkPeers(nodesOf, range, to.owner, [range.owner])
 }
 
 /** What the same changes of ranges would need, besides range:transfer. */

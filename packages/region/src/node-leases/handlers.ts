@@ -49,7 +49,11 @@ export function nodeHandlers(
       const { registry, clusterVersion } = parts()
       const release = reportedRelease(request)
       const { pool, clientAddress } = request
-      const member = pool && { pool: poolName(pool.name), abilities: pool.abilities }
+      const member = pool && {
+        pool: poolName(pool.name),
+        abilities: pool.abilities,
+        ...(pool.peers && { peers: pool.peers.nodeIds.map(nodeId) }),
+      }
       try {
         const oldestFormat = Math.max(request.oldestFormat, pool === undefined ? 0 : POOLS_VERSION)
         checkRelease(

@@ -32,7 +32,7 @@ export interface Registration {
   readonly labels?: NodeLabels
   /** `host:port` that clients and replicas dial. */
   readonly address: string
-  readonly offer?: Pick<NodeRecord, 'pool' | 'abilities' | 'clientAddress'>
+  readonly offer?: Pick<NodeRecord, 'pool' | 'abilities' | 'peers' | 'clientAddress'>
   readonly capacity: number
   /** The epoch stored with the node's log; 0 for a disk that never had one. */
   readonly previousEpoch: NodeEpoch

@@ -37,6 +37,8 @@ export interface NodeRecord extends InPool {
   readonly clientAddress?: string
   /** Only with a pool: see `Ability`. A newer node may name some that this version does not know. */
   readonly abilities?: readonly string[]
+  /** Only with a pool: the other nodes that it can exchange data with. Absent: all, or it does not tell. */
+  readonly peers?: readonly NodeId[]
   /** Relative share of leaders and replicas, 1 to 1000. */
   readonly capacity: number
   readonly nodeEpoch: NodeEpoch
@@ -96,6 +98,7 @@ export interface ServerRelease extends ReportedRelease {
 
 export const NODE_CAPACITY_MAX = 1000
 const ABILITIES_MAX = 32
+const PEERS_MAX = 256
 /** Servers of one region. */
 export const REGION_SERVERS_MAX = 16
 /** Characters of a region's display name. */
@@ -109,6 +112,7 @@ export function nodeComplaint(node: NodeRecord): string | undefined {
   const { abilities = [] } = node
   if (abilities.length > ABILITIES_MAX || !abilities.every((ability) => /^[a-z-]{1,32}$/.test(ability)))
     return `its abilities are not at most ${ABILITIES_MAX} words of 1 to 32 lower-case letters`
+  if ((node.peers?.length ?? 0) > PEERS_MAX) return `it names more than ${PEERS_MAX} peers`
   if (!Number.isInteger(node.capacity) || node.capacity < 1 || node.capacity > NODE_CAPACITY_MAX) {
     return `its capacity ${node.capacity} is no integer from 1 to ${NODE_CAPACITY_MAX}`
   }

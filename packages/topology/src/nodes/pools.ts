@@ -1,6 +1,6 @@
 import { MeridianError } from '../errors.ts'
 import { getOrInsert } from '../get-or-insert.ts'
-import type { PoolName } from '../ids.ts'
+import type { NodeId, PoolName } from '../ids.ts'
 import type { KeyType } from '../keys/tenant-key.ts'
 import type { NodeRecord } from './node-record.ts'
 
@@ -40,6 +40,8 @@ export interface InPool {
 export interface PoolMember {
   readonly pool: PoolName
   readonly abilities: readonly Ability[]
+  /** See `NodeRecord.peers`. */
+  readonly peers?: readonly NodeId[]
 }
 
 /** For a sentence: "pool shop" or "the default pool". */

@@ -99,6 +99,7 @@ const nodes = new RecordCodec<NodeRecord>(
     clientAddress: optional(text()),
     pool: optional(text(poolName)),
     abilities: optional(list(text())),
+    peers: optional(list(text(nodeId))),
     capacity: integer(),
     nodeEpoch: counter(nodeEpoch),
     status: oneOf(NODE_STATUSES),

@@ -56,6 +56,12 @@ export interface NodePool {
   name: string;
   /** Any of "replicas", "split", "merge", "backup", "load", "lag" and "integer-keys". */
   abilities: string[];
+  /** From a node that exchanges data only with nodes that its configuration names. A move to any other is refused, and `status` says why. */
+  peers?: KnownPeers | undefined;
+}
+
+export interface KnownPeers {
+  nodeIds: string[];
 }
 
 export interface NodeLabel {
@@ -478,7 +484,7 @@ export const HeldSchemas: MessageFns<HeldSchemas> = {
 };
 
 function createBaseNodePool(): NodePool {
-  return { name: "", abilities: [] };
+  return { name: "", abilities: [], peers: undefined };
 }
 
 export const NodePool: MessageFns<NodePool> = {
@@ -488,6 +494,9 @@ export const NodePool: MessageFns<NodePool> = {
     }
     for (const v of message.abilities) {
       writer.uint32(18).string(v!);
+    }
+    if (message.peers !== undefined) {
+      KnownPeers.encode(message.peers, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -519,6 +528,60 @@ export const NodePool: MessageFns<NodePool> = {
             }
 
             message.abilities.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.peers = KnownPeers.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseKnownPeers(): KnownPeers {
+  return { nodeIds: [] };
+}
+
+export const KnownPeers: MessageFns<KnownPeers> = {
+  encode(message: KnownPeers, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.nodeIds) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KnownPeers {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKnownPeers();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeIds.push(reader.string());
             continue;
           }
         }

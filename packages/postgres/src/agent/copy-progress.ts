@@ -1,0 +1,124 @@
+import type { ShardPosition } from '@meridian/protocol'
+import { getOrInsert, parseShardId } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
+import { rows, transaction, value } from '../connection.ts'
+import type { Database } from '../connection.ts'
+import { overlapping } from '../key-sets.ts'
+import type { AgentRun } from './agent-run.ts'
+import { connectUntil } from './connections.ts'
+import { dutiesByShard } from './duties.ts'
+import type { Facts } from './plan/step.ts'
+import { hasStream } from './state-queries.ts'
+
+/** A copy that ends sooner costs its source no count, ms. */
+const COUNT_AFTER_MS = 2_000
+/** For the count of all tables. A longer one is given up, and the whole stays unknown, ms. */
+const COUNT_MS_MAX = 60_000
+const LOOK_EVERY_MS = 1_000
+
+/** Rows by the quoted name of their table. */
+type Counts = ReadonlyMap<string, number>
+
+/** How many rows the source sends in a first copy: those that its publications let through. */
+export async function publishedRows(source: Database, publications: readonly string[]): Promise<Counts> {
+  const count = async (): Promise<Counts> => {
+    const tables = await rows<{ name: string; only: string; filter: string }>(
+      source,
+      `select format('%I.%I', schemaname, tablename) as name, case relkind when 'p' then '' else 'only' end as only, string_agg(coalesce(rowfilter, 'true'), ' or ') as filter
+       from pg_publication_tables join pg_namespace n on nspname = schemaname
+         join pg_class on relnamespace = n.oid and relname = tablename
+       where pubname = any($1) group by 1, 2`,
+      [publications],
+    )
+    const counts = new Map<string, number>()
+    for (const { name, only, filter } of tables)
+      counts.set(
+        name,
+        (await value<number>(source, `select count(*)::float8 from ${only} ${name} where ${filter}`)) ?? 0,
+      )
+    return counts
+  }
+  // A row policy must fail the count, and not hide rows from it.
+  const settings = {
+    row_security: 'off',
+    max_parallel_workers_per_gather: '0',
+    statement_timeout: String(COUNT_MS_MAX),
+  }
+  return transaction(source, count, settings)
+}
+
+/** The share of these rows that a subscription has copied, 0 to 1. A table that starts over counts from 0 again. */
+export async function copiedShare(db: Database, stream: string, totals: Counts): Promise<number> {
+  // Asked for one subscription, pg_stat_get_subscription tells only its first worker.
+  const tables = await rows<{ name: string; isDone: boolean; copied: number | null }>(
+    db,
+    `select format('%I.%I', nspname, relname) as name, srsubstate in ('f', 's', 'r') as "isDone",
+       (select max(tuples_processed)::float8 from pg_stat_get_subscription(null) w join pg_stat_progress_copy using (pid)
+        where w.subid = s.oid and w.relid = srrelid) as copied
+     from pg_subscription s join pg_subscription_rel on srsubid = s.oid
+       join pg_class c on c.oid = srrelid join pg_namespace n on n.oid = relnamespace
+     where subname = $1 and subdbid = (select oid from pg_database where datname = current_database())`,
+    [stream],
+  )
+  let [copied, all] = [0, 0]
+  for (const table of tables) {
+    const total = totals.get(table.name) ?? 0
+    all += total
+    copied += table.isDone ? total : Math.min(total, table.copied ?? 0)
+  }
+  return all === 0 ? 0 : copied / all
+}
+
+interface Progress {
+  nextLookMs: number
+  /** Rejects if the source could not count. It is not asked again. */
+  totals?: Promise<Counts>
+  share?: number
+}
+
+const progresses = new WeakMap<AgentRun, Map<string, Progress>>()
+
+/**
+ * Adds an estimate of the whole to the position of a first copy, such that the bytes have the share of the rows. PostgreSQL knows no
+ * total, so the source counts its rows once. That happens in the background; until then the position has no total.
+ */
+export function withTotalBytes(run: AgentRun, facts: Facts, position: ShardPosition, nowMs: number): ShardPosition {
+  const { copiedBytes = 0n, shardId } = position
+  const duty = copiedBytes > 0n ? dutiesByShard(facts.duties).get(parseShardId(shardId)) : undefined
+  const copies = (duty ? overlapping(facts.local.copies, duty) : []).filter(hasStream)
+  const copy = copies.find(({ state }) => state !== 'following')
+  if (copy === undefined) return position
+  const known = getOrInsert(progresses, run, () => new Map<string, Progress>())
+  for (const stream of known.keys())
+    if (!facts.local.subscriptions.some(({ name, unready }) => name === stream && unready > 0)) known.delete(stream)
+  const progress = getOrInsert(known, copy.stream, (): Progress => ({ nextLookMs: nowMs + COUNT_AFTER_MS }))
+  if (nowMs >= progress.nextLookMs) {
+    progress.nextLookMs = Infinity
+    progress.totals ??= totalsOf(run, copy.stream, copy.source)
+    void progress.totals
+      .then((totals) => run.session.connections.use((db) => copiedShare(db, copy.stream, totals)))
+      .catch(() => 0)
+      .then((share) => Object.assign(progress, { share, nextLookMs: nowMs + LOOK_EVERY_MS }))
+  }
+  const { share = 0 } = progress
+  return share === 0 ? position : { ...position, totalBytes: BigInt(Math.round(Number(copiedBytes) / share)) }
+}
+
+async function totalsOf({ session, reconciler }: AgentRun, stream: string, source: NodeId): Promise<Counts> {
+  const peer = reconciler.peers.get(source)
+  const publications = await session.connections.use((db) =>
+    value<string[]>(
+      db,
+      `select subpublications from pg_subscription
+       where subname = $1 and subdbid = (select oid from pg_database where datname = current_database())`,
+      [stream],
+    ),
+  )
+  if (peer === undefined || publications === undefined) return new Map()
+  const db = await connectUntil(
+    peer.address,
+    { applicationName: 'meridian progress' },
+    AbortSignal.timeout(COUNT_MS_MAX),
+  )
+  return publishedRows(db, publications).finally(() => db.end())
+}
