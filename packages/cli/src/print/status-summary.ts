@@ -23,7 +23,7 @@ export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout):
     down.size > 0 && `etcd is down at ${[...down].join(', ')}`,
     answers.some(({ status }) => status.takeoverPause !== undefined) && 'takeovers are paused',
     (halts ?? []).length > 0 && 'a rollout has halted',
-    tables.length > 0 && 'tables need attention',
+    tables.length > 0 && 'databases need attention',
     strangers.length > 0 && 'agents do not know all databases',
     overdueLines(backups ?? [], wallMs, layout).length > 0 && 'a backup is overdue',
   ].filter((text) => text !== false)
