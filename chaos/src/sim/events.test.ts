@@ -256,7 +256,7 @@ test('at cluster version 5, events leave the global tier; their ids resume, and 
   expect(old.events.length).toBeGreaterThan(cluster.got.length)
   expect(await answer(() => calls.of(UpgradeServiceDefinition).finalizeUpgrade({ dryRun: false }))).toEqual({
     before: 4,
-    after: 5,
+    after: RELEASE.format,
   })
   await pass(1000)
   pager.isUp = true

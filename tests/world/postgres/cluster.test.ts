@@ -119,6 +119,16 @@ it('a proxy takes a session along, reads new users, tells its figures, and stops
 
 it('agents and proxies tell their health and their metrics', async () => {
   const [owner] = await cluster.settled()
+  // The trigger that holds a first copy runs for copied rows. The agents report that for as long as it is so.
+  await cluster.until('the agent names the trigger', async () =>
+    (await owner.get('agent', '/readyz')).includes('the table ledger has a trigger that runs for copied rows'),
+  )
+  const switchHold = async (how: string): Promise<void> => {
+    const lock = Object.keys(HOLDS).indexOf('first copy')
+    for (const site of cluster.sites) await site.sql(`alter table public.ledger ${how} trigger hold_${lock}`)
+  }
+  await switchHold('disable')
+  await using _ = { [Symbol.asyncDispose]: () => switchHold('enable always') }
   for (const site of cluster.sites)
     for (const kind of ['agent', 'proxy'] as const)
       await cluster.until(
