@@ -278,12 +278,12 @@ describe.skipIf(missing !== '')(`databases of the previous release${missing}`, (
 
     await install(regions, sites)
     for (const site of sites) {
-      await bank.wrote(eu)
+      await bank.wrote(us)
       await restart(regions, site)
       await regions.settled()
     }
-    await regions.until('the transfer', () => command(`range transfer ${at(42)} --to us`))
-    await bank.wrote(us, 3, [42])
+    await regions.until('the transfer', () => command(`range transfer ${at(42)} --to eu`))
+    await bank.wrote(eu, 3, [42])
     await expectExactList(regions)
     expect(await regions.differences()).toEqual([])
     expect(sites.map((site) => site.count('copy'))).toEqual(copies)
