@@ -5,7 +5,7 @@ const CAUSES: readonly (readonly [RegExp, string])[] = [
   [/ECONNREFUSED/, 'nothing listens there'],
   [/EHOSTUNREACH|ENETUNREACH/, 'there is no route to it'],
   [/^Name resolution failed|ENOTFOUND|EAI_AGAIN/, 'its name cannot be resolved'],
-  [/ETIMEDOUT/, 'the attempt to connect timed out'],
+  [/ETIMEDOUT|no TLS handshake within/, 'the attempt to connect timed out'],
   [/before secure TLS connection was established/, 'it closed the connection at once'],
   [/ECONNRESET|EPIPE|socket hang up|^Connection dropped/, 'the connection broke'],
 ]
