@@ -120,5 +120,9 @@ async function totalsOf({ session, reconciler }: AgentRun, stream: string, sourc
     { applicationName: 'meridian progress' },
     AbortSignal.timeout(COUNT_MS_MAX),
   )
-  return publishedRows(db, publications).finally(() => db.end())
+  try {
+    return await publishedRows(db, publications)
+  } finally {
+    await db.end()
+  }
 }
