@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events'
 import { addClientCommands, createProgram, runProgram } from '@meridian/cli'
-import { addBackupCommand } from '../../packages/cli/src/commands/backup.ts'
-import { addRegionCommands } from '../../packages/cli/src/commands/region-machine.ts'
+import { addBackupCommand } from '../../packages/cli/src/commands/backup/commands.ts'
+import { addRegionCommands } from '../../packages/cli/src/commands/region/machine-commands.ts'
 import { addPostgresCommands } from '../../packages/cli/src/commands/postgres/commands.ts'
 import { addSchemaCommands } from '../../packages/cli/src/commands/schema/commands.ts'
 

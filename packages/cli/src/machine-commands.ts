@@ -1,13 +1,13 @@
 import type { Command } from 'commander'
-import { addBackupCommand } from './commands/backup.ts'
-import { addCertsCommand } from './commands/certs.ts'
-import { addConfigCommand } from './commands/config.ts'
-import { addFenceCheckCommand } from './commands/fence-check.ts'
-import { addGlobalCommand } from './commands/global.ts'
-import { addNodeCheckCommand } from './commands/node-check.ts'
-import { addRegionCommands } from './commands/region-machine.ts'
-import { addSupportBundleCommand } from './commands/support-bundle.ts'
-import { addTaxPlanCommand } from './commands/tax-plan.ts'
+import { addBackupCommand } from './commands/backup/commands.ts'
+import { addCertsCommand } from './commands/certs/commands.ts'
+import { addConfigCommand } from './commands/config/commands.ts'
+import { addFenceCheckCommand } from './commands/node/fence-check.ts'
+import { addGlobalCommand } from './commands/backup/global.ts'
+import { addNodeCheckCommand } from './commands/node/check.ts'
+import { addRegionCommands } from './commands/region/machine-commands.ts'
+import { addSupportBundleCommand } from './commands/support-bundle/commands.ts'
+import { addTaxPlanCommand } from './commands/tax/plan-command.ts'
 
 /**
  * Adds the commands that read or write files of this machine. Call it after `addClientCommands`.

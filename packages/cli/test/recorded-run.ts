@@ -1,9 +1,9 @@
 import { EventEmitter } from 'node:events'
 import type { Command } from 'commander'
 import { addClientCommands } from '../src/client-commands.ts'
-import { createProgram } from '../src/program.ts'
-import type { Program, ProgramOptions } from '../src/program.ts'
-import { runProgram } from '../src/run-program.ts'
+import { createProgram } from '../src/program/program.ts'
+import type { Program, ProgramOptions } from '../src/program/program.ts'
+import { runProgram } from '../src/program/run-program.ts'
 
 /** For tests: the output of a command line and its exit code. */
 export interface RecordedRun {

@@ -1,7 +1,7 @@
 import type { Operation } from '@meridian/protocol'
 import { formatMs, transferWords } from '@meridian/topology'
-import { printable } from '../printable.ts'
-import { FROZEN_PHASES } from '../transfer-progress.ts'
+import { printable } from './printable.ts'
+import { FROZEN_PHASES } from '../change/transfer-progress.ts'
 import { rowsShown, tableLines, wrapText } from './table.ts'
 import type { Layout } from './table.ts'
 

@@ -1,6 +1,6 @@
 import { stripVTControlCharacters } from 'node:util'
 import { expect, test } from 'vitest'
-import { Terminal } from '../terminal.ts'
+import { Terminal } from '../program/terminal.ts'
 import { colored, plain } from './paint.ts'
 import { cutTo, tableLines, wrapText } from './table.ts'
 

@@ -1,7 +1,7 @@
 import type { RangeDescriptor } from '@meridian/topology'
 import { formatMs, transferWords } from '@meridian/topology'
-import { phaseTimes } from '../transfer-progress.ts'
-import type { TransferProgress } from '../transfer-progress.ts'
+import { phaseTimes } from '../change/transfer-progress.ts'
+import type { TransferProgress } from '../change/transfer-progress.ts'
 import { operationJson } from './operations.ts'
 import { rangeJson } from './ranges.ts'
 

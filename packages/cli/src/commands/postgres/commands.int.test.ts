@@ -11,8 +11,8 @@ import { tempDir, waitFor } from '@meridian/testkit'
 import type { TempDir } from '@meridian/testkit'
 import { EVERY_KEY, parseShardId, token } from '@meridian/topology'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { createProgram } from '../../program.ts'
-import { runProgram } from '../../run-program.ts'
+import { createProgram } from '../../program/program.ts'
+import { runProgram } from '../../program/run-program.ts'
 import { addPostgresCommands } from './commands.ts'
 
 let server: PostgresServer

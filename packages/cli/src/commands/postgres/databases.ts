@@ -6,7 +6,7 @@ import type { Database, DatabaseAddress, Tables } from '@meridian/postgres'
 import { withUser } from '@meridian/postgres/adopt'
 import { codeOf, MeridianError, messageOf } from '@meridian/topology'
 import { REGIONS } from '../../paths.ts'
-import type { CommandContext } from '../../program.ts'
+import type { CommandContext } from '../../program/program.ts'
 
 export interface DatabaseOptions {
   readonly config?: string

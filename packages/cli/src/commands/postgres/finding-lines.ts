@@ -3,7 +3,7 @@ import type { Finding } from '@meridian/postgres'
 import { counted } from '@meridian/topology'
 import { wrapText } from '../../print/table.ts'
 import type { Layout } from '../../print/table.ts'
-import { printable } from '../../printable.ts'
+import { printable } from '../../print/printable.ts'
 import { byDanger } from './finding-order.ts'
 
 export interface DatabaseFindings {

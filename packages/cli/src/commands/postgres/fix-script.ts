@@ -1,8 +1,8 @@
 import { formatAddress } from '@meridian/postgres'
 import type { DatabaseAddress, Finding } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
-import { printable } from '../../printable.ts'
-import type { CommandContext } from '../../program.ts'
+import { printable } from '../../print/printable.ts'
+import type { CommandContext } from '../../program/program.ts'
 import type { DatabaseFindings } from './finding-lines.ts'
 
 /**

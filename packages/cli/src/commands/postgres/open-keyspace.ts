@@ -6,8 +6,8 @@ import type { DatabaseAddress } from '@meridian/postgres'
 import { AccessServiceDefinition } from '@meridian/protocol'
 import { EMPTY_KEY, isMeridianError, MeridianError, messageOf, operationId } from '@meridian/topology'
 import type { Key, KeyspaceName, PoolName, RegionId } from '@meridian/topology'
-import type { CommandContext } from '../../program.ts'
-import { callOptions } from '../range-results.ts'
+import type { CommandContext } from '../../program/program.ts'
+import { callOptions } from '../../change/range-results.ts'
 
 export interface NewKeyspace {
   readonly keyspace: KeyspaceName

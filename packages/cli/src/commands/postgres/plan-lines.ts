@@ -3,7 +3,7 @@ import type { AdoptionPlan, Review } from '@meridian/postgres/adopt'
 import { counted } from '@meridian/topology'
 import { cutTo, wrapText } from '../../print/table.ts'
 import type { Layout } from '../../print/table.ts'
-import { printable } from '../../printable.ts'
+import { printable } from '../../print/printable.ts'
 import { reportLines, WIDTH_MAX } from './finding-lines.ts'
 import { byDanger } from './finding-order.ts'
 

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import type { Plan, PlannedStatement, Problem } from '@meridian/postgres/migrations'
 import { tableNameText } from '@meridian/topology'
 import type { TableDefinition } from '@meridian/topology'
-import { printable } from '../../printable.ts'
+import { printable } from '../../print/printable.ts'
 
 /** Of one statement in a plan. */
 const SQL_LINES_MAX = 6

@@ -1,12 +1,12 @@
 import type { SchemaVersionInfo } from '@meridian/protocol'
 import { MeridianError, schemaSubject, versionText } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
-import { connect } from '../../connection.ts'
+import { connect } from '../../connection/connection.ts'
 import { tableLines } from '../../print/table.ts'
-import { printable } from '../../printable.ts'
-import type { CommandContext } from '../../program.ts'
-import { callOptions } from '../range-results.ts'
-import { showRolloutStatus } from '../rollout-status.ts'
+import { printable } from '../../print/printable.ts'
+import type { CommandContext } from '../../program/program.ts'
+import { callOptions } from '../../change/range-results.ts'
+import { showRolloutStatus } from '../rollout/status.ts'
 import { differenceLines, differences, sqlLines } from './lines.ts'
 
 export const noBaseline = (keyspace: KeyspaceName): MeridianError =>

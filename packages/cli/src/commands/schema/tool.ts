@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import { codeOf, MeridianError, quoted } from '@meridian/topology'
-import type { CommandContext } from '../../program.ts'
-import type { Sink, Sinks } from '../../terminal.ts'
+import type { CommandContext } from '../../program/program.ts'
+import type { Sink, Sinks } from '../../program/terminal.ts'
 
 interface Login {
   readonly host: string

@@ -3,14 +3,14 @@ import { replaceFile } from '@meridian/deploy'
 import { AdviceServiceDefinition, EXIT_CODES } from '@meridian/protocol'
 import { keyspaceName, MeridianError, messageOf, TENANT_ORDERS_MAX } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
-import { withExamples } from '../../command-help.ts'
-import { connect } from '../../connection.ts'
-import { persistently } from '../../following.ts'
-import { contextOf } from '../../program.ts'
-import type { CommandContext } from '../../program.ts'
-import { wholeNumber } from '../../whole-number.ts'
-import { callOptions } from '../range-results.ts'
-import { sinceMs } from '../tax-tenants.ts'
+import { withExamples } from '../../program/command-help.ts'
+import { connect } from '../../connection/connection.ts'
+import { persistently } from '../../change/following.ts'
+import { contextOf } from '../../program/program.ts'
+import type { CommandContext } from '../../program/program.ts'
+import { wholeNumber } from '../../input/whole-number.ts'
+import { callOptions } from '../../change/range-results.ts'
+import { sinceMs } from '../tax/tenants.ts'
 import { planFile } from './plan-file.ts'
 
 interface Options {
@@ -65,7 +65,7 @@ async function advise(
     await replaceFile(out, planFile(advice.moves)).catch((cause: unknown) => {
       throw new MeridianError('INVALID_ARGUMENT', `--out: cannot write ${out}: ${messageOf(cause)}`, { cause })
     })
-  const { adviceJson, adviceLines } = await import('../../print/advice.ts')
+  const { adviceJson, adviceLines } = await import('./print-advice.ts')
   terminal.show(
     () => adviceJson(keyspace, advice),
     () => adviceLines(advice, terminal.layout),

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { withExamples } from '../../command-help.ts'
+import { withExamples } from '../../program/command-help.ts'
 import { addTenantAdvise } from './advise.ts'
 import { addTenantList, addTenantShow } from './list.ts'
 import { addTenantMove, addTenantRestrict } from './place.ts'

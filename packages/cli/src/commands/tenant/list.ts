@@ -4,14 +4,14 @@ import { AdviceServiceDefinition, EXIT_CODES, TenantServiceDefinition } from '@m
 import type { Tenant, UnaskedOwner } from '@meridian/protocol'
 import { counted, formatTenant, keyspaceName, MeridianError, messageOf, regionId } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
-import { withExamples } from '../../command-help.ts'
-import { connect } from '../../connection.ts'
-import { persistently } from '../../following.ts'
-import { tenantJson, tenantLines, tenantPage, unaskedLine } from '../../print/tenants.ts'
-import { contextOf } from '../../program.ts'
-import type { CommandContext } from '../../program.ts'
-import { wholeNumber } from '../../whole-number.ts'
-import { callOptions } from '../range-results.ts'
+import { withExamples } from '../../program/command-help.ts'
+import { connect } from '../../connection/connection.ts'
+import { persistently } from '../../change/following.ts'
+import { tenantJson, tenantLines, tenantPage, unaskedLine } from './print.ts'
+import { contextOf } from '../../program/program.ts'
+import type { CommandContext } from '../../program/program.ts'
+import { wholeNumber } from '../../input/whole-number.ts'
+import { callOptions } from '../../change/range-results.ts'
 import { parseTenant, parseTenantPath, tenantIn } from './tenant-path.ts'
 import type { TenantPath } from './tenant-path.ts'
 
@@ -115,7 +115,7 @@ async function show(context: CommandContext, keyspace: KeyspaceName, name: strin
     ]),
   )
   if (tenant === undefined) throw new MeridianError('INTERNAL', 'the answer has no tenant')
-  const { savingJson, savingLines } = await import('../../print/advice.ts')
+  const { savingJson, savingLines } = await import('./print-advice.ts')
   context.terminal.show(
     () => ({ keyspace, ...tenantJson(tenant), unasked, ...savingJson(saving) }),
     () => [

@@ -1,6 +1,6 @@
 import { keyBytes, keyspaceName, MeridianError, parseKey, quoted } from '@meridian/topology'
 import type { KeyspaceName } from '@meridian/topology'
-import { utf8Of } from '../../printable.ts'
+import { utf8Of } from '../../print/printable.ts'
 
 export interface TenantPath {
   readonly keyspace: KeyspaceName

@@ -1,0 +1,126 @@
+import { request as plainRequest } from 'node:http'
+import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http'
+import { request as secureRequest } from 'node:https'
+import { json } from 'node:stream/consumers'
+import { setTimeout as delay } from 'node:timers/promises'
+import type { PeerCertificate } from 'node:tls'
+import { certificateComplaint } from '@meridian/loop'
+import type { GetOverviewResponse } from '@meridian/protocol'
+import { ACCESS_TOKEN_HEADER } from '@meridian/rpc'
+import { hasRole, hostOf, httpAddressOf, MeridianError, messageOf } from '@meridian/topology'
+
+import type { Place } from '../../connection/place.ts'
+
+/** A server that takes longer to say who calls it is left for another, ms. */
+const ANSWER_MS_MAX = 3000
+/** After this time the next server is asked too, ms. */
+const HEAD_START_MS = 300
+const isServer = hasRole(['server'])
+
+export interface ServerRequest {
+  readonly method: string
+  readonly path: string
+  readonly headers: OutgoingHttpHeaders
+  readonly signal: AbortSignal
+}
+
+/** The HTTP API of one region server, called with the identity of the command line. */
+export class ApiServer {
+  readonly address: string
+  readonly #dialling: Place['dialling']
+
+  /** @param server `host:port` of its gRPC API */
+  constructor(server: string, dialling: Place['dialling']) {
+    this.address = httpAddressOf(server)
+    this.#dialling = dialling
+  }
+
+  /** The caller sends the body. @throws MeridianError FORBIDDEN when the login has ended */
+  async request({ headers, ...rest }: ServerRequest): Promise<ClientRequest> {
+    const { address } = this
+    const { tls, hosts, login } = this.#dialling
+    const name = hostOf(address)
+    const options = {
+      ...rest,
+      host: (hosts?.[name] ?? name).replace(/^\[|\]$/g, ''),
+      port: Number(address.slice(name.length + 1)),
+    }
+    if (tls === undefined) return plainRequest({ ...options, headers: { ...headers, host: address } })
+    const found = await login?.()
+    const tokens = typeof found === 'string' ? { idToken: found, accessToken: undefined } : found
+    return secureRequest({
+      ...options,
+      ...tls.pems,
+      checkServerIdentity: this.#check,
+      headers: {
+        ...headers,
+        host: address,
+        ...(tokens === undefined ? {} : { authorization: `Bearer ${tokens.idToken}` }),
+        ...(tokens?.accessToken === undefined ? {} : { [ACCESS_TOKEN_HEADER]: tokens.accessToken }),
+      },
+    })
+  }
+
+  /** Resolves if it can say who calls it, or refuses to. */
+  async probe(signal: AbortSignal): Promise<void> {
+    const { statusCode = 500 } = (await this.#get('/v1/identity', signal)).resume()
+    if (statusCode >= 500) throw new Error(`it answers with status ${statusCode}`)
+  }
+
+  /** Whether the global tier answers it. Undefined if it does not tell. */
+  async isCurrent(signal: AbortSignal): Promise<boolean | undefined> {
+    try {
+      const body = (await json(await this.#get('/v1/overview', signal))) as GetOverviewResponse
+      return body.overview?.global?.reachable
+    } catch {
+      return undefined
+    }
+  }
+
+  async #get(path: string, signal: AbortSignal): Promise<IncomingMessage> {
+    const limited = AbortSignal.any([signal, AbortSignal.timeout(ANSWER_MS_MAX)])
+    const sent = await this.request({ method: 'GET', path, headers: {}, signal: limited })
+    return answerOf(sent.end()).catch((cause: unknown) => {
+      throw limited.aborted ? new Error(`no answer within ${ANSWER_MS_MAX / 1000} s`, { cause }) : cause
+    })
+  }
+
+  readonly #check = (_: string, found: PeerCertificate): Error | undefined =>
+    certificateComplaint(this.address, found, isServer)
+}
+
+export const answerOf = (sent: ClientRequest): Promise<IncomingMessage> =>
+  new Promise((resolve, reject) => sent.on('response', resolve).on('error', reject))
+
+/**
+ * The first server of the list that answers in time. Order decides, and not speed: a server is slow at its first call.
+ *
+ * @throws MeridianError UNAVAILABLE; FORBIDDEN when the login has ended
+ */
+export async function firstAnswering(servers: readonly ApiServer[], signal: AbortSignal): Promise<ApiServer> {
+  const found = new AbortController()
+  const either = AbortSignal.any([signal, found.signal])
+  const errors: unknown[] = []
+  const probes = servers.map((server, at) =>
+    delay(at * HEAD_START_MS, undefined, { signal: either })
+      .then(() => server.probe(either))
+      .then(
+        () => server,
+        (error: unknown) => void (errors[at] = error),
+      ),
+  )
+  for (const probe of probes) {
+    const server = await probe
+    if (server === undefined) continue
+    found.abort()
+    return server
+  }
+  signal.throwIfAborted()
+  const refusal = errors.find((each) => each instanceof MeridianError)
+  if (refusal !== undefined) throw refusal
+  const tried = errors.slice(0, 3).map((each, at) => `${servers[at]?.address}: ${messageOf(each)}`)
+  throw new MeridianError(
+    'UNAVAILABLE',
+    `no region server answers by HTTP (${tried.join('; ')}); that port is 3000 above the one of gRPC, and must be open`,
+  )
+}

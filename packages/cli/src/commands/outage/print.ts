@@ -1,0 +1,69 @@
+import type { Outage } from '@meridian/protocol'
+import { counted, formatMs, formatTenant } from '@meridian/topology'
+import type { OutageReport, TenantOutcome } from './report.ts'
+import { printable } from '../../print/printable.ts'
+import { tableLines } from '../../print/table.ts'
+import type { Layout } from '../../print/table.ts'
+
+export const STALE = 'the global tier does not answer this server, so it may not know of an outage'
+
+const timeText = (wallMs: number): string => new Date(wallMs).toISOString().replace(/\.\d+/, '')
+const pauseText = (ms: number | null): string => (ms === null ? 'unknown' : formatMs(ms))
+
+export const outageLines = (outages: readonly Outage[], layout: Layout): string[] =>
+  outages.length === 0
+    ? ['no outage is known']
+    : tableLines(
+        ['keyspace', 'region', 'term', 'since', 'state'].map((title) => ({ title, wrap: title === 'state' })),
+        outages.map(({ keyspace, region, term, sinceWallMs, ongoing, rangesStopped }) => [
+          printable(keyspace),
+          printable(region),
+          String(term),
+          timeText(sinceWallMs),
+          ongoing ? `lasts; ${counted(rangesStopped, 'range')} not taken over` : 'over',
+        ]),
+        layout,
+      )
+
+/** @internal */
+export const OUTCOME_TITLES = ['tenant', 'state', 'pause', 'lost', 'why'] as const
+
+const STATES: Readonly<Record<string, (owner: string) => string>> = {
+  stopped: () => 'cannot write',
+  'taken-over': () => 'taken over',
+  resumed: (owner) => `waited for ${owner}`,
+}
+
+/** A row for the home and each tenant, as plain text. @internal */
+export function outcomeRows({ home, tenants }: OutageReport): string[][] {
+  const row = (name: string, each: TenantOutcome): string[] => [
+    name,
+    STATES[each.state]?.(printable(each.owner)) ?? printable(each.state),
+    `${pauseText(each.pauseMs)}${each.state === 'stopped' ? ' so far' : ''}`,
+    String(each.lostTransactions ?? 'unknown'),
+    printable([each.why, each.brokenRule].filter((text) => text !== '').join('; ')),
+  ]
+  const nameOf = ({ tenant, wholeRange, rangeId }: TenantOutcome): string =>
+    wholeRange ? `(all of range ${rangeId}, from ${formatTenant(tenant) || 'its start'})` : formatTenant(tenant)
+  return [...(home ? [row('(global tables)', home)] : []), ...tenants.map((each) => row(nameOf(each), each))]
+}
+
+/** What is true of all tenants. @internal */
+export function outageSummary(report: OutageReport): string[] {
+  const { keyspace, cause, ongoing, rangesTaken, rangesStayed, lostTransactions, lostUnknown } = report
+  return [
+    `${keyspace}: ${cause}, ${ongoing ? 'since' : 'at'} ${timeText(report.sinceWallMs)}${ongoing ? '' : '. It is back'}`,
+    `${counted(rangesTaken, 'range')} taken over, ${rangesStayed} not. Longest pause: ${pauseText(report.longestPauseMs)}`,
+    `Lost transactions: ${lostTransactions ?? `unknown. ${lostUnknown}`}`,
+    ...report.gaps.map((gap) => `Tenants may be missing: ${gap}`),
+  ].map((line) => printable(line))
+}
+
+/** @internal */
+export function outageReportLines(report: OutageReport, layout: Layout): string[] {
+  const rows = outcomeRows(report)
+  const columns = OUTCOME_TITLES.map((title) =>
+    title === 'pause' || title === 'lost' ? { title, align: 'right' as const } : { title, wrap: title !== 'state' },
+  )
+  return [...outageSummary(report), ...(rows.length === 0 ? [] : ['', ...tableLines(columns, rows, layout)])]
+}

@@ -1,0 +1,120 @@
+import { join } from 'node:path'
+import { aborted } from '@meridian/loop'
+import { EXIT_CODES } from '@meridian/protocol'
+import { MeridianError } from '@meridian/topology'
+import type { Command } from 'commander'
+import { regionBinaries } from './binaries.ts'
+import { progressLine } from './progress-line.ts'
+import { regionData, REGIONS } from '../../paths.ts'
+import { contextOf } from '../../program/program.ts'
+import { addRegionCheck } from './check.ts'
+import { addRegionJoin, addRegionReplace } from './join.ts'
+
+/** Adds commands below `meridian region`, which the client commands have added. */
+export function addRegionCommands(program: Command, main: string): void {
+  const region = program.commands.find((command) => command.name() === 'region')
+  if (region === undefined) throw new Error('assertion: there is no command region to add to')
+  region
+    .command('render')
+    .summary('Write the configuration of each region from topology.yaml.')
+    .description('Writes one folder per region from the topology file: etcd environments, nats.conf, meridian.yaml.')
+    .option('--topology <file>', 'the topology file', join(REGIONS, 'topology.yaml'))
+    .option('--out <dir>', 'where the folders are written', REGIONS)
+    .option('--format <name>', 'also write what starts the processes: systemd, compose or kustomize; needs --out')
+    .option('--check', 'change nothing; exit with 6 when a file is out of date')
+    .addHelpText(
+      'after',
+      '\nExamples:\n  meridian region render --check\n  meridian region render --format systemd --out deployment',
+    )
+    .action(async (options: { topology: string; out: string; format?: string; check?: boolean }, command: Command) => {
+      const {
+        checkRendered,
+        loadDeployedTopology,
+        refusePortMoves,
+        render,
+        renderDeployment,
+        warnings,
+        writeRendered,
+      } = await import('@meridian/deploy')
+      const { format } = options
+      // In the usual folder, the next `region render` would remove these files.
+      if (format !== undefined && command.getOptionValueSource('out') !== 'cli') {
+        throw new MeridianError('INVALID_ARGUMENT', '--format needs --out DIR, a folder of its own')
+      }
+      const topology = await loadDeployedTopology(options.topology, options.out)
+      if (topology.tls === undefined)
+        process.stderr.write(
+          'plain text: whoever reaches a port can read and change everything (docs/operating/certificates.md)\n',
+        )
+      const { timerWarnings } = await import('./timer-warnings.ts')
+      for (const warning of [...warnings(topology), ...(await timerWarnings(topology, options.topology))])
+        process.stderr.write(`warning: ${warning}\n`)
+      const rendered = format === undefined ? render(topology) : renderDeployment(topology, format)
+      const context = contextOf(command)
+      const { terminal } = context
+      if (options.check !== true) {
+        await refusePortMoves(options.out, topology, rendered)
+        const changed = await writeRendered(options.out, rendered)
+        terminal.show(
+          () => ({ folder: options.out, files: rendered.size, ...changed }),
+          () => [`${rendered.size} files written to ${options.out}`],
+        )
+        return
+      }
+      const difference = await checkRendered(options.out, rendered)
+      const lines = Object.entries(difference).flatMap(([what, files]: [string, string[]]) =>
+        files.map((file) => `${what}: ${file}`),
+      )
+      terminal.show(
+        () => ({ folder: options.out, files: rendered.size, ...difference }),
+        () => (lines.length === 0 ? [`all ${rendered.size} files are up to date`] : lines),
+      )
+      if (lines.length === 0) return
+      terminal.note('some files are out of date; run the same command without --check')
+      // A difference is the result of the check, not an error of the command.
+      context.exitWith(EXIT_CODES.findings)
+    })
+  addRegionCheck(region, main)
+  addRegionJoin(region)
+  addRegionReplace(region)
+  region
+    .command('up')
+    .summary('Run all processes of one region on this machine.')
+    .description(
+      "Runs a region's etcd members, NATS, servers and nodes on this machine until you stop it. With --host, runs what " +
+        'the topology file says for that host of the region.',
+    )
+    .argument('<id>', 'the region')
+    .option('--host <name>', 'which of its hosts this machine is, if the region has several')
+    .option('--regions <dir>', 'folder that has the region folders', REGIONS)
+    .addHelpText(
+      'after',
+      '\nData goes to --data; the default is .meridian/regions/<id> in the checkout, or <id>/<host> there.\n\nExample:\n  meridian region up us-east --data /srv/meridian/us-east',
+    )
+    .action(async (id: string, _: unknown, command: Command) => {
+      const options = command.optsWithGlobals<{ regions: string; host?: string; data?: string }>()
+      const { host } = options
+      const { signal } = contextOf(command)
+      const { regionUp } = await import('@meridian/deploy')
+      const started = performance.now()
+      const say = (text: string) =>
+        process.stdout.write(`${((performance.now() - started) / 1000).toFixed(1).padStart(6)} s  ${text}\n`)
+      const running = await regionUp({
+        regionsDir: options.regions,
+        region: id,
+        host,
+        dataDir: options.data ?? regionData(id, host),
+        binaries: regionBinaries(main),
+        signal,
+        onProgress: (progress) => {
+          const line = progressLine(progress)
+          if (line !== undefined) say(line)
+        },
+      })
+      say(`${host === undefined ? '' : `host ${host} of `}region ${id} is up; Ctrl-C stops it`)
+      await aborted(signal)
+      say('stopping')
+      await running.stop()
+      say('stopped')
+    })
+}

@@ -1,0 +1,24 @@
+import { expect, it } from 'vitest'
+import { plain } from '../../print/paint.ts'
+import { summaryLine } from './print-summary.ts'
+
+const status = { global: { error: '' }, regional: { error: '' }, failingDuties: [], unreadable: [] }
+const told = (more) => ({
+  regions: [{ region: 'eu', answer: { ok: true, status, health: { impaired: [] }, membersDown: [], ...more } }],
+})
+
+it.each([
+  [{}, 'All is well in 1 region. For past losses, see: meridian quarantine list'],
+  [told({ ok: false }), 'Needs attention: no answer from eu. Writes may have stopped there: meridian outage list'],
+  [told({ health: { impaired: ['a copy has stopped'] } }), 'Needs attention: problems in eu.'],
+  [told({ status: { ...status, global: undefined } }), 'Needs attention: problems in eu.'],
+  [told({ status: { ...status, takeoverPause: {} } }), 'Needs attention: takeovers are paused.'],
+  [told({ membersDown: ['eu-2'] }), 'Needs attention: etcd is down at eu-2.'],
+  [told({ membersDown: undefined }), 'Not known: a server has answered only in part.'],
+  [{ halts: ['shop'] }, 'Needs attention: a rollout has halted.'],
+  [told({ health: undefined }), 'Not known: a server has answered only in part.'],
+  [{ halts: undefined }, 'Not known: a server has answered only in part.'],
+])('the first line of status, case %#', (more, expected) => {
+  const world = { ...told({}), operations: [], backups: [], halts: [], ...more }
+  expect(summaryLine(world, 0, { width: 80, paint: plain })).toBe(expected)
+})

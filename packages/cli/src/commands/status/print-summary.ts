@@ -1,0 +1,39 @@
+import { counted } from '@meridian/topology'
+import { printable } from '../../print/printable.ts'
+import { overdueLines } from '../backup/print-places.ts'
+import type { WorldStatus } from './print.ts'
+import type { Layout } from '../../print/table.ts'
+
+/** One line that says whether all is well. A part that gave no answer is never well. */
+export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout): string {
+  const { regions, operations, backups, halts, tables = [], strangers = [] } = world
+  const answers = regions.flatMap(({ region, answer }) => (answer.ok ? [{ region, ...answer }] : []))
+  const impaired = answers.filter(
+    ({ status, health }) =>
+      [health?.impaired ?? [], status.failingDuties, status.unreadable].some(({ length }) => length > 0) ||
+      [status.global, status.regional].some((tier) => tier?.error !== ''),
+  )
+  const named = (what: string, some: readonly { readonly region: string }[]): string | false =>
+    some.length > 0 && `${what} ${some.map(({ region }) => region).join(', ')}`
+  const silent = regions.filter(({ answer }) => !answer.ok)
+  const down = new Set(answers.flatMap(({ membersDown = [] }) => membersDown))
+  const problems = [
+    named('no answer from', silent),
+    named('problems in', impaired),
+    down.size > 0 && `etcd is down at ${[...down].join(', ')}`,
+    answers.some(({ status }) => status.takeoverPause !== undefined) && 'takeovers are paused',
+    (halts ?? []).length > 0 && 'a rollout has halted',
+    tables.length > 0 && 'databases need attention',
+    strangers.length > 0 && 'agents do not know all databases',
+    overdueLines(backups ?? [], wallMs, layout).length > 0 && 'a backup is overdue',
+  ].filter((text) => text !== false)
+  const hint = silent.length === 0 ? '' : ' Writes may have stopped there: meridian outage list'
+  if (problems.length > 0) return layout.paint('bad', printable(`Needs attention: ${problems.join('; ')}.${hint}`))
+  const isPartial = answers.some(({ health, membersDown }) => !health || !membersDown)
+  if (answers.length === 0 || isPartial || !operations || !backups || !halts)
+    return layout.paint('bad', 'Not known: a server has answered only in part.')
+  return layout.paint(
+    'good',
+    `All is well in ${counted(regions.length, 'region')}. For past losses, see: meridian quarantine list`,
+  )
+}
