@@ -1,8 +1,8 @@
 import { isMeridianError, poolCan, poolObjection } from '@meridian/topology'
 import type { GlobalTables } from '@meridian/protocol'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
-import type { ServerParts } from '../server-parts.ts'
 import { agentIn } from '../tenants/ask-owners.ts'
+import type { AskParts } from '../tenants/ask-owners.ts'
 
 const ASK_MS = 3000
 const NONE = { tables: { global: [], nullable: [] }, unlisted: [], breaches: [] }
@@ -15,14 +15,14 @@ export interface DatabaseTables {
 }
 
 /** The regions that are known to have a database in the pool of this range. */
-export const databasesOf = ({ globalView, nodesOf }: ServerParts, range: RangeDescriptor): RegionId[] =>
+export const databasesOf = ({ globalView, nodesOf }: AskParts, range: RangeDescriptor): RegionId[] =>
   [...globalView.regions.keys()]
     .filter((region) => range.pool !== undefined && poolObjection(nodesOf(region), range) === undefined)
     .toSorted()
 
 /** Other data planes and older agents have neither global tables nor tables of no kind. @throws Error if it does not answer */
 export async function tablesIn(
-  server: ServerParts,
+  server: AskParts,
   region: RegionId,
   range: RangeDescriptor,
   signal: AbortSignal,
@@ -42,7 +42,7 @@ export async function tablesIn(
 
 /** From the first database that answers: all have the same tables. Undefined: none does. */
 export function globalTablesOf(
-  server: ServerParts,
+  server: AskParts,
   range: RangeDescriptor,
   signal: AbortSignal,
 ): Promise<GlobalTables | undefined> {

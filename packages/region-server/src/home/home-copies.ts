@@ -1,6 +1,6 @@
 import { formatPlace, homeTenant, mayHold, MeridianError, spanOfTenant } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
-import type { ServerParts } from '../server-parts.ts'
+import type { AskParts } from '../tenants/ask-owners.ts'
 import { tenantKeyspace } from '../tenants/keyspace.ts'
 import { regionsOf, sameList } from '../tenants/placement.ts'
 import type { Placement } from '../tenants/placement.ts'
@@ -17,7 +17,7 @@ export interface Outcome {
 }
 
 /** The databases that the rule of the keyspace lets have tenants. */
-export const allowedDatabases = (server: ServerParts, first: RangeDescriptor): RegionId[] =>
+export const allowedDatabases = (server: AskParts, first: RangeDescriptor): RegionId[] =>
   databasesOf(server, first).filter((region) => first.keyspaceResidency?.includes(region) ?? true)
 
 /** The regions that own or follow tenants, and have no copy of the global rows. @param ranges all of one keyspace */
@@ -30,7 +30,7 @@ export const copyRemedy = ({ keyspace, owner }: RangeDescriptor): string =>
   `Give every database a copy: meridian home move ${keyspace} --to ${owner}`
 
 /** Why the outcome would part tenants from the global rows, if there are any. What is wrong already prevents nothing. */
-function objectionTo(server: ServerParts, first: RangeDescriptor, outcome: Outcome): MeridianError | undefined {
+function objectionTo(server: AskParts, first: RangeDescriptor, outcome: Outcome): MeridianError | undefined {
   const { home = first, changes, staying } = outcome
   const { keyspace } = first
   const lacks = (region: RegionId): boolean => !regionsOf(home).includes(region)
@@ -72,7 +72,7 @@ function objectionTo(server: ServerParts, first: RangeDescriptor, outcome: Outco
  * @throws MeridianError INVALID_ARGUMENT, RESIDENCY_VIOLATION; UNAVAILABLE if no database tells whether there are global rows
  */
 export async function checkHomeCopies(
-  server: ServerParts,
+  server: AskParts,
   first: RangeDescriptor,
   outcome: Outcome,
   signal: AbortSignal,

@@ -8,6 +8,7 @@ import { counted, EMPTY_KEY, formatTenant, homeTenant, keyOfTenant, messageOf } 
 import type { Key, KeyType, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { ServerParts } from '../server-parts.ts'
 import { agentIn } from '../tenants/ask-owners.ts'
+import type { AskParts } from '../tenants/ask-owners.ts'
 import type { Goal } from '../tenants/goals.ts'
 import type { TenantKeyspace } from '../tenants/keyspace.ts'
 import { globalTablesOf, hasGlobalRows } from './database-tables.ts'
@@ -19,13 +20,14 @@ const NAMED_MAX = 10
 /** Counts of a shorter time miss daily work, so a warning says how old they are. */
 const TELLING_MS = 24 * 3_600_000
 
+export type CountParts = AskParts & Pick<ServerParts, 'clock' | 'ownership' | 'wallMs'>
 type Breakage = Pick<PlaceTenantsResponse, 'warnings' | 'mixedWrites' | 'countedSinceWallMs'>
 
 const timeText = (wallMs: number): string => `${new Date(wallMs).toISOString().slice(0, 19)}Z`
 
 /** All pages of one owner's counts. */
 async function countsOf(
-  server: ServerParts,
+  server: CountParts,
   owner: RegionId,
   first: RangeDescriptor,
   request: Pick<CountMixedWritesRequest, 'tenants' | 'tenantChanges'>,
@@ -48,7 +50,7 @@ async function countsOf(
 
 /** What the home has counted. @param tenants empty: all @throws Error if that is not known */
 export async function mixedWritesOf(
-  server: ServerParts,
+  server: CountParts,
   first: RangeDescriptor,
   tenants: string[],
   signal: AbortSignal,
@@ -65,7 +67,7 @@ export function countText({ tenant, table, transactions, sinceWallMs }: MixedWri
     : `tenant ${formatTenant(tenant)} had ${some} that also wrote ${table}; away from the home they are refused`
 }
 
-export const youngCounts = ({ wallMs }: ServerParts, sinceWallMs: number): string[] =>
+export const youngCounts = ({ wallMs }: CountParts, sinceWallMs: number): string[] =>
   wallMs() - sinceWallMs < TELLING_MS
     ? [
         `the home counts transactions that write a tenant and global rows only since ${timeText(sinceWallMs)}: earlier ones are unknown`,
@@ -74,7 +76,7 @@ export const youngCounts = ({ wallMs }: ServerParts, sinceWallMs: number): strin
 
 /** The transactions that would be refused after the goals. @param goals in key order */
 export async function breakageOf(
-  server: ServerParts,
+  server: CountParts,
   of: TenantKeyspace,
   goals: readonly Goal[],
   signal: AbortSignal,
@@ -110,7 +112,7 @@ function changeText(
 
 /** Those that change the tenant of a row, where the goals part the two tenants. */
 async function changeBreakage(
-  server: ServerParts,
+  server: CountParts,
   { keyspace, type }: TenantKeyspace,
   goals: readonly Goal[],
   signal: AbortSignal,
@@ -145,7 +147,7 @@ async function changeBreakage(
 
 /** Those that write a tenant and global rows, where the goals part that tenant and the home. */
 async function homeBreakage(
-  server: ServerParts,
+  server: CountParts,
   { keyspace, type }: TenantKeyspace,
   goals: readonly Goal[],
   signal: AbortSignal,

@@ -10,12 +10,14 @@ import type { TenantKeyspace } from './keyspace.ts'
 /** Below the usual limit of a call, so that a silent owner costs only its own answer, ms. */
 const WAIT_MS = { sizes: 6500, names: 1500 }
 
+export type AskParts = Pick<ServerParts, 'globalView' | 'nodesOf' | 'pool'>
+
 export interface FoundTenant extends MeasuredTenant {
   readonly key: Key
 }
 
 /** @throws Error if there is none */
-export function agentIn({ nodesOf, pool }: ServerParts, region: RegionId, of: InPool | undefined) {
+export function agentIn({ nodesOf, pool }: AskParts, region: RegionId, of: InPool | undefined) {
   const node = nodesIn(nodesOf(region) ?? [], of).find(
     ({ status, duty }) => status !== 'down' && duty !== 'decommissioned',
   )
@@ -25,7 +27,7 @@ export function agentIn({ nodesOf, pool }: ServerParts, region: RegionId, of: In
 
 /** Asks the database of each owner for its tenants in these ranges. Of a silent one, the map tells some, without a size. */
 export async function askOwners(
-  server: ServerParts,
+  server: AskParts,
   { keyspace, type }: TenantKeyspace,
   ranges: readonly RangeDescriptor[],
   { limit = 1, largest = false, namesOnly = false }: Partial<Omit<MeasureTenantsRequest, 'keyspace' | 'spans'>>,

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto'
 import { asApplied, checkPermission, isRunning, toWireJob } from '@meridian/global'
 import type { JobRecord, JobStep } from '@meridian/global'
-import type { PlaceTenantsRequest, PlaceTenantsResponse, TenantPlacement } from '@meridian/protocol'
+import type { PlaceTenantsRequest, PlaceTenantsResponse, TenantOrder, TenantPlacement } from '@meridian/protocol'
 import type { Call } from '@meridian/rpc'
 import {
   counted,
@@ -18,9 +18,11 @@ import type { Key, KeyspaceName, OperationId, RangeDescriptor } from '@meridian/
 import { checkHomeCopies } from '../home/home-copies.ts'
 import type { Outcome } from '../home/home-copies.ts'
 import { breakageOf } from '../home/mixed-writes.ts'
+import type { CountParts } from '../home/mixed-writes.ts'
 import { askedBy } from '../jobs/job-request.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { askOwners } from './ask-owners.ts'
+import type { AskParts } from './ask-owners.ts'
 import { encodeGoals, readGoals } from './goals.ts'
 import type { Goal } from './goals.ts'
 import { tenantKeyspace } from './keyspace.ts'
@@ -30,6 +32,7 @@ import { sameList, samePlacement } from './placement.ts'
 import type { Placement } from './placement.ts'
 import { isWithin, withRuns } from './next-step.ts'
 import { inRunningJob, obstaclesTo, permissionsFor, planGoals } from './plan.ts'
+import type { GoalParts } from './plan.ts'
 
 const LISTED_MAX = 1000
 const NAMED_MAX = 3
@@ -40,94 +43,124 @@ interface PlaceOptions extends Pick<JobStep, 'guards' | 'operations'> {
   readonly isHome?: boolean
 }
 
-/** Checks all orders, and begins their job. `guards` and `operations` join its first commit. */
+type CheckParts = GoalParts & AskParts & Pick<ServerParts, 'bounds' | 'globalStore'>
+type PreviewParts = GoalParts & CountParts & Pick<ServerParts, 'copies'>
+type BeginParts = Pick<ServerParts, 'globalStore' | 'globalView' | 'jobs'>
+
+/** Orders that have passed all checks. */
+interface Checked extends TenantKeyspace {
+  readonly goals: readonly Goal[]
+  /** The goals that are not met yet. */
+  readonly changing: readonly Goal[]
+  /** The goals, as the job stores them. */
+  readonly input: ReturnType<typeof encodeGoals>
+  /** The running jobs that are known to have none of these tenants. */
+  readonly otherJobs: Set<OperationId>
+}
+
+/** Checks all orders, tells what they change, and begins their job. `guards` and `operations` join its first commit. */
 export async function placeTenants(
-  server: ServerParts,
+  server: CheckParts & PreviewParts & BeginParts,
   request: PlaceTenantsRequest,
-  { caller, signal }: Call,
-  { isHome = false, guards = [], operations = [] }: PlaceOptions = {},
+  call: Call,
+  { isHome = false, ...joined }: PlaceOptions = {},
 ): Promise<PlaceTenantsResponse> {
-  const { globalView, ownership } = server
   const { tenants, validateOnly } = request
   if (tenants.length === 0) throw invalidField('tenants', 'no tenant is named')
   if (tenants.length > TENANT_ORDERS_MAX)
     throw new MeridianError('REQUEST_TOO_LARGE', `${tenants.length} tenants; a job takes at most ${TENANT_ORDERS_MAX}`)
-  const asked = validateOnly ? undefined : askedBy(request, caller)
-  await ownership.catchUp(signal)
+  const asked = validateOnly ? undefined : askedBy(request, call.caller)
+  await server.ownership.catchUp(call.signal)
   const { keyspace, type } = tenantKeyspace(server, request.keyspace)
-  const digest = hash(
-    'sha256',
-    // The standbys of the home are chosen anew for a repeated request.
-    JSON.stringify([
-      keyspace,
-      tenants.map((each) => [each.tenant, each.owner, isHome || each.standbys, each.residency]),
-    ]),
-  ).slice(0, 16)
-  const known = asked && globalView.jobs.get(asked.operation)
+  // The standbys of the home are chosen anew for a repeated request.
+  const orders = tenants.map((each) => [each.tenant, each.owner, isHome || each.standbys, each.residency])
+  const digest = hash('sha256', JSON.stringify([keyspace, orders])).slice(0, 16)
+  const known = asked && server.globalView.jobs.get(asked.operation)
   if (known?.order['digest'] === digest)
     return { operation: toWireJob(known), changed: 0, changes: [], obstacles: [], warnings: [], mixedWrites: [] }
   if (known !== undefined)
     throw new MeridianError('OPERATION_REUSED', `operation id ${known.operation} was used before for another operation`)
 
-  server.bounds.checkCanCut(keyspace)
-  const checked = new Set(runningJobs(server, keyspace).map(({ operation }) => operation))
-  const goals = planGoals(server, { keyspace, type }, tenants, await busyTenants(server, checked, signal), isHome)
-  const changing = goals.filter(({ from, to }) => !samePlacement(from, to))
-  server.bounds.checkCanCut(
-    keyspace,
-    withRuns(changing).flatMap(({ run }) => [run.start, run.end]),
-  )
-  const rangeOf = (key: Key) => ownership.lookupLocal(keyspace, key)
-  for (const permission of permissionsFor(changing, rangeOf)) checkPermission(globalView.access, caller, permission)
-  await checkHomeCopies(
-    server,
-    rangeOf(EMPTY_KEY),
-    outcomeOf(globalView.ranges.list(keyspace), changing, rangeOf),
-    signal,
-  )
-  const value = encodeGoals(type, goals)
-  if (validateOnly) await server.copies.refresh?.([...new Set(changing.map(({ key }) => rangeOf(key)))], signal)
-  const obstacles = obstaclesTo(server, keyspace, changing)
-  const [empty, { warnings, ...mixed }] = await Promise.all([
-    isHome ? [] : withoutRows(server, { keyspace, type }, goals, signal),
-    breakageOf(server, { keyspace, type }, changing, signal),
-  ])
-  const answer = {
-    ...described(changing),
-    ...mixed,
-    operation: undefined,
-    obstacles: obstacles.map(({ text }) => text),
-  }
-  answer.warnings.push(...empty, ...warnings)
-  if (asked === undefined || goals.length === 0) return answer
+  const checked = await check(server, { keyspace, type }, tenants, isHome, call)
+  const { obstacles, ...answer } = await preview(server, checked, { isHome, validateOnly }, call.signal)
+  const { goals } = checked
+  if (asked === undefined || goals.length === 0)
+    return { ...answer, operation: undefined, obstacles: obstacles.map(({ text }) => text) }
 
   const blocking = obstacles.find(({ blocks }) => blocks)
   if (blocking !== undefined) throw new MeridianError('RANGE_BUSY', blocking.text)
   const purge = String(tenants.some(({ residency }) => residency.length > 0 && !sameList(residency, ['none'])))
-  const wanted = {
-    ...asked,
-    kind: PLACE_TENANTS,
-    order: { keyspace, digest, purge },
-    subject: isHome ? `place the home of ${keyspace} in ${goals[0]?.to.owner}` : subjectOf(keyspace, goals),
-  }
+  const subject = isHome ? `place the home of ${keyspace} in ${goals[0]?.to.owner}` : subjectOf(keyspace, goals)
+  const wanted = { ...asked, kind: PLACE_TENANTS, order: { keyspace, digest, purge }, subject }
+  return { ...answer, operation: toWireJob(await begin(server, checked, wanted, joined, call.signal)), obstacles: [] }
+}
+
+/** @throws MeridianError if an order is wrong, is not permitted, or parts tenants from the global rows */
+async function check(
+  server: CheckParts,
+  { keyspace, type }: TenantKeyspace,
+  orders: readonly TenantOrder[],
+  isHome: boolean,
+  { caller, signal }: Call,
+): Promise<Checked> {
+  const { bounds, globalView, ownership } = server
+  bounds.checkCanCut(keyspace)
+  const otherJobs = new Set(runningJobs(server, keyspace).map(({ operation }) => operation))
+  const goals = planGoals(server, { keyspace, type }, orders, await busyTenants(server, otherJobs, signal), isHome)
+  const changing = goals.filter(({ from, to }) => !samePlacement(from, to))
+  const cuts = withRuns(changing).flatMap(({ run }) => [run.start, run.end])
+  bounds.checkCanCut(keyspace, cuts)
+  const rangeOf = (key: Key) => ownership.lookupLocal(keyspace, key)
+  for (const permission of permissionsFor(changing, rangeOf)) checkPermission(globalView.access, caller, permission)
+  const outcome = outcomeOf(globalView.ranges.list(keyspace), changing, rangeOf)
+  await checkHomeCopies(server, rangeOf(EMPTY_KEY), outcome, signal)
+  return { keyspace, type, goals, changing, input: encodeGoals(type, goals), otherJobs }
+}
+
+/** What would change, what is against it now, and which transactions would be refused afterwards. */
+async function preview(
+  server: PreviewParts,
+  checked: Checked,
+  { isHome, validateOnly }: { readonly isHome: boolean; readonly validateOnly: boolean },
+  signal: AbortSignal,
+) {
+  const { keyspace, goals, changing } = checked
+  const rangeOf = ({ key }: Goal) => server.ownership.lookupLocal(keyspace, key)
+  if (validateOnly) await server.copies.refresh?.([...new Set(changing.map(rangeOf))], signal)
+  const obstacles = obstaclesTo(server, keyspace, changing)
+  const [empty, mixed] = await Promise.all([
+    isHome ? [] : withoutRows(server, checked, goals, signal),
+    breakageOf(server, checked, changing, signal),
+  ])
+  const changes = described(changing)
+  return { ...changes, ...mixed, obstacles, warnings: [...changes.warnings, ...empty, ...mixed.warnings] }
+}
+
+/** Commits the job. @throws MeridianError RANGE_BUSY if a job that has begun since the check has one of its tenants */
+async function begin(
+  server: BeginParts,
+  { keyspace, goals, input, otherJobs }: Checked,
+  wanted: Parameters<BeginParts['jobs']['begin']>[0],
+  { guards = [], operations = [] }: PlaceOptions,
+  signal: AbortSignal,
+): Promise<JobRecord> {
   const first = (): JobStep | JobRecord =>
-    runningJobs(server, keyspace).find(({ operation }) => !checked.has(operation)) ?? {
+    runningJobs(server, keyspace).find(({ operation }) => !otherJobs.has(operation)) ?? {
       phase: 'move',
-      guards: [asApplied(globalView, LAST_PLACEMENT_KEY), ...guards],
+      guards: [asApplied(server.globalView, LAST_PLACEMENT_KEY), ...guards],
       operations: [
         ...operations,
-        { kind: 'put', key: jobInputKey(asked.operation), value },
-        { kind: 'put', key: LAST_PLACEMENT_KEY, value: Buffer.from(JSON.stringify({ job: asked.operation })) },
+        { kind: 'put', key: jobInputKey(wanted.operation), value: input },
+        { kind: 'put', key: LAST_PLACEMENT_KEY, value: Buffer.from(JSON.stringify({ job: wanted.operation })) },
       ],
     }
   for (;;) {
     const job = await server.jobs.begin(wanted, first, signal)
-    if (job.operation === asked.operation) return { ...answer, operation: toWireJob(job), obstacles: [] }
-    // That job has begun since the plan was made.
+    if (job.operation === wanted.operation) return job
     const busy = await busyTenants(server, [job.operation], signal)
     const shared = goals.find(({ key }) => busy.has(key))
     if (shared !== undefined) throw inRunningJob(keyspace, shared.tenant, job.operation)
-    checked.add(job.operation)
+    otherJobs.add(job.operation)
   }
 }
 
@@ -147,13 +180,13 @@ function outcomeOf(
   }
 }
 
-export const runningJobs = ({ globalView }: ServerParts, keyspace: KeyspaceName): JobRecord[] =>
+export const runningJobs = ({ globalView }: Pick<ServerParts, 'globalView'>, keyspace: KeyspaceName): JobRecord[] =>
   [...globalView.jobs.values()].filter(
     (job) => isRunning(job) && job.kind === PLACE_TENANTS && job.order['keyspace'] === keyspace,
   )
 
 export async function busyTenants(
-  { globalStore }: ServerParts,
+  { globalStore }: Pick<ServerParts, 'globalStore'>,
   jobs: Iterable<OperationId>,
   signal: AbortSignal,
 ): Promise<Map<Key, OperationId>> {
@@ -164,7 +197,7 @@ export async function busyTenants(
 
 /** A tenant may be placed before its first row, but more often its name is misspelled. */
 async function withoutRows(
-  server: ServerParts,
+  server: PreviewParts,
   of: TenantKeyspace,
   goals: readonly Goal[],
   signal: AbortSignal,

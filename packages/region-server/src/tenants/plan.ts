@@ -26,12 +26,14 @@ import type { Wish } from './placement.ts'
 const NAMED_MAX = 5
 const OBSTACLES_MAX = 20
 
+export type GoalParts = Parameters<typeof planWorldOf>[0] & Pick<ServerParts, 'globalView' | 'nodesOf' | 'ownership'>
+
 function refuse(message: string): never {
   throw new MeridianError('INVALID_ARGUMENT', message)
 }
 
 /** Why a region can get no new copy now, as words that follow its name. */
-export function unfitness(server: ServerParts, of: InPool): (region: RegionId) => string | undefined {
+export function unfitness(server: GoalParts, of: InPool): (region: RegionId) => string | undefined {
   const { illness, drained } = planWorldOf(server)
   return (region) =>
     drained.has(region) ? 'is drained' : (illness(region) ?? poolObjection(server.nodesOf(region), of))
@@ -45,7 +47,7 @@ export function unfitness(server: ServerParts, of: InPool): (region: RegionId) =
  * @throws MeridianError with the code of the first wrong order, and the lines of several
  */
 export function planGoals(
-  server: ServerParts,
+  server: GoalParts,
   { keyspace, type }: TenantKeyspace,
   orders: readonly TenantOrder[],
   busy: ReadonlyMap<Key, OperationId>,
@@ -95,7 +97,7 @@ export function planGoals(
   throw new MeridianError(first.error.code, lines.join('\n'), { details: { field: `tenants[${first.at}]` } })
 }
 
-function wishOf(server: ServerParts, { owner, standbys, residency }: TenantOrder): Wish {
+function wishOf(server: GoalParts, { owner, standbys, residency }: TenantOrder): Wish {
   if (owner === '' && standbys.length + residency.length === 0) refuse('give an owner, standbys or a residency')
   const regions = (names: readonly string[]): RegionId[] | undefined => {
     if (names.length === 0) return undefined
@@ -111,7 +113,7 @@ function wishOf(server: ServerParts, { owner, standbys, residency }: TenantOrder
 export const inRunningJob = (keyspace: KeyspaceName, tenant: string, job: OperationId): MeridianError =>
   new MeridianError('RANGE_BUSY', `${keyspace}/${formatTenant(tenant)} is in a running job: meridian ops wait ${job}`)
 
-function checkGoal({ nodesOf }: ServerParts, range: RangeDescriptor, { tenant, to }: Goal, job?: OperationId): void {
+function checkGoal({ nodesOf }: GoalParts, range: RangeDescriptor, { tenant, to }: Goal, job?: OperationId): void {
   const path = `${range.keyspace}/${formatTenant(tenant)}`
   if (job !== undefined) throw inRunningJob(range.keyspace, tenant, job)
   if (range.status === 'vacant')
@@ -147,7 +149,7 @@ export function permissionsFor(goals: readonly Goal[], rangeOf: (key: Key) => Ke
 
 /** What is against the transfers now. A job waits for a busy range, so that is none. */
 export function obstaclesTo(
-  server: ServerParts,
+  server: GoalParts,
   keyspace: KeyspaceName,
   goals: readonly Goal[],
 ): { text: string; blocks: boolean }[] {
