@@ -131,6 +131,16 @@ export async function startRegions(
     const { getStatus } = protocol.StatusServiceDefinition.methods
     const services = [
       partly(protocol.OwnershipServiceDefinition, ownership),
+      partly(protocol.PreviewServiceDefinition, {
+        previewRanges: ({ change }, call) =>
+          ownership[change.$case === 'assign' ? 'assignRanges' : 'setReplication'](
+            { ...change.value, validateOnly: true },
+            call,
+          ),
+        // No controller runs here. `dry-runs.test.ts` has its refusals.
+        previewDrain: answer({}),
+        previewMove: answer({ to: NODES[1] }),
+      }),
       partly(protocol.OperationServiceDefinition, operation),
       partly(protocol.SettingsServiceDefinition, settings),
       partly(protocol.ResidencyServiceDefinition, residency),

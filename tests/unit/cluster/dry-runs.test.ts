@@ -5,8 +5,6 @@ import { expect, it } from 'vitest'
 import { NODE, startMemoryRegion } from '../../support/memory-region.ts'
 import { run } from '../../support/run-command.ts'
 
-// `everyday-commands.test.ts` has the dry runs with servers that do not answer them.
-
 it('the server refuses a dry run as it refuses the change, and changes nothing', async () => {
   await using region = await startMemoryRegion()
   const json = async (line: string) => JSON.parse((await run(region.server.address, `${line} --json`)).stdout)
@@ -27,6 +25,7 @@ it('the server refuses a dry run as it refuses the change, and changes nothing',
     const { code, message } = (await json(`${line} --dry-run`)).error
     expect((await json(line)).error, line).toMatchObject({ code, message })
   }
+  expect((await json(`shard move 1.0 --from ${NODE} --to nobody --dry-run`)).error.code).toBe('NODE_UNKNOWN')
   expect(await json(`node decommission ${NODE} --force --dry-run`)).toMatchObject({ shardsHeld: 1 })
   expect(await json('range assign k/a --to eu --dry-run')).toMatchObject({ already: true })
   const set = 'replication set k --replicas 3 --spread rack --leaders a --split-size 16MiB'

@@ -163,11 +163,8 @@ test('a dry run tells the result or the refusal, and only reads', async () => {
     ['replication set wide', refused('INVALID_ARGUMENT')],
     [`node drain ${A}`, { exit: 0, duty: 'serving', shardsLed: 2, shardsHeld: 2 }],
     ['node drain nobody', refused('NODE_UNKNOWN')],
-    [`node decommission ${B}`, refused('NOT_ENOUGH_NODES')],
     [`node decommission ${B} --force`, { exit: 0, shardsHeld: 1 }],
-    [`shard move 1.0 --from ${A}`, { exit: 0, targets: [B, C], handsOver: true }],
-    [`shard move 1.0 --from ${A} --to nobody`, refused('NODE_UNKNOWN')],
-    [`shard move 2.0 --from ${A}`, refused('NOT_ENOUGH_NODES')],
+    [`shard move 1.0 --from ${A}`, { exit: 0, targets: [B], handsOver: true }],
     [`backup restore ${folder.path}/${EAST} --yes`, { exit: 0, deletes: 3, ranges: 0 }],
     [`backup restore ${folder.path}/mars --without mars`, refused('REGION_UNKNOWN')],
   ] as const) {
@@ -176,7 +173,14 @@ test('a dry run tells the result or the refusal, and only reads', async () => {
     told.set(line, document)
   }
   expect((await run(regions.east, `${set} --dry-run`)).stdout).toMatch(/1 of 1 range would change\ndry run: /)
-  expect([...new Set(called)].toSorted()).toEqual(['getSnapshot', 'listRanges', 'lookupRange'])
+  expect([...new Set(called)].toSorted()).toEqual([
+    'getSnapshot',
+    'listRanges',
+    'lookupRange',
+    'previewDrain',
+    'previewMove',
+    'previewRanges',
+  ])
   expect(await readdir(folder.path, { recursive: true })).toEqual(files)
 
   const untimed = (ranges: unknown) => (ranges as object[]).map((range) => ({ ...range, operation: '', stamp: '' }))

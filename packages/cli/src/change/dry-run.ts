@@ -1,24 +1,13 @@
 import type { CallOptions, MeridianClient } from '@meridian/client'
 import { fromWireRange, PreviewServiceDefinition, toWireLoadPolicy } from '@meridian/protocol'
 import type { PreviewRangesRequest } from '@meridian/protocol'
-import { isMeridianError, keyBytes, MeridianError } from '@meridian/topology'
+import { keyBytes, MeridianError } from '@meridian/topology'
 import type { Key, OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { RouteMap } from '../ask/map-view.ts'
-import { changedRanges } from './older-dry-runs.ts'
 
 export const DRY_RUN_NOTE = 'dry run: nothing was changed'
 
 export type Change = Extract<OwnershipCommand, { kind: 'assign' | 'set-replication' }>
-
-/** @param older answers in place of a server that does not know the call */
-export async function previewed<T>(asked: Promise<T>, older: () => T): Promise<T> {
-  try {
-    return await asked
-  } catch (error) {
-    if (!isMeridianError(error, 'VERSION_MISMATCH')) throw error
-    return older()
-  }
-}
 
 /**
  * Those of `ranges` that would change, as they would be. Operation and stamp stay as they are.
@@ -26,17 +15,13 @@ export async function previewed<T>(asked: Promise<T>, older: () => T): Promise<T
  * @throws MeridianError with which the server would refuse
  */
 export async function foreseen(
-  { calls, router }: MeridianClient,
+  { calls }: MeridianClient,
   ranges: readonly RangeDescriptor[],
   change: Change,
   call: CallOptions,
 ): Promise<readonly RangeDescriptor[]> {
-  const asked = calls.of(PreviewServiceDefinition, call).previewRanges({ change: toWireChange(change) })
-  const changed = await previewed<readonly RangeDescriptor[]>(
-    asked.then((answer) => answer.ranges.map(fromWireRange)),
-    () => changedRanges(router, ranges, change),
-  )
-  return changed.map((range) => {
+  const changed = await calls.of(PreviewServiceDefinition, call).previewRanges({ change: toWireChange(change) })
+  return changed.ranges.map(fromWireRange).map((range) => {
     const { operation, stamp, standbys } = ranges.find(({ rangeId }) => rangeId === range.rangeId) ?? range
     // The standbys may be those of an earlier dry run, of which the server knows nothing.
     return { ...range, operation, stamp, ...(change.kind === 'set-replication' && { standbys }) }

@@ -3,10 +3,9 @@ import { PreviewServiceDefinition } from '@meridian/protocol'
 import { counted, MeridianError } from '@meridian/topology'
 import type { NodeDuty, NodeId } from '@meridian/topology'
 import { connect } from '../../connection/connection.ts'
-import { DRY_RUN_NOTE, previewed } from '../../change/dry-run.ts'
+import { DRY_RUN_NOTE } from '../../change/dry-run.ts'
 import { nodesIn } from './view.ts'
-import type { NodeView, RegionNodes } from './view.ts'
-import { checkDuty } from '../../change/older-dry-runs.ts'
+import type { NodeView } from './view.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { silentRegions, silentText } from '../../ask/silent-regions.ts'
 import { callOptions } from '../../change/range-results.ts'
@@ -20,14 +19,14 @@ type Wanted = Exclude<NodeDuty, 'serving'>
  */
 export async function dryRunDuty(context: CommandContext, id: NodeId, wanted: Wanted): Promise<void> {
   await using connection = await connect(context, { need: 'map' })
-  const { node, region } = find(context, connection.client, id)
+  const node = find(context, connection.client, id)
   if ((await silentRegions(context, connection.client)).includes(node.region))
     throw new MeridianError('UNAVAILABLE', silentText(node.region))
   const { duty, shardsLed, shardsHeld } = node
   const already = duty === wanted || (duty === 'decommissioned' && wanted === 'leaving')
   if (!already) {
     const server = connection.client.calls.of(PreviewServiceDefinition, callOptions(context), node.region)
-    await previewed<unknown>(server.previewDrain({ nodeId: id, duty: wanted }), () => checkDuty(region, node, wanted))
+    await server.previewDrain({ nodeId: id, duty: wanted })
   }
   const [leaders, replicas] = [counted(shardsLed, 'leader'), counted(shardsHeld, 'replica')]
   const effect = {
@@ -41,17 +40,13 @@ export async function dryRunDuty(context: CommandContext, id: NodeId, wanted: Wa
   )
 }
 
-function find(
-  { options }: CommandContext,
-  { router }: MeridianClient,
-  id: NodeId,
-): { node: NodeView; region: RegionNodes } {
+function find({ options }: CommandContext, { router }: MeridianClient, id: NodeId): NodeView {
   const silent: string[] = []
   for (const name of options.region === undefined ? router.map.global.regions.keys() : [options.region]) {
-    const region = nodesIn(router, name)
-    const node = region?.nodes.find(({ nodeId }) => nodeId === id)
-    if (region === undefined) silent.push(name)
-    else if (node !== undefined) return { node, region }
+    const nodes = nodesIn(router, name)
+    const node = nodes?.find(({ nodeId }) => nodeId === id)
+    if (nodes === undefined) silent.push(name)
+    else if (node !== undefined) return node
   }
   if (silent.length === 0) throw new MeridianError('NODE_UNKNOWN', `There is no node ${id}.`)
   throw new MeridianError('UNAVAILABLE', `node ${id} is not known: the map of ${silent.join(', ')} has not arrived`)

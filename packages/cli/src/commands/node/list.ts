@@ -24,7 +24,7 @@ export function addNodeList(group: Command): void {
       const found = regions.map((region) => nodesIn(router, region))
       const old = await silentRegions(context, connection.client)
       const nodes = found
-        .flatMap((each) => each?.nodes ?? [])
+        .flatMap((each) => each ?? [])
         .map((node) => (old.includes(node.region) ? { ...node, status: 'unknown' as const } : node))
       const missing = regions.filter((_region, at) => found[at] === undefined)
       const silent = regions.filter((region) => missing.includes(region) || old.includes(region))

@@ -218,6 +218,6 @@ async function createKeyspace(context: CommandContext, adoption: Adoption, timeo
 /** An agent leaves its name in its database. */
 async function agentOf({ client: { router } }: Connection, address: DatabaseAddress): Promise<NodeRecord | undefined> {
   const name = await withDatabase(address, (db) => value<string>(db, 'select node from meridian.agent'))
-  const nodes = [...router.map.global.regions.keys()].flatMap((region) => nodesIn(router, region)?.nodes ?? [])
+  const nodes = [...router.map.global.regions.keys()].flatMap((region) => nodesIn(router, region) ?? [])
   return nodes.find(({ nodeId, status }) => nodeId === name && status === 'up')
 }

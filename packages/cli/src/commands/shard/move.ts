@@ -9,7 +9,7 @@ import type { OperationId, ShardId } from '@meridian/topology'
 import { changedOrPresent } from '../../change/already-true.ts'
 import { withExamples } from '../../program/command-help.ts'
 import { connect } from '../../connection/connection.ts'
-import { DRY_RUN_NOTE, previewed } from '../../change/dry-run.ts'
+import { DRY_RUN_NOTE } from '../../change/dry-run.ts'
 import { persistently } from '../../change/following.ts'
 import { knownShard } from '../../ask/map-view.ts'
 import type { ShardView } from '../../ask/map-view.ts'
@@ -17,7 +17,6 @@ import { isMoved } from './move-check.ts'
 import type { MoveOrder } from './move-check.ts'
 import { mutate, operationOption } from '../../change/mutation.ts'
 import type { MutationOptions } from '../../change/mutation.ts'
-import { moveTargets } from '../../change/older-dry-runs.ts'
 import { moveJson, moveLines } from './print-moves.ts'
 import { contextOf } from '../../program/program.ts'
 import type { CommandContext } from '../../program/program.ts'
@@ -68,16 +67,11 @@ async function dryRun(
   if (isMoved(map, shard, options)) return showMoved(context, shard, options)
   const { shardId } = shard
   const { from, to = '' } = options
-  const asked = calls
+  const { to: target } = await calls
     .of(PreviewServiceDefinition, callOptions(context), shard.region)
     .previewMove({ shardId, from, to })
-  const targets = await previewed<readonly string[]>(
-    asked.then((answer) => [answer.to]),
-    () => moveTargets(map, shard, options),
-  )
-  const target = targets.length === 1 ? targets.join() : `one of ${targets.length} nodes, which the controller chooses`
   context.terminal.show(
-    () => ({ dryRun: true, shardId, from, targets, handsOver: shard.leader === from }),
+    () => ({ dryRun: true, shardId, from, targets: [target], handsOver: shard.leader === from }),
     () => [
       `the replica of shard ${shardId} would move from ${from} to ${target}`,
       ...(shard.leader === from ? [`${from} leads the shard, and would hand it over first`] : []),
