@@ -17,3 +17,11 @@ export function distributionOf(samples: readonly number[]): Distribution {
   }
   return { count: sorted.length, p50: at(0.5), p99: at(0.99), max: at(1) }
 }
+
+/** The lower median of the values that were measured. */
+export function middleOf(values: readonly (number | null)[]): number | null {
+  const sorted = values.filter((value) => value !== null).toSorted((a, b) => a - b)
+  return sorted[Math.floor((sorted.length - 1) / 2)] ?? null
+}
+
+export const less = (a: number | null, b: number | null): number | null => (a === null || b === null ? null : a - b)

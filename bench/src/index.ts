@@ -35,7 +35,7 @@ export type { TlsCostLine, TlsCostOptions, TlsCostResult } from './outage/tls-co
 export { runSplit } from './outage/split.ts'
 export { runTransfer } from './outage/transfer.ts'
 export type { TransferLine, TransferOptions, TransferResult } from './outage/transfer.ts'
-export { parseResults } from './report/parse-results.ts'
+export { parseResults } from './report/report-input.ts'
 export { resultsBlock } from './documents/results-blocks.ts'
 export { withBlocks } from './documents/marked-blocks.ts'
 export { upkeepFigures } from './documents/upkeep-figures.ts'

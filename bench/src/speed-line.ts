@@ -1,3 +1,5 @@
+import { readLines } from './results-file.ts'
+
 /** One figure of Meridian beside one goal, and beside a peer of the same run if there is one. Less is better. */
 export interface SpeedLine {
   readonly bench: 'speed'
@@ -52,13 +54,10 @@ export function speedLine(what: string, unit: string, ours: number, goal?: Speed
     : judged(`at most ${goal.within} times as much`, peer[1] * goal.within)
 }
 
-/** A results file: the line about the run, and the lines of one kind. */
-export function linesOf<Line extends { readonly bench: string }>(jsonl: string, bench: Line['bench']) {
-  const [run, ...lines] = jsonl
-    .trimEnd()
-    .split('\n')
-    .map((line) => JSON.parse(line)) as [SpeedRun, ...Line[]]
-  return { run, lines: lines.filter((line) => line.bench === bench) }
+/** A results file: the line about the run, and the lines of these kinds. */
+export function linesOf<Line extends { readonly bench: string }>(jsonl: string, ...kinds: Line['bench'][]) {
+  const [run, ...lines] = readLines(jsonl, (json) => json) as [SpeedRun, ...Line[]]
+  return { run, lines: lines.filter((line) => kinds.includes(line.bench)) }
 }
 
 /** For people: `1,230`, `0.5`. */

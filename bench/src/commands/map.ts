@@ -1,9 +1,7 @@
 import { wholeNumber } from '@meridian/cli'
 import { makeFolder } from '@meridian/deploy'
-import { speedFigures } from '../documents/speed-figures.ts'
 import { runMap } from '../map/run-map.ts'
-import { resultsText, writeResults } from './results.ts'
-import { RESULTS_DIR } from './world-options.ts'
+import { publish, RESULTS_DIR, resultsText } from './results.ts'
 
 export interface MapBenchCommandOptions {
   readonly json?: boolean
@@ -18,8 +16,5 @@ export async function benchMap({ json, shards, rounds, out = RESULTS_DIR }: MapB
   const options = { shards: count, rounds: wholeNumber('--rounds', rounds, 1, 100) }
   await makeFolder(out)
   const lines = await runMap({ ...options, progress: (text) => process.stderr.write(`${text}\n`) })
-  const text = resultsText(options, lines)
-  await writeResults(out, new Map([['map.jsonl', text]]))
-  process.stdout.write(json === true ? text : `${speedFigures('map', text)}\n`)
-  return 0
+  return publish({ json, out }, 'map', resultsText(options, lines))
 }

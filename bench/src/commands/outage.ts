@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto'
-import { loadavg } from 'node:os'
 import { join, relative } from 'node:path'
 import { STATE, wholeNumber } from '@meridian/cli'
 import { makeFolder } from '@meridian/deploy'
@@ -7,7 +6,6 @@ import { worldLines } from '@meridian/lab'
 import { systemClock } from '@meridian/loop'
 import { worldDefaults } from '@meridian/server'
 import { waitMsOf } from '@meridian/topology'
-import { speedFigures } from '../documents/speed-figures.ts'
 import { runDefinitionCost } from '../outage/definition-cost.ts'
 import { runFailover } from '../outage/failover.ts'
 import { runIdle } from '../outage/idle.ts'
@@ -19,8 +17,7 @@ import { runTlsCost } from '../outage/tls-cost.ts'
 import { runTransfer } from '../outage/transfer.ts'
 import { repairGoals } from '../repair/repair-goals.ts'
 import { runRepair } from '../repair/run-repair.ts'
-import { resultsText, writeResults } from './results.ts'
-import { RESULTS_DIR } from './world-options.ts'
+import { publish, RESULTS_DIR, resultsText } from './results.ts'
 
 export interface OutageBenchOptions {
   readonly json?: boolean
@@ -89,7 +86,7 @@ export async function benchFailover(options: OutageBenchOptions, signal: AbortSi
     nodeWaitMs: waitMsOf(nodeLeaseMs),
     leaseReads,
   })
-  return publish(options, `failover-${nodeLeaseMs}${leaseReads ? '-lease-reads' : ''}`, [...lines, result], result)
+  return publishSummed(options, `failover-${nodeLeaseMs}${leaseReads ? '-lease-reads' : ''}`, [...lines, result])
 }
 
 /** `meridian bench transfer`. @returns the exit code */
@@ -99,7 +96,7 @@ export async function benchTransfer(options: OutageBenchOptions, signal: AbortSi
     transfers: number('--transfers', options.transfers, 20, 1000),
     writesPerS: number('--writes', options.writes, 200, 2000),
   })
-  return publish(options, 'transfer', [...lines, result], result)
+  return publishSummed(options, 'transfer', [...lines, result])
 }
 
 /** `meridian bench split`. @returns the exit code */
@@ -111,7 +108,7 @@ export async function benchSplit(options: OutageBenchOptions, signal: AbortSigna
     writesPerS: number('--writes', options.writes, 100, 2000),
     keys,
   })
-  return publish(options, `split-${keys}`, [...lines, result], result)
+  return publishSummed(options, `split-${keys}`, [...lines, result])
 }
 
 /** `meridian bench tls`. @returns the exit code */
@@ -121,14 +118,14 @@ export async function benchTls(options: OutageBenchOptions, signal: AbortSignal)
     rounds: number('--rounds', options.rounds, 3, 100),
     samples: number('--samples', options.samples, 1000, 100_000),
   })
-  return publish(options, 'tls', [...lines, result], result)
+  return publishSummed(options, 'tls', [...lines, result])
 }
 
 /** `meridian bench api`. @returns the exit code */
 export async function benchApi(options: OutageBenchOptions, signal: AbortSignal): Promise<number> {
   const samples = number('--samples', options.samples, 2000, 100_000)
   const lines = await runApiCost({ ...(await common(options, signal)), samples })
-  return publishSpeed(options, 'api', resultsText({ load: Number(loadavg()[0]?.toFixed(1)) }, lines))
+  return publish(options, 'api', resultsText({}, lines))
 }
 
 /** `meridian bench definitions`. @returns the exit code */
@@ -136,7 +133,7 @@ export async function benchDefinitions(options: OutageBenchOptions, signal: Abor
   const samples = number('--samples', options.samples, 3000, 100_000)
   const tables = number('--tables', options.tables, 10_000, 20_000)
   const lines = await runDefinitionCost({ ...(await common(options, signal)), samples, tables })
-  return publishSpeed(options, 'definitions', resultsText({ load: Number(loadavg()[0]?.toFixed(1)) }, lines))
+  return publish(options, 'definitions', resultsText({}, lines))
 }
 
 /** `meridian bench region-loss`. @returns the exit code */
@@ -149,7 +146,7 @@ export async function benchRegionLoss(options: OutageBenchOptions, signal: Abort
     withLeader,
     writesPerS: number('--writes', options.writes, 100, 2000),
   })
-  return publish(options, `region-loss-${ranges}${withLeader ? '-leader' : ''}`, [result], result)
+  return publishSummed(options, `region-loss-${ranges}${withLeader ? '-leader' : ''}`, [result])
 }
 
 /** `meridian bench repair`. @returns the exit code */
@@ -166,7 +163,7 @@ export async function benchRepair(options: OutageBenchOptions, signal: AbortSign
   })
   const goals = repairGoals(result)
   const name = `repair-${result.shards}-${result.megabytes}${copyBudget === undefined ? '' : `-${copyBudget}`}`
-  const code = await publish(options, name, [{ ...result, copyBudget, goals }], result)
+  const code = await publishSummed(options, name, [{ ...result, copyBudget, goals }], result)
   if (options.json !== true) process.stdout.write(`${goals.join('\n')}\n`)
   return code
 }
@@ -174,30 +171,20 @@ export async function benchRepair(options: OutageBenchOptions, signal: AbortSign
 /** `meridian bench idle`. @returns the exit code */
 export async function benchIdle(options: OutageBenchOptions, signal: AbortSignal): Promise<number> {
   const idleMs = 1000 * number('--seconds', options.seconds, 30, 3600)
-  return publishSpeed(options, 'idle', resultsText({}, await runIdle({ ...(await common(options, signal)), idleMs })))
+  return publish(options, 'idle', resultsText({}, await runIdle({ ...(await common(options, signal)), idleMs })))
 }
 
-export async function publishSpeed({ json, out }: OutageBenchOptions, name: string, text: string): Promise<number> {
-  await writeResults(out ?? RESULTS_DIR, new Map([[`${name}.jsonl`, text]]))
-  process.stdout.write(json === true ? text : `${speedFigures(name, text)}\n`)
-  return 0
-}
-
-async function publish(
-  { json, out }: OutageBenchOptions,
+/** @param lines the last one sums them up */
+const publishSummed = (
+  options: OutageBenchOptions,
   name: string,
   lines: readonly object[],
-  result: object,
-): Promise<number> {
-  const text = resultsText({}, lines)
-  const written = await writeResults(out ?? RESULTS_DIR, new Map([[`${name}.jsonl`, text]]))
-  if (json === true) process.stdout.write(text)
-  else {
-    for (const [key, value] of Object.entries(result)) process.stdout.write(`${key.padEnd(14)} ${shown(value)}\n`)
-    for (const file of written) process.stdout.write(`Written: ${relative(process.cwd(), file)}\n`)
-  }
-  return 0
-}
+  summary = lines.at(-1) ?? {},
+) =>
+  publish(options, name, resultsText({}, lines), (_, file) => {
+    const fields = Object.entries(summary).map(([key, value]) => `${key.padEnd(14)} ${shown(value)}`)
+    return [...fields, `Written: ${relative(process.cwd(), file)}`].join('\n')
+  })
 
 function shown(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value)

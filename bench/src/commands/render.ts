@@ -1,7 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import { HOME } from '@meridian/cli'
-import { MeridianError } from '@meridian/topology'
+import { MeridianError, messageOf } from '@meridian/topology'
 import { withBlocks } from '../documents/marked-blocks.ts'
 import { operationFigures } from '../documents/operation-figures.ts'
 import { outageFigures } from '../documents/outage-figures.ts'
@@ -9,14 +9,15 @@ import { resultsBlock } from '../documents/results-blocks.ts'
 import { scaleFigures } from '../documents/scale-figures.ts'
 import { speedFigures } from '../documents/speed-figures.ts'
 import { upkeepFigures } from '../documents/upkeep-figures.ts'
-import { parseResults } from '../report/parse-results.ts'
+import { parseResults } from '../report/report-input.ts'
 import { renderMatrixSvg, renderReport } from '../report/render-report.ts'
 import { renderSpeedPage } from '../report/speed-page.ts'
-import { writeResults } from './results.ts'
-import { RESULTS_DIR } from './world-options.ts'
+import { readLines } from '../results-file.ts'
+import { RESULTS_DIR, writeResults } from './results.ts'
 
 /** The pages with the figures of the latest runs: for users, and for developers. */
 const PAGES = [join(HOME, 'docs/reference/benchmarks.md'), join(RESULTS_DIR, 'README.md')]
+const SPEEDS = 'api console contention definitions idle map postgres region router start'.split(' ')
 /** Exit code of `--check` when a file differs from the results. */
 const STALE = 1
 
@@ -37,9 +38,7 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
     if (name === 'scale') return scaleFigures(texts.get(name))
     if (name === 'operations') return operationFigures(texts.get(name))
     if (name === 'outages') return outageFigures(texts)
-    if (name === 'start' || name === 'router') return speedFigures(name, texts.get(name))
-    if (['api', 'contention', 'definitions', 'map', 'region', 'idle', 'console', 'postgres'].includes(name))
-      return speedFigures(name, texts.get(name))
+    if (SPEEDS.includes(name)) return speedFigures(name, texts.get(name))
     if (name.startsWith('postgres-'))
       return speedFigures(name.replace('-', ' --only ').replace('tax-', 'tax,'), texts.get(name))
     return resultsBlock(name, texts.get(name))
@@ -51,13 +50,11 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
 /** @throws MeridianError CONFIG_INVALID with the path and line of half a file, as a crash or a merge leaves it */
 export async function readResults(path: string): Promise<string> {
   const text = await readFile(path, 'utf8')
-  for (const [index, line] of text.trimEnd().split('\n').entries()) {
-    try {
-      JSON.parse(line)
-    } catch (cause) {
-      const what = `${path} is damaged at line ${index + 1}; run the benchmark again, or restore the file from git`
-      throw new MeridianError('CONFIG_INVALID', what, { details: { file: path }, cause })
-    }
+  try {
+    readLines(text, (json) => json)
+  } catch (cause) {
+    const what = `${path} is damaged at ${messageOf(cause).split(':')[0]}; run the benchmark again, or restore the file from git`
+    throw new MeridianError('CONFIG_INVALID', what, { details: { file: path }, cause })
   }
   return text
 }

@@ -1,9 +1,13 @@
 import { execFile } from 'node:child_process'
-import { cpus } from 'node:os'
+import { cpus, loadavg } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { replaceFile } from '@meridian/deploy'
 import { HOME } from '@meridian/cli'
+import { speedFigures } from '../documents/speed-figures.ts'
+import { jsonLines } from '../results-file.ts'
+
+export const RESULTS_DIR = join(HOME, 'bench/results')
 
 /** The measured commit, with `-dirty` when there are uncommitted changes outside of the results. */
 export async function checkout(): Promise<string> {
@@ -21,8 +25,21 @@ export async function checkout(): Promise<string> {
 export function resultsText(run: object, lines: readonly object[]): string {
   const [cpu] = cpus()
   const machine = { node: process.version, cores: cpus().length, cpu: cpu?.model ?? '' }
-  const first = { bench: 'run', date: new Date().toISOString(), ...machine, ...run }
-  return [first, ...lines].map((line) => `${JSON.stringify(line)}\n`).join('')
+  const load = Number(loadavg()[0]?.toFixed(1))
+  return jsonLines([{ bench: 'run', date: new Date().toISOString(), ...machine, load, ...run }, ...lines])
+}
+
+/** Writes the results file of a benchmark, and prints it or its figures. @returns the exit code */
+export async function publish(
+  { json, out = RESULTS_DIR }: { readonly json?: boolean | undefined; readonly out?: string | undefined },
+  name: string,
+  text: string,
+  figures: (text: string, file: string) => string = () => speedFigures(name, text),
+): Promise<number> {
+  const file = join(out, `${name}.jsonl`)
+  await replaceFile(file, text)
+  process.stdout.write(json === true ? text : `${figures(text, file)}\n`)
+  return 0
 }
 
 /** Writes each file completely or not at all. @param files name to text @returns their paths */

@@ -25,8 +25,7 @@ import { runTransferPause } from '../postgres/transfer-pause.ts'
 import type { SpeedLine } from '../speed-line.ts'
 import { common } from './outage.ts'
 import type { OutageBenchOptions } from './outage.ts'
-import { checkout, resultsText, writeResults } from './results.ts'
-import { RESULTS_DIR } from './world-options.ts'
+import { checkout, RESULTS_DIR, resultsText, writeResults } from './results.ts'
 
 export interface PostgresBenchOptions extends OutageBenchOptions {
   readonly only?: string

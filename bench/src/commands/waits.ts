@@ -16,8 +16,8 @@ export function addWaitBenches(bench: Command, inWorld: InWorld): void {
       .option('--samples <n>', 'runs of each command', '20')
       .option('--installed <file>', 'also measure the commands of this installed meridian'),
     async (options, signal) => {
-      const { common, publishSpeed } = await import('./outage.ts')
-      const { resultsText } = await import('./results.ts')
+      const { common } = await import('./outage.ts')
+      const { publish, resultsText } = await import('./results.ts')
       const { runStart } = await import('../start/run-start.ts')
       const lines = await runStart({
         rounds: wholeNumber('--rounds', options.rounds ?? '', 1, 100),
@@ -26,7 +26,7 @@ export function addWaitBenches(bench: Command, inWorld: InWorld): void {
         installed: options.installed,
         ...(await common(options, signal)),
       })
-      return publishSpeed(options, 'start', resultsText({}, lines))
+      return publish(options, 'start', resultsText({}, lines))
     },
   )
   inWorld(
@@ -35,11 +35,11 @@ export function addWaitBenches(bench: Command, inWorld: InWorld): void {
       .summary('Compare look-ups over HTTP with a server that does nothing.')
       .option('--seconds <n>', 'length of each of the 15 measurements', '5'),
     async (options, signal) => {
-      const { common, publishSpeed } = await import('./outage.ts')
-      const { resultsText } = await import('./results.ts')
+      const { common } = await import('./outage.ts')
+      const { publish, resultsText } = await import('./results.ts')
       const { runRouter } = await import('../router/run-router.ts')
       const seconds = wholeNumber('--seconds', options.seconds ?? '', 1, 600)
-      return publishSpeed(
+      return publish(
         options,
         'router',
         resultsText({}, await runRouter({ seconds, ...(await common(options, signal)) })),

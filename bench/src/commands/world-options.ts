@@ -1,11 +1,11 @@
 import { join } from 'node:path'
-import { HOME, regionBinaries, STATE, toxiproxyBinary, wholeNumber } from '@meridian/cli'
+import { regionBinaries, STATE, toxiproxyBinary, wholeNumber } from '@meridian/cli'
 import { makeFolder } from '@meridian/deploy'
 import { worldLines } from '@meridian/lab'
 import type { WorldRegion } from '@meridian/lab'
 import { systemClock } from '@meridian/loop'
 import { MAIN, regionLacks } from '@meridian/server'
-import { checkout } from './results.ts'
+import { checkout, RESULTS_DIR } from './results.ts'
 
 /** Options of every benchmark that starts a world. */
 export interface WorldBenchOptions {
@@ -27,7 +27,6 @@ const CALIBRATION_SAMPLES = { full: 15, quick: 9 }
 const RATE_MAX = 1000
 /** Separate from the ports of `up` and `demo`, so that a benchmark can start while one of them runs. */
 const BASE_PORT = 28_000
-export const RESULTS_DIR = join(HOME, 'bench/results')
 /** Results of --quick go elsewhere, because documents must not show them. */
 const QUICK_RESULTS_DIR = join(STATE, 'bench/results')
 

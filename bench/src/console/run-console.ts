@@ -6,10 +6,8 @@ import { BASE_PORT_MAX, BASE_PORT_MIN, makeFolder, PORTS_PER_REGION } from '@mer
 import { systemClock } from '@meridian/loop'
 import { httpAddressOf, MeridianError, nodeEpoch, nodeId } from '@meridian/topology'
 import type { Browser, Page } from 'playwright-core'
-import { resultsText, writeResults } from '../commands/results.ts'
-import { RESULTS_DIR } from '../commands/world-options.ts'
+import { publish, RESULTS_DIR, resultsText } from '../commands/results.ts'
 import { distributionOf } from '../distribution.ts'
-import { speedFigures } from '../documents/speed-figures.ts'
 import { KEYSPACE, pagesOf, startOf } from '../scale/layout.ts'
 import { startLargeRegion } from '../scale/region.ts'
 import type { LargeRegion } from '../scale/region.ts'
@@ -86,10 +84,7 @@ export async function benchConsole(
     ...ofSmall,
     ...(await openConsoles(browser, large, { ranges, rounds, periodMs }, signal)),
   ]
-  const text = resultsText({ nodes: NODES }, lines)
-  await writeResults(out, new Map([['console.jsonl', text]]))
-  process.stdout.write(json === true ? text : `${speedFigures('console', text)}\n`)
-  return 0
+  return publish({ json, out }, 'console', resultsText({ nodes: NODES }, lines))
 }
 
 /** Each range has one shard, and nodes serve them all. */

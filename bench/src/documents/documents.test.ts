@@ -2,9 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { cell, run } from '../latency-tax/fixtures/cell.ts'
 import { resultsText } from '../latency-tax/cell-lines.ts'
 import { shiftGoals } from '../leader-shift/shift-goals.ts'
-import { shiftText } from '../leader-shift/shift-lines.ts'
+import { parseShift, shiftText } from '../leader-shift/shift-lines.ts'
 import type { MoveLine, PhaseLine } from '../leader-shift/shift-lines.ts'
-import { parseShift } from '../leader-shift/parse-shift.ts'
 import { sampleResults } from '../report/fixtures/sample-results.ts'
 import { blockNames, withBlocks } from './marked-blocks.ts'
 import { markdownTable } from './markdown-table.ts'
@@ -100,9 +99,9 @@ describe('a results file of the shift', () => {
   })
 
   it.each([
-    ['{}', 'line 2: the field kind is missing'],
-    ['{"kind":"wish"}', 'line 2: unknown kind of line "wish"'],
-    ['{"kind":"goal","goal":"g","verdict":3}', 'line 2: verdict must be a string'],
+    ['{}', 'line 2: kind: Invalid discriminator value'],
+    ['{"kind":"wish"}', "line 2: kind: Invalid discriminator value. Expected 'phase' | 'move' | 'goal'"],
+    ['{"kind":"goal","goal":"g","verdict":3}', 'line 2: verdict: Invalid option'],
   ])('is refused with the line of its error: %s', (line, message) => {
     expect(() => parseShift(`${JSON.stringify(run)}\n${line}\n`)).toThrow(message)
   })

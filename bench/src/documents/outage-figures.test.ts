@@ -49,5 +49,5 @@ it('the figures compare each measurement with its goal, and name the command for
 })
 
 it('a file of another benchmark is refused', () => {
-  expect(() => outageFigures(new Map([['transfer', text({ bench: 'wish' })]]))).toThrow('ends with {"bench":"wish"}')
+  expect(() => outageFigures(new Map([['transfer', text({ bench: 'wish' })]]))).toThrow('it has no summary')
 })

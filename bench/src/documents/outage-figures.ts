@@ -1,3 +1,4 @@
+import { linesOf } from '../speed-line.ts'
 import { verdictOf } from '../verdict.ts'
 import type { FailoverResult } from '../outage/failover.ts'
 import type { RegionLossResult } from '../outage/region-loss.ts'
@@ -5,13 +6,6 @@ import type { TransferResult } from '../outage/transfer.ts'
 import { markdownTable } from './markdown-table.ts'
 
 type OutageResult = FailoverResult | TransferResult | RegionLossResult
-
-/** First line of a results file. */
-interface OutageRun {
-  readonly date: string
-  readonly cores: number
-  readonly cpu: string
-}
 
 /** Names of the results files of outages in display order, with the command that writes each. */
 const FILES: readonly (readonly [file: string, command: string])[] = [
@@ -81,14 +75,8 @@ const asked = (failed: number, unknown: number): string => `writes failed: ${fai
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(ms < 1000 ? 2 : 1)} s`
 
 /** The first line is the run, the last one the summary. @throws Error for a file of another benchmark */
-function parsed(text: string): { readonly run: OutageRun; readonly result: OutageResult } {
-  const lines = text
-    .trimEnd()
-    .split('\n')
-    .map((line): unknown => JSON.parse(line))
-  const result = lines.at(-1) as OutageResult
-  if (!['failover-summary', 'transfer-summary', 'region-loss'].includes(result.bench)) {
-    throw new Error(`not a results file of an outage benchmark; it ends with ${JSON.stringify(result)}`)
-  }
-  return { run: lines[0] as OutageRun, result }
+function parsed(text: string) {
+  const { run, lines } = linesOf<OutageResult>(text, 'failover-summary', 'transfer-summary', 'region-loss')
+  if (lines.length === 0) throw new Error('not a results file of an outage benchmark: it has no summary')
+  return { run, result: lines.at(-1) }
 }

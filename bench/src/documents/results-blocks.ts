@@ -1,5 +1,5 @@
-import { parseShift } from '../leader-shift/parse-shift.ts'
-import { parseResults } from '../report/parse-results.ts'
+import { parseShift } from '../leader-shift/shift-lines.ts'
+import { parseResults } from '../report/report-input.ts'
 import { shiftFigures } from './shift-figures.ts'
 import { taxFigures } from './tax-figures.ts'
 

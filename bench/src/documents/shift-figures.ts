@@ -1,6 +1,6 @@
 import { ms } from '@meridian/tax/page'
-import type { ShiftResults } from '../leader-shift/parse-shift.ts'
-import type { MoveLine, PhaseLine, ShiftGoal } from '../leader-shift/shift-lines.ts'
+import type { PhaseLine, ShiftLine } from '../leader-shift/shift-lines.ts'
+import type { Results } from '../report/report-input.ts'
 import { markdownTable } from './markdown-table.ts'
 
 const PHASES: Readonly<Record<PhaseLine['phase'], string>> = {
@@ -10,10 +10,10 @@ const PHASES: Readonly<Record<PhaseLine['phase'], string>> = {
 }
 
 /** Text and tables for the results of the leader shift. */
-export function shiftFigures({ run, lines }: ShiftResults): string {
-  const phases = lines.filter((line): line is PhaseLine => line.kind === 'phase')
-  const moves = lines.filter((line): line is MoveLine => line.kind === 'move')
-  const goals = lines.filter((line): line is ShiftGoal => line.kind === 'goal')
+export function shiftFigures({ run, lines }: Results<ShiftLine>): string {
+  const phases = lines.filter((line) => line.kind === 'phase')
+  const moves = lines.filter((line) => line.kind === 'move')
+  const goals = lines.filter((line) => line.kind === 'goal')
   const { machine, parameters } = run
   return [
     `Run of ${run.date.slice(0, 10)} at commit ${run.commit.slice(0, 12)}: ${machine.cores} cores (${machine.cpu}), ` +

@@ -22,7 +22,7 @@ export function speedTable(lines: readonly SpeedLine[]): string {
       `${figure(ours)} ${unit}`,
       theirs === undefined ? '' : `${peer}: ${figure(theirs)} ${unit}`,
       ...ifGoals(goal === undefined ? 'none' : `${goal.text}: ${verdictOf(goal.met)}`),
-      theirs === undefined || ours <= 0 ? '' : (theirs / ours).toFixed(theirs < ours ? 2 : 1),
+      theirs === undefined || theirs <= 0 || ours <= 0 ? '' : (ours / theirs).toFixed(ours < theirs / 10 ? 3 : 2),
     ]),
   )
 }

@@ -1,4 +1,5 @@
 import { mean, ms, ratio } from '@meridian/tax/page'
+import { less, middleOf } from '../distribution.ts'
 import { GOALS, goalsOf } from '../latency-tax/goals.ts'
 import type { GoalName } from '../latency-tax/goals.ts'
 import { OPERATIONS } from '../latency-tax/operations.ts'
@@ -26,11 +27,6 @@ export function taxFigures({ run, lines }: Results): string {
     sharesInWords(lines),
     goalTable(lines),
   ].join('\n\n')
-}
-
-const middleOf = (values: readonly number[]): number | null => {
-  const sorted = values.toSorted((a, b) => a - b)
-  return sorted[Math.floor((sorted.length - 1) / 2)] ?? null
 }
 
 function ranInWords({ run, lines }: Results): string {
@@ -63,7 +59,7 @@ function rankedInWords({ run, lines }: Results): readonly string[] {
 function sharesInWords(lines: readonly CellLine[]): string {
   const usable = (operation: string) => lines.filter((line) => line.operation === operation).filter(isUsable)
   const commits = usable(OPERATIONS.globalCommit)
-  const differences = (of: (line: CellLine) => number | null) => middleOf(commits.flatMap((line) => of(line) ?? []))
+  const differences = (of: (line: CellLine) => number | null) => middleOf(commits.map(of))
   const emulation = differences((line) => less(line.proxiedP50Ms, line.directP50Ms))
   const etcd = differences((line) => less(less(line.rawP50Ms, line.floorMs), less(line.proxiedP50Ms, line.directP50Ms)))
   const ours = differences((line) => less(line.oursP50Ms, line.rawP50Ms))
@@ -81,8 +77,6 @@ function sharesInWords(lines: readonly CellLine[]): string {
     `${ms(flat)} ms. These are bare transactions, not operations of Meridian.`
   )
 }
-
-const less = (a: number | null, b: number | null): number | null => (a === null || b === null ? null : a - b)
 
 function goalTable(lines: readonly CellLine[]): string {
   const goals = goalsOf(lines)

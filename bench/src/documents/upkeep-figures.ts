@@ -3,16 +3,15 @@ import type { Distribution } from '../distribution.ts'
 import type { SplitResult } from '../outage/split.ts'
 import { repairGoals } from '../repair/repair-goals.ts'
 import type { RepairResult } from '../repair/repair-goals.ts'
+import { readLines } from '../results-file.ts'
+import type { SpeedRun } from '../speed-line.ts'
 
 /** What each run of `bench repair` or `bench split` found. @param texts all results files, by their names */
 export function upkeepFigures(bench: 'repair' | 'split', texts: ReadonlyMap<string, string>): string {
   const names = [...texts.keys()].filter((name) => name.startsWith(`${bench}-`)).toSorted()
   const runs = names.map((name) => {
-    const lines = (texts.get(name) ?? '')
-      .trimEnd()
-      .split('\n')
-      .map((line): unknown => JSON.parse(line))
-    const { date, cores, cpu } = lines[0] as { readonly date: string; readonly cores: number; readonly cpu: string }
+    const lines = readLines(texts.get(name) ?? '', (json) => json)
+    const { date, cores, cpu } = lines[0] as SpeedRun
     const found =
       bench === 'split' ? splitLines(lines.at(-1) as SplitResult) : repairLines(lines.at(-1) as RepairResult)
     return [

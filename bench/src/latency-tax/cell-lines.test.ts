@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { parseResults } from '../report/parse-results.ts'
+import { parseResults } from '../report/report-input.ts'
 import { cellLines, resultsText } from './cell-lines.ts'
 import { cell, run } from './fixtures/cell.ts'
 import { OPERATION_RUNS, REGIONAL_READ } from './operations.ts'

@@ -1,4 +1,5 @@
 import type { CellLine, RunHeader } from '../report/report-input.ts'
+import { jsonLines } from '../results-file.ts'
 import { FLOORS, REGIONAL_READ } from './operations.ts'
 import type { FloorKind, OperationRuns } from './operations.ts'
 import { slotFigures } from './open-loop.ts'
@@ -73,5 +74,4 @@ function rounded(ms: number | undefined): number | null {
 }
 
 /** The text of a results file: the run, then one cell per line. */
-export const resultsText = (run: RunHeader, lines: readonly CellLine[]): string =>
-  [run, ...lines].map((line) => `${JSON.stringify(line)}\n`).join('')
+export const resultsText = (run: RunHeader, lines: readonly CellLine[]): string => jsonLines([run, ...lines])

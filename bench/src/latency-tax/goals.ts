@@ -1,3 +1,4 @@
+import { less } from '../distribution.ts'
 import type { CellLine } from '../report/report-input.ts'
 import { verdictOf } from '../verdict.ts'
 import type { GoalVerdict } from '../verdict.ts'
@@ -65,7 +66,6 @@ function commitGoals(
     if (value === null) return { goal, verdict: 'does not apply', value, reason: 'not measured or not applicable' }
     return { goal, verdict: verdictOf(met(value)), value, reason }
   }
-  const less = (a: number | null, b: number | null) => (a === null || b === null ? null : a - b)
   const over = (a: number | null, b: number | null) => (a === null || b === null || b === 0 ? null : a / b)
   const judgedFloorMs = floorMs !== null && floorMs >= TAX_FLOOR_MS_MIN ? floorMs : null
   const overRawMs = less(oursP50Ms, rawP50Ms)

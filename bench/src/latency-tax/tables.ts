@@ -1,3 +1,4 @@
+import { less, middleOf } from '../distribution.ts'
 import type { CellLine, RunHeader } from '../report/report-input.ts'
 import { SHOWN_VERDICTS } from '../verdict.ts'
 import type { GoalVerdict } from '../verdict.ts'
@@ -7,7 +8,6 @@ import { FLOORS, ONE_DOWN_RUNS, OPERATION_RUNS, OPERATIONS } from './operations.
 
 const ms = (value: number | null): string =>
   value === null ? '-' : value.toFixed(Math.abs(value) >= 100 ? 1 : 2).replace(/^-(0\.0+)$/, '$1')
-const less = (a: number | null, b: number | null): number | null => (a === null || b === null ? null : a - b)
 
 /** Words to the left, numbers to the right, one space between columns, so that nine columns fit into 80 characters. */
 export function textTable(words: number, rows: readonly (readonly string[])[]): readonly string[] {
@@ -46,13 +46,7 @@ export function operationTable(lines: readonly CellLine[]): readonly string[] {
   const operations = [...new Set(lines.map((line) => line.operation))]
   const rows = operations.map((operation) => {
     const own = lines.filter((line) => line.operation === operation && line.rejected === null)
-    const middle = (of: (line: CellLine) => number | null): number | null => {
-      const sorted = own
-        .map(of)
-        .filter((value) => value !== null)
-        .toSorted((a, b) => a - b)
-      return sorted[Math.floor((sorted.length - 1) / 2)] ?? null
-    }
+    const middle = (of: (line: CellLine) => number | null) => middleOf(own.map(of))
     return [
       operation,
       String(own.length),

@@ -1,5 +1,6 @@
 import { countWord, markup, mean, ms, ratio } from '@meridian/tax/page'
 import type { Markup } from '@meridian/tax/page'
+import { less, middleOf } from '../distribution.ts'
 import { cellTax } from './heat-map.ts'
 import { isUsable, matrixCells, rankedRows } from './tax-matrix.ts'
 import type { TaxMatrix } from './tax-matrix.ts'
@@ -40,14 +41,9 @@ export function findingOf(matrix: TaxMatrix): Finding {
     holes === 0
       ? null
       : markup` ${capital(countWord(holes))} of ${countWord(total)} places ${holes === 1 ? 'is' : 'are'} not ranked, because of rejected or missing cells.`
-  const taxes = matrixCells(matrix)
-    .filter(isUsable)
-    .flatMap((cell) => cellTax(cell) ?? [])
-  const overRaw = matrixCells(matrix)
-    .filter(isUsable)
-    .flatMap((cell) => (cell.rawP50Ms === null ? [] : [cell.oursP50Ms - cell.rawP50Ms]))
-    .toSorted((a, b) => a - b)
-  const middle = overRaw[Math.floor((overRaw.length - 1) / 2)]
+  const usable = matrixCells(matrix).filter(isUsable)
+  const taxes = usable.flatMap((cell) => cellTax(cell) ?? [])
+  const middle = middleOf(usable.map((cell) => less(cell.oursP50Ms, cell.rawP50Ms)))
   return {
     title: markup`A global commit takes ${ms(best.cost.meanMs, 0)} ms with the leader in ${best.leader.displayName}; distance alone takes ${ms(best.cost.meanFloorMs, 0)}`,
     sentence: markup`With the leader in <b>${best.leader.displayName}</b> the median commit takes <b>${ms(best.cost.meanMs)} ms</b> on average over ${countWord(total)} client regions, ${ratio(overFloor)} times the least that the measured links allow.${wrong}${worst}${unranked}`,
@@ -64,7 +60,7 @@ export function findingOf(matrix: TaxMatrix): Finding {
       ...(taxes.length === 0
         ? []
         : [{ value: `${ratio(mean(taxes))} ×`, label: 'tax ratio: measured over floor, mean of all usable cells' }]),
-      ...(middle === undefined
+      ...(middle === null
         ? []
         : [
             {

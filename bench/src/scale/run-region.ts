@@ -1,8 +1,6 @@
 import { wholeNumber } from '@meridian/cli'
 import { BASE_PORT_MAX, BASE_PORT_MIN, makeFolder } from '@meridian/deploy'
-import { resultsText, writeResults } from '../commands/results.ts'
-import { RESULTS_DIR } from '../commands/world-options.ts'
-import { speedFigures } from '../documents/speed-figures.ts'
+import { publish, RESULTS_DIR, resultsText } from '../commands/results.ts'
 import { coldStarts } from './cold-start.ts'
 import { fanOut } from './fan-out.ts'
 import { nodeRecordsOf, pagesOf } from './layout.ts'
@@ -44,8 +42,5 @@ export async function benchRegion(
       return [...(await coldStarts(region, pages, signal)), ...plans]
     })),
   ]
-  const text = resultsText({ shards, nodes }, lines)
-  await writeResults(out, new Map([['region.jsonl', text]]))
-  process.stdout.write(json === true ? text : `${speedFigures('region', text)}\n`)
-  return 0
+  return publish({ json, out }, 'region', resultsText({ shards, nodes }, lines))
 }

@@ -4,8 +4,7 @@ import { BASE_PORT_MAX, BASE_PORT_MIN, makeFolder } from '@meridian/deploy'
 import { systemClock } from '@meridian/loop'
 import { EXIT_CODES } from '@meridian/protocol'
 import { MeridianError, nodeEpoch, nodeId, RENEWALS_KEY } from '@meridian/topology'
-import { resultsText, writeResults } from '../commands/results.ts'
-import { RESULTS_DIR } from '../commands/world-options.ts'
+import { publish, RESULTS_DIR, resultsText } from '../commands/results.ts'
 import { distributionOf } from '../distribution.ts'
 import { scaleFigures } from '../documents/scale-figures.ts'
 import type { ScaleLine } from '../documents/scale-figures.ts'
@@ -58,9 +57,7 @@ export async function benchScale(
       lines.push(line)
     }
   }
-  const text = resultsText({ shards, nodes }, [...lines, ...goals])
-  await writeResults(out, new Map([['scale.jsonl', text]]))
-  process.stdout.write(json === true ? text : `${scaleFigures(text)}\n`)
+  await publish({ json, out }, 'scale', resultsText({ shards, nodes }, [...lines, ...goals]), scaleFigures)
   return lines.every(({ expired, lostElection }) => expired === 0 && !lostElection) ? 0 : EXIT_CODES.findings
 }
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { asJsonLines, sampleResults } from './fixtures/sample-results.ts'
-import { parseResults } from './parse-results.ts'
+import { parseResults } from './report-input.ts'
 
 const sample = sampleResults(3)
 const header = JSON.stringify(sample.run)
@@ -22,15 +22,27 @@ describe('parseResults', () => {
     ['a cell before the run', cell({}), 'line 1: the first line must be the run'],
     ['a second run', `${header}\n${header}`, 'line 2: a second run begins; a file holds one'],
     ['no JSON', `${header}\n\n{"topology":`, 'line 3: '],
-    ['a list', `${header}\n[]`, 'line 2: a line must be an object, got []'],
-    ['a text for a number', `${header}\n${cell({ floorMs: '70' })}`, 'line 2: floorMs must be a number, got "70"'],
-    ['no count', `${header}\n${cell({ count: undefined })}`, 'line 2: count must be a number, got nothing'],
+    ['a list', `${header}\n[]`, 'line 2: Invalid input: expected object, received array'],
+    [
+      'a text for a number',
+      `${header}\n${cell({ floorMs: '70' })}`,
+      'line 2: floorMs: Invalid input: expected number, received string',
+    ],
+    [
+      'no count',
+      `${header}\n${cell({ count: undefined })}`,
+      'line 2: count: Invalid input: expected number, received undefined',
+    ],
     [
       'an unknown region',
       `${header}\n${cell({ clientRegion: 'mars' })}`,
       'line 2: clientRegion "mars" is not a region',
     ],
-    ['a run without a machine', '{"kind":"run","topology":"t","commit":"c","date":"d"}', 'line 1: machine must be'],
+    [
+      'a run without a machine',
+      '{"kind":"run","topology":"t","commit":"c","date":"d"}',
+      'line 1: machine: Invalid input',
+    ],
   ])('refuses %s and names its line', (_, text, message) => {
     expect(() => parseResults(text)).toThrow(message)
   })
