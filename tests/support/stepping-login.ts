@@ -2,7 +2,7 @@ import { createInterface } from 'node:readline'
 import { systemClock } from '@meridian/loop'
 import { parseAddress } from '@meridian/postgres'
 import { MigrationLogin, splitStatements } from '@meridian/postgres/migrations'
-import { errorIn, queryOf } from '../../packages/postgres/src/agent/migration/wire.ts'
+import { errorIn, queryOf } from '../../packages/postgres/src/schema/run/wire.ts'
 
 // A process with a migration login, to be killed: node stepping-login.ts PAUSE_MS SQL URL...
 // It prints each step of the commit, and goes on when it has read a line. At the end it prints the outcome.

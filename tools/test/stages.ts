@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-import { findPostgres, MAJOR_MIN } from '../../packages/postgres/src/local/programs.ts'
+import { findPostgres, MAJOR_MIN } from '../../packages/postgres/src/db/local/programs.ts'
 import { messageOf } from '../../packages/topology/src/errors.ts'
 import { generateConsoleTypes } from '../api/console-types.ts'
 import { countAudit } from './audit-report.ts'
@@ -122,7 +122,14 @@ async function onOldestPostgres(context: StageContext): Promise<StageOutcome> {
     const oldest = findPostgres().find(({ major }) => major === MAJOR_MIN)
     if (oldest === undefined)
       throw new Error(`add PostgreSQL ${MAJOR_MIN} to MERIDIAN_POSTGRES, or unset that and install micromamba`)
-    const run = vitest('--project', 'int', 'tests/int/postgres', 'packages/postgres/src/agent')
+    const run = vitest(
+      '--project',
+      'int',
+      'tests/int/postgres',
+      'packages/postgres/src/agent',
+      'packages/postgres/src/streams',
+      'packages/postgres/src/schema/apply/target',
+    )
     return await run({ ...context, env: { MERIDIAN_POSTGRES: oldest.bin } })
   } catch (error) {
     return { ...one(false), complaints: [messageOf(error)] }

@@ -1,7 +1,7 @@
-export { formatAddress, parseAddress } from './address.ts'
-export type { DatabaseAddress } from './address.ts'
-export { connect, passwordOf, rows, tlsOf, transaction, value, withDatabase } from './connection.ts'
-export type { ConnectOptions, Database } from './connection.ts'
+export { formatAddress, parseAddress } from './db/address.ts'
+export type { DatabaseAddress } from './db/address.ts'
+export { connect, passwordOf, rows, tlsOf, transaction, value, withDatabase } from './db/connection.ts'
+export type { ConnectOptions, Database } from './db/connection.ts'
 export {
   closeShard,
   fencedShards,
@@ -10,53 +10,53 @@ export {
   removeShard,
   renewLease,
   unclaimedRanges,
-} from './fence/fence.ts'
-export type { DrainOptions, FencedShard, LeaseLeft } from './fence/fence.ts'
+} from './stored/fence/fence.ts'
+export type { DrainOptions, FencedShard, LeaseLeft } from './stored/fence/fence.ts'
 /** @internal */
-export { DRAINED_LOCKS, PROXY_LOCKS } from './fence/locks.ts'
+export { DRAINED_LOCKS, PROXY_LOCKS } from './stored/fence/locks.ts'
 /** @internal */
-export { READ_LEASE } from './fence/read-lease.ts'
+export { READ_LEASE } from './stored/fence/read-lease.ts'
 /** @internal */
-export { openShards, renewLeases } from './fence/fence.ts'
+export { openShards, renewLeases } from './stored/fence/fence.ts'
 /** @internal */
-export { mirrorFence } from './fence/mirror.ts'
+export { mirrorFence } from './stored/fence/mirror.ts'
 /** @internal */
-export { overlapping } from './key-sets.ts'
+export { overlapping } from './db/key-sets.ts'
 /** @internal */
-export type { FenceMirror, ShardRow } from './fence/mirror.ts'
-export { agentGrants } from './install/agent-role.ts'
-export { install, installSteps } from './install/install.ts'
+export type { FenceMirror, ShardRow } from './stored/fence/mirror.ts'
+export { agentGrants } from './setup/install/agent-role.ts'
+export { install, installSteps } from './setup/install/install.ts'
 /** @internal */
-export { ddlGuardStep, hasDdlGuard } from './install/ddl-guard.ts'
+export { ddlGuardStep, hasDdlGuard } from './setup/install/ddl-guard.ts'
 /** @internal */
-export { END_BLOCKER_SQL } from './agent/stall/blocker-sql.ts'
-export { findInstallation, readInstallation } from './install/installation.ts'
-export type { Installation } from './install/installation.ts'
-export { keyOfTenant, rangeCondition, tenantsIn } from './keys.ts'
-export type { KeyType } from './keys.ts'
+export { END_BLOCKER_SQL } from './stored/sql/blocker-sql.ts'
+export { findInstallation, readInstallation } from './stored/installation.ts'
+export type { Installation } from './stored/installation.ts'
+export { keyOfTenant, rangeCondition, tenantsIn } from './db/keys.ts'
+export type { KeyType } from './db/keys.ts'
 /** @internal */
-export { homeTenant } from './keys.ts'
+export { homeTenant } from './db/keys.ts'
 /** @internal */
-export { GLOBAL_WRITES } from './fence/global-sql.ts'
-export { createServerData, serverCommand, serverFile, serverFolder, serverSettings } from './local/data-folder.ts'
-export { findPostgres, serverAccount } from './local/programs.ts'
-export type { PostgresPrograms } from './local/programs.ts'
-export { parameterGrants } from './parameters/manager.ts'
-export { formatTable, quoteName, quoteTable, quoteText } from './quoting.ts'
-export type { QualifiedName } from './quoting.ts'
-export { tablesFile } from './tables-file.ts'
-export type { ShardedTable, Tables } from './tables-file.ts'
+export { GLOBAL_WRITES } from './stored/fence/global-sql.ts'
+export { createServerData, serverCommand, serverFile, serverFolder, serverSettings } from './db/local/data-folder.ts'
+export { findPostgres, serverAccount } from './db/local/programs.ts'
+export type { PostgresPrograms } from './db/local/programs.ts'
+export { parameterGrants } from './db/providers.ts'
+export { formatTable, quoteName, quoteTable, quoteText } from './db/quoting.ts'
+export type { QualifiedName } from './db/quoting.ts'
+export { tablesFile } from './db/tables-file.ts'
+export type { ShardedTable, Tables } from './db/tables-file.ts'
 export * from './agent/index.ts'
-export { PAUSE_CHANNEL } from './agent/schema/pause.ts'
-export { check } from './check/check.ts'
-export type { Checked } from './check/check.ts'
-export type { Finding } from './check/finding.ts'
+export { PAUSE_CHANNEL } from './stored/pause.ts'
+export { check } from './setup/check/check.ts'
+export type { Checked } from './setup/check/check.ts'
+export type { Finding } from './setup/check/finding.ts'
 /** @internal */
-export { generalOf } from './check/finding.ts'
-export { runSteps } from './install/steps.ts'
-export type { Step } from './install/steps.ts'
-export { uninstall, uninstallObjections, uninstallSteps } from './install/uninstall.ts'
+export { generalOf } from './setup/check/finding.ts'
+export { runSteps } from './setup/install/steps.ts'
+export type { Step } from './setup/install/steps.ts'
+export { uninstall, uninstallObjections, uninstallSteps } from './setup/install/uninstall.ts'
 /** @internal */
-export { shardsText } from './verify/coverage.ts'
-export { verify } from './verify/verify.ts'
-export type { Verified } from './verify/verify.ts'
+export { shardsText } from './streams/verify/coverage.ts'
+export { verify } from './streams/verify/verify.ts'
+export type { Verified } from './streams/verify/verify.ts'

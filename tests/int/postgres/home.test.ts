@@ -1,6 +1,6 @@
 import { withDatabase } from '@meridian/postgres'
 import { describe, expect, it } from 'vitest'
-import { uninstallObjections } from '../../../packages/postgres/src/install/uninstall.ts'
+import { uninstallObjections } from '../../../packages/postgres/src/setup/install/uninstall.ts'
 import { at } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import { arrived } from '../../support/postgres-stalls.ts'

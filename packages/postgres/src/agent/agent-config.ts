@@ -1,8 +1,8 @@
 import type { Clock, Logger } from '@meridian/loop'
 import type { Authorize, Dialling, Service, Transport } from '@meridian/rpc'
 import type { NodeId, PoolName, ZoneId } from '@meridian/topology'
-import type { DatabaseAddress } from '../address.ts'
-import type { AgentLimits } from './plan/step.ts'
+import type { DatabaseAddress } from '../db/address.ts'
+import type { AgentLimits } from '../streams/plan/step.ts'
 
 export interface PostgresAgentConfig {
   readonly nodeId: NodeId

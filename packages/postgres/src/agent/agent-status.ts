@@ -1,12 +1,12 @@
 import type { ShardPosition } from '@meridian/protocol'
 import { counted, formatKeyRange } from '@meridian/topology'
+import { isStreamName } from '../stored/names.ts'
+import { whyNoStandbyOfHome } from '../streams/home/home-copy.ts'
+import { heldDuties } from '../streams/plan/restored.ts'
+import { canSynchronize, isSynchronous } from '../streams/plan/synchronous.ts'
+import { positionsOf } from '../streams/positions.ts'
+import type { Reported } from '../streams/positions.ts'
 import type { AgentRun } from './agent-run.ts'
-import { whyNoStandbyOfHome } from './home/home-copy.ts'
-import { isStreamName } from './names.ts'
-import { heldDuties } from './plan/restored.ts'
-import { canSynchronize, isSynchronous } from './plan/synchronous.ts'
-import { positionsOf } from './positions.ts'
-import type { Reported } from './positions.ts'
 
 export interface AgentStatus {
   readonly isReady: boolean

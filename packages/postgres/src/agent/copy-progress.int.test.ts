@@ -1,6 +1,6 @@
 import { waitFor } from '@meridian/testkit'
 import { expect, it } from 'vitest'
-import { quoteText } from '../quoting.ts'
+import { quoteText } from '../db/quoting.ts'
 import { startPostgres, TEST_PASSWORD } from '../testing/index.ts'
 import { copiedShare, publishedRows } from './copy-progress.ts'
 

@@ -1,14 +1,14 @@
 import type { ShardPosition } from '@meridian/protocol'
 import { getOrInsert, parseShardId } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
-import { rows, transaction, value } from '../connection.ts'
-import type { Database } from '../connection.ts'
-import { overlapping } from '../key-sets.ts'
+import { rows, transaction, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { connectUntil } from '../db/connections.ts'
+import { overlapping } from '../db/key-sets.ts'
+import { hasStream } from '../stored/state-queries.ts'
+import { dutiesByShard } from '../streams/duties.ts'
+import type { Facts } from '../streams/plan/step.ts'
 import type { AgentRun } from './agent-run.ts'
-import { connectUntil } from './connections.ts'
-import { dutiesByShard } from './duties.ts'
-import type { Facts } from './plan/step.ts'
-import { hasStream } from './state-queries.ts'
 
 /** A copy that ends sooner costs its source no count, ms. */
 const COUNT_AFTER_MS = 2_000

@@ -1,10 +1,10 @@
 import { RegionLeases } from '@meridian/agent/fence'
 import type { Clock } from '@meridian/loop'
 import type { NodeId } from '@meridian/topology'
-import { endLeases } from '../fence/fence.ts'
-import { isSynchronous } from './plan/synchronous.ts'
-import type { Session } from './session.ts'
-import { beat } from './steps/marks.ts'
+import { endLeases } from '../stored/fence/fence.ts'
+import { isSynchronous } from '../streams/plan/synchronous.ts'
+import type { Session } from '../streams/session.ts'
+import { beat } from '../streams/steps/marks.ts'
 
 const MARK_EVERY_MS = 200
 

@@ -1,9 +1,9 @@
 import { MeridianError, spanOfTenant } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
-import type { Database } from '../connection.ts'
-import { readInstallation } from '../install/installation.ts'
-import { overlapping } from '../key-sets.ts'
-import { observe } from './observe.ts'
+import type { Database } from '../db/connection.ts'
+import { overlapping } from '../db/key-sets.ts'
+import { readInstallation } from '../stored/installation.ts'
+import { observe } from '../stored/observe.ts'
 
 /** The shards in which this database has a copy of a tenant. @throws MeridianError KEYSPACE_UNKNOWN, INVALID_ARGUMENT */
 export async function shardsOfTenant(db: Database, keyspace: string, tenant: string): Promise<ShardId[]> {

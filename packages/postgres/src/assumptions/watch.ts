@@ -1,13 +1,20 @@
 import type { Clock, Logger } from '@meridian/loop'
 import { messageOf } from '@meridian/topology'
-import { isLockFailure } from '../agent/schema/locks.ts'
-import type { Session } from '../agent/session.ts'
-import { stopSubscription } from '../agent/steps/subscriptions.ts'
-import { rows, value } from '../connection.ts'
-import type { Database } from '../connection.ts'
-import { formatTable } from '../quoting.ts'
-import type { ShardedTable } from '../tables-file.ts'
-import { breachSql, DATABASE_ASSUMPTIONS, IS_OUR_TRIGGER, PARTS, shownName, TABLE_ASSUMPTIONS } from './assumptions.ts'
+import { rows, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { formatTable } from '../db/quoting.ts'
+import type { ShardedTable } from '../db/tables-file.ts'
+import {
+  breachSql,
+  DATABASE_ASSUMPTIONS,
+  IS_OUR_TRIGGER,
+  PARTS,
+  shownName,
+  TABLE_ASSUMPTIONS,
+} from '../stored/assumptions.ts'
+import { isLockFailure } from '../stored/table-locks.ts'
+import type { Session } from '../streams/session.ts'
+import { stopSubscription } from '../streams/steps/subscriptions.ts'
 import { buildIdentity, mendIdentity } from './identity.ts'
 import { paced } from './pace.ts'
 import { mendPublications } from './publications.ts'

@@ -1,12 +1,12 @@
 import { MeridianError, messageOf, NO_VERSION } from '@meridian/topology'
 import type { Version } from '@meridian/topology'
-import { value } from '../connection.ts'
-import type { Database } from '../connection.ts'
-import { quoteName } from '../quoting.ts'
+import { value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { quoteName } from '../db/quoting.ts'
+import { isApplied, readHeld, serverOf, storeHeld } from '../stored/held-parameters.ts'
+import type { Held, Touched } from '../stored/held-parameters.ts'
 import { readFiles } from './catalog.ts'
 import type { ByName } from './catalog.ts'
-import { isApplied, readHeld, serverOf, storeHeld } from './held.ts'
-import type { Held, Touched } from './held.ts'
 import { valueSql } from './value-syntax.ts'
 
 const WRITTEN_MAX = 16

@@ -1,5 +1,5 @@
-import { rows } from '../connection.ts'
-import type { Database } from '../connection.ts'
+import { rows } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
 
 /** A row of `pg_settings`. */
 export interface Definition {

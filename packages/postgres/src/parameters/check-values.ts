@@ -1,8 +1,8 @@
 import { codeOf, messageOf } from '@meridian/topology'
-import type { Database } from '../connection.ts'
+import type { Database } from '../db/connection.ts'
+import { missingGrants, otherManager } from '../db/providers.ts'
 import { readDefinitions, readFiles, readOverrides } from './catalog.ts'
 import type { ByName, Definition } from './catalog.ts'
-import { missingGrants, otherManager } from './manager.ts'
 import { refusalOf, warningsOf } from './rules.ts'
 import { valueProblem } from './value-syntax.ts'
 

@@ -1,8 +1,8 @@
 import type { ValueInForce } from '@meridian/topology'
-import { rows } from '../connection.ts'
-import type { Database } from '../connection.ts'
+import { rows } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import type { Held } from '../stored/held-parameters.ts'
 import { readFiles, readOverrides } from './catalog.ts'
-import type { Held } from './held.ts'
 import { valueSql } from './value-syntax.ts'
 
 interface Shown {

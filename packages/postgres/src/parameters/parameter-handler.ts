@@ -11,15 +11,15 @@ import {
   valuesIn,
 } from '@meridian/topology'
 import type { PoolName } from '@meridian/topology'
-import type { DatabaseAddress } from '../address.ts'
-import type { Connections } from '../agent/connections.ts'
-import { value, withDatabase } from '../connection.ts'
-import type { Database } from '../connection.ts'
+import type { DatabaseAddress } from '../db/address.ts'
+import { value, withDatabase } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import type { Connections } from '../db/connections.ts'
+import { isApplied, readHeld } from '../stored/held-parameters.ts'
 import { applyValues, restoreValues } from './apply-values.ts'
 import type { ByName } from './catalog.ts'
 import { checkValues } from './check-values.ts'
 import type { Checked } from './check-values.ts'
-import { isApplied, readHeld } from './held.ts'
 import { valuesInForce } from './in-force.ts'
 
 export interface ParameterHandlerOptions {

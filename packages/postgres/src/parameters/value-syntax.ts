@@ -1,5 +1,5 @@
 import { quoted } from '@meridian/topology'
-import { quoteText } from '../quoting.ts'
+import { quoteText } from '../db/quoting.ts'
 import type { Definition } from './catalog.ts'
 
 /** Each in the smallest. */

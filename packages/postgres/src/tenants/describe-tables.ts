@@ -1,11 +1,11 @@
 import type { DescribeTablesResponse } from '@meridian/protocol'
-import { rows } from '../connection.ts'
-import type { Database } from '../connection.ts'
-import { readInstallation } from '../install/installation.ts'
-import { unlistedTables } from '../install/unlisted.ts'
-import { NO_TENANT } from '../keys.ts'
-import { formatTable } from '../quoting.ts'
-import type { QualifiedName } from '../quoting.ts'
+import { rows } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { NO_TENANT } from '../db/keys.ts'
+import { formatTable } from '../db/quoting.ts'
+import type { QualifiedName } from '../db/quoting.ts'
+import { unlistedTables } from '../setup/install/unlisted.ts'
+import { readInstallation } from '../stored/installation.ts'
 
 const UNLISTED_MAX = 100
 

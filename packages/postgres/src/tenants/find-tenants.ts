@@ -1,8 +1,8 @@
 import { KEY_BYTES_MAX } from '@meridian/topology'
 import type { KeyType } from '@meridian/topology'
-import { rows } from '../connection.ts'
-import type { Database } from '../connection.ts'
-import type { TenantRange } from '../keys.ts'
+import { rows } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import type { TenantRange } from '../db/keys.ts'
 import { inKeyOrder, sampleOf } from './tenant-tables.ts'
 import type { TenantTable } from './tenant-tables.ts'
 

@@ -1,6 +1,6 @@
 import { statfs } from 'node:fs/promises'
 import { expect, it } from 'vitest'
-import { quoteText } from '../quoting.ts'
+import { quoteText } from '../db/quoting.ts'
 import { startPostgres } from '../testing/index.ts'
 import { measureDisk } from './measure-disk.ts'
 

@@ -1,7 +1,7 @@
 import { statfs } from 'node:fs/promises'
 import type { MeasureDiskResponse } from '@meridian/protocol'
-import { rows } from '../connection.ts'
-import type { Database } from '../connection.ts'
+import { rows } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
 
 /** PostgreSQL does not tell its free space. So the agent looks itself, if it runs on the same machine. */
 export async function measureDisk(db: Database): Promise<MeasureDiskResponse> {

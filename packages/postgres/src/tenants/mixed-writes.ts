@@ -3,11 +3,11 @@ import type { CountMixedWritesRequest, CountMixedWritesResponse } from '@meridia
 import { EMPTY_KEY, invalidField, keyOfTenant, messageOf, tenantAtOrAbove } from '@meridian/topology'
 import type { KeyType } from '@meridian/topology'
 import type { AgentRun } from '../agent/agent-run.ts'
-import { rows, transaction, value } from '../connection.ts'
-import type { Database } from '../connection.ts'
-import { homeTenant } from '../keys.ts'
-import { formatTable } from '../quoting.ts'
-import type { QualifiedName } from '../quoting.ts'
+import { rows, transaction, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { homeTenant } from '../db/keys.ts'
+import { formatTable } from '../db/quoting.ts'
+import type { QualifiedName } from '../db/quoting.ts'
 
 const FOLD_EVERY_MS = 5_000
 /** A count ends so long after its last transaction, so deleted tenants leave nothing behind. */

@@ -1,7 +1,7 @@
 import type { KeyType } from '@meridian/topology'
-import { rows } from '../connection.ts'
-import type { Database } from '../connection.ts'
-import { quoteName, quoteTable } from '../quoting.ts'
+import { rows } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { quoteName, quoteTable } from '../db/quoting.ts'
 
 /** Pages that the samples of all tables read together, and at least of each. */
 const SAMPLE_PAGES = { all: 2048, each: 32 }

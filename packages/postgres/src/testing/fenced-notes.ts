@@ -1,5 +1,5 @@
 import type { Client } from 'pg'
-import { value } from '../connection.ts'
+import { value } from '../db/connection.ts'
 
 /** `ok`, or the code of the refusal. */
 export const outcome = (session: Client, sql: string, values?: unknown[]): Promise<string> =>

@@ -1,4 +1,4 @@
-import type { Migration } from '../migrations/folder.ts'
+import type { Migration } from '../schema/apply/folder.ts'
 
 /** A file `V2__test.sql`, and its `U2__test.sql`. */
 export function migrationOf(up: string, down?: string): Migration {

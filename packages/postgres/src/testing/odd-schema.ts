@@ -1,4 +1,4 @@
-import { quoteName } from '../quoting.ts'
+import { quoteName } from '../db/quoting.ts'
 
 /** Aliases and variables of our SQL, keywords, and what breaks quoting. */
 const WORDS = 't r s c p k e g a b c_ new old found key tenant asked rows walk sample data digest part bucket text name'

@@ -6,10 +6,9 @@ import { freePort, serverProcess, tempDir, waitFor } from '@meridian/testkit'
 import type { ServerControl } from '@meridian/testkit'
 import pg from 'pg'
 import type { Client } from 'pg'
-import { parseAddress } from '../address.ts'
-import type { DatabaseAddress } from '../address.ts'
-import { connect } from '../connection.ts'
-import { agentGrants } from '../install/agent-role.ts'
+import { parseAddress } from '../db/address.ts'
+import type { DatabaseAddress } from '../db/address.ts'
+import { connect } from '../db/connection.ts'
 import {
   createServerData,
   runServerCommand,
@@ -17,10 +16,11 @@ import {
   serverFile,
   serverFolder,
   serverSettings,
-} from '../local/data-folder.ts'
-import { findPostgres } from '../local/programs.ts'
-import type { PostgresPrograms } from '../local/programs.ts'
-import { quoteName } from '../quoting.ts'
+} from '../db/local/data-folder.ts'
+import { findPostgres } from '../db/local/programs.ts'
+import type { PostgresPrograms } from '../db/local/programs.ts'
+import { quoteName } from '../db/quoting.ts'
+import { agentGrants } from '../setup/install/agent-role.ts'
 import { selfSigned } from './self-signed.ts'
 
 /** Of every role of a test server. */

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { KeyRange } from '@meridian/topology'
-import type { Copy } from '../../src/agent/state.ts'
-import { byStart, keysOf, minus } from '../../src/key-sets.ts'
+import { byStart, keysOf, minus } from '../../src/db/key-sets.ts'
+import type { Copy } from '../../src/stored/state.ts'
 
 /** A row of `meridian.copy`. Its document has no keys. */
 export interface CopyRow extends KeyRange {

@@ -1,5 +1,5 @@
 import type { KeyRange, ShardId } from '@meridian/topology'
-import type { Duty } from '../../src/agent/plan/step.ts'
+import type { Duty } from '../../src/streams/plan/step.ts'
 import { GLOBAL, isIn } from './database.ts'
 import type { Database, Row } from './database.ts'
 import { Violation } from './ledger.ts'

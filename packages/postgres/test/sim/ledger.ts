@@ -1,7 +1,7 @@
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
-import type { ActionOf, Duty, Facts, Step } from '../../src/agent/plan/step.ts'
-import { hasStream, isKept } from '../../src/agent/state-queries.ts'
-import { within } from '../../src/key-sets.ts'
+import { within } from '../../src/db/key-sets.ts'
+import { hasStream, isKept } from '../../src/stored/state-queries.ts'
+import type { ActionOf, Duty, Facts, Step } from '../../src/streams/plan/step.ts'
 import { isIn } from './database.ts'
 import type { Database, Disk, Entry, Row } from './database.ts'
 

@@ -1,7 +1,7 @@
 import { EVERY_KEY } from '@meridian/topology'
-import { plan } from '../../src/agent/plan/plan.ts'
-import type { Facts, Planned } from '../../src/agent/plan/step.ts'
-import type { DatabaseState } from '../../src/agent/state.ts'
+import type { DatabaseState } from '../../src/stored/state.ts'
+import { plan } from '../../src/streams/plan/plan.ts'
+import type { Facts, Planned } from '../../src/streams/plan/step.ts'
 import type { Rule } from './ledger.ts'
 
 /** A safeguard that the model leaves out. */

@@ -1,6 +1,6 @@
 import { EVERY_KEY, keyOfText, operationId, parseShardId, rangeId } from '@meridian/topology'
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
-import type { Duty } from '../../src/agent/plan/step.ts'
+import type { Duty } from '../../src/streams/plan/step.ts'
 import { isIn } from './database.ts'
 import type { Row } from './database.ts'
 import { Violation } from './ledger.ts'

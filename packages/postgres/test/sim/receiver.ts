@@ -1,8 +1,8 @@
-import { idOfStream } from '../../src/agent/names.ts'
-import type { News, NewsItem } from '../../src/agent/news.ts'
-import { hasStream, isSamePosition, isSound, isTerm, markOf, steadyFrom } from '../../src/agent/state-queries.ts'
-import type { FilledCopy, Mark } from '../../src/agent/state.ts'
-import { keysOf, within } from '../../src/key-sets.ts'
+import { keysOf, within } from '../../src/db/key-sets.ts'
+import { idOfStream } from '../../src/stored/names.ts'
+import { hasStream, isSamePosition, isSound, isTerm, markOf, steadyFrom } from '../../src/stored/state-queries.ts'
+import type { FilledCopy, Mark } from '../../src/stored/state.ts'
+import type { News, NewsItem } from '../../src/streams/news.ts'
 import type { Database, MarkRow, Subscription } from './database.ts'
 import type { Flaw } from './mutants.ts'
 

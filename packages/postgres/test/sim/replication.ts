@@ -1,5 +1,5 @@
-import { publicationOf } from '../../src/agent/names.ts'
-import { hasStream } from '../../src/agent/state-queries.ts'
+import { publicationOf } from '../../src/stored/names.ts'
+import { hasStream } from '../../src/stored/state-queries.ts'
 import { isIn } from './database.ts'
 import type { Commit, Database, Row, Subscription } from './database.ts'
 import { atSignal } from './receiver.ts'

@@ -1,6 +1,6 @@
 import { nodeId } from '@meridian/topology'
-import { isKept } from '../../src/agent/state-queries.ts'
-import type { DatabaseState } from '../../src/agent/state.ts'
+import { isKept } from '../../src/stored/state-queries.ts'
+import type { DatabaseState } from '../../src/stored/state.ts'
 import type { Entry, Row } from './database.ts'
 import type { Event } from './events.ts'
 import type { Trace } from './traces.ts'

@@ -1,8 +1,8 @@
 import type { KeyRange, NodeId } from '@meridian/topology'
-import type { Duty } from '../../../src/agent/plan/step.ts'
-import type { KnownRecord } from '../../../src/agent/standby-record.ts'
-import type { Copy, DatabaseState } from '../../../src/agent/state.ts'
-import { common } from '../../../src/key-sets.ts'
+import { common } from '../../../src/db/key-sets.ts'
+import type { Copy, DatabaseState } from '../../../src/stored/state.ts'
+import type { Duty } from '../../../src/streams/plan/step.ts'
+import type { KnownRecord } from '../../../src/streams/standby-record.ts'
 import type { Database } from '../database.ts'
 import type { World } from '../world.ts'
 

@@ -1,4 +1,4 @@
-import type { ActionOf } from '../../../src/agent/plan/step.ts'
+import type { ActionOf } from '../../../src/streams/plan/step.ts'
 import { StepFailure } from './context.ts'
 import type { Context, Work } from './context.ts'
 

@@ -1,0 +1,52 @@
+import type { Clock, Logger } from '@meridian/loop'
+import { messageOf } from '@meridian/topology'
+import { rows } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { formatTable, quoteTable } from '../db/quoting.ts'
+import type { QualifiedName } from '../db/quoting.ts'
+import { hasTenantIdentity } from '../stored/assumptions.ts'
+import { UNFENCED } from '../stored/state.ts'
+import { briefly } from '../stored/table-locks.ts'
+import type { Session } from '../streams/session.ts'
+
+const LOOK_EVERY_MS = 250
+/** Each wait for a lock delays the application a little. */
+const RETRY_MS = 1_000
+
+/** Partitions whose replica identity lacks the tenant, with the clause that gives them that of their root. It locks no table. */
+const LACKING = `
+with recursive part as (
+  select relation::oid as root, relation::oid as oid, tenant_column from meridian.listed_table where tenant_column is not null
+  union all select root, inhrelid, tenant_column from part join pg_inherits on inhparent = part.oid
+)
+select nspname as schema, c.relname as name, case r.relreplident when 'f' then 'full' when 'd' then 'default' else coalesce((
+    select format('using index %I', x.relname)
+    from pg_index own join pg_class x on x.oid = own.indexrelid join pg_index top on top.indexrelid = pg_partition_root(x.oid)
+    where own.indrelid = c.oid and top.indrelid = root and top.indisreplident), 'full') end as identity
+from part join pg_class c on c.oid = part.oid join pg_class r on r.oid = root join pg_namespace n on n.oid = c.relnamespace
+where c.relispartition and c.relkind <> 'f' and not ${hasTenantIdentity('c')} and ${hasTenantIdentity('r')}`
+
+/**
+ * Gives new partitions the replica identity of their table. They do not inherit it, and under a row filter their updates
+ * and deletes fail without it. An event trigger would leave no gap, but needs a superuser.
+ */
+export async function watchPartitions(session: Session, clock: Clock, log: Logger, signal: AbortSignal): Promise<void> {
+  const failed = (error: unknown, table?: string): Promise<void> => {
+    signal.throwIfAborted()
+    log.warn({ table, reason: messageOf(error) }, 'cannot give a new partition its replica identity')
+    return clock.sleep(RETRY_MS, signal)
+  }
+  const mend = async (db: Database): Promise<void> => {
+    for (const part of await rows<QualifiedName & { identity: string }>(db, LACKING)) {
+      const table = formatTable(part)
+      await briefly(db, [part], () =>
+        db.query(`alter table ${quoteTable(part)} replica identity ${part.identity}`),
+      ).then(
+        () => log.info({ table }, 'a new partition has got its replica identity'),
+        (error: unknown) => failed(error, table),
+      )
+    }
+  }
+  for (; ; await clock.sleep(LOOK_EVERY_MS, signal))
+    if (session.state.columns === UNFENCED) await session.forSteps.use(mend).catch(failed)
+}

@@ -1,0 +1,255 @@
+import { formatTable } from '../../db/quoting.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
+import { addedSinceFreeze } from './added-columns.ts'
+import type { Migration } from './folder.ts'
+import { judgeScript } from './judge-script.ts'
+import type { Judged } from './judge-script.ts'
+import type { PlannedStep, PlannedVersion, SqlStep } from './planned-version.ts'
+import { isRefused } from './problem.ts'
+import type { Problem } from './problem.ts'
+import { keyTypeOfTable, replicationFindings } from './rules/replication.ts'
+import type { Lock } from './rules/verdict.ts'
+import { definitionOf, isCopied, isSharded, Schema } from './schema.ts'
+import type { Table } from './schema.ts'
+import { staged, withFreezes } from './stages.ts'
+import type { Staged } from './stages.ts'
+
+/** A statement of the plan, for people. */
+export interface PlannedStatement {
+  readonly line: number
+  /** As it runs. */
+  readonly sql: string
+  readonly stage: 'expand' | 'contract'
+  /** Why it waits for the gate. */
+  readonly why: string | null
+  readonly freeze: boolean
+  /** Null if it locks no table of the running version. */
+  readonly lock: Lock | null
+  readonly work: 'scan' | 'rewrite' | null
+  readonly tables: readonly string[]
+}
+
+export interface Plan {
+  readonly version: PlannedVersion
+  /** In the order in which they run. */
+  readonly statements: readonly PlannedStatement[]
+  /** Of the statements before the gate. `none` if there are none. */
+  readonly wayBack: 'derived' | 'down-file' | 'none'
+  readonly problems: readonly Problem[]
+  /** After the version. */
+  readonly schema: Schema
+}
+
+/** A statement whose way to run is decided. */
+interface Run extends Staged {
+  readonly isConcurrent: boolean
+  readonly sql: readonly string[]
+}
+
+const bare = ({ schema, name }: QualifiedName): QualifiedName => ({ schema, name })
+
+/** Plans one migration. It does not change `before`. */
+export function planVersion(before: Schema, migration: Migration, placeholders: ReadonlyMap<string, string>): Plan {
+  const { label, description, name: file, checksum } = migration
+  const schema = before.copy()
+  const problems: Problem[] = []
+  const judged = judgeScript(migration.up, { schema, before, placeholders, isUp: true, problems })
+  const down = isRefused(problems) ? undefined : downStep(migration, judged, before, schema, placeholders, problems)
+  const inStages =
+    down === undefined
+      ? withFreezes(staged(judged))
+      : judged.map((each) => ({ ...each, contract: undefined, isHeldBack: false }))
+  const runs = inStages.map((each): Run => {
+    const { concurrent, sql = [each.statement.text] } = each.verdict
+    const isFree = each.block === undefined && each.contract === undefined
+    const isConcurrent = concurrent !== undefined && (concurrent.isRequired || isFree)
+    return { ...each, isConcurrent, sql: isConcurrent ? [concurrent.sql] : sql }
+  })
+  const expand = runs.filter(({ contract }) => contract === undefined)
+  const contract = runs.filter((each) => each.contract !== undefined)
+  const groups = [
+    ...grouped(expand, (a, b) => down !== undefined || (a.block !== undefined && a.block === b.block)),
+    ...grouped(contract, (a, b) => [a, b].every((each) => !each.isConcurrent && each.verdict.isAlone !== true)),
+  ]
+  const steps = groups.map((group): PlannedStep => {
+    const isExpand = group[0]?.contract === undefined
+    const undo = !isExpand ? null : down === undefined ? undoOf(group) : [down]
+    return { ...stepOf(group), stage: isExpand ? 'expand' : 'contract', source: `${file}:${group[0]?.line}`, undo }
+  })
+  // The agent runs all steps from the first freeze to the last in one transaction.
+  const frozen = groups.slice(
+    steps.findIndex(({ freeze }) => freeze),
+    steps.findLastIndex(({ freeze }) => freeze) + 1,
+  )
+  const inFreeze = new Set(steps.some(({ freeze }) => freeze) ? frozen.flat() : [])
+  const statements = groups.flat().map((run) => described(run, before, inFreeze.has(run)))
+  for (const [at, run] of groups.flat().entries())
+    problems.push(...problemsOf(run, statements[at]).map((each) => ({ ...each, file, line: run.line })))
+  if (!isRefused(problems)) problems.push(...tableProblems(runs, before, schema, file))
+  if (judged.length === 0 && !isRefused(problems))
+    problems.push({ severity: 'warning', code: 'empty', file, line: null, message: 'The file changes nothing.' })
+  return {
+    version: { label, description, files: [{ label, name: file, checksum }], steps },
+    statements,
+    wayBack: expand.length === 0 ? 'none' : down === undefined ? 'derived' : 'down-file',
+    problems: problems.toSorted((a, b) => (a.line ?? 0) - (b.line ?? 0)),
+    schema: new Schema(schema.tables(), schema.objects, addedSinceFreeze(steps, before.added)),
+  }
+}
+
+function grouped(runs: readonly Run[], isTogether: (a: Run, b: Run) => boolean): Run[][] {
+  const groups: Run[][] = []
+  for (const run of runs) {
+    const last = groups.at(-1)?.at(-1)
+    if (last !== undefined && isTogether(last, run)) groups.at(-1)?.push(run)
+    else groups.push([run])
+  }
+  return groups
+}
+
+function tablesOf(group: readonly Judged[]): QualifiedName[] {
+  const tables = group.flatMap(({ verdict, changes }) => [
+    ...(verdict.tables ?? []),
+    ...changes.flatMap(({ before, after }) => after ?? before ?? []),
+  ])
+  return [...new Map(tables.map((table) => [formatTable(table), bare(table)])).values()]
+}
+
+/** Tables that exist only after the statements, and those that existed only before. */
+function turnover(group: readonly Judged[]): Pick<SqlStep, 'creates' | 'drops'> {
+  const creates = new Map<string, Table>()
+  const drops: QualifiedName[] = []
+  for (const { changes } of group) {
+    const gone = changes.flatMap(({ before, after }) => (after === undefined && before ? [before] : []))
+    const come = changes.flatMap(({ before, after }) => (before === undefined && after ? [after] : []))
+    const old = gone.filter((table) => !creates.delete(formatTable(table)))
+    // A table keeps its place in the list under a new name.
+    if (come.length > 0 && old.length > 0) continue
+    drops.push(...old.map(bare))
+    for (const table of come) creates.set(formatTable(table), table)
+  }
+  return {
+    creates: [...creates.values()].map((each) => ({
+      ...bare(each),
+      column: isCopied(each) ? each.tenantColumn : null,
+    })),
+    drops,
+  }
+}
+
+function stepOf(group: readonly Run[]): SqlStep {
+  const index = group.find(({ isConcurrent }) => isConcurrent)?.verdict.concurrent?.index
+  return {
+    sql: group.flatMap(({ sql }) => sql),
+    transactional: index === undefined,
+    freeze: group.some(({ verdict }) => verdict.freeze === true),
+    tables: tablesOf(group),
+    ...turnover(group),
+    ...(index === undefined ? {} : { index }),
+  }
+}
+
+function undoOf(group: readonly Run[]): SqlStep[] {
+  const { index, creates, tables } = stepOf(group)
+  const sql = group
+    .toReversed()
+    .flatMap(({ verdict, isConcurrent }) => (isConcurrent ? verdict.concurrent?.undo : verdict.undo) ?? [])
+  const step = { sql, transactional: index === undefined, freeze: false, tables, creates: [], drops: creates.map(bare) }
+  return sql.length === 0 ? [] : [index === undefined ? step : { ...step, index: { ...index, action: 'drop' } }]
+}
+
+/**
+ * The down file as a step, if the version needs it. A derived way back is better: it also fits a database that has
+ * applied only some steps. So the down file counts only for a version that can be one transaction before the gate.
+ */
+function downStep(
+  { down, name }: Migration,
+  judged: readonly Judged[],
+  before: Schema,
+  after: Schema,
+  placeholders: ReadonlyMap<string, string>,
+  problems: Problem[],
+): SqlStep | undefined {
+  if (down === undefined || judged.every(({ verdict }) => verdict.undo !== undefined)) return undefined
+  if (judged.some(({ verdict }) => verdict.contract !== undefined)) return undefined
+  const unused = (why: string, file = down.file, line: number | null = null): undefined =>
+    void problems.push({
+      severity: 'warning',
+      code: 'down-file',
+      file,
+      line,
+      message: `The way back is not used. ${why}`,
+    })
+  const own: Problem[] = []
+  const schema = after.copy()
+  const back = judgeScript(down, { schema, before, placeholders, isUp: false, problems: own })
+  const [first] = own
+  if (first !== undefined) return unused(first.message, first.file, first.line)
+  if (back.length === 0) return undefined
+  const alone = judged.find(({ verdict }) => verdict.concurrent !== undefined || verdict.isAlone === true)
+  if (alone !== undefined)
+    return unused('This statement needs a step of its own. Move it to another file.', name, alone.line)
+  if (back.some(({ verdict }) => verdict.concurrent?.isRequired)) return unused('Leave out CONCURRENTLY.')
+  const sqlOf = (table: Table | undefined): string | undefined => table && definitionOf(table).sql
+  const left = tablesOf([...judged, ...back]).find((table) => sqlOf(schema.find(table)) !== sqlOf(before.find(table)))
+  if (left !== undefined) return unused(`It does not make ${formatTable(left)} what it was.`)
+  const sql = back.flatMap(({ verdict, statement }) => verdict.sql ?? [statement.text])
+  return { sql, transactional: true, freeze: false, tables: tablesOf(back), ...turnover(back) }
+}
+
+function described(run: Run, before: Schema, freeze: boolean): PlannedStatement {
+  const { verdict, line, contract, isConcurrent, changes } = run
+  const tables = tablesOf([run])
+  const isUsed = (table: QualifiedName): boolean => before.find(table) !== undefined
+  const keys = (table: Table | undefined): QualifiedName[] =>
+    table?.constraints.flatMap((each) => each.references ?? []) ?? []
+  // A new foreign key locks the table that it points to.
+  const pointsToUsed = changes.some(
+    ({ before: old, after }) => keys(after).length > keys(old).length && keys(after).some(isUsed),
+  )
+  const isRunning = tables.length === 0 || tables.some(isUsed)
+  const lock = isConcurrent ? 'SHARE UPDATE EXCLUSIVE' : verdict.lock
+  return {
+    line,
+    sql: run.sql.join(';\n'),
+    stage: contract === undefined ? 'expand' : 'contract',
+    why: contract ?? null,
+    freeze,
+    lock: (isRunning ? lock : undefined) ?? (pointsToUsed ? 'SHARE ROW EXCLUSIVE' : null),
+    work: (isRunning ? verdict.work : undefined) ?? null,
+    tables: tables.map(formatTable),
+  }
+}
+
+function problemsOf(run: Run, planned: PlannedStatement | undefined): Omit<Problem, 'file' | 'line'>[] {
+  const warnings = [...(run.verdict.warnings ?? [])]
+  if (run.isHeldBack) {
+    const message = `It waits for the gate, because ${run.contract}. If it fails there, it cannot be taken back. Consider a version of its own.`
+    warnings.push({ code: 'after-gate', message })
+  }
+  if (planned?.lock === 'SHARE')
+    warnings.push({
+      code: 'blocking-index',
+      message: 'Here the index cannot be built concurrently. Writes wait for it.',
+    })
+  const problems: Omit<Problem, 'file' | 'line'>[] = warnings.map((each) => ({ severity: 'warning', ...each }))
+  if (run.isConcurrent && planned?.freeze === true) {
+    const message = 'CONCURRENTLY cannot run between two statements that need a freeze. Move it behind them.'
+    problems.push({ severity: 'refused', code: 'transaction', message })
+  }
+  return problems
+}
+
+/** What is new in the findings of each table that changes. They stand at its last statement. */
+function tableProblems(runs: readonly Run[], before: Schema, after: Schema, file: string): Problem[] {
+  const keyType = before.tables().filter(isSharded).map(keyTypeOfTable).next().value
+  const lines = new Map(runs.flatMap((run) => tablesOf([run]).map((table) => [formatTable(table), run.line] as const)))
+  return tablesOf(runs).flatMap((name) => {
+    const [old, table] = [before.find(name), after.find(name)]
+    if (table === undefined) return []
+    const known = old === undefined ? [] : replicationFindings(before, old, keyType).map(({ message }) => message)
+    return replicationFindings(after, table, keyType)
+      .filter(({ message }) => !known.includes(message))
+      .map((finding) => ({ ...finding, file, line: lines.get(formatTable(name)) ?? null }))
+  })
+}

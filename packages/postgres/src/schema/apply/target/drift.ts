@@ -1,0 +1,59 @@
+import { createHash } from 'node:crypto'
+import type { DatabaseAddress } from '../../../db/address.ts'
+import { rows, value, withDatabase } from '../../../db/connection.ts'
+import type { Database } from '../../../db/connection.ts'
+import { formatTable } from '../../../db/quoting.ts'
+import type { QualifiedName } from '../../../db/quoting.ts'
+
+/** The digest of each table, by its name. */
+export type TableDigests = Readonly<Partial<Record<string, string>>>
+
+const NAMES_MAX = 10
+
+const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex')
+
+/**
+ * Covers the columns with their types and defaults, the constraints, the indexes and the replica identity of the sharded
+ * and shared tables. The order of columns, partitions, rights, triggers and functions do not count.
+ */
+export async function tableDigests(db: Database): Promise<TableDigests> {
+  const tables = await rows<QualifiedName & { parts: string[] }>(
+    db,
+    `select nspname as schema, relname as name, array(
+       select format('%I %s %s %s %s', attname, format_type(atttypid, atttypmod), attnotnull, attidentity, pg_get_expr(adbin, adrelid))
+         from pg_attribute left join pg_attrdef on adrelid = attrelid and adnum = attnum
+         where attrelid = c.oid and attnum > 0 and not attisdropped
+       union all select format('%I %s', conname, pg_get_constraintdef(oid))
+         from pg_constraint where conrelid = c.oid and contype in ('c', 'f', 'p', 'u', 'x') and conparentid = 0
+       union all select format('%s %s %s', pg_get_indexdef(indexrelid), indisvalid, indisreplident) from pg_index where indrelid = c.oid
+       union all select relreplident::text) as parts
+     from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.listed_table)`,
+  )
+  return Object.fromEntries(
+    tables.map((table) => [formatTable(table), sha256(JSON.stringify(table.parts.toSorted())).slice(0, 16)]),
+  )
+}
+
+/** The tables that were changed by hand since the last version. */
+export async function driftOf(db: Database, address: DatabaseAddress, now: TableDigests): Promise<string | undefined> {
+  const recorded = await value<TableDigests>(db, 'select tables from meridian.schema')
+  if (recorded === undefined || differing(recorded, now) === undefined) return undefined
+  // Release 0.4.0 recorded constants as the settings of the database print them, such as its time zone.
+  const plain = await withDatabase(address, tableDigests, { plain: true })
+  const same = Object.entries(plain).filter(([name, digest]) => recorded[name] === digest)
+  return differing(recorded, { ...now, ...Object.fromEntries(same) })
+}
+
+export const digestOfTables = (tables: TableDigests): string =>
+  sha256(JSON.stringify(Object.entries(tables).toSorted(([a], [b]) => (a < b ? -1 : 1))))
+
+/** The tables that differ, for people. Undefined if there are none. */
+export function differing(a: TableDigests, b: TableDigests): string | undefined {
+  const names = Object.keys({ ...a, ...b })
+    .filter((name) => a[name] !== b[name])
+    .toSorted()
+  if (names.length === 0) return undefined
+  return (
+    names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '')
+  )
+}

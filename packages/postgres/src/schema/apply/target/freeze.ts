@@ -1,0 +1,169 @@
+import { codeOf, formatMs, MeridianError } from '@meridian/topology'
+import { observe } from '../../../stored/observe.ts'
+import { END_PAUSE, pauseSql } from '../../../stored/pause.ts'
+import { markOf, ownMark } from '../../../stored/state-queries.ts'
+import { briefly, Holders, isLockFailure, stillLocked } from '../../../stored/table-locks.ts'
+import { beat } from '../../../streams/steps/marks.ts'
+import type { SchemaContext } from './context.ts'
+import { beforeChange, beforeCommit, beforePause, beforeWilling, lateStreams } from './freeze-rules.ts'
+import type { FreezeFacts } from './freeze-rules.ts'
+import { recordStep } from './journal.ts'
+import type { NumberedStep } from './journal.ts'
+import { Party, READY_LOCK } from './party.ts'
+import { at, readBefore, runAs, settle } from './statements.ts'
+import type { Before } from './statements.ts'
+
+const WAITING_MS = 50
+const PAUSED_MS = 5
+const WILLING_MS = 2_000
+/** So often writes are paused for one order. */
+const ATTEMPTS_MAX = 3
+/** Between two pauses, writes go on for at least this time, ms. */
+const REST_MS = 1_000
+/** How long a pause lasts in which the tables stay locked by others, ms. */
+const LOCKED_MS_MAX = 1_000
+const CANCELED = '57014'
+
+/** The freeze did not come about. Nothing has changed. */
+class CalledOff extends Error {
+  /** Another database has given up, so this one's attempts do not count. */
+  readonly isByOther: boolean
+
+  constructor(why: string, isByOther = false) {
+    super(why)
+    this.isByOther = isByOther
+  }
+}
+
+const willingSql = (ms: number): string => `select setval('meridian.willing_until', meridian.now_ms() + ${ms})`
+
+/**
+ * Runs steps in one transaction, while no row is on its way between the databases. The agents agree among themselves:
+ *
+ * 1. Each says that it is willing, and waits until the others are. Writes go on.
+ * 2. Each freezes its shards, and waits for the barriers of the others.
+ * 3. Each runs the steps, and commits when all have run them. Then its shards open.
+ *
+ * A pause ends by itself after `pauseMs`. A database that has missed the commit finds its streams stopped at the barrier,
+ * and makes the change there.
+ *
+ * @throws MeridianError if a step fails, a lock is kept, or the writes were paused three times in vain
+ */
+export async function applyFrozen(context: SchemaContext, steps: readonly NumberedStep[]): Promise<void> {
+  const { db, clock, log, signal } = context
+  await using party = new Party(context)
+  const before = await readBefore(context, steps)
+  for (let attempts = 0; ; await clock.sleep(REST_MS, signal)) {
+    let pausedMs = Infinity
+    try {
+      await agree(context, party, steps)
+      pausedMs = clock.nowMs()
+      await changeInPause(context, party, steps, before)
+      const tookMs = Math.round(clock.nowMs() - pausedMs)
+      return log.info({ step: 'schema freeze', version: steps[0]?.version, tookMs }, 'step done')
+    } catch (error) {
+      if (!(error instanceof CalledOff)) throw error
+      log.warn({ reason: error.message }, 'freeze called off')
+      if (!error.isByOther && ++attempts === ATTEMPTS_MAX)
+        throw new MeridianError('UNAVAILABLE', `the freeze was called off ${ATTEMPTS_MAX} times: ${error.message}`)
+    } finally {
+      // If the connection is gone, the pause ends by itself.
+      await db.query(END_PAUSE).catch(() => {})
+      await context.changed()
+    }
+  }
+}
+
+async function agree(context: SchemaContext, party: Party, steps: readonly NumberedStep[]): Promise<void> {
+  const { db, clock, signal, limits, note } = context
+  const holders = new Holders(steps.flatMap(({ tables }) => tables))
+  party.everyMs = WAITING_MS
+  await holders.look(db)
+  let freeMs = clock.nowMs()
+  let late = { progress: '', sinceMs: clock.nowMs() }
+  for (;;) {
+    await clock.sleep(WAITING_MS, signal)
+    const facts = { local: await observe(db), stands: party.stands }
+    const nowMs = clock.nowMs()
+    const holder = await holders.look(db)
+    if (holder === undefined) freeMs = nowMs
+    else if (nowMs - freeMs >= limits.lockWaitMs) throw stillLocked(holder, limits.lockWaitMs)
+    // A stream that never reaches its barrier is given up: its rows are copied again.
+    const awaited = lateStreams(facts)
+    const progress = JSON.stringify(awaited.map(({ name }) => markOf(facts.local, name)?.n))
+    if (progress !== late.progress) late = { progress, sinceMs: nowMs }
+    const isLate = awaited.length > 0 && nowMs - late.sinceMs < 2 * limits.idleMs
+    const own = holder ?? (isLate ? 'its streams catch up' : beforeWilling(facts))
+    const isWilling = own === undefined && party.isKnown
+    await db.query(willingSql(isWilling ? WILLING_MS : 0))
+    const why = own ?? beforePause(facts)
+    if (isWilling && why === undefined) return
+    if (why !== undefined) note(`waits for the freeze: ${why}`)
+  }
+}
+
+async function changeInPause(
+  context: SchemaContext,
+  party: Party,
+  steps: readonly NumberedStep[],
+  before: Before,
+): Promise<void> {
+  const { db, clock, signal, limits, log } = context
+  const endMs = clock.nowMs() + limits.pauseMs
+  log.debug({ step: 'schema freeze' }, 'step begun')
+  party.everyMs = PAUSED_MS
+  await db.query(`${willingSql(limits.pauseMs)}; ${pauseSql(limits.pauseMs)}`)
+  context.note('has paused the writes')
+  await context.changed()
+  const until = async (read: () => Promise<FreezeFacts>, waitsFor: typeof beforeChange): Promise<FreezeFacts> => {
+    for (; ; await clock.sleep(PAUSED_MS, signal)) {
+      const facts = await read()
+      const why = waitsFor(facts)
+      if (why === undefined) return facts
+      const gone = beforePause(facts)
+      if (gone !== undefined) throw new CalledOff(gone, true)
+      if (clock.nowMs() >= endMs) throw new CalledOff(`after ${formatMs(limits.pauseMs)}, ${why}`)
+    }
+  }
+  const read = async (): Promise<FreezeFacts> => ({ local: await observe(db), stands: party.stands })
+
+  const change = async (): Promise<void> => {
+    // No term begins, and no shard opens, until this transaction has ended.
+    await db.query(`select from meridian.schema for update;
+      select from meridian.mark where term = '' for update`)
+    const facts = await read()
+    const changed = beforeChange(facts)
+    if (changed !== undefined) throw new CalledOff(changed)
+    await db.query('update meridian.schema set freezes = freezes + 1')
+    const mark = ownMark(facts.local)
+    if (mark !== undefined) await beat(db, { frozen_at: mark.barrier })
+    for (const step of steps) {
+      await recordStep(db, step, true)
+      await db.query(`set local statement_timeout = ${Math.max(1, Math.floor(endMs - clock.nowMs()))}`)
+      await at(step.source, () => runAs(db, before.role, step.sql)).catch((error: unknown) => {
+        throw error instanceof Error && codeOf(error.cause) === CANCELED ? tooLong(step, limits.pauseMs) : error
+      })
+    }
+    await db.query('set local statement_timeout = 0')
+    await at(steps[0]?.source ?? '', () => settle(db, before, 'frozen'))
+    await db.query(`select pg_advisory_xact_lock(${READY_LOCK}, 0)`)
+    await until(() => Promise.resolve({ ...facts, stands: party.stands }), beforeCommit)
+  }
+
+  await until(read, beforeChange)
+  const tables = steps.flatMap((step) => step.tables)
+  for (const lockedMs = clock.nowMs() + LOCKED_MS_MAX; ;) {
+    try {
+      return await briefly(db, tables, change)
+    } catch (error) {
+      if (!isLockFailure(error)) throw error
+      if (clock.nowMs() >= lockedMs) throw new CalledOff('another transaction holds a lock on its tables')
+    }
+  }
+}
+
+const tooLong = ({ source }: NumberedStep, pauseMs: number): MeridianError =>
+  new MeridianError(
+    'INVALID_ARGUMENT',
+    `${source} takes longer than the ${formatMs(pauseMs)} for which writes may be paused. Raise meridian.pause_ms for this database, and try again`,
+  )

@@ -1,0 +1,88 @@
+import { rows } from '../../../db/connection.ts'
+import type { Database } from '../../../db/connection.ts'
+import { quoteName, quoteTable, quoteText } from '../../../db/quoting.ts'
+import type { QualifiedName } from '../../../db/quoting.ts'
+import type { NewTable } from '../planned-version.ts'
+import type { ColumnShape, TableShape } from './shape.ts'
+
+// Until the gate, streams leave out what is new, and triggers refuse to write it. So a database with the new version
+// exchanges rows with one without, and taking the version back loses nothing.
+
+const guardName = (number: number): string => `meridian_hidden_${number}`
+
+/** SQL for the column list of a table in a publication. Empty unless a column is hidden. */
+export const columnListSql = (relation: string): string => `(
+  select coalesce('(' || string_agg(quote_ident(attname), ', ' order by attnum) filter (where h.number is null) || ')', '')
+  from pg_attribute left join meridian.hidden h on h.relation = attrelid and h.number = attnum
+  where attrelid = ${relation} and attnum > 0 and not attisdropped and attgenerated = '' having count(h.number) > 0)`
+
+/** Gives the table its present column list in all publications of the agent. It keeps their row filters. */
+export const republishSql = (oid: number): string => `
+do $$
+declare
+  p record;
+  before text;
+begin
+  for p in select pubname, prrelid::regclass as name, pg_get_expr(prqual, prrelid) as filter, ${columnListSql('prrelid')} as list
+      from pg_publication_rel join pg_publication on pg_publication.oid = prpubid
+      where prrelid = ${oid} and pubname ~ '^meridian_([0-9a-f]{12}|all)$' loop
+    before := meridian.stamp_of(p.pubname);
+    execute format('alter publication %1$I drop table only %2$s; alter publication %1$I add table only %2$s %3$s %4$s',
+      p.pubname, p.name, p.list, 'where (' || p.filter || ')');
+    update meridian.stamp set own = meridian.stamp_of(name) where name = p.pubname and own = before;
+  end loop;
+end $$`
+
+/** Some types have no equality, so the values are compared as texts. */
+export function hideColumnsSql(table: TableShape, columns: readonly ColumnShape[]): string[] {
+  if (columns.length === 0) return []
+  const guard = ({ number, name, type, fallback }: ColumnShape): string =>
+    `create trigger ${guardName(number)} after insert or update on ${quoteTable(table)} for each row
+       when (new.${quoteName(name)}::text is distinct from (${fallback})::${type}::text)
+       execute function meridian.too_early(${quoteText(`The column ${name}`)})`
+  return [
+    `insert into meridian.hidden values ${columns.map(({ number }) => `(${table.oid}, ${number})`).join(', ')}`,
+    ...columns.filter(({ isGenerated }) => !isGenerated).map(guard),
+    republishSql(table.oid),
+  ]
+}
+
+/** A shared table has no guard: a migration may fill it. */
+export function hideTableSql(table: NewTable): string[] {
+  const name = quoteTable(table)
+  const row = (column: string): string => `insert into meridian.hidden values (${quoteText(name)}, 0, ${column})`
+  if (table.column === null) return [row('null')]
+  return [
+    row(quoteText(table.column)),
+    `create trigger ${guardName(0)} before insert on ${name} for each row execute function meridian.too_early('A row')`,
+  ]
+}
+
+export interface Hidden extends QualifiedName {
+  readonly oid: number
+  /** Of its hidden columns. */
+  readonly numbers: readonly number[]
+  /** The whole table is hidden. */
+  readonly isNew: boolean
+  /** The tenant column of a new sharded table. Empty for a global one. */
+  readonly column: string | null
+}
+
+export function readHidden(db: Database): Promise<Hidden[]> {
+  return rows<Hidden>(
+    db,
+    `select c.oid::int8::float8 as oid, nspname as schema, relname as name, array_agg(number::int) as numbers,
+            bool_or(number = 0) as "isNew", max(tenant_column::text) as column
+     from meridian.hidden join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
+     group by 1, 2, 3 order by 1`,
+  )
+}
+
+export const dropGuardsSql = (table: Hidden): string[] =>
+  table.numbers.map((number) => `drop trigger if exists ${guardName(number)} on ${quoteTable(table)}`)
+
+/** Removes the entries of columns and tables that are gone. */
+export const FORGET_DROPPED = `
+delete from meridian.hidden where not exists (
+  select from pg_attribute where attrelid = relation and attnum = case number when 0 then -1 else number end and not attisdropped);
+delete from meridian.listed_table where not exists (select from pg_class where oid = relation)`

@@ -1,0 +1,79 @@
+import { rows } from '../../../db/connection.ts'
+import type { Database } from '../../../db/connection.ts'
+import type { PlannedStep, SqlStep } from '../planned-version.ts'
+import type { Version } from './context.ts'
+
+/** A step with its place in the version. */
+export interface NumberedStep extends PlannedStep {
+  readonly version: number
+  readonly number: number
+}
+
+export interface StepEntry {
+  readonly step: number
+  readonly source: string
+  readonly done: boolean
+  /** What is still to run to take it back. */
+  readonly undo: readonly SqlStep[]
+}
+
+export interface VersionEntry {
+  readonly version: number
+  readonly digest: string
+  readonly label: string
+  readonly reverting: boolean
+  readonly steps: readonly StepEntry[]
+}
+
+/** What the database has applied. */
+export interface Journal {
+  readonly expanded: number
+  readonly active: number
+  readonly completed: number
+  /** Of the completed version. Empty before the first. */
+  readonly digest: string
+  /** Those after it, in their order. */
+  readonly pending: readonly VersionEntry[]
+}
+
+export async function readJournal(db: Database): Promise<Journal> {
+  const [journal] = await rows<Journal>(
+    db,
+    `select expanded, active, completed, coalesce((select digest from meridian.schema_version where version = completed), '') as digest,
+       (select coalesce(json_agg(each order by version), '[]') from (
+          select v.*, (select coalesce(json_agg(s order by step), '[]') from meridian.schema_step s where s.version = v.version) as steps
+          from meridian.schema_version v where version > completed) each) as pending
+     from meridian.schema`,
+  )
+  if (journal === undefined) throw new Error('assertion: meridian.schema has no row')
+  return journal
+}
+
+/** The steps of a stage that are not done. */
+export function stepsLeft(journal: Journal, { number, plan }: Version, stage: PlannedStep['stage']): NumberedStep[] {
+  const entries = journal.pending.find(({ version }) => version === number)?.steps ?? []
+  return plan.steps
+    .map((step, at) => ({ ...step, version: number, number: at }))
+    .filter((step) => step.stage === stage && !entries.some((entry) => entry.step === step.number && entry.done))
+}
+
+export async function recordVersion(db: Database, { number, digest, plan }: Version): Promise<void> {
+  const sql = 'insert into meridian.schema_version (version, digest, label) values ($1, $2, $3) on conflict do nothing'
+  await db.query(sql, [number, digest, plan.label])
+}
+
+/** It fails for a step that is there already, so none runs twice. */
+export async function recordStep(db: Database, step: NumberedStep, done: boolean): Promise<void> {
+  await db.query('insert into meridian.schema_step (version, step, source, done, undo) values ($1, $2, $3, $4, $5)', [
+    step.version,
+    step.number,
+    step.source,
+    done,
+    JSON.stringify(step.undo ?? []),
+  ])
+}
+
+export async function setUndo(db: Database, version: number, step: number, undo: readonly SqlStep[]): Promise<void> {
+  const sql = 'update meridian.schema_step set undo = $3 where version = $1 and step = $2'
+  await db.query(sql, [version, step, JSON.stringify(undo)])
+}

@@ -1,0 +1,40 @@
+import type { Clock } from '@meridian/loop'
+import { value } from '../../../db/connection.ts'
+import type { Connections } from '../../../db/connections.ts'
+
+const LOOK_EVERY_MS = 250
+
+/** Tells people what a piece of work does, and for whom its statement waits. */
+export class Progress {
+  /** Who has last kept the present activity waiting. */
+  blocker: string | undefined
+  readonly #tell: (text: string) => void
+  #activity = 'reads the database'
+
+  constructor(tell: (text: string) => void) {
+    this.#tell = tell
+  }
+
+  note(activity: string): void {
+    if (activity !== this.#activity) this.blocker = undefined
+    this.#activity = activity
+    this.#tell(activity)
+  }
+
+  /** Looks from another connection until the signal aborts. `CONCURRENTLY` also waits for transactions without a lock on its table. */
+  async watch(pid: number | undefined, connections: Connections, clock: Clock, signal: AbortSignal): Promise<never> {
+    for (;;) {
+      await clock.sleep(LOOK_EVERY_MS, signal)
+      const other = await connections
+        .use((db) => value<number>(db, 'select (pg_blocking_pids($1))[1]', [pid]))
+        .catch(() => undefined)
+      signal.throwIfAborted()
+      const who = other === undefined ? undefined : processText(other)
+      this.blocker = who ?? this.blocker
+      this.#tell(who === undefined ? this.#activity : `${this.#activity}, and waits for ${who}`)
+    }
+  }
+}
+
+/** @param pid null or 0 if the transaction has no process */
+export const processText = (pid: number | null): string => (pid ? `process ${pid}` : 'a prepared transaction')

@@ -1,0 +1,237 @@
+import type { Observation, Order, SubjectHandler } from '@meridian/agent'
+import { LinkedAbort } from '@meridian/loop'
+import { MeridianError, NO_VERSION, versionText } from '@meridian/topology'
+import type { StoredVersion } from '@meridian/topology'
+import type { PostgresAgentConfig } from '../../../agent/agent-config.ts'
+import { rows, value } from '../../../db/connection.ts'
+import { connectUntil } from '../../../db/connections.ts'
+import { GATE_LOCKS } from '../../../stored/fence/fence-sql.ts'
+import { END_PAUSE } from '../../../stored/pause.ts'
+import type { AgentLimits } from '../../../streams/plan/step.ts'
+import type { Session } from '../../../streams/session.ts'
+import type { Stalls } from '../../../streams/stall/stalls.ts'
+import { awaitLogin } from '../../run/await-login.ts'
+import { parsePlannedVersion, PLAN_TEXT } from '../planned-version.ts'
+import { revertVersion } from './apply.ts'
+import { awaitRows } from './await-rows.ts'
+import type { SchemaContext, Version } from './context.ts'
+import { digestOfTables, driftOf, tableDigests } from './drift.ts'
+import { readJournal } from './journal.ts'
+import { preflight } from './preflight.ts'
+import { Progress } from './progress.ts'
+import { activate, adopt, assertSound, awaitStreams, contract, expand, forgetVersions } from './stages.ts'
+
+/** The advisory lock of the one connection that changes the schema. */
+const WORK_LOCK = GATE_LOCKS + 5
+const PEER_ANSWER_MS_MAX = 3_000
+const LOOK_EVERY_MS = 200
+const LOOPBACK = /^(\/|127\.|::1$|localhost$)/
+
+export interface SchemaTargetOptions {
+  readonly config: Pick<PostgresAgentConfig, 'nodeId' | 'database' | 'peers' | 'clock' | 'log'>
+  readonly limits: AgentLimits
+  readonly session: Session
+  /** The database has changed. */
+  readonly changed: () => Promise<void>
+  readonly stalls?: Pick<Stalls, 'badRows' | 'failure'>
+}
+
+/** Carries out the orders of schema rollouts in one database. All that it must remember is in that database. */
+export class SchemaTarget implements SubjectHandler {
+  /** What it does or waits for now. */
+  note: string | undefined
+  readonly #options: SchemaTargetOptions
+  #unchecked: readonly string[] = []
+  /** From the steps before the gate until the gate, a stream that fails takes the version back. */
+  #isOnTrial = false
+  #takenBack: string | undefined
+
+  constructor(options: SchemaTargetOptions) {
+    this.#options = options
+  }
+
+  check(order: Order, signal: AbortSignal): Promise<void> {
+    return this.#work(order, signal, async (context) => {
+      if (order.version.number > order.active.number + 1)
+        throw new MeridianError('INVALID_ARGUMENT', 'each version of a schema must pass its own gate')
+      await this.#reach(context, { ...order, stage: 'check' })
+      await awaitLogin(context)
+      const version = await planned(order, await order.versions.version(order.version.digest, signal), signal)
+      if (version.number <= order.active.number) return
+      const badRow = version.plan.steps.length > 0 ? this.#options.stalls?.badRows[0] : undefined
+      if (badRow !== undefined) throw new MeridianError('INVALID_ARGUMENT', badRow)
+      this.#unchecked = await preflight(context, version)
+    })
+  }
+
+  reach(order: Order, signal: AbortSignal): Promise<void> {
+    return this.#work(order, signal, (context) => this.#reach(context, order))
+  }
+
+  async observe(_subject: string, signal: AbortSignal): Promise<Observation> {
+    const { session, config, stalls } = this.#options
+    const broken = this.#isOnTrial ? stalls?.failure : undefined
+    if (broken !== undefined) {
+      await this.#work(undefined, signal, (context) => takeBack(context, () => true))
+      this.#takenBack = `${broken}. So this database took the version back. Correct the rows that break a new constraint, and retry`
+    }
+    return session.forSteps.use(async (db) => {
+      const [has = NO_VERSION] = await rows<typeof NO_VERSION>(
+        db,
+        'select version as number, digest, label from meridian.schema join meridian.schema_version on version = expanded',
+      )
+      const tables = (await readJournal(db)).pending.length === 0 ? await tableDigests(db) : undefined
+      const drift = tables && (await driftOf(db, config.database, tables))
+      const details = {
+        ...(tables && { tables: digestOfTables(tables) }),
+        ...(drift !== undefined && { drift }),
+        ...(this.#unchecked.length > 0 && { unchecked: this.#unchecked.join('; ') }),
+      }
+      return { has, unhealthy: this.#takenBack, details }
+    }, signal)
+  }
+
+  async #reach(context: SchemaContext, order: Order): Promise<void> {
+    const { db, signal } = context
+    const { stage, versions, active } = order
+    const first = await readJournal(db)
+    if (first.completed === 0 && first.pending.length === 0 && active.number > 1)
+      await adopt(context, await versions.history(active.digest, 0, signal))
+    if (first.completed > 0 && order.version.number === 0) {
+      await takeBack(context, () => true, order)
+      await forgetVersions(context)
+    }
+    const { completed, digest } = await readJournal(db)
+    const way = await versions.history(order.version.digest, completed, signal)
+    if ((way[0]?.parent ?? order.version.digest) !== digest) throw passedGate(completed, order)
+    await takeBack(context, (entry) => entry.reverting || !way.some((each) => each.digest === entry.digest), order)
+    let hasNewTables = false
+    for (const stored of way) {
+      const isPending = stored.number > active.number
+      if (isPending && stage === 'check') break
+      const version = await planned(order, stored, signal)
+      await expand(context, version)
+      if (isPending) {
+        if (version.plan.steps.length === 0) break
+        this.#isOnTrial = true
+        return awaitRows(context)
+      }
+      await activate(context, version)
+      if (stored === way.at(-1) && stage === 'active') return
+      await contract(context, version)
+      hasNewTables ||= version.plan.steps.some(({ creates, drops }) => creates.length + drops.length > 0)
+    }
+    if (hasNewTables) await awaitStreams(context)
+    // After a check alone, it stays to be read.
+    if ((stage === 'contract' && way.length > 0) || stage === 'revert') this.#unchecked = []
+    // An earlier agent may have left a pause behind, and committed its change.
+    await db.query(END_PAUSE)
+    await context.changed()
+    // The last order stands after its rollout. A stream that stops then is no failure of the version.
+    if (stage !== 'contract' || !order.running || active.number === 0) return
+    const last = await planned(order, await versions.version(active.digest, signal), signal)
+    await assertSound(context, last)
+    if (last.plan.steps.length > 0) await this.#awaitTenants(context)
+  }
+
+  /** A stream goes on without a tenant whose row the version refuses. The rollout must not pass over that. */
+  async #awaitTenants({ clock, limits, signal, changed, note }: SchemaContext): Promise<void> {
+    await changed()
+    for (const endMs = clock.nowMs() + 3 * limits.idleMs; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
+      const badRow = this.#options.stalls?.badRows[0]
+      if (badRow === undefined) return
+      if (clock.nowMs() > endMs) throw new MeridianError('UNAVAILABLE', badRow)
+      note('waits for a tenant that is set aside')
+    }
+  }
+
+  /** Gives `work` a connection of its own. Statements of work that was stopped are ended first. */
+  async #work(
+    order: Order | undefined,
+    given: AbortSignal,
+    work: (context: SchemaContext) => Promise<void>,
+  ): Promise<void> {
+    const { config, session, changed } = this.#options
+    const { nodeId, peers, database, clock, log } = config
+    const { keyspace } = session.state
+    if (order !== undefined && order.subject !== `schema/${keyspace}`)
+      throw new MeridianError('CONFIG_INVALID', `this database has the tables of the keyspace ${keyspace}`)
+    this.#isOnTrial = false
+    this.#takenBack = undefined
+    using over = new LinkedAbort(given)
+    const { signal } = over
+    try {
+      const db = await session.connect(signal)
+      const progress = new Progress((text) => {
+        if (text !== this.note) order?.progress(text)
+        this.note = text
+      })
+      progress.watch(await value(db, 'select pg_backend_pid()'), session.forSteps, clock, signal).catch(() => {})
+      const end = `select pg_terminate_backend(pid), pg_sleep(0.01) from pg_locks where locktype = 'advisory' and classid = $1
+        and database = (select oid from pg_database where datname = current_database())`
+      while (!(await value<boolean>(db, `select pg_try_advisory_lock(${WORK_LOCK}, 0)`)))
+        await db.query(end, [WORK_LOCK])
+      const setting = async (name: string, fallback: number): Promise<number> => {
+        const ms = Number(await value(db, 'select current_setting($1, true)', [`meridian.${name}`]))
+        return Number.isInteger(ms) && ms > 0 && ms < 2 ** 31 ? ms : fallback
+      }
+      const { limits } = this.#options
+      await work({
+        db,
+        self: nodeId,
+        peers: [...peers.keys()],
+        isLocal: database.hosts.every(({ host }) => LOOPBACK.test(host)),
+        limits: {
+          ...limits,
+          pauseMs: await setting('pause_ms', limits.pauseMs),
+          lockWaitMs: await setting('lock_wait_ms', limits.lockWaitMs),
+        },
+        clock,
+        log,
+        signal,
+        connectTo: (peer, until) => {
+          const times = { connectTimeoutMs: PEER_ANSWER_MS_MAX, statementTimeoutMs: PEER_ANSWER_MS_MAX }
+          const address = peers.get(peer)
+          if (address === undefined) throw new Error(`assertion: ${peer} is no peer`)
+          return connectUntil(address, { applicationName: 'meridian peer', ...times }, until)
+        },
+        drift: (now) => driftOf(db, database, now),
+        changed,
+        note: (text) => progress.note(text),
+        blocker: () => progress.blocker,
+      })
+    } finally {
+      this.note = undefined
+      over.abort(new Error('the work has ended'))
+    }
+  }
+}
+
+async function planned({ versions }: Order, stored: StoredVersion, signal: AbortSignal): Promise<Version> {
+  const text = stored.texts[PLAN_TEXT]
+  if (text === undefined)
+    throw new MeridianError(
+      'INVALID_ARGUMENT',
+      `${versionText(stored)} has no plan for PostgreSQL. Use \`meridian schema apply\``,
+    )
+  return { ...stored, plan: parsePlannedVersion((await versions.text(text, signal)).toString()) }
+}
+
+const passedGate = (number: number, order?: Order): MeridianError =>
+  new MeridianError(
+    'VERSION_MISMATCH',
+    `its version ${number} has passed a gate, and is not in the history of ${versionText(order?.version ?? NO_VERSION)}. ` +
+      'If the cluster was restored from an old backup, apply the same migrations again',
+  )
+
+async function takeBack(
+  context: SchemaContext,
+  isWrong: (entry: { readonly digest: string; readonly reverting: boolean }) => boolean,
+  order?: Order,
+): Promise<void> {
+  const { pending, active } = await readJournal(context.db)
+  for (const entry of pending.filter(isWrong).toReversed()) {
+    if (entry.version <= active) throw passedGate(entry.version, order)
+    await revertVersion(context, entry)
+  }
+}

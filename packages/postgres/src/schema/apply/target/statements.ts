@@ -1,0 +1,119 @@
+import { codeOf, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
+import { rows, value } from '../../../db/connection.ts'
+import type { Database } from '../../../db/connection.ts'
+import { quoteName, quoteTable } from '../../../db/quoting.ts'
+import { truncateTriggerSql } from '../../../stored/fence/fence-sql.ts'
+import { ACCEPT_CHANGES } from '../../../stored/sql/changes-sql.ts'
+import { isLockFailure } from '../../../stored/table-locks.ts'
+import type { NewTable, SqlStep } from '../planned-version.ts'
+import type { SchemaContext } from './context.ts'
+import { FORGET_DROPPED, hideColumnsSql, hideTableSql, republishSql } from './hidden.ts'
+import { interleave, offsetOf, sequenceOids } from './sequences.ts'
+import { addedColumns, assertHarmless, readShapes } from './shape.ts'
+import type { Moment, TableShape } from './shape.ts'
+
+/** The notices of `IF NOT EXISTS`: a table, column, schema or other object was there before. */
+const SKIPPED = new Set(['42P07', '42701', '42P06', '42710'])
+
+/** Statements run as the role that owns most of the sharded tables, so that its default privileges apply. */
+export async function tableOwner(db: Database): Promise<string> {
+  const owner = await value<string>(
+    db,
+    `select coalesce(mode() within group (order by pg_get_userbyid(relowner)), current_user)
+     from meridian.listed_table join pg_class on oid = relation where tenant_column is not null and relnamespace <> 'meridian'::regnamespace`,
+  )
+  return owner ?? ''
+}
+
+/**
+ * Runs statements of a migration. No shard has their token, so the fence refuses them any row of a sharded table.
+ *
+ * @returns whether PostgreSQL skipped something because it exists
+ */
+export async function runAs(db: Database, role: string, statements: readonly string[]): Promise<boolean> {
+  let isSkipped = false
+  const onNotice = ({ code }: { code?: string | undefined }): void => void (isSkipped ||= SKIPPED.has(code ?? ''))
+  await db.query(`set role ${quoteName(role)}; set search_path = public; set client_min_messages = notice;
+    set meridian.token = migration`)
+  const leave = (): Promise<unknown> => db.query('reset role; reset search_path; reset meridian.token')
+  db.on('notice', onNotice)
+  try {
+    for (const statement of statements) await db.query(statement)
+  } catch (error) {
+    // In a transaction this fails, and the rollback does the same.
+    await leave().catch(() => {})
+    throw error
+  } finally {
+    db.off('notice', onNotice)
+  }
+  await leave()
+  return isSkipped
+}
+
+/** What is read before the first lock is taken. */
+export interface Before {
+  readonly role: string
+  readonly shapes: readonly TableShape[]
+  readonly sequences: readonly number[]
+  readonly offset: number
+  /** Those that do not exist yet. */
+  readonly creates: readonly NewTable[]
+}
+
+export async function readBefore(context: SchemaContext, steps: readonly SqlStep[]): Promise<Before> {
+  const { db } = context
+  const creates = steps.flatMap((step) => step.creates)
+  const drops = new Set(steps.flatMap((step) => step.drops.map(quoteTable)))
+  const missing = await missingOf(db, creates)
+  // This changes nothing. A new connection loads PL/pgSQL and the catalogs now, and not while it holds a lock.
+  await db.query(republishSql(0))
+  return {
+    role: await tableOwner(db),
+    shapes: await readShapes(db),
+    sequences: await sequenceOids(db),
+    offset: offsetOf(context),
+    creates: creates.filter((table) => missing.has(quoteTable(table)) || drops.has(quoteTable(table))),
+  }
+}
+
+async function missingOf(db: Database, tables: readonly NewTable[]): Promise<Set<string>> {
+  if (tables.length === 0) return new Set()
+  const sql = 'select name from unnest($1::text[]) name where to_regclass(name) is null'
+  return new Set((await rows<{ name: string }>(db, sql, [tables.map(quoteTable)])).map(({ name }) => name))
+}
+
+/** Judges what the statements of this transaction have done, and hides, fences or interleaves what is new. */
+export async function settle(db: Database, before: Before, moment: Moment): Promise<void> {
+  const after = await readShapes(db)
+  assertHarmless(before.shapes, after, moment)
+  const gone = await missingOf(db, before.creates)
+  const isNew = (table: TableShape): boolean =>
+    table.newPartitions.length > (before.shapes.find(({ oid }) => oid === table.oid)?.newPartitions.length ?? 0)
+  const sql = [
+    FORGET_DROPPED,
+    ...before.creates.filter((table) => !gone.has(quoteTable(table))).flatMap(hideTableSql),
+    ...after.filter(isNew).flatMap((table) => table.newPartitions.map(truncateTriggerSql)),
+    ...(moment === 'expand' ? after.flatMap((table) => hideColumnsSql(table, addedColumns(before.shapes, table))) : []),
+  ]
+  await db.query(sql.join(';\n'))
+  await interleave(db, before.offset, before.sequences)
+  await db.query(ACCEPT_CHANGES)
+}
+
+/** Names the place in the migration. Only the message is kept: the details of an error may hold the application's rows. */
+export async function at<T>(source: string, work: () => Promise<T>): Promise<T> {
+  try {
+    return await work()
+  } catch (error) {
+    if (isLockFailure(error)) throw error
+    if (isMeridianError(error)) throw new MeridianError(error.code, `${source}: ${error.message}`)
+    const code = String(codeOf(error))
+    if (code === '40001' && messageOf(error).startsWith('meridian: ')) {
+      const advice = 'Look for a trigger or a foreign key that does so. Only the application may write them'
+      throw new MeridianError('INVALID_ARGUMENT', `${source}: it changes rows of a sharded table. ${advice}`)
+    }
+    if (!/^[\dA-Z]{5}$/.test(code) || code === 'EPIPE') throw error
+    const cause = Object.assign(new Error(code), { code })
+    throw new MeridianError('INVALID_ARGUMENT', `${source}: ${messageOf(error)} (SQLSTATE ${code})`, { cause })
+  }
+}

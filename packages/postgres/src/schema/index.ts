@@ -1,0 +1,25 @@
+// Importing this loads PostgreSQL's parser. Only the commands that plan do so.
+export { readFolder } from './apply/folder.ts'
+export type { Folder } from './apply/folder.ts'
+export { pendingIn } from './apply/pending.ts'
+export { baselineOf, filesUpTo, planFolder } from './apply/plan-folder.ts'
+export type { FolderPlan } from './apply/plan-folder.ts'
+export type { Plan, PlannedStatement } from './apply/plan-version.ts'
+export type { Problem } from './apply/problem.ts'
+export { readSchema } from './apply/read-schema.ts'
+export { definitionOf } from './apply/schema.ts'
+export type { Schema } from './apply/schema.ts'
+export { readPlans, readState, storedVersion } from './apply/stored-version.ts'
+export type { SchemaState } from './apply/stored-version.ts'
+/** @internal */
+export { splitStatements } from './run/login/classify.ts'
+/** @internal */
+export type { Parsed } from './run/login/classify.ts'
+/** @internal */
+export { MigrationLogin } from './run/login/login.ts'
+/** @internal */
+export type { ToolSession } from './run/login/tool-session.ts'
+/** @internal */
+export type { Wishes } from './run/login/kinds.ts'
+/** @internal */
+export type { Decision } from './run/settle.ts'

@@ -1,0 +1,35 @@
+import { MeridianError } from '@meridian/topology'
+import { value } from '../../db/connection.ts'
+import type { SchemaContext, Version } from '../apply/target/context.ts'
+import { holdersSql, isUndecided, LOGIN_LOCKS, readRecord } from './record.ts'
+
+const LOOK_EVERY_MS = 100
+
+/** Waits until no migration login changes this database, and its last transaction has ended here. */
+export async function awaitLogin({ db, clock, signal, note }: SchemaContext): Promise<void> {
+  for (; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
+    if ((await value(db, holdersSql(LOGIN_LOCKS.changes))) !== undefined) note('is being changed by `schema run`')
+    else if (isUndecided(await readRecord(db))) note('waits for the outcome of a migration of `schema run`')
+    else return
+  }
+}
+
+/** A version of `schema run` has no steps. @throws MeridianError VERSION_MISMATCH if this database was not there for it */
+export async function assertHasRun(context: SchemaContext, { plan }: Version): Promise<void> {
+  const { db, clock, signal, note } = context
+  if (plan.freezes === undefined) return
+  while (((await value<number>(db, 'select freezes from meridian.schema')) ?? 0) < plan.freezes) {
+    const isDue = await value(
+      db,
+      `select true from meridian.schema where freezes >= $1 or exists (select from meridian.migration where state = 'prepared')`,
+      [plan.freezes],
+    )
+    if (isDue === undefined)
+      throw new MeridianError(
+        'VERSION_MISMATCH',
+        `it lacks the migrations of ${plan.label}, which no agent can repeat. Restore a later backup, or make it anew from the schema of another database`,
+      )
+    note('repeats a migration of `schema run`')
+    await clock.sleep(LOOK_EVERY_MS, signal)
+  }
+}

@@ -1,0 +1,62 @@
+import { MIGRATING } from '../../stored/fence/migrating.ts'
+import { LOCK_PUBLICATIONS } from '../../stored/sql/filter-sql.ts'
+import { LOGIN_LOCKS } from './record.ts'
+
+/** The catalog at the start of a transaction, by OID. */
+export interface Before {
+  /** Of each table: its file, its number of columns, and whether it is a partition. */
+  readonly tables: Readonly<Partial<Record<string, readonly [number, number, boolean]>>>
+  /** The number of each tenant column. */
+  readonly tenants: Readonly<Partial<Record<string, number>>>
+  /** The next value and the step of each sequence. */
+  readonly sequences: Readonly<Partial<Record<string, readonly [string, string]>>>
+  /** Our triggers that run only for copied rows. */
+  readonly replicaTriggers: readonly number[]
+  /** The publications that nobody but the agent has changed. */
+  readonly untouched: readonly string[]
+}
+
+/** A condition for `pg_class c`: it is the application's, and outlasts the session. */
+export const OF_APPLICATION = `c.oid > 16383 and c.relnamespace <> 'meridian'::regnamespace and c.relpersistence <> 't'
+  and not exists (select from pg_depend where classid = 'pg_class'::regclass and objid = c.oid and deptype = 'e')`
+
+export const OWN_SEQUENCES = `pg_sequence join pg_class c on c.oid = seqrelid and ${OF_APPLICATION} and pg_has_role(relowner, 'usage')`
+
+/** The agent's publications of rows. */
+export const PUBLICATIONS = `pg_publication where pubname ~ '^meridian_([0-9a-f]{12}|all)$'`
+
+/** Runs our statements in a tool's transaction, whatever role and search path it has. */
+export function aside(sql: string): string {
+  const copy = (to: string, from: string): string =>
+    `select from pg_catalog.set_config('${to}', pg_catalog.current_setting('${from}'), true)`
+  return `${copy('meridian.own_role', 'role')}; ${copy('meridian.own_path', 'search_path')};
+    set local role none; set local search_path = pg_catalog;
+    ${sql};
+    ${copy('search_path', 'meridian.own_path')}; ${copy('role', 'meridian.own_role')}`
+}
+
+/**
+ * Begins a transaction that passes the fence, and returns {@link Before}. Every database runs it, so no stream may carry
+ * its rows: until its end, the publications publish nothing. PostgreSQL decodes each row by the catalog of its moment.
+ */
+export const ENTER = `begin isolation level read committed, read write;
+set local ${MIGRATING} = on; set local meridian.global = migration; set local meridian.rows = unfenced;
+${aside(`
+select from pg_advisory_xact_lock_shared(${LOGIN_LOCKS.record});
+select from ${LOCK_PUBLICATIONS};
+select json_build_object(
+  'tables', (select coalesce(json_object_agg(oid, json_build_array(relfilenode::int8, relnatts, relispartition)), '{}')
+             from pg_class where oid > 16383 and relkind in ('r', 'p')),
+  'tenants', (select coalesce(json_object_agg(attrelid, attnum), '{}')
+              from meridian.listed_table join pg_attribute on attrelid = relation and attname = tenant_column),
+  'sequences', (select coalesce(json_object_agg(seqrelid, array[meridian.next_of(seqrelid)::text, seqincrement::text]), '{}') from ${OWN_SEQUENCES}),
+  'replicaTriggers', array(select oid::int8 from pg_trigger where tgenabled = 'R'),
+  'untouched', array(select name from meridian.stamp where own = meridian.stamp_of(name)));
+do $$
+declare
+  publication name;
+begin
+  for publication in select pubname from ${PUBLICATIONS} loop
+    execute format('alter publication %I set (publish = '''')', publication);
+  end loop;
+end $$`)}`

@@ -1,0 +1,43 @@
+import { errorIn, typeOf, wireMessage } from '../wire.ts'
+import { areAllEqual } from './equalize.ts'
+
+// What the tool is told if not every database holds every tenant.
+
+type Answer = readonly Buffer[]
+
+const HEADER_BYTES = 5
+/** PostgreSQL's classes for bad data and violated constraints. */
+const ABOUT_ROWS = /^2[23]/
+
+export const haveSameRows = (answers: readonly Answer[]): boolean =>
+  areAllEqual(
+    answers.map((answer) => answer.flatMap((each) => (typeOf(each) === 'D' ? each.toString('hex') : [])).toSorted()),
+  )
+
+const countIn = (message: Buffer): number =>
+  typeOf(message) === 'C' ? Number(/ (\d+)\0$/.exec(message.toString('latin1', HEADER_BYTES))?.[1] ?? 0) : 0
+
+/** A tool that repeats a statement until it changes no row must go on until no database has any left. */
+export function withGreatestCount(answer: Answer, others: readonly Answer[]): Buffer[] {
+  const tags = others.flat().filter((each) => typeOf(each) === 'C')
+  return answer.map((own) =>
+    typeOf(own) === 'C' ? tags.reduce((most, each) => (countIn(each) > countIn(most) ? each : most), own) : own,
+  )
+}
+
+/** An error loses its details and the value that it quotes, which may be of a row. @param tell gets them instead */
+export function withoutValues(answer: Answer, tell: (text: string) => void): Buffer[] {
+  return answer.map((message) => {
+    const error = errorIn([message])
+    if (error === undefined) return message
+    const fields = message.toString('utf8', HEADER_BYTES).split('\0')
+    const detail = ABOUT_ROWS.test(error.code) ? fields.find((field) => field.startsWith('D'))?.slice(1) : undefined
+    const text = error.message.replace(/(invalid input [^:]*: |value |out of range: )".*"/s, '$1"..."')
+    if (detail === undefined && text === error.message) return message
+    tell(
+      `The tool is not told these values, which it might store in every region: ${error.message}. ${detail ?? ''}`.trim(),
+    )
+    const kept = fields.filter((field) => !/^[DW]/.test(field))
+    return wireMessage('E', kept.map((field) => (field.startsWith('M') ? `M${text}` : field)).join('\0'))
+  })
+}

@@ -1,0 +1,139 @@
+import { parseSync } from 'libpg-query'
+import type { Node, RangeVar } from 'libpg-query'
+import { all, as, strings } from '../../apply/statement.ts'
+import type { Kind } from '../../apply/statement.ts'
+import { addsPresentTime, commandsOf } from './rewrite.ts'
+
+/** Where a statement of a tool runs. */
+export type Way =
+  | 'begin'
+  | 'commit'
+  | 'rollback'
+  /** `SAVEPOINT`, `RELEASE` and `ROLLBACK TO` */
+  | 'savepoint'
+  /** `SET TRANSACTION` */
+  | 'mode'
+  /** It changes the session. */
+  | 'setting'
+  /** The lead alone answers. */
+  | 'read'
+  /** In a pause, in all databases. */
+  | 'write'
+  /** `CREATE INDEX CONCURRENTLY` */
+  | 'index'
+  /** It allows no transaction and changes no row, such as `VACUUM`. */
+  | 'upkeep'
+  | 'refused'
+
+/** One statement. */
+export interface Parsed {
+  readonly sql: string
+  readonly node: Node
+}
+
+/** What its text tells. */
+export interface Classified extends Parsed {
+  readonly way: Way
+  /** Names of tables, without their schemas. */
+  readonly tables: readonly string[]
+  /** Those whose rows it changes. */
+  readonly targets: readonly string[]
+  readonly functions: readonly string[]
+  /** The body of a `DO`. */
+  readonly code: string
+  /** The tool gets rows of these tables. */
+  readonly isSeen: boolean
+  /** It may give rows values that differ from one database to the next. */
+  readonly fills: boolean
+  readonly draws: boolean
+}
+
+/** @throws Error for a syntax error */
+export function splitStatements(sql: string): Parsed[] {
+  if (sql.trim() === '') return []
+  const bytes = Buffer.from(sql)
+  return (parseSync(sql).stmts ?? []).map(({ stmt, stmt_location: start = 0, stmt_len: length }) => ({
+    sql: bytes.toString('utf8', start, length ? start + length : undefined),
+    node: stmt ?? { List: {} },
+  }))
+}
+
+const CHANGES = ['InsertStmt', 'UpdateStmt', 'DeleteStmt', 'MergeStmt'] as const
+/** In a part of `ALTER TABLE` that gives rows values. */
+const VARIES = /^(?=.*"AT_(AddColumn|AlterColumnType)").*("FuncCall":|"SQLValueFunction":|CONSTR_IDENTITY|serial\d?")/s
+const READS = new Set<string>([
+  'VariableShowStmt',
+  'FetchStmt',
+  'ClosePortalStmt',
+  'ListenStmt',
+  'UnlistenStmt',
+  'NotifyStmt',
+  'DeallocateStmt',
+  'CheckPointStmt',
+] satisfies Kind[])
+const TRANSACTIONS: Readonly<Partial<Record<string, Way>>> = {
+  TRANS_STMT_BEGIN: 'begin',
+  TRANS_STMT_START: 'begin',
+  TRANS_STMT_COMMIT: 'commit',
+  TRANS_STMT_ROLLBACK: 'rollback',
+  TRANS_STMT_SAVEPOINT: 'savepoint',
+  TRANS_STMT_RELEASE: 'savepoint',
+  TRANS_STMT_ROLLBACK_TO: 'savepoint',
+}
+
+/** @param harmless the functions that change nothing */
+export function classify({ sql, node }: Parsed, harmless: ReadonlySet<string>): Classified {
+  const text = JSON.stringify(node)
+  const has = (...keys: readonly string[]): boolean => keys.some((key) => text.includes(`"${key}":`))
+  const functions = [...all(node, 'FuncCall'), as(node, 'CallStmt')?.funccall ?? {}].flatMap(
+    ({ funcname }) => strings(funcname).at(-1) ?? [],
+  )
+  const calls = functions.some((name) => !harmless.has(name))
+  const changes =
+    has(...CHANGES, 'intoClause', 'DoStmt', 'CallStmt', 'CreateTableAsStmt') || as(node, 'CopyStmt')?.is_from === true
+  const isQuery = ['SelectStmt', 'DeclareCursorStmt', 'CopyStmt', 'ExplainStmt'].some((kind) => kind in node)
+  const fillsColumn = commandsOf(node).some(
+    (command) => !addsPresentTime(command) && VARIES.test(JSON.stringify(command)),
+  )
+  const body = all(as(node, 'DoStmt'), 'DefElem').find(({ defname }) => defname === 'as')
+  return {
+    sql,
+    node,
+    way: isQuery ? (changes || calls ? 'write' : functions.includes('set_config') ? 'setting' : 'read') : wayOf(node),
+    tables: relationsIn(node),
+    targets: CHANGES.flatMap((kind) =>
+      all(node, kind).flatMap((each: { relation?: RangeVar }) => each.relation?.relname ?? []),
+    ),
+    functions: isQuery || changes || fillsColumn ? functions.filter((name) => !harmless.has(name)) : [],
+    code: as(body?.arg, 'String')?.sval ?? '',
+    isSeen: (isQuery && !changes && !('ExplainStmt' in node)) || has('returningList', 'returningClause'),
+    fills: (changes && !('CreateFunctionStmt' in node)) || (isQuery && calls) || fillsColumn || 'LockStmt' in node,
+    draws: has('InsertStmt', 'MergeStmt', 'DoStmt', 'CallStmt', 'SetToDefault') || (isQuery && changes) || calls,
+  }
+}
+
+function wayOf(node: Node): Way {
+  const transaction = as(node, 'TransactionStmt')
+  if (transaction !== undefined) return (!transaction.chain && TRANSACTIONS[transaction.kind ?? '']) || 'refused'
+  const set = as(node, 'VariableSetStmt')
+  if (set !== undefined)
+    return /^transaction( snapshot|_isolation|_deferrable|_read_only)?$/i.test(set.name ?? '') ? 'mode' : 'setting'
+  if ('DiscardStmt' in node) return 'setting'
+  if (Object.keys(node).some((kind) => READS.has(kind))) return 'read'
+  if ('PrepareStmt' in node || 'ExecuteStmt' in node) return 'refused'
+  if (as(node, 'IndexStmt')?.concurrent) return 'index'
+  return 'VacuumStmt' in node || 'ReindexStmt' in node ? 'upkeep' : 'write'
+}
+
+/** The parser writes a table either as a node or as a bare field. */
+function relationsIn(node: Node): string[] {
+  const names = new Set<string>()
+  const open: unknown[] = [node]
+  for (const each of open) {
+    if (typeof each !== 'object' || each === null) continue
+    const { relname, schemaname }: RangeVar = each
+    if (relname !== undefined && schemaname !== 'pg_catalog' && schemaname !== 'information_schema') names.add(relname)
+    for (const child of Object.values(each)) open.push(child)
+  }
+  return [...names]
+}

@@ -1,0 +1,263 @@
+import { unlessAborted } from '@meridian/loop'
+import type { Clock } from '@meridian/loop'
+import { EVERY_KEY, formatMs, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
+import type { KeyRange, KeyType, NodeId } from '@meridian/topology'
+import { formatAddress } from '../../../db/address.ts'
+import type { DatabaseAddress } from '../../../db/address.ts'
+import { isLockTimeout, value } from '../../../db/connection.ts'
+import type { Database } from '../../../db/connection.ts'
+import { connectUntil } from '../../../db/connections.ts'
+import { minus, union } from '../../../db/key-sets.ts'
+import { readInstallation } from '../../../stored/installation.ts'
+import { observe, observeOwn } from '../../../stored/observe.ts'
+import { markOf, ownMark, subscriptionOf } from '../../../stored/state-queries.ts'
+import type { DatabaseState } from '../../../stored/state.ts'
+import { AGENT_LIMITS } from '../../../streams/plan/step.ts'
+import { readStand } from '../../apply/target/party.ts'
+import { tableOwner } from '../../apply/target/statements.ts'
+import { connectWork } from '../journal.ts'
+import { isUndecided, LOGIN_LOCKS, readRecord } from '../record.ts'
+import { Wire } from '../wire.ts'
+
+const APPLICATION = 'meridian schema run'
+const ANSWER_MS_MAX = 30_000
+const LOOK_EVERY_MS = 20
+/** A stream that is further behind would make the pause long, ms. */
+const LAG_MS_MAX = 1_000
+
+/** One database of the keyspace. */
+export interface Member {
+  readonly node: NodeId
+  readonly address: DatabaseAddress
+  /** Has the login's locks, and writes the record. */
+  readonly control: Wire
+  /** Its place among all, by name. */
+  readonly offset: number
+  /** As last read. */
+  state: DatabaseState
+  /** For the transactions that the lead begins. It keeps nothing from one to the next. */
+  follower?: Wire
+}
+
+export interface DatabasesOptions {
+  readonly keyspace: string
+  /** The first leads, unless another holds more tenants. */
+  readonly addresses: readonly DatabaseAddress[]
+  /** Default: the setting `meridian.pause_ms`. */
+  readonly pauseMs?: number | undefined
+  readonly clock: Clock
+  /** Tells people what the login waits for, and what the tool is not told. */
+  readonly note: (text: string) => void
+}
+
+/** The keys of which a database has current rows. */
+export const heldBy = ({ copies }: DatabaseState): KeyRange[] =>
+  union(copies.filter(({ state }) => state === 'leading' || state === 'following'))
+
+/** Waits for all, so that no connection is still in use. @throws the first error, with the name of its database */
+export async function inAll<T>(
+  members: readonly Member[],
+  work: (member: Member, at: number) => Promise<T>,
+): Promise<T[]> {
+  const results = await Promise.allSettled(members.map(work))
+  return results.map((result, at) => {
+    if (result.status === 'fulfilled') return result.value
+    const error: unknown = result.reason
+    throw isMeridianError(error) ? error : new MeridianError('UNAVAILABLE', `${members[at]?.node}: ${messageOf(error)}`)
+  })
+}
+
+/** The databases of a keyspace, held by one login. */
+export class Databases implements Disposable {
+  /** The lead comes first. */
+  readonly members: readonly [Member, ...Member[]]
+  readonly keyType: KeyType
+  readonly pauseMs: number
+  /** The settings with which a tool's session begins. */
+  readonly defaults: Readonly<Record<string, string>> & { readonly role: string }
+  readonly clock: Clock
+  readonly note: (text: string) => void
+  readonly #waitMs: number
+  readonly #over: AbortController
+
+  private constructor(
+    members: readonly [Member, ...Member[]],
+    found: Found,
+    options: DatabasesOptions,
+    over: AbortController,
+  ) {
+    const setting = (text: string | null, fallback: number): number =>
+      /^[1-9]\d{0,8}$/.test(text ?? '') ? Number(text) : fallback
+    this.members = members
+    this.keyType = members[0].state.keyType
+    this.pauseMs = options.pauseMs ?? setting(found.pauseMs, AGENT_LIMITS.pauseMs)
+    this.#waitMs = setting(found.waitMs, AGENT_LIMITS.lockWaitMs)
+    this.defaults = { role: found.role, search_path: found.path, 'meridian.ddl': 'on' }
+    this.clock = options.clock
+    this.note = options.note
+    this.#over = over
+  }
+
+  /** @throws MeridianError REGION_BUSY if another login runs; INVALID_ARGUMENT unless these are all databases */
+  static async open(options: DatabasesOptions): Promise<Databases> {
+    const over = new AbortController()
+    try {
+      const joined = []
+      for (const address of options.addresses) joined.push(await join(address, options.keyspace, over.signal))
+      const nodes = joined.map(({ node }) => node).toSorted()
+      const missing = joined.flatMap(({ state }) => state.filters).find(({ reader }) => !nodes.includes(reader))
+      if (missing !== undefined)
+        throw new MeridianError('INVALID_ARGUMENT', `the database of ${missing.reader} is missing. Name all databases`)
+      // The lead answers for the global rows, which belong to the first range.
+      const lacks = ({ state }: { state: DatabaseState }): number =>
+        Number(minus([EVERY_KEY], heldBy(state)).length > 0) + Number(heldBy(state)[0]?.start !== EVERY_KEY.start)
+      const [lead, ...others] = joined
+        .map((each): Member => ({ ...each, offset: nodes.indexOf(each.node) }))
+        .toSorted((a, b) => lacks(a) - lacks(b))
+      if (lead === undefined) throw new MeridianError('INVALID_ARGUMENT', 'name at least one database')
+      return new Databases([lead, ...others], await lead.control.use(readSettings), options, over)
+    } catch (error) {
+      over.abort()
+      throw error
+    }
+  }
+
+  /** Whether every database has every tenant. */
+  get isWhole(): boolean {
+    return this.members.every(({ state }) => minus([EVERY_KEY], heldBy(state)).length === 0)
+  }
+
+  /** Whether the lead has every tenant. */
+  get isLeadWhole(): boolean {
+    return minus([EVERY_KEY], heldBy(this.members[0].state)).length === 0
+  }
+
+  connect({ address }: Member): Promise<Wire> {
+    return connectWork(address, APPLICATION, this.defaults, this.#over.signal)
+  }
+
+  /** Runs `work` on the control connection of each database. @param signal ends the waiting, and not the work */
+  each<T>(work: (db: Database, member: Member) => Promise<T>, signal: AbortSignal = this.#over.signal): Promise<T[]> {
+    return unlessAborted(
+      inAll(this.members, (member) => member.control.use((db) => work(db, member))),
+      signal,
+    )
+  }
+
+  /** Waits until writes are open and streams are current everywhere. @throws MeridianError UNAVAILABLE */
+  async awaitCalm(): Promise<void> {
+    const { clock } = this
+    const begunMs = clock.nowMs()
+    for (let told: string | undefined; ; await clock.sleep(LOOK_EVERY_MS, this.#over.signal)) {
+      const reasons = await this.each(async (db, member) => {
+        member.state = await observeOwn(db)
+        if (!(await readStand(db)).hasAgent) return `the agent ${member.node} does not run`
+        const why = isUndecided(await readRecord(db))
+          ? 'has not ended an earlier migration'
+          : unrestOf(member.state, this.members[0].state)
+        return why && `${member.node} ${why}`
+      })
+      const led = this.members.flatMap(({ state }) => state.copies.filter((copy) => copy.state === 'leading'))
+      const why =
+        reasons.find(Boolean) ?? (minus([EVERY_KEY], union(led)).length > 0 ? 'a range has no owner' : undefined)
+      if (why === undefined) return
+      const waitedMs = clock.nowMs() - begunMs
+      if (waitedMs > this.#waitMs)
+        throw new MeridianError('UNAVAILABLE', `after ${formatMs(this.#waitMs)}, ${why}. See: meridian status`)
+      if (waitedMs > 2 * LAG_MS_MAX && why !== told) this.note(`waits: ${(told = why)}`)
+      if (waitedMs > LAG_MS_MAX) await clock.sleep(10 * LOOK_EVERY_MS, this.#over.signal)
+    }
+  }
+
+  /** Waits until all owners have stopped their writes, and every stream has brought their last rows. */
+  async awaitBarriers(signal: AbortSignal, waitsFor: (why: string) => void): Promise<void> {
+    const sql = `select jsonb_object_agg(coalesce(document ->> 'source', ''), barrier) from meridian.mark
+      left join meridian.stream on term = split_part(name, '_', 2) where term = '' or document ->> 'kind' = 'steady'`
+    for (; ; await this.clock.sleep(5, signal)) {
+      const seen = await this.each((db) => value<Record<string, string | null>>(db, sql), signal)
+      const own = new Map<string, unknown>(this.members.map(({ node }, at) => [node, seen[at]?.['']]))
+      const [why] = this.members.flatMap(({ node, state }, at) =>
+        own.get(node)
+          ? state.streams.flatMap(({ source }) =>
+              seen[at]?.[source] === own.get(source) ? [] : `the last rows of ${source} have not reached ${node}`,
+            )
+          : `${node} has not stopped its writes`,
+      )
+      if (why === undefined) break
+      waitsFor(why)
+    }
+    await this.each(async (db, member) => (member.state = await observe(db)), signal)
+  }
+
+  [Symbol.dispose](): void {
+    for (const { control, follower } of this.members) for (const wire of [control, follower]) wire?.close()
+    this.#over.abort(new MeridianError('INTERRUPTED', 'the login has ended'))
+  }
+}
+
+async function join(address: DatabaseAddress, keyspace: string, signal: AbortSignal): Promise<Omit<Member, 'offset'>> {
+  // The server notices within seconds that the login's machine is gone.
+  const settings = { tcp_keepalives_idle: '5', tcp_keepalives_interval: '1', tcp_keepalives_count: '5' }
+  const db = await connectUntil(
+    address,
+    { applicationName: APPLICATION, statementTimeoutMs: ANSWER_MS_MAX, settings },
+    signal,
+  )
+  const name = formatAddress(address)
+  const served = (await readInstallation(db)).keyspace
+  if (served !== keyspace)
+    throw new MeridianError('INVALID_ARGUMENT', `${name} serves the keyspace ${served}, not ${keyspace}`)
+  const state = await observe(db)
+  if (state.node === null) throw new MeridianError('UNAVAILABLE', `no agent has run for ${name} yet. Start it`)
+  // The server may need a moment to end the sessions of the last login.
+  await db
+    .query(`set lock_timeout = '1s'; select pg_advisory_lock(${LOGIN_LOCKS.run}); reset lock_timeout`)
+    .catch((error: unknown) => {
+      if (!isLockTimeout(error)) throw error
+      throw new MeridianError(
+        'REGION_BUSY',
+        `another \`schema run\` uses ${name}, or it is named twice. Wait until that has ended`,
+      )
+    })
+  return { node: state.node, address, control: new Wire(db), state }
+}
+
+interface Found {
+  readonly role: string
+  readonly path: string
+  readonly pauseMs: string | null
+  readonly waitMs: string | null
+}
+
+/** The search path is the one that the owner of the tables gets in this database. */
+async function readSettings(db: Database): Promise<Found> {
+  const role = await tableOwner(db)
+  const found = await value<Omit<Found, 'role'>>(
+    db,
+    `select json_build_object('pauseMs', current_setting('meridian.pause_ms', true), 'waitMs', current_setting('meridian.lock_wait_ms', true),
+       'path', coalesce((select substr(entry, 13) from pg_db_role_setting, unnest(setconfig) entry
+         where entry like 'search\\_path=%' and setdatabase in (0, (select oid from pg_database where datname = current_database()))
+           and setrole in (0, (select oid from pg_roles where rolname = $1)) order by setrole desc, setdatabase desc limit 1), 'public'))`,
+    [role],
+  )
+  if (found === undefined) throw new Error('assertion: a select has no row')
+  return { ...found, role }
+}
+
+/** Why a database cannot begin a pause now. It follows its name. */
+function unrestOf(state: DatabaseState, lead: DatabaseState): string | undefined {
+  if (!state.installed || state.standing !== 'resumed') return 'does not serve yet'
+  if (state.schema.level % 2 === 1) return 'has an unfinished version of the schema'
+  if (state.schema.freezes !== lead.schema.freezes) return `has missed a change of the schema, or ${lead.node} has`
+  if (state.tables !== lead.tables) return `lists other tables than ${lead.node}`
+  if (ownMark(state)?.barrier || !state.gates.every(({ isOpen }) => isOpen)) return 'has a range that takes no writes'
+  if (state.copies.some(({ refusal }) => refusal !== undefined)) return 'has set a tenant aside'
+  for (const { name, source, kind, tables } of state.streams) {
+    const [subscription, mark] = [subscriptionOf(state, name), markOf(state, name)]
+    if (kind !== 'steady' || tables !== state.tables || subscription?.unready !== 0 || subscription.missing > 0)
+      return `still copies from ${source}`
+    if (mark === undefined || mark.barrier !== null || state.nowMs - mark.wallMs > LAG_MS_MAX)
+      return `is behind ${source}`
+  }
+  return undefined
+}

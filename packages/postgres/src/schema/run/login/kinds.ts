@@ -1,0 +1,137 @@
+import { rows, value } from '../../../db/connection.ts'
+import type { Database } from '../../../db/connection.ts'
+import { formatTable, quoteTable } from '../../../db/quoting.ts'
+import type { QualifiedName } from '../../../db/quoting.ts'
+import type { ShardedTable, Tables } from '../../../db/tables-file.ts'
+import { isSame, readRelations } from '../../../setup/catalog.ts'
+import type { ForeignKey, Relation } from '../../../setup/catalog.ts'
+import { isHistory, isOfQueueLibrary, isUsers } from '../../../setup/inspect/known-tables.ts'
+import { readInstallation } from '../../../stored/installation.ts'
+import { OF_APPLICATION } from '../enter.ts'
+import type { Before } from '../enter.ts'
+import { REDEFINED } from '../settle.ts'
+import type { Decision } from '../settle.ts'
+
+/** What the user says about tables that do not exist yet. */
+export type Wishes = Partial<Pick<Tables, 'tables' | 'global' | 'local' | 'shared'>>
+
+type Kind = Omit<Decision, 'schema' | 'name'>
+
+interface Candidate extends Relation {
+  /** Else it is global so far. */
+  readonly isNew: boolean
+  /** The columns that the transaction has added. */
+  readonly added: readonly string[]
+}
+
+const CANDIDATES = `
+select nspname as schema, relname as name, old is null as "isNew",
+  array(select attname::text from pg_attribute where attrelid = c.oid and attnum > coalesce(old, 0) and not attisdropped) as added
+from pg_class c join pg_namespace n on n.oid = relnamespace,
+  lateral (select case when $1::jsonb -> c.oid::text ->> 2 = 'false' then ($1::jsonb -> c.oid::text ->> 1)::int end as old) before
+where relkind in ('r', 'p') and not relispartition and ${OF_APPLICATION}
+  and (old is null or c.oid in (select relation from meridian.listed_table where tenant_column = '') and (
+    relnatts > old or c.oid in (select conrelid from pg_constraint where confrelid in (${REDEFINED}))))
+order by c.oid`
+
+const named = <T extends QualifiedName>(all: readonly T[] | undefined, table: QualifiedName): T | undefined =>
+  all?.find((each) => isSame(each, table))
+
+/**
+ * Finds the kinds of the tables that the transaction has made. Tools often add a table's foreign keys later. So a global
+ * table that gains a tenant becomes a tenant table, if it is empty or this login has made it.
+ *
+ * @param made the tables that this login has made global
+ */
+export async function decideKinds(
+  db: Database,
+  before: Before,
+  wishes: Wishes,
+  made: ReadonlySet<string>,
+): Promise<Decision[]> {
+  const open = []
+  for (const table of await rows<Pick<Candidate, 'schema' | 'name' | 'isNew' | 'added'>>(db, CANDIDATES, [
+    JSON.stringify(before.tables),
+  ])) {
+    const isOpen = table.isNew || made.has(quoteTable(table)) || named(wishes.tables, table) !== undefined
+    if (isOpen || (await value(db, `select true from ${quoteTable(table)} limit 1`)) === undefined) open.push(table)
+  }
+  if (open.length === 0) return []
+  const relations = await readRelations(db, open)
+  const candidates = open.flatMap((table): Candidate[] => {
+    const relation = named(relations, table)
+    return relation === undefined ? [] : [{ ...relation, ...table }]
+  })
+  const { tables } = await readInstallation(db)
+  // The table of the tenants has its key as the tenant column, and most tables have a column of that name.
+  const columns = [...Map.groupBy([...tables, ...(wishes.tables ?? [])], ({ column }) => column)]
+    .toSorted(([, a], [, b]) => b.length - a.length)
+    .flatMap(([column]) => (column === 'id' ? [] : [column]))
+  const kinds = new Map(
+    candidates.flatMap((table) =>
+      [ownKind(table, wishes, columns)].flatMap((kind) => (kind ? [[table, kind] as const] : [])),
+    ),
+  )
+  addChildren(candidates, kinds, tables, columns[0] ?? 'tenant_id')
+  return candidates.flatMap((table) => {
+    const kind = kinds.get(table) ?? { kind: 'global', why: 'it has no tenant' }
+    return table.isNew || kind.kind === 'tenant' ? [{ schema: table.schema, name: table.name, ...kind }] : []
+  })
+}
+
+const isRequired = ({ columns }: Relation, names: readonly string[]): boolean =>
+  columns.every(({ name, notNull }) => notNull || !names.includes(name))
+
+function ownKind(table: Candidate, wishes: Wishes, columns: readonly string[]): Kind | undefined {
+  const why = 'you said so'
+  for (const kind of ['global', 'local', 'shared'] as const) if (named(wishes[kind], table)) return { kind, why }
+  const { column: wished = '', via } = named(wishes.tables, table) ?? {}
+  if (via !== undefined && table.foreignKeys.some((key) => key.columns.includes(via)))
+    return { kind: 'tenant', column: wished, via, why }
+  if (table.added.includes(wished)) return { kind: 'tenant', column: wished, why }
+  if (isHistory(table) && table.foreignKeys.length === 0)
+    return { kind: 'shared', why: 'it is the history of a migration tool' }
+  if (isOfQueueLibrary(table)) return { kind: 'local', why: 'it belongs to a library for queues or caches' }
+  if (table.unlogged) return { kind: 'local', why: 'it is unlogged' }
+  const column = columns.find((each) => table.added.includes(each))
+  if (column === undefined || !isRequired(table, [column])) {
+    if (isUsers(table)) return { kind: 'global', why: 'users need no tenant' }
+    if (table.foreignKeys.some(({ nulled }) => nulled.includes(column ?? '')))
+      return { kind: 'global', why: `a delete sets ${column} to NULL` }
+  }
+  return column === undefined ? undefined : { kind: 'tenant', column, why: `it has ${column}` }
+}
+
+/** A foreign key that may be NULL counts only when no other is left. @param column the name of the column that a child gets */
+function addChildren(
+  candidates: readonly Candidate[],
+  kinds: Map<Candidate, Kind>,
+  listed: readonly ShardedTable[],
+  column: string,
+): void {
+  const linksOf = (table: Candidate): { table: Candidate; key: ForeignKey; tenant: string }[] =>
+    table.foreignKeys.flatMap((key) => {
+      const parent = named(candidates, key.target)
+      const isNew = key.columns.some((name) => table.added.includes(name))
+      const tenant = (parent && kinds.get(parent)?.column) ?? (isNew ? named(listed, key.target)?.column : undefined)
+      return tenant === undefined || key.nulled.length > 0 ? [] : [{ table, key, tenant }]
+    })
+  for (;;) {
+    const links = candidates.filter((table) => !kinds.has(table)).flatMap(linksOf)
+    const link =
+      links.find(({ table, key }) => isRequired(table, key.columns)) ?? links.find(({ table }) => table.isNew)
+    if (link === undefined) return
+    const { table, key, tenant } = link
+    const [own, parent, [via = '']] = [
+      key.columns[key.targetColumns.indexOf(tenant)],
+      formatTable(key.target),
+      key.columns,
+    ]
+    kinds.set(
+      table,
+      own === undefined
+        ? { kind: 'tenant', column, via, why: `it is a child of ${parent} by ${via}, and gets the column ${column}` }
+        : { kind: 'tenant', column: own, why: `${own} is the tenant of ${parent}` },
+    )
+  }
+}

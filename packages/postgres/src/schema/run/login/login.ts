@@ -1,0 +1,183 @@
+import { MeridianError } from '@meridian/topology'
+import { rows, value } from '../../../db/connection.ts'
+import type { Database } from '../../../db/connection.ts'
+import { quoteTable } from '../../../db/quoting.ts'
+import { readSchema } from '../../apply/read-schema.ts'
+import type { Schema } from '../../apply/schema.ts'
+import { differing, tableDigests } from '../../apply/target/drift.ts'
+import type { Before } from '../enter.ts'
+import { LOGIN_LOCKS } from '../record.ts'
+import type { Decision } from '../settle.ts'
+import { Databases, inAll } from './databases.ts'
+import type { DatabasesOptions } from './databases.ts'
+import { decideKinds } from './kinds.ts'
+import type { Wishes } from './kinds.ts'
+import { ToolSession } from './tool-session.ts'
+import type { CommitStep, Ended } from './transaction.ts'
+
+export interface MigrationLoginOptions extends DatabasesOptions {
+  readonly wishes: Wishes
+  /**
+   * Called before the first change. If it fails, that change fails too.
+   *
+   * @param hold from then on, agents keep the check of each rollout waiting, until {@link MigrationLogin.release}
+   */
+  readonly beforeChanges: (hold: () => Promise<void>) => Promise<void>
+  readonly onStep?: (step: CommitStep) => Promise<void>
+}
+
+/** The names by which a statement is judged before it runs. */
+export interface Names {
+  /** Functions that change nothing. */
+  readonly harmless: ReadonlySet<string>
+  /** Tenant tables, their partitions, and views. */
+  readonly tenant: ReadonlySet<string>
+  /** Tables that may differ by region. */
+  readonly regional: ReadonlySet<string>
+}
+
+/** Unless every database has every tenant (`$1`), a stable function in SQL may read rows that only some have. */
+const NAMES = `
+select 'harmless' as kind, proname::text as name from pg_proc group by proname
+  having bool_and(oid < 16384 or provolatile = 'i' or provolatile = 's' and ($1 or probin is not null)) and proname !~ '^(nextval|setval|lo_.*|lowrite)$'
+union select case when relkind = 'v' or tenant_column <> '' then 'tenant' when relation is null then 'regional' else 'other' end, relname
+  from pg_class c left join meridian.listed_table on relation = coalesce(pg_partition_root(c.oid), c.oid)
+  where c.oid > 16383 and relkind in ('r', 'p', 'v', 'm', 'f') and relnamespace <> 'meridian'::regnamespace`
+
+async function readNames(db: Database, isWhole: boolean): Promise<Names> {
+  const found = await rows<{ kind: string; name: string }>(db, NAMES, [isWhole])
+  const named = (wanted: string): Set<string> =>
+    new Set(found.flatMap(({ kind, name }) => (kind === wanted ? name : [])))
+  return {
+    harmless: named('harmless'),
+    tenant: named('tenant'),
+    regional: named('regional'),
+  }
+}
+
+/** Runs the transactions of a migration tool in all databases of a keyspace. `docs/internals/migration-login.md` has the protocol. */
+export class MigrationLogin implements Disposable {
+  readonly databases: Databases
+  /** Each transaction that has paused the writes. */
+  readonly pauses: Ended[] = []
+  readonly #options: MigrationLoginOptions
+  #names: Promise<Names> | undefined
+  #begun: Promise<void> | undefined
+  #turn: Promise<void> = Promise.resolve()
+
+  private constructor(databases: Databases, options: MigrationLoginOptions) {
+    this.databases = databases
+    this.#options = options
+  }
+
+  static async open(options: MigrationLoginOptions): Promise<MigrationLogin> {
+    return new MigrationLogin(await Databases.open(options), options)
+  }
+
+  /** The last for each table. */
+  get decisions(): Decision[] {
+    const committed = this.pauses.flatMap(({ decisions }) => decisions)
+    return [...new Map(committed.map((each) => [quoteTable(each), each])).values()]
+  }
+
+  get names(): Promise<Names> {
+    return (this.#names ??= this.databases.members[0].control.use((db) => readNames(db, this.databases.isWhole)))
+  }
+
+  /** @param settings what the tool has asked for with its login */
+  async session(settings: ReadonlyMap<string, string>): Promise<ToolSession> {
+    return ToolSession.open(this, await this.databases.connect(this.databases.members[0]), settings)
+  }
+
+  /** Waits until no other session changes anything, and all databases are ready. @returns ends the turn */
+  async takeTurn(): Promise<() => void> {
+    const { databases } = this
+    const [earlier, { promise, resolve }] = [this.#turn, Promise.withResolvers<void>()]
+    this.#turn = promise
+    try {
+      await earlier
+      await (this.#begun ??= this.#begin())
+      await databases.awaitCalm()
+      await inAll(databases.members.slice(1), async (member) => {
+        if (member.follower?.lost !== undefined || member.follower === undefined)
+          member.follower = await databases.connect(member)
+      })
+    } catch (error) {
+      resolve()
+      throw error
+    }
+    return () => {
+      this.#names = undefined
+      resolve()
+    }
+  }
+
+  onStep(step: CommitStep): Promise<void> {
+    return this.#options.onStep?.(step) ?? Promise.resolve()
+  }
+
+  decide(db: Database, before: Before): Promise<Decision[]> {
+    const made = this.decisions.filter(({ kind }) => kind === 'global').map(quoteTable)
+    return decideKinds(db, before, this.#options.wishes, new Set(made))
+  }
+
+  /** The tables and the count of freezes, from the database that is furthest. */
+  async read(): Promise<{ schema: Schema; freezes: number }> {
+    const results = await Promise.allSettled(
+      this.databases.members.map(({ control }) =>
+        control.use(
+          async (db) => (await rows<{ freezes: number }>(db, 'select freezes from meridian.schema'))[0]?.freezes ?? 0,
+        ),
+      ),
+    )
+    const counts = results.map((each) => (each.status === 'fulfilled' ? each.value : -1))
+    const freezes = Math.max(...counts)
+    const [found] = await inAll(
+      [this.databases.members[counts.indexOf(freezes)] ?? this.databases.members[0]],
+      ({ control }) => control.use(readSchema),
+    )
+    if (found === undefined) throw new Error('assertion: no database was read')
+    return { schema: found.schema, freezes }
+  }
+
+  /** Whether a login has committed something that no version has. */
+  async hasUnrecorded(): Promise<boolean> {
+    const sql = `select true from meridian.unrecorded join meridian.schema using (completed)`
+    const found = await Promise.allSettled(
+      this.databases.members.map(({ control }) => control.use((db) => value(db, sql))),
+    )
+    const answers = found.filter((each) => each.status === 'fulfilled')
+    if (answers.length === 0) throw new MeridianError('UNAVAILABLE', 'the login has lost all databases')
+    return answers.some((each) => each.value === true)
+  }
+
+  /** Waits for the transaction that still runs, and lets rollouts go on. */
+  async release(): Promise<void> {
+    await this.#turn
+    if (this.#begun === undefined) return
+    const unlock = `select pg_advisory_unlock(${LOGIN_LOCKS.changes})`
+    await Promise.allSettled(this.databases.members.map(({ control }) => control.use((db) => db.query(unlock))))
+  }
+
+  [Symbol.dispose](): void {
+    this.databases[Symbol.dispose]()
+  }
+
+  async #begin(): Promise<void> {
+    const { databases } = this
+    await databases.awaitCalm()
+    const [first = {}, ...others] = await databases.each(tableDigests)
+    for (const [at, tables] of others.entries()) {
+      const names = differing(first, tables)
+      if (names === undefined) continue
+      const [a, b] = [databases.members[0].node, databases.members[at + 1]?.node]
+      throw new MeridianError(
+        'INVALID_ARGUMENT',
+        `${a} and ${b} have different definitions of ${names}. \`meridian schema baseline --dry-run\` shows how`,
+      )
+    }
+    await this.#options.beforeChanges(async () => {
+      await databases.each((db) => db.query(`select pg_advisory_lock(${LOGIN_LOCKS.changes})`))
+    })
+  }
+}

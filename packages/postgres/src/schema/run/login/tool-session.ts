@@ -1,0 +1,325 @@
+import { codeOf, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
+import type { RangeVar } from 'libpg-query'
+import { quoteText } from '../../../db/quoting.ts'
+import { all, as } from '../../apply/statement.ts'
+import { settingsSql } from '../journal.ts'
+import type { TransactionJournal } from '../journal.ts'
+import { errorIn, wireMessage, queryOf } from '../wire.ts'
+import type { Wire } from '../wire.ts'
+import { withoutValues } from './answers.ts'
+import { buildIndex, runEverywhere } from './build-index.ts'
+import type { Classified, Parsed } from './classify.ts'
+import type { MigrationLogin, Names } from './login.ts'
+import { hindrancesSql, makeWaySql, withOneTime, withoutConcurrently } from './rewrite.ts'
+import type { Hindrances } from './rewrite.ts'
+import { SqlPrepared } from './sql-prepared.ts'
+import { Transaction } from './transaction.ts'
+
+/** What PostgreSQL reports to a client at its login. */
+const REPORTED = [
+  'server_version',
+  'server_encoding',
+  'client_encoding',
+  'application_name',
+  'default_transaction_read_only',
+  'in_hot_standby',
+  'is_superuser',
+  'session_authorization',
+  'DateStyle',
+  'IntervalStyle',
+  'TimeZone',
+  'integer_datetimes',
+  'standard_conforming_strings',
+]
+const NOT_SUPPORTED = '0A000'
+const ENDS_TRANSACTION = '2D000'
+const COMMITS_ITSELF =
+  'a procedure or DO block cannot commit or roll back in a migration, because all databases commit together. Nothing of it is kept. ' +
+  'Use a function, or one call for each batch. For pg_partman, run: SELECT partman.run_maintenance()'
+const SQLSTATES: Readonly<Partial<Record<string, string>>> = {
+  INVALID_ARGUMENT: NOT_SUPPORTED,
+  OUTCOME_UNKNOWN: '08007',
+}
+
+/** The messages that run a statement with this text, up to the one that causes ReadyForQuery. */
+export type Encode = (sql: string) => Buffer
+
+const complete = (tag: string): Buffer[] => [wireMessage('C', `${tag}\0`)]
+
+function failure(error: unknown): Buffer {
+  const own = isMeridianError(error) || !/^[\dA-Z]{5}$/.test(String(codeOf(error)))
+  const code = own ? (SQLSTATES[String(codeOf(error))] ?? '55000') : String(codeOf(error))
+  const text = `${own ? 'meridian: ' : ''}${messageOf(error).replaceAll('\0', '')}`
+  return wireMessage('E', `SERROR\0VERROR\0C${code}\0M${text}\0\0`)
+}
+
+/**
+ * One connection of a tool. Until a transaction must write, only the lead runs it, and nothing is paused. Then it begins
+ * again in all databases. Answers are messages of PostgreSQL's protocol, without ReadyForQuery.
+ */
+export class ToolSession {
+  readonly prepared: SqlPrepared = new SqlPrepared()
+  readonly #login: MigrationLogin
+  readonly #lead: Wire
+  readonly #pid: number
+  /** Settings with a dot in their name, which `pg_settings` does not list. */
+  readonly #custom = new Set<string>()
+  /** What must run again if the present transaction begins again. */
+  #prefix: { readonly bytes: Buffer; readonly statement: Classified }[] = []
+  #transaction: Transaction | undefined
+  /** The tool has not begun the present transaction. */
+  #isImplicit = false
+  /** A statement that allows no transaction runs in all databases. */
+  #isAlone = false
+
+  private constructor(login: MigrationLogin, lead: Wire, pid: number) {
+    this.#login = login
+    this.#lead = lead
+    this.#pid = pid
+  }
+
+  static async open(login: MigrationLogin, lead: Wire, settings: ReadonlyMap<string, string>): Promise<ToolSession> {
+    try {
+      const session = new ToolSession(login, lead, await lead.ask<number>('select pg_backend_pid()'))
+      for (const name of settings.keys()) session.#custom.add(name)
+      const reported = await lead.ask<Record<string, string>>(`${settingsSql([...settings])};
+        select json_object_agg(name, current_setting(name)) from unnest('{${REPORTED.join()}}'::text[]) name`)
+      for (const [name, text] of Object.entries(reported)) lead.parameters.set(name, text)
+      return session
+    } catch (error) {
+      lead.close()
+      throw error
+    }
+  }
+
+  /** For ReadyForQuery. */
+  get status(): string {
+    return this.#lead.status
+  }
+
+  /** For ParameterStatus. */
+  get parameters(): ReadonlyMap<string, string> {
+    return this.#lead.parameters
+  }
+
+  /** Why the session cannot go on. */
+  get lost(): Error | undefined {
+    return this.#lead.lost
+  }
+
+  /** @param isOneOfMany others follow in the same query, so they are one transaction */
+  async run(parsed: Parsed, encode: Encode, isOneOfMany: boolean): Promise<Buffer[]> {
+    const answer = await this.#guarded(async () => {
+      const names = await this.#login.names
+      const statement = this.prepared.classify(parsed, names.harmless)
+      if (isOneOfMany && this.status === 'I' && !['begin', 'commit', 'rollback'].includes(statement.way)) {
+        await this.#lead.run('begin')
+        this.#isImplicit = true
+      }
+      return this.#run(statement, encode, names)
+    })
+    const error = errorIn(answer)
+    if (error === undefined) this.prepared.note(parsed)
+    if (error?.code === ENDS_TRANSACTION && ('CallStmt' in parsed.node || 'DoStmt' in parsed.node))
+      return [failure(new MeridianError('INVALID_ARGUMENT', COMMITS_ITSELF))]
+    return this.#forTool(answer)
+  }
+
+  /** For messages that run nothing. */
+  describe(bytes: Buffer): Promise<Buffer[]> {
+    return this.#guarded(() => this.#lead.send(bytes))
+  }
+
+  /** Fails the transaction as an error of the database would. */
+  refuse(error: unknown): Promise<Buffer[]> {
+    return this.#guarded(async () => {
+      if (this.status === 'T') await this.#lead.send(queryOf('refused'))
+      return [failure(error)]
+    })
+  }
+
+  /** Ends a transaction that the tool has not begun. @returns an error, or nothing */
+  async sync(): Promise<Buffer[]> {
+    if (!this.#isImplicit) return []
+    const answer = await this.#guarded(() => this.#end(true))
+    return errorIn(answer) === undefined ? [] : this.#forTool(answer)
+  }
+
+  /** Like a cancel request. */
+  async cancel(): Promise<void> {
+    const [{ control }] = this.#login.databases.members
+    await control.use((db) => db.query('select pg_cancel_backend($1)', [this.#pid])).catch(() => {})
+  }
+
+  /** The tool is gone. What runs fails, unless it commits already. */
+  interrupt(): void {
+    if (this.#transaction?.isCommitting) return
+    this.#lead.close()
+    if (this.#isAlone) for (const { follower } of this.#login.databases.members) follower?.close()
+    void this.#transaction?.rollBack()
+  }
+
+  /** Rolls back what is open. */
+  async close(): Promise<void> {
+    this.#lead.close()
+    await this.#transaction?.rollBack()
+  }
+
+  /** Some tools, such as Prisma, store an error in their history table, which every region has. */
+  #forTool(answer: Buffer[]): Buffer[] {
+    const { isWhole, note } = this.#login.databases
+    return isWhole ? answer : withoutValues(answer, note)
+  }
+
+  /** An error of ours ends the transaction in all databases. The tool finds its own one failed. */
+  async #guarded(work: () => Promise<Buffer[]>): Promise<Buffer[]> {
+    const wasOpen = this.status !== 'I'
+    try {
+      return await work()
+    } catch (error) {
+      await this.#transaction?.rollBack()
+      const isOpen = wasOpen && !this.#isImplicit
+      this.#reset()
+      await this.#lead.send(queryOf(`rollback; ${isOpen ? 'begin; select 1 / 0' : ''}`)).catch(() => {})
+      return [failure(this.lost ?? error)]
+    }
+  }
+
+  async #run(statement: Classified, encode: Encode, names: Names): Promise<Buffer[]> {
+    const { way, sql, node } = statement
+    const lead = this.#lead
+    if (way === 'commit' || way === 'rollback') {
+      if (this.#transaction !== undefined) return this.#end(way === 'commit')
+      this.#reset()
+      return lead.send(encode(sql))
+    }
+    const isBack = as(node, 'TransactionStmt')?.kind === 'TRANS_STMT_ROLLBACK_TO'
+    if (this.status === 'E' && !isBack) return lead.send(encode(sql))
+    if (way === 'refused') {
+      const text =
+        'PREPARE and EXECUTE of what may write, two-phase commits and AND CHAIN do not work in a migration. Send the statement itself'
+      return this.refuse(new MeridianError('INVALID_ARGUMENT', text))
+    }
+    if (way === 'begin') this.#isImplicit = false
+    // No other writer runs in a pause, so the isolation level means nothing.
+    if (way === 'begin' || way === 'mode')
+      return this.#transaction ? complete(way === 'begin' ? 'BEGIN' : 'SET') : lead.send(encode(sql))
+    if (way === 'index' || (way === 'upkeep' && this.status === 'I'))
+      return this.status === 'I' ? this.#runAlone(statement, encode) : lead.send(encode(sql))
+    if (way === 'setting') for (const [name] of sql.matchAll(/\b[a-z_]\w*(\.\w+)+/gi)) this.#custom.add(name)
+
+    const wasIdle = this.status === 'I'
+    const transaction =
+      this.#transaction ?? ((await this.#needsPause(statement, names)) ? await this.#pause() : undefined)
+    if (transaction === undefined) {
+      const bytes = encode(sql)
+      if (this.status !== 'I' && (way !== 'read' || /advisory_xact/i.test(sql))) this.#prefix.push({ bytes, statement })
+      return lead.send(bytes)
+    }
+    const text = withOneTime(statement, transaction.time) ?? (wasIdle ? withoutConcurrently(statement) : sql)
+    await transaction.prepareFor(statement)
+    if (way === 'read') return lead.send(encode(sql))
+    transaction.hasWritten ||= way === 'write' && !('LockStmt' in node)
+    if (isBack || !statement.fills || statement.code !== '' || 'AlterTableStmt' in node) transaction.forget(isBack)
+    const question = hindrancesSql(statement)
+    const hindrances = question === undefined ? null : await lead.ask<Hindrances | null>(question)
+    if (hindrances !== null && makeWaySql(hindrances) !== '') await transaction.run(makeWaySql(hindrances))
+    return transaction.answer(encode(text), statement)
+  }
+
+  /** A read in the lead is right if streams keep its tables equal. In a transaction, it must also be current. */
+  async #needsPause({ way, node, tables, isSeen }: Classified, names: Names): Promise<boolean> {
+    const isOpen = this.status !== 'I'
+    if (way === 'write') {
+      const { if_not_exists: mayExist, relation } = as(node, 'CreateStmt') ?? {}
+      const isThere = mayExist && relation && (await this.#lead.ask<boolean>(existsSql(relation)))
+      return (
+        !isThere &&
+        !(await this.#lead.ask<boolean>(`select to_json(current_setting('transaction_read_only')::boolean)`))
+      )
+    }
+    if (!isSeen) return false
+    if (isOpen && ('DeclareCursorStmt' in node || all(node, 'LockingClause').length > 0)) return true
+    const needsTenants = isOpen || !this.#login.databases.isWhole
+    return tables.some((name) => names.regional.has(name) || (needsTenants && names.tenant.has(name)))
+  }
+
+  async #pause(): Promise<Transaction> {
+    const login = this.#login
+    if (this.status === 'I') this.#isImplicit = true
+    else await this.#lead.run('rollback')
+    const settings = await this.#settings()
+    const endTurn = await login.takeTurn()
+    if (this.lost !== undefined) {
+      endTurn()
+      throw this.lost
+    }
+    const transaction = new Transaction({
+      databases: login.databases,
+      lead: this.#lead,
+      settings,
+      onStep: (step) => login.onStep(step),
+      onEnd: (ended) => {
+        login.pauses.push(ended)
+        endTurn()
+      },
+    })
+    this.#transaction = transaction
+    await transaction.begin()
+    for (const { bytes, statement } of this.#prefix)
+      await (statement.way === 'read' ? this.#lead.send(bytes) : transaction.send(bytes, statement.sql))
+    return transaction
+  }
+
+  async #end(commits: boolean): Promise<Buffer[]> {
+    const transaction = this.#transaction
+    const isCommit = commits && this.status === 'T'
+    // A commit that fails leaves no transaction.
+    this.#isImplicit = true
+    if (transaction === undefined) await this.#lead.run(isCommit ? 'commit' : 'rollback')
+    else await (isCommit ? transaction.commit((db, before) => this.#login.decide(db, before)) : transaction.rollBack())
+    this.#reset()
+    return complete(isCommit ? 'COMMIT' : 'ROLLBACK')
+  }
+
+  async #runAlone(statement: Classified, encode: Encode): Promise<Buffer[]> {
+    const login = this.#login
+    const alone = {
+      databases: login.databases,
+      lead: this.#lead,
+      settings: await this.#settings(),
+      bytes: encode(statement.sql),
+    }
+    const endTurn = await login.takeTurn()
+    this.#isAlone = true
+    try {
+      return await (statement.way === 'upkeep' ? runEverywhere(alone) : buildIndex(alone, statement))
+    } finally {
+      this.#isAlone = false
+      endTurn()
+    }
+  }
+
+  /** What the tool has set for its session. The role comes last: it may lack the right for another setting. */
+  #settings(): Promise<TransactionJournal['settings']> {
+    return this.#lead
+      .ask(`select pg_catalog.json_agg(array[name, pg_catalog.current_setting(name, true)] order by name = 'role') from (
+      select name from pg_catalog.pg_settings where source = 'session' and context = 'user' and name !~ '^transaction_(iso|read|def)|^application_name$'
+      union select unnest(array[${['role', ...this.#custom]
+        .filter((name) => /^role$|\./.test(name))
+        .map(quoteText)
+        .join()}])) names
+      where pg_catalog.current_setting(name, true) is not null`)
+  }
+
+  #reset(): void {
+    this.#transaction = undefined
+    this.#prefix = []
+    this.#isImplicit = false
+  }
+}
+
+/** Whether `CREATE TABLE IF NOT EXISTS` would do nothing. Many tools begin with one. */
+const existsSql = ({ schemaname, relname = '', relpersistence }: RangeVar): string => `select to_json(exists (
+  select from pg_class c join pg_namespace n on n.oid = relnamespace where relname = ${quoteText(relname)}
+    and nspname = ${schemaname === undefined ? 'current_schema()' : quoteText(schemaname)} and ${relpersistence !== 't'}))`

@@ -1,0 +1,376 @@
+import { formatMs, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
+import type { Database } from '../../../db/connection.ts'
+import { formatTable, quoteTable } from '../../../db/quoting.ts'
+import { readGates } from '../../../stored/fence/fence.ts'
+import { newId } from '../../../stored/names.ts'
+import { differing, tableDigests } from '../../apply/target/drift.ts'
+import { aside, ENTER } from '../enter.ts'
+import type { Before } from '../enter.ts'
+import { finishSql, settingsSql } from '../journal.ts'
+import type { TransactionJournal } from '../journal.ts'
+import { leaveRecord, openRecord, prepareRecord, undoRecord } from '../record.ts'
+import { lendSql } from '../sequences.ts'
+import { OWN_SETTINGS, settle, settleLike } from '../settle.ts'
+import type { Decision } from '../settle.ts'
+import { errorIn, queryOf } from '../wire.ts'
+import type { Wire } from '../wire.ts'
+import { haveSameRows, withGreatestCount } from './answers.ts'
+import type { Classified } from './classify.ts'
+import { inAll } from './databases.ts'
+import type { Databases, Member } from './databases.ts'
+import { assertOwnIds, readDrawn } from './drawn-ids.ts'
+import { areAllEqual, equalize } from './equalize.ts'
+import { namedSql } from './named.ts'
+import type { Named } from './named.ts'
+import { Sources, SPLIT, unseen, USED } from './sources.ts'
+import type { Used } from './sources.ts'
+import { digestSql, readWritten } from './written.ts'
+import type { Written } from './written.ts'
+
+/** Of the statements and the copied rows of one transaction. */
+const JOURNAL_BYTES_MAX = 64 * 2 ** 20
+/** How long the end of a pause is awaited, ms. */
+const REOPEN_MS_MAX = 5_000
+
+/** The steps of a commit, for tests that kill something there. */
+export type CommitStep = 'paused' | 'compared' | 'prepared' | 'finished' | 'committed'
+
+export interface TransactionOptions {
+  readonly databases: Databases
+  /** The tool's session in the lead, outside a transaction. */
+  readonly lead: Wire
+  readonly settings: TransactionJournal['settings']
+  readonly onStep: (step: CommitStep) => Promise<void>
+  /** Called once, when the writes go on. */
+  readonly onEnd: (end: Ended) => void
+}
+
+export interface Ended {
+  readonly outcome: 'committed' | 'rolled back' | 'unknown'
+  readonly pauseMs: number
+  readonly decisions: readonly Decision[]
+  /** The databases that have missed the commit. Their agents repeat it. */
+  readonly late: readonly string[]
+}
+
+const refusal = (message: string): MeridianError => new MeridianError('INVALID_ARGUMENT', message)
+
+/**
+ * A transaction in all databases, while all writes are paused. The lead answers. The others get the same statements, and
+ * are not awaited before the commit.
+ */
+export class Transaction {
+  /** When the pause began, for `ADD COLUMN ... DEFAULT now()`. */
+  readonly time: string = new Date().toISOString()
+  /** Else it only reads, and makes no version. */
+  hasWritten = false
+  readonly #options: TransactionOptions
+  readonly #id = newId()
+  readonly #limit = new AbortController()
+  readonly #timer = new AbortController()
+  readonly #begunMs: number
+  readonly #steps: [string, string | null][] = []
+  readonly #patches: { readonly sql: string; readonly holders: readonly Member[] }[] = []
+  /** Each rejects if a database has not done as the lead did. */
+  readonly #checks: Promise<unknown>[] = []
+  readonly #sources: Sources
+  /** For each kind of statement so far: whether it names a split table. */
+  readonly #prepared = new Map<string, boolean>()
+  readonly #lent = new Set<string>()
+  #before: Promise<Before>[] = []
+  #bytes = 0
+  #waitsFor: string | undefined
+  #isCommitting = false
+  #ended: Promise<void> | undefined
+
+  /** Call {@link begin} next. */
+  constructor(options: TransactionOptions) {
+    this.#options = options
+    this.#begunMs = options.databases.clock.nowMs()
+    const { members } = options.databases
+    this.#sources = new Sources(options.databases, <T>(sql: string) =>
+      this.#check(
+        members[0],
+        inAll(members, (each) => this.#wireOf(each).ask<T>(sql)),
+      ),
+    )
+  }
+
+  async begin(): Promise<void> {
+    const { databases, settings, onStep } = this.#options
+    const { members, pauseMs, clock } = databases
+    const { signal } = this.#limit
+    clock.sleep(pauseMs, this.#timer.signal).then(
+      () => this.#expire(),
+      () => {},
+    )
+    await databases.each((db) => openRecord(db, this.#id, pauseMs), signal)
+    await databases.awaitBarriers(signal, (why) => (this.#waitsFor = why))
+    this.#waitsFor = undefined
+    for (const member of members.slice(1)) void this.#check(member, this.#wireOf(member).run(settingsSql(settings)))
+    this.#before = members.map((member) => this.#check(member, this.#wireOf(member).ask<Before>(ENTER)))
+    await this.#before[0]
+    await onStep('paused')
+  }
+
+  /** Sends messages to all databases. @returns the lead's answer */
+  async send(bytes: Buffer, sql: string): Promise<Buffer[]> {
+    return (await this.#send(bytes, sql)).answer
+  }
+
+  /** Like {@link send}, for a statement of the tool. It follows {@link prepareFor}. */
+  async answer(bytes: Buffer, statement: Classified): Promise<Buffer[]> {
+    const { databases, lead } = this.#options
+    const { answer, others } = await this.#send(bytes, statement.sql)
+    if (databases.isWhole || errorIn(answer) !== undefined) return answer
+    const calls = statement.isSeen && statement.functions.length > 0
+    if (!calls && !this.#prepared.get(keyOf(statement))) return answer
+    const theirs = await Promise.all(others)
+    if (calls && !haveSameRows([answer, ...theirs])) {
+      const [used] = await this.#sources.unequal(await lead.ask<Used[]>(USED))
+      if (used !== undefined) throw unseen(used.name)
+    }
+    return withGreatestCount(answer, theirs)
+  }
+
+  async #send(bytes: Buffer, sql: string): Promise<{ answer: Buffer[]; others: Promise<Buffer[]>[] }> {
+    const [lead, ...followers] = this.#options.databases.members
+    this.#count(bytes.length)
+    const answer = this.#wireOf(lead).send(bytes)
+    const others = followers.map((member) => {
+      const compared = Promise.all([answer, this.#wireOf(member).send(bytes)]).then((both) => {
+        const [ours, theirs] = both.map(errorIn)
+        if (ours?.code === theirs?.code) return both[1]
+        const where = theirs ? `${member.node}, but not in ${lead.node}` : `${lead.node}, but not in ${member.node}`
+        const why = (theirs ?? ours)?.message
+        throw refusal(`a statement fails in ${where}: ${why}. It begins: ${sql.trim().slice(0, 80)}`)
+      })
+      return this.#check(member, compared)
+    })
+    this.#steps.push([bytes.toString('base64'), errorIn(await answer)?.code ?? null])
+    return { answer: await answer, others }
+  }
+
+  /** Runs our own statements in all databases. */
+  async run(sql: string): Promise<void> {
+    const error = errorIn(await this.send(queryOf(aside(sql)), sql))
+    if (error !== undefined) throw error
+  }
+
+  /** Names may now mean other tables, or a rollback to a savepoint has taken the lead's ids back. */
+  forget(isRolledBack: boolean): void {
+    this.#prepared.clear()
+    if (isRolledBack) this.#lent.clear()
+  }
+
+  /** Before a statement that reads or writes rows: notes whether its tables are equal, and lends their sequences. */
+  async prepareFor(statement: Classified): Promise<void> {
+    const { databases, lead } = this.#options
+    const { tables, functions, code, isSeen, fills } = statement
+    if (!(isSeen || fills) || tables.length + functions.length + code.length === 0) return
+    const key = keyOf(statement)
+    if (this.#prepared.has(key) && !(isSeen && this.#sources.split !== undefined)) return
+    const named = await lead.ask<Named>(aside(namedSql(statement)))
+    const before = (await this.#before[0]) ?? assertNever()
+    this.#prepared.set(key, databases.members.length > 1 && (await this.#sources.note(statement, named.tables, before)))
+    const due = named.sequences.filter(([name]) => !this.#lent.has(name))
+    for (const [name] of due) this.#lent.add(name)
+    if (due.length > 0) await this.run(lendSql(due))
+  }
+
+  /**
+   * Compares, stores the journal everywhere, and commits. After an error, call {@link rollBack}.
+   *
+   * @throws MeridianError OUTCOME_UNKNOWN if no database has confirmed the commit
+   */
+  async commit(decide: (db: Database, before: Before) => Promise<Decision[]>): Promise<void> {
+    const { databases, settings, onStep } = this.#options
+    const { members, defaults } = databases
+    const immediate = 'set constraints all immediate'
+    const violation = errorIn(await this.send(queryOf(immediate), 'COMMIT'))
+    if (violation !== undefined) throw violation
+    await Promise.all(this.#checks)
+    const before = await Promise.all(this.#before)
+    const beforeOf = (member: Member): Before => before[members.indexOf(member)] ?? assertNever()
+    const [lead] = members
+    const used = databases.isWhole ? [] : await this.#wireOf(lead).ask<Used[]>(USED)
+    const drawn = databases.isLeadWhole ? [] : await this.#inEach(members, (db, each) => readDrawn(db, beforeOf(each)))
+    const { decisions, settled } = await this.#inEach([lead], async (db) => {
+      await db.query(OWN_SETTINGS)
+      const decided = await decide(db, beforeOf(lead))
+      return { decisions: decided, settled: await settle(db, beforeOf(lead), decided, lead.offset) }
+    }).then(([done]) => done ?? assertNever())
+    const found = await this.#inEach(members, async (db, member) => {
+      if (member !== lead) await settleLike(db, beforeOf(member), decisions, member.offset, settled)
+      const written = await readWritten(db, beforeOf(member))
+      assertOwnIds(drawn[members.indexOf(member)] ?? [], written)
+      return { written, tables: await tableDigests(db) }
+    })
+    const compared = await this.#compare(found, await this.#sources.doubts(beforeOf(lead), used))
+    await onStep('compared')
+
+    await databases.each(async (db, member) => {
+      const digests = compared.map(
+        ([table, all]) => [formatTable(table), digestSql(table), all[members.indexOf(member)] ?? ''] as const,
+      )
+      const journal = {
+        defaults,
+        settings,
+        steps: this.#steps,
+        hasWritten: this.hasWritten,
+        decisions,
+        offset: member.offset,
+        patches: this.#patches.flatMap(({ sql, holders }) => (holders.includes(member) ? sql : [])),
+        digests,
+      }
+      if (!(await prepareRecord(db, this.#id, journal))) throw new Error('its agent has ended the pause')
+    }, this.#limit.signal)
+    await onStep('prepared')
+    // Each then holds the row for which its streams wait at the others' commits.
+    await inAll(members, (member) => this.#wireOf(member).run(finishSql(this.#id, this.hasWritten)))
+    await onStep('finished')
+    this.#limit.signal.throwIfAborted()
+    this.#isCommitting = true
+    const results = await Promise.allSettled(
+      members.map(async (member) => {
+        await this.#wireOf(member).run('commit')
+        await onStep('committed')
+      }),
+    )
+    const late = members.filter((_, at) => results[at]?.status === 'rejected').map(({ node }) => node)
+    const outcome = late.length < members.length ? 'committed' : 'unknown'
+    await (this.#ended ??= this.#end({ outcome, decisions, late }))
+    if (outcome === 'unknown')
+      throw new MeridianError(
+        'OUTCOME_UNKNOWN',
+        'no database has confirmed the commit. The agents commit it everywhere or nowhere',
+      )
+  }
+
+  get isCommitting(): boolean {
+    return this.#isCommitting
+  }
+
+  /** It can be repeated. */
+  rollBack(): Promise<void> {
+    return (this.#ended ??= this.#end({ outcome: 'rolled back', decisions: [], late: [] }))
+  }
+
+  async #compare(
+    found: readonly { written: readonly Written[]; tables: Awaited<ReturnType<typeof tableDigests>> }[],
+    doubtAbout: (table: Written) => string | undefined,
+  ): Promise<[Written, string[]][]> {
+    const { databases } = this.#options
+    const [first, ...others] = found
+    for (const [at, { tables }] of others.entries()) {
+      const names = first && differing(first.tables, tables)
+      const why = databases.isWhole ? '' : `. ${SPLIT}, so DDL must not depend on their rows`
+      if (names !== undefined)
+        throw refusal(`${databases.members[at + 1]?.node} would have other definitions of ${names}${why}`)
+    }
+    if (others.length === 0) return []
+    const onPatch = (sql: string, holders: readonly Member[]): void => {
+      this.#count(Buffer.byteLength(sql))
+      this.#patches.push({ sql, holders })
+    }
+    const comparing = {
+      databases,
+      inEach: this.#inEach,
+      doubtAbout,
+      bytesLeft: () => JOURNAL_BYTES_MAX - this.#bytes,
+      onPatch,
+    }
+    const compared: [Written, string[]][] = []
+    // A table that only a follower has written has the OID of none of the lead's.
+    const all = found.flatMap(({ written }, at) => written.map((table) => (at === 0 ? table : { ...table, oid: '' })))
+    for (const [table, ...same] of Map.groupBy(all, quoteTable).values()) {
+      if (table === undefined) continue
+      const views = [table, ...same]
+      if (views.some(({ hasRows }) => hasRows) || !areAllEqual(views.map(({ fallbacks }) => fallbacks)))
+        compared.push([table, await equalize(comparing, table)])
+    }
+    return compared
+  }
+
+  readonly #inEach = <T>(
+    members: readonly Member[],
+    work: (db: Database, member: Member) => Promise<T>,
+  ): Promise<T[]> => inAll(members, (member) => this.#wireOf(member).use((db) => work(db, member)))
+
+  /** After a rollback, a statement would commit by itself in one database. */
+  #wireOf(member: Member): Wire {
+    this.#limit.signal.throwIfAborted()
+    return this.#connectionOf(member)
+  }
+
+  #connectionOf(member: Member): Wire {
+    const { databases, lead } = this.#options
+    return (member === databases.members[0] ? lead : member.follower) ?? assertNever()
+  }
+
+  #check<T>({ node }: Member, result: Promise<T>): Promise<T> {
+    const named = result.catch((error: unknown) =>
+      Promise.reject(isMeridianError(error) ? error : new MeridianError('UNAVAILABLE', `${node}: ${messageOf(error)}`)),
+    )
+    named.catch(() => {})
+    this.#checks.push(named)
+    return named
+  }
+
+  #count(bytes: number): void {
+    if ((this.#bytes += bytes) > JOURNAL_BYTES_MAX)
+      throw refusal(`the transaction has more than ${JOURNAL_BYTES_MAX / 2 ** 20} MiB of statements and data. Split it`)
+  }
+
+  #expire(): void {
+    const { databases } = this.#options
+    const limit = formatMs(databases.pauseMs)
+    const error = new MeridianError(
+      'UNAVAILABLE',
+      this.#waitsFor === undefined
+        ? `the transaction takes longer than the ${limit} for which writes may be paused. It may wait for a lock. Split it, or allow more with --pause`
+        : `after a pause of ${limit}, ${this.#waitsFor}`,
+    )
+    this.#limit.abort(error)
+    for (const member of databases.members)
+      if (!this.#isCommitting || this.#connectionOf(member).isBusy) this.#connectionOf(member).cut(error)
+    if (!this.#isCommitting) void this.rollBack()
+  }
+
+  async #end(ended: Omit<Ended, 'pauseMs'>): Promise<void> {
+    const { databases, lead, onEnd } = this.#options
+    const { members, clock } = databases
+    this.#timer.abort()
+    this.#limit.abort(new MeridianError('UNAVAILABLE', 'the transaction was rolled back'))
+    const endMs = clock.nowMs() + REOPEN_MS_MAX
+    const release = async (member: Member): Promise<void> => {
+      const wire = this.#connectionOf(member)
+      if (wire !== lead && wire.isBusy) wire.cut(new Error('the transaction was rolled back'))
+      if (wire.status !== 'I') await wire.run('rollback').catch(() => {})
+      if (wire !== lead)
+        wire.run('discard temp; reset all; reset role; select from pg_advisory_unlock_all()').catch(() => {})
+      await member.control.use(async (db) => {
+        if (ended.outcome === 'rolled back') await undoRecord(db, this.#id)
+        await leaveRecord(db)
+        if (ended.late.includes(member.node)) return
+        while (clock.nowMs() < endMs && !(await readGates(db)).every(({ isOpen }) => isOpen))
+          await db.query('select pg_sleep(0.005)')
+      })
+    }
+    // The agent of a database that does not answer does the same.
+    const patience = new AbortController()
+    await Promise.race([
+      Promise.allSettled(members.map(release)),
+      clock.sleep(REOPEN_MS_MAX, patience.signal).catch(() => {}),
+    ])
+    patience.abort()
+    onEnd({ ...ended, pauseMs: Math.round(clock.nowMs() - this.#begunMs) })
+  }
+}
+
+const keyOf = ({ tables, targets, functions, code, isSeen, fills, draws }: Classified): string =>
+  JSON.stringify([tables, targets, functions, code, isSeen, fills, draws])
+
+function assertNever(): never {
+  throw new Error('assertion: a database has no part in the transaction')
+}

@@ -1,0 +1,143 @@
+import { InterruptibleSleep, LinkedAbort } from '@meridian/loop'
+import { MeridianError, messageOf } from '@meridian/topology'
+import type { PostgresAgentConfig } from '../../agent/agent-config.ts'
+import type { DatabaseAddress } from '../../db/address.ts'
+import { value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { connectUntil } from '../../db/connections.ts'
+import type { Session } from '../../streams/session.ts'
+import { ENTER } from './enter.ts'
+import type { Before } from './enter.ts'
+import { connectWork, dropNewIndexes, finishSql, settingsSql } from './journal.ts'
+import type { Journal, TransactionJournal } from './journal.ts'
+import {
+  commitRecordSql,
+  holdersSql,
+  isUndecided,
+  LOGIN_LOCKS,
+  NOTE_CHANGE,
+  outcomeOf,
+  readRecord,
+  undoRecord,
+} from './record.ts'
+import type { MigrationRecord } from './record.ts'
+import { settle } from './settle.ts'
+import { errorIn } from './wire.ts'
+
+const AT_REST_MS = 1_000
+const UNDECIDED_MS = 200
+/** A login that works ends its pause by itself. One that hangs is sent away this much later, ms. */
+const GRACE_MS = 2_000
+const PEER_ANSWER_MS_MAX = 3_000
+
+type Config = Pick<PostgresAgentConfig, 'database' | 'peers' | 'clock' | 'log'>
+
+/** Finishes or undoes the transaction that a migration login has left in this database. */
+export class MigrationRecovery {
+  /** Why the writes are still paused. */
+  note: string | undefined
+  readonly #config: Config
+  readonly #session: Session
+  readonly #changed: () => void
+  readonly #sleep: InterruptibleSleep
+
+  /** @param changed called when a transaction has ended here, so the other databases have changed too */
+  constructor(config: Config, session: Session, changed: () => void) {
+    this.#config = config
+    this.#session = session
+    this.#changed = changed
+    this.#sleep = new InterruptibleSleep(config.clock)
+    session.onNews(() => this.#sleep.interrupt())
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    for (let ended: string | undefined; ;) {
+      let waitMs = AT_REST_MS
+      try {
+        const record = await this.#session.connections.use(readRecord)
+        if (record !== undefined && isUndecided(record)) {
+          await this.#tend(record, signal)
+          waitMs = UNDECIDED_MS
+        } else {
+          this.note = undefined
+          if (record?.id !== ended) this.#changed()
+          ended = record?.id
+        }
+      } catch (error) {
+        signal.throwIfAborted()
+        const note = `a migration of \`schema run\` cannot be ended here: ${messageOf(error)}`
+        if (note !== this.note) this.#config.log.warn({ reason: messageOf(error) }, 'cannot end a migration')
+        this.note = note
+      }
+      await this.#sleep.wait(waitMs, signal)
+    }
+  }
+
+  async #tend(record: MigrationRecord, given: AbortSignal): Promise<void> {
+    const { peers, log } = this.#config
+    const { id, state } = record
+    if (!record.isLeft) {
+      if ((record.overdueMs ?? 0) < GRACE_MS) return
+      const end = `select pg_terminate_backend(pid) from (${holdersSql(LOGIN_LOCKS.record)}) holders`
+      await this.#session.connections.use((db) => db.query(end))
+      return log.warn({ migration: id }, 'sessions ended: a migration login kept the writes paused')
+    }
+    using over = new LinkedAbort(given)
+    const { signal } = over
+    try {
+      const others =
+        state === 'open' ? [] : await Promise.all([...peers.values()].map((each) => recordAt(each, signal)))
+      const outcome = outcomeOf(record, others)
+      if (outcome === undefined) {
+        const silent = [...peers.keys()].filter((_, at) => others[at] === null)
+        const who =
+          silent.length > 0 ? `${silent.join(', ')} may have committed it, and does not answer` : 'it may still commit'
+        this.note = `a migration of \`schema run\` is in doubt: ${who}`
+        return
+      }
+      const fields = { step: `migration ${outcome === 'committed' ? 'replay' : 'undo'}`, migration: id }
+      log.debug(fields, 'step begun')
+      const db = await this.#session.connect(signal)
+      const journal = await value<Journal>(db, 'select journal from meridian.migration where id = $1', [id])
+      if (outcome === 'undone') {
+        if (journal !== undefined && 'indexes' in journal) await dropNewIndexes(db, journal)
+        await undoRecord(db, id)
+      } else if (journal !== undefined && 'steps' in journal) await this.#replay(id, journal, signal)
+      else await db.query(`${NOTE_CHANGE}; ${commitRecordSql(id)}`)
+      log.info(fields, 'step done')
+    } finally {
+      over.abort(new Error('the work has ended'))
+    }
+  }
+
+  /** No write and no stream has changed a copied row since the first attempt. So the same statements meet the same rows. */
+  async #replay(id: string, journal: TransactionJournal, signal: AbortSignal): Promise<void> {
+    const { database, log } = this.#config
+    this.note = 'it repeats a migration of `schema run` whose commit it has missed'
+    const wire = await connectWork(database, 'meridian agent', journal.defaults, signal)
+    await wire.run(settingsSql(journal.settings))
+    const before = await wire.ask<Before>(ENTER)
+    for (const [bytes, code] of journal.steps) {
+      const error = errorIn(await wire.send(Buffer.from(bytes, 'base64')))
+      // Only the message: the details of an error may hold the application's rows.
+      if ((error?.code ?? null) !== code)
+        throw new MeridianError('UNAVAILABLE', error?.message ?? `a statement no longer fails with ${code}`)
+    }
+    await wire.use(async (db) => {
+      await settle(db, before, journal.decisions, journal.offset)
+      for (const patch of journal.patches) await db.query(patch)
+      // The others have committed, so there is no way back. The comparison of its copies finds these rows.
+      for (const [table, sql, digest] of journal.digests)
+        if ((await value(db, sql)) !== digest) log.warn({ table }, 'a repeated migration has left other rows')
+      await db.query(`${finishSql(id, journal.hasWritten)}; commit`)
+    })
+  }
+}
+
+/** Null if the database does not answer. */
+async function recordAt(address: DatabaseAddress, signal: AbortSignal): Promise<MigrationRecord | undefined | null> {
+  const times = { connectTimeoutMs: PEER_ANSWER_MS_MAX, statementTimeoutMs: PEER_ANSWER_MS_MAX }
+  return connectUntil(address, { applicationName: 'meridian peer', ...times }, signal)
+    .then((db: Database) => readRecord(db))
+    .catch(() => null)
+}

@@ -1,0 +1,36 @@
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { SEQUENCE_STEP } from '../../setup/check/sequence-findings.ts'
+import { interleave } from '../apply/target/sequences.ts'
+import { OWN_SEQUENCES } from './enter.ts'
+import type { Before } from './enter.ts'
+
+// In a transaction of the login, all databases draw the ids of the lead. RESTART lends them, because a rollback takes
+// that back, with every later `nextval` and `setval`.
+
+export const lendSql = (sequences: readonly (readonly [name: string, next: string])[]): string =>
+  sequences.map(([name, next]) => `alter sequence ${name} restart with ${BigInt(next)}`).join(';')
+
+/** Each sequence goes on above all that was drawn, and at the offset of this database. New ones get theirs. */
+export async function returnSequences(db: Database, before: Before, offset: number): Promise<void> {
+  const changed = await rows<{ oid: string; name: string; next: string; step: string }>(
+    db,
+    `select seqrelid::text as oid, seqrelid::regclass::text as name, meridian.next_of(seqrelid)::text as next, seqincrement::text as step
+     from ${OWN_SEQUENCES} where seqrelid in (select relation from pg_locks where pid = pg_backend_pid() and mode = 'ShareRowExclusiveLock')`,
+  )
+  const statements = changed.flatMap(({ oid, name, ...now }) => {
+    const old = before.sequences[oid]
+    if (old === undefined) return []
+    const [own, step, next] = [BigInt(old[0]), BigInt(old[1]), BigInt(now.next)]
+    if (step < 0n) return []
+    const stride = step % SEQUENCE_STEP === 0n && now.step === old[1] ? step : 1n
+    const wanted = next <= own ? own : own + ((next - own + stride - 1n) / stride) * stride
+    return wanted === next ? [] : [[name, String(wanted)] as const]
+  })
+  if (statements.length > 0) await db.query(lendSql(statements))
+  // One whose step has changed needs its offset anew.
+  const kept = Object.keys(before.sequences).filter(
+    (oid) => !changed.some((each) => each.oid === oid && each.step !== before.sequences[oid]?.[1]),
+  )
+  await interleave(db, offset, kept.map(Number))
+}

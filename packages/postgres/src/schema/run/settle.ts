@@ -1,0 +1,242 @@
+import { MeridianError } from '@meridian/topology'
+import { rows, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { NO_TENANT } from '../../db/keys.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { formatTable, quoteTable, quoteText } from '../../db/quoting.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
+import { SESSION_SETTINGS } from '../../db/session-settings.ts'
+import { TOMBSTONES } from '../../db/tables-file.ts'
+import type { ShardedTable } from '../../db/tables-file.ts'
+import { isSame, readRelations } from '../../setup/catalog.ts'
+import { identityFindings } from '../../setup/check/identity-findings.ts'
+import { findCopied, findSharded } from '../../setup/check/table-findings.ts'
+import { childPlans } from '../../setup/children/child-steps.ts'
+import { withInstalledVia } from '../../setup/children/find-children.ts'
+import { fenceSteps } from '../../setup/install/install.ts'
+import { TRUNCATE_TRIGGER } from '../../stored/fence/fence-sql.ts'
+import { hasGlobalRows } from '../../stored/global/global-triggers.ts'
+import { ASSERT_TOMBSTONES } from '../../stored/global/tombstone-sql.ts'
+import { readInstallation } from '../../stored/installation.ts'
+import type { Installation } from '../../stored/installation.ts'
+import { ACCEPT_CHANGES } from '../../stored/sql/changes-sql.ts'
+import { CHILD_SQL, recordedColumn } from '../../stored/sql/child-sql.ts'
+import type { Filter } from '../../stored/state.ts'
+import { conditionsOf } from '../../streams/steps/publications.ts'
+import { FORGET_DROPPED } from '../apply/target/hidden.ts'
+import { PUBLICATIONS } from './enter.ts'
+import type { Before } from './enter.ts'
+import { returnSequences } from './sequences.ts'
+
+/** The kind of a new table, or of one that has gained the tenant column. */
+export interface Decision extends QualifiedName {
+  readonly kind: 'tenant' | 'global' | 'local' | 'shared'
+  /** Of a tenant table. */
+  readonly column?: string
+  /** Of a child: its foreign key. */
+  readonly via?: string
+  /** For people. */
+  readonly why: string
+}
+
+/** The tables that this transaction has locked in one of these modes. A partition stands for its root. */
+export const lockedSql = (
+  modes: string,
+): string => `select coalesce(pg_partition_root(relation), relation)::oid from pg_locks
+  where pid = pg_backend_pid() and relation > 16383 and mode ${modes}`
+
+export const REDEFINED = lockedSql(`not in ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')`)
+
+/** From here on the transaction has only our statements. */
+export const OWN_SETTINGS: string = Object.entries({ ...SESSION_SETTINGS, lock_timeout: '3s' })
+  .map(([name, text]) => `select from pg_catalog.set_config('${name}', ${quoteText(text)}, true)`)
+  .join(';')
+
+/** Removes our triggers from a table, which depend on its tenant column. {@link settle} makes them again. */
+export const unfenceSql = (table: string): string =>
+  `do ${quoteText(`
+declare
+  relation regclass := ${table};
+  statement text;
+begin
+  for statement in
+    select format('drop trigger %I on %s', tgname, relation) from pg_trigger join pg_proc p on p.oid = tgfoid
+      where tgrelid = relation and pronamespace = 'meridian'::regnamespace and proname <> 'follow_parent'
+    union all select format('alter publication %I drop table only %s', pubname, relation) from ${PUBLICATIONS}
+      and oid in (select prpubid from pg_publication_rel where prrelid = relation)
+  loop execute statement; end loop;
+end`)}`
+
+const refusal = (table: QualifiedName, message: string): MeridianError =>
+  new MeridianError('INVALID_ARGUMENT', `the table ${formatTable(table)}: ${message}`)
+
+/** What {@link settle} has found out and done in one database. */
+export interface Settled {
+  readonly installation: Installation
+  /** They name no OID, so they fit the other databases too. Undefined: each has to find its own. */
+  readonly statements: readonly string[] | undefined
+}
+
+/**
+ * Makes the list of tables, the fence, the publications and the sequences fit what the transaction has done.
+ *
+ * @throws MeridianError INVALID_ARGUMENT if a table could not be copied any more
+ */
+export async function settle(
+  db: Database,
+  before: Before,
+  decisions: readonly Decision[],
+  offset: number,
+): Promise<Settled> {
+  const statements: string[] = []
+  const run = async (sql: string): Promise<void> => {
+    statements.push(sql)
+    await db.query(sql)
+  }
+  await db.query(beginSql(before, decisions))
+  if (await value(db, `select to_regclass('meridian.child_table')`)) await run(FORGET_CHILDREN)
+  const installation = await readInstallation(db)
+  const { keyType } = installation
+  const tenantTables = await withInstalledVia(
+    db,
+    installation.tables.map((table) => {
+      const via = decisions.find((each) => isSame(each, table))?.via
+      return { ...table, ...(via !== undefined && { via }) }
+    }),
+  )
+  const gainsTombstones =
+    !installation.hasTombstones && (await hasGlobalRows(db, { ...installation, tables: tenantTables }))
+  if (gainsTombstones) await run(listSql({ ...TOMBSTONES, kind: 'global' }))
+  const redefined = await rows<ShardedTable & { isFenced: boolean }>(
+    db,
+    `select nspname as schema, relname as name, tenant_column as column,
+       exists (select from pg_trigger where tgrelid = c.oid and tgname = '${TRUNCATE_TRIGGER}') as "isFenced"
+     from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
+     where tenant_column is not null and c.oid in (${REDEFINED}) order by 1, 2`,
+  )
+  const tables = redefined.map((table) => ({ ...tenantTables.find((each) => isSame(each, table)), ...table }))
+  const children = tables.filter(({ via, isFenced }) => via !== undefined && !isFenced)
+  if (children.length > 0) await fillChildren(db, tenantTables, children)
+  if (tables.length > 0) await identify(db, keyType, tables, run)
+  for (const table of tables) for (const { sql } of await fenceSteps(db, keyType, table)) await run(sql)
+  await returnSequences(db, before, offset)
+  // Nothing else has changed the list of tables since it was read.
+  const settled: Installation = gainsTombstones ? { ...installation, hasTombstones: true } : installation
+  await republish(db, before, settled)
+  return { installation: settled, statements: children.length > 0 ? undefined : statements }
+}
+
+/** As {@link settle}, in few round trips, for a database that has run the same transaction as that of `first`. */
+export async function settleLike(
+  db: Database,
+  before: Before,
+  decisions: readonly Decision[],
+  offset: number,
+  first: Settled,
+): Promise<void> {
+  if (first.statements === undefined) return void (await settle(db, before, decisions, offset))
+  await db.query([beginSql(before, decisions), ...first.statements].join(';\n'))
+  await returnSequences(db, before, offset)
+  await republish(db, before, first.installation)
+}
+
+const beginSql = (before: Before, decisions: readonly Decision[]): string =>
+  [OWN_SETTINGS, ASSERT_TOMBSTONES, relistSql(before), ...decisions.map(listSql), enableTriggersSql(before)].join(';')
+
+/** A table may be gone, have become a partition, or have another name for its tenant column. */
+const relistSql = ({ tenants }: Before): string => `${FORGET_DROPPED};
+  delete from meridian.listed_table where (select relispartition from pg_class where oid = relation);
+  delete from meridian.local_table where (select not relispartition from pg_class where oid = relation) is not true;
+  delete from meridian.filled_table;
+  update meridian.listed_table set tenant_column = attname from pg_attribute
+  where attrelid = relation and attnum = (${quoteText(JSON.stringify(tenants))}::jsonb ->> attrelid::text)::int
+    and not attisdropped and attname <> tenant_column`
+
+/** A child that has lost both its fence and its parent is fenced again as a plain tenant table. */
+const FORGET_CHILDREN = `delete from meridian.child_table c
+  where not exists (select from pg_trigger where tgrelid = c.relation and tgname = '${TRUNCATE_TRIGGER}')
+    and not exists (select from ${recordedColumn('via')} v join pg_constraint on conrelid = c.relation and v.attnum = any(conkey)
+      join meridian.listed_table parent on parent.relation = confrelid and parent.tenant_column <> '')`
+
+function listSql({ kind, column, ...table }: Omit<Decision, 'why'>): string {
+  const relation = `${quoteText(quoteTable(table))}::regclass`
+  if (kind === 'local') return `insert into meridian.local_table values (${relation})`
+  if (kind === 'shared') return `insert into meridian.listed_table values (${relation}, null)`
+  return `${unfenceSql(relation)};
+    lock table ${quoteTable(table)} in share row exclusive mode;
+    insert into meridian.filled_table values (${relation});
+    insert into meridian.listed_table values (${relation}, ${quoteText(column ?? NO_TENANT)})
+      on conflict (relation) do update set tenant_column = excluded.tenant_column`
+}
+
+/** A migration may switch all triggers of a table off and on. */
+const enableTriggersSql = ({ replicaTriggers }: Before): string => `do $$
+declare
+  statement text;
+begin
+  for statement in
+    select format('alter table %s enable %s trigger %I', tgrelid::regclass, case when is_replica then 'replica' end, tgname)
+    from pg_trigger t join pg_proc p on p.oid = tgfoid, lateral (select t.oid = any('{${replicaTriggers.join()}}') as is_replica) was
+    where pronamespace = 'meridian'::regnamespace and case when is_replica then tgenabled <> 'R' else tgenabled = 'D' end
+  loop execute statement; end loop;
+end $$`
+
+const atOnce = (sql: string): string => sql.replace(/^((?:create unique|drop) index) concurrently/, '$1')
+
+/** As `install` does, but in this transaction. */
+async function fillChildren(
+  db: Database,
+  all: readonly ShardedTable[],
+  children: readonly QualifiedName[],
+): Promise<void> {
+  await db.query(CHILD_SQL)
+  for (const { table, steps } of await childPlans(db, all))
+    if (children.some((each) => isSame(each, table)))
+      for (const { sql } of steps) await db.query(`${atOnce(sql)}; set local session_replication_role = origin`)
+}
+
+/** Gives the tables the replica identity that `postgres check` would ask for. */
+async function identify(
+  db: Database,
+  keyType: KeyType,
+  tables: readonly ShardedTable[],
+  run: (sql: string) => Promise<void>,
+): Promise<void> {
+  const relations = await readRelations(db, tables)
+  for (const table of tables) {
+    const found = table.column === NO_TENANT ? findCopied(relations, table) : findSharded(relations, table)
+    if ('severity' in found) {
+      const columns = relations.find((each) => isSame(each, table))?.columns ?? []
+      const isLost = found.code === 'tenant-column' && !columns.some(({ name }) => name === table.column)
+      throw refusal(table, isLost ? `it would lose its tenant column ${table.column}` : found.message)
+    }
+    if ('keyType' in found && found.keyType !== keyType)
+      throw refusal(table, `the type of ${table.column} does not fit the ${keyType} keys of the keyspace`)
+    if ([found, ...found.partitions].some(({ unlogged, kind }) => kind === 'f' || (unlogged && kind === 'r')))
+      throw refusal(table, 'an unlogged or foreign table cannot be copied')
+    for (const { severity, message, fix } of await identityFindings(db, found, [], true)) {
+      if (severity !== 'refused') continue
+      if (fix.length === 0) throw refusal(table, message)
+      await run(fix.map(atOnce).join(';'))
+    }
+  }
+}
+
+/** The publications publish again. Their stamps show no stranger's change, so no standby doubts its rows. */
+async function republish(db: Database, { untouched }: Before, installation: Installation): Promise<void> {
+  const outdated = await rows<{ name: string; keys: Filter['keys'] | null }>(
+    db,
+    `with restamped as (update meridian.stamp set own = meridian.stamp_of(name) where name = any($1))
+     select pubname as name, (select keys from meridian.filter where name = pubname) from ${PUBLICATIONS}
+       and array(select prrelid from pg_publication_rel where prpubid = pg_publication.oid order by 1)
+        <> array(select relation::oid from meridian.listed_table where tenant_column is not null order by 1)`,
+    [untouched],
+  )
+  const published = outdated.map(({ name, keys }) => {
+    const conditions = keys === null ? 'null' : quoteText(JSON.stringify(conditionsOf(installation, keys)))
+    return `select meridian.publish(${quoteText(name)}, ${conditions});`
+  })
+  await db.query(
+    `${published.join('')} select meridian.announce(pubname, meridian.stamp_of(pubname)) from ${PUBLICATIONS}; ${ACCEPT_CHANGES}`,
+  )
+}

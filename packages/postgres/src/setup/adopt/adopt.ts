@@ -1,0 +1,125 @@
+import { value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { quoteName } from '../../db/quoting.ts'
+import { check } from '../check/check.ts'
+import type { Checked } from '../check/check.ts'
+import { streamFindings } from '../check/stream-findings.ts'
+import { ddlGuardStep, hasDdlGuard } from '../install/ddl-guard.ts'
+import { install } from '../install/install.ts'
+import { runSteps } from '../install/steps.ts'
+import { needsRestart, runFix, sortFindings } from './fixes.ts'
+import { Connections, findMembers } from './members.ts'
+import type { Adoption, Member, Obstacle } from './members.ts'
+import type { AdoptionPlan } from './plan.ts'
+import { preparations } from './preparation.ts'
+
+/** Without obstacles and restarts, all databases have the fence. */
+export interface Adopted {
+  readonly obstacles: readonly Obstacle[]
+  /** The servers that must be restarted before it can go on. */
+  readonly restarts: readonly { readonly database: string; readonly settings: readonly string[] }[]
+}
+
+type Report = (database: string, done: string) => void
+
+/** A fix can bring another finding to light, but not for ever. */
+const ROUNDS_MAX = 8
+
+/** Prepares, fixes and fences the databases. It may be killed at any time, and run again. It restarts no server. */
+export async function adoptDatabases(
+  adoption: Adoption,
+  plan: Pick<AdoptionPlan, 'source'>,
+  report: Report,
+): Promise<Adopted> {
+  await prepare(adoption, plan.source, report)
+  const fixed = new Set<string>()
+  for (let round = 1; ; round++) {
+    // A session does not get all rights that are granted after its login.
+    using connections = new Connections(adoption)
+    const members: (Member & { own: Database })[] = []
+    for (const member of await findMembers(adoption, connections)) {
+      await letAgentIn(member)
+      members.push({ ...member, own: await connections.to(member.agent) })
+    }
+    const { addresses, signal, tables, lockTimeoutMs } = adoption
+    const dbs = members.map(({ own }) => own)
+    const { databases: checked } = await check(dbs, tables)
+    const all = members.map((member, at) => ({
+      member,
+      ...sortFindings(checked[at]?.findings ?? [], member, adoption),
+    }))
+    const before = fixed.size
+    for (const { member, fixes } of round < ROUNDS_MAX ? all : []) {
+      for (const finding of fixes) {
+        // The fix of a setting stays until the restart.
+        const key = JSON.stringify([member.name, finding.fix])
+        if (fixed.has(key)) continue
+        fixed.add(key)
+        // In the first round, the agent may still lack the rights of the owner.
+        const isForAdmin = member.isAdministered && (round === 1 || finding.fixNeeds.includes('superuser'))
+        await runFix(isForAdmin ? member.db : member.own, finding, lockTimeoutMs)
+        report(member.name, `fix ${finding.subject} [${finding.code}]`)
+      }
+    }
+    if (fixed.size > before) continue
+    const obstacles = all.flatMap(({ member, ...found }) =>
+      [...found.obstacles, ...found.fixes.filter((each) => !needsRestart(each))].map((each) => ({
+        database: member.name,
+        ...each,
+      })),
+    )
+    const restarts = all
+      .map(({ member, fixes }) => ({
+        database: member.name,
+        settings: fixes.filter(needsRestart).map(({ subject }) => subject),
+      }))
+      .filter(({ settings }) => settings.length > 0)
+    if (obstacles.length + restarts.length > 0) return { obstacles, restarts }
+    const streams = adoption.triesStreams && members.length > 1 ? await streamFindings({ addresses, signal }) : []
+    const unreached = members.flatMap(({ name }, at) =>
+      (streams[at] ?? []).filter(({ severity }) => severity === 'refused').map((each) => ({ database: name, ...each })),
+    )
+    if (unreached.length === 0) await installAll(adoption, members, checked, report)
+    return { obstacles: unreached, restarts }
+  }
+}
+
+async function prepare(adoption: Adoption, sourceName: string, report: Report): Promise<void> {
+  using connections = new Connections(adoption)
+  const members = await findMembers(adoption, connections)
+  const source = members.find(({ name }) => name === sourceName)
+  if (source === undefined) throw new Error('assertion: the plan is of other databases')
+  for (const member of members) {
+    for (const { title, run } of await preparations(adoption, member, source)) {
+      await run()
+      report(member.name, title)
+    }
+  }
+}
+
+/** Without this right it could not even be checked. */
+async function letAgentIn({ db, agent }: Member): Promise<void> {
+  if (await value(db, `select has_database_privilege($1, current_database(), 'connect')`, [agent.user])) return
+  await db.query(`grant connect on database ${quoteName(agent.database)} to ${quoteName(agent.user)}`)
+}
+
+async function installAll(
+  { tables, lockTimeoutMs }: Adoption,
+  members: readonly (Member & { own: Database })[],
+  checked: readonly Checked[],
+  report: Report,
+): Promise<void> {
+  const isEmpty = checked.every(({ hasRows, installed }) => !hasRows && !installed)
+  for (const [at, { name, own, db }] of members.entries()) {
+    const { keyType, hasRows } = checked[at] ?? {}
+    if (keyType === undefined) throw new Error(`assertion: ${name} passed without a key type`)
+    await install(own, tables, {
+      keyType,
+      adopt: hasRows === true || (isEmpty && at === 0),
+      ...(lockTimeoutMs !== undefined && { timeoutMs: lockTimeoutMs }),
+      onStep: ({ title }) => report(name, title),
+    })
+    // Only a superuser can make it.
+    if (!(await hasDdlGuard(db))) await runSteps(db, [ddlGuardStep(tables.keyspace)])
+  }
+}

@@ -1,0 +1,140 @@
+import { spawn } from 'node:child_process'
+import { mkdtemp, open, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { MeridianError } from '@meridian/topology'
+import { formatAddress } from '../../db/address.ts'
+import type { DatabaseAddress } from '../../db/address.ts'
+import { passwordOf, value, withDatabase } from '../../db/connection.ts'
+import { findPostgres } from '../../db/local/programs.ts'
+import { quoteTable } from '../../db/quoting.ts'
+import type { Tables } from '../../db/tables-file.ts'
+import { readContents } from './contents.ts'
+import { selectEntries } from './dump-entries.ts'
+import type { Entry } from './dump-entries.ts'
+
+export interface CopyOptions {
+  /** The folder of a pg_dump that is at least as new as the source's server. Empty: on PATH. */
+  readonly bin: string
+  /** For another region, which gets only the shared rows. Default: all rows. */
+  readonly tables?: Tables
+  /** This role gets all objects, and grants are left out. Default: owners and grants as in the source. */
+  readonly owner?: string
+  readonly signal: AbortSignal
+}
+
+const ERROR_CHARS_MAX = 2_000
+
+/** A copy holds it, also one that outlives a command that was killed. */
+export const COPY_LOCK = `pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended('meridian adopt', 0))`
+
+/** The folder of the oldest pg_dump that can read a server of this version. Empty if only PATH may have one. */
+export function dumpFolder(major: number): string {
+  try {
+    return findPostgres().findLast((each) => each.major >= major)?.bin ?? ''
+  } catch {
+    return ''
+  }
+}
+
+/** Copies a database with pg_dump. The source is only read, and the target gets all of it or nothing. */
+export async function copyDatabase(from: DatabaseAddress, to: DatabaseAddress, options: CopyOptions): Promise<void> {
+  const { bin, tables, owner, signal } = options
+  const contents = await withDatabase(from, (db) => readContents(db, tables))
+  const isSuperuser = await withDatabase(to, (db) => value(db, `select current_setting('is_superuser')::boolean`))
+  const selection = { ...contents, withoutCatalogRights: isSuperuser !== true }
+  const run = (program: string, address: DatabaseAddress, ...args: string[]): Promise<string> =>
+    runProgram(join(bin, program), args, address, address === from, signal)
+  const folder = await mkdtemp(join(tmpdir(), 'meridian-dump-'))
+  const [archive, list] = [join(folder, 'archive'), join(folder, 'list')]
+  try {
+    await run(
+      'pg_dump',
+      from,
+      '--format=custom',
+      '--compress=1',
+      `--file=${archive}`,
+      '--no-password',
+      '--lock-wait-timeout=60s',
+      '--exclude-schema=meridian',
+      '--no-publications',
+      '--no-subscriptions',
+      ...(tables === undefined ? [] : ['--no-blobs']),
+      ...contents.empty.map((table) => `--exclude-table-data=${quoteTable(table)}`),
+    )
+    const entries = selectEntries(await run('pg_restore', from, '--list', '--verbose', archive), selection)
+    const owned = owner === undefined ? [] : ['--no-owner', '--no-acl', '--no-security-labels', `--role=${owner}`]
+    const scriptOf = async (phase?: Entry['phase']): Promise<string> => {
+      const script = join(folder, phase ?? 'script')
+      const lines = entries.filter((entry) => phase === undefined || entry.phase === phase).map(({ line }) => line)
+      await writeFile(list, lines.join('\n'))
+      await run('pg_restore', from, `--file=${script}`, `--use-list=${list}`, '--no-tablespaces', ...owned, archive)
+      await withoutNewSetting(script)
+      return `--file=${script}`
+    }
+    // Such rows come as those of a stream do. A key that is NOT VALID would make the schemas of the regions differ.
+    const scripts = contents.refersAhead
+      ? [
+          await scriptOf('before rows'),
+          '--command=set session_replication_role = replica',
+          await scriptOf('rows'),
+          '--command=reset session_replication_role',
+          await scriptOf('after rows'),
+        ]
+      : [await scriptOf()]
+    const how = ['--no-psqlrc', '--no-password', '--quiet', '--single-transaction', '--set=ON_ERROR_STOP=1']
+    await run('psql', to, ...how, `--command=select ${COPY_LOCK}`, ...scripts)
+  } finally {
+    await rm(folder, { recursive: true, force: true })
+  }
+}
+
+/** From 17 on, scripts begin with a setting that older servers refuse. */
+async function withoutNewSetting(script: string): Promise<void> {
+  await using file = await open(script, 'r+')
+  const at = (await file.read()).buffer.indexOf('\nSET transaction_timeout = 0;')
+  if (at >= 0) await file.write('--', at + 1)
+}
+
+/** @returns what it prints */
+async function runProgram(
+  program: string,
+  args: readonly string[],
+  address: DatabaseAddress,
+  isReadOnly: boolean,
+  signal: AbortSignal,
+): Promise<string> {
+  const { hosts, sslmode } = address
+  const env = {
+    PATH: process.env['PATH'],
+    PGHOST: hosts.map(({ host }) => host).join(),
+    PGPORT: hosts.map(({ port }) => port).join(),
+    PGUSER: address.user,
+    PGDATABASE: address.database,
+    PGPASSWORD: await passwordOf(address),
+    PGAPPNAME: 'meridian',
+    PGCONNECT_TIMEOUT: '10',
+    PGTARGETSESSIONATTRS: hosts.length > 1 ? 'primary' : 'any',
+    PGOPTIONS: `-c default_transaction_read_only=${isReadOnly ? 'on' : 'off'}`,
+    PGSSLMODE: sslmode,
+    // As our own connections do. libpq knows this word from 16 on.
+    PGSSLROOTCERT: address.sslrootcert ?? (sslmode === 'verify-full' ? 'system' : undefined),
+    PGSSLCERT: address.sslcert,
+    PGSSLKEY: address.sslkey,
+  }
+  const child = spawn(program, args, { env, signal, stdio: ['ignore', 'pipe', 'pipe'] })
+  const output = { stdout: '', stderr: '' }
+  for (const name of ['stdout', 'stderr'] as const)
+    child[name].setEncoding('utf8').on('data', (text: string) => (output[name] += text))
+  const failure = await new Promise<string | undefined>((resolve) => {
+    child.on('error', ({ message }) => resolve(`${message}. Install PostgreSQL's client programs`))
+    child.on('close', (code) => resolve(code === 0 ? undefined : output.stderr.trim().slice(0, ERROR_CHARS_MAX)))
+  })
+  signal.throwIfAborted()
+  if (failure === undefined) return output.stdout
+  const verb = isReadOnly ? 'read' : 'fill'
+  throw new MeridianError(
+    'CONFIG_INVALID',
+    `cannot ${verb} ${formatAddress(address)}. Mend this, and run the command again:\n${failure}`,
+  )
+}

@@ -1,0 +1,62 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import { MeridianError } from '@meridian/topology'
+import { isLockTimeout } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import type { Finding } from '../check/finding.ts'
+import type { Adoption, Member } from './members.ts'
+
+/** Writers queue behind a lock that we wait for, so this is their longest delay. */
+const LOCK_TIMEOUT = '100ms'
+const PAUSE_MS = 200
+
+export const needsRestart = ({ fixNeeds }: Finding): boolean => fixNeeds.includes('restart')
+
+/** The findings of one database that `adopt` fixes, and those that stop it. Other warnings stay. */
+export function sortFindings(
+  findings: readonly Finding[],
+  { isAdministered }: Member,
+  { isScratch = false }: Adoption,
+): { fixes: Finding[]; obstacles: Finding[] } {
+  const mayRun = ({ fix, fixNeeds }: Finding): boolean =>
+    fix.length > 0 && (isScratch || !fixNeeds.includes('review')) && (isAdministered || !fixNeeds.includes('superuser'))
+  const refused = findings.filter(({ severity }) => severity === 'refused')
+  // One restart should do, so the advised settings come along.
+  const restarts = refused.some(needsRestart)
+  const fixes = findings.filter((each) => mayRun(each) && (refused.includes(each) || (restarts && needsRestart(each))))
+  return {
+    // One grant may fix many tables.
+    fixes: [...Map.groupBy(fixes, ({ fix }) => fix.join()).values()].flatMap((same) => same.slice(0, 1)),
+    obstacles: refused.filter((each) => !mayRun(each)),
+  }
+}
+
+/** Runs the statements of a fix without holding up writers. @throws MeridianError UNAVAILABLE if a lock stays taken */
+export async function runFix(db: Database, { subject, fix }: Finding, timeoutMs = 60_000): Promise<void> {
+  for (const statement of fix) {
+    // Nobody queues behind such a build, and a timeout would leave an invalid index.
+    const isConcurrent = /^(create (unique )?|drop )index concurrently /.test(statement)
+    await db.query(`set lock_timeout = '${isConcurrent ? 0 : LOCK_TIMEOUT}'`)
+    const deadline = performance.now() + timeoutMs
+    while (!(await isRun(db, statement))) {
+      if (performance.now() >= deadline)
+        throw new MeridianError(
+          'UNAVAILABLE',
+          `cannot fix ${subject}: another transaction holds a lock. End long transactions (see pg_stat_activity), and run the command again`,
+        )
+      await delay(PAUSE_MS)
+    }
+  }
+  await db.query('set lock_timeout = 0')
+}
+
+async function isRun(db: Database, statement: string): Promise<boolean> {
+  try {
+    await db.query(statement)
+    return true
+  } catch (error) {
+    if (!isLockTimeout(error)) throw error
+    // A fix may begin a transaction.
+    await db.query('rollback')
+    return false
+  }
+}

@@ -1,0 +1,26 @@
+/** @internal */
+export { withUser } from '../../db/address.ts'
+/** @internal */
+export { majorOf } from '../check/server-findings.ts'
+/** @internal */
+export { tablesFileText } from '../inspect/file-text.ts'
+/** @internal */
+export { inspect, proposeTenants } from '../inspect/inspect.ts'
+/** @internal */
+export { reviewsIn } from '../inspect/reviews.ts'
+/** @internal */
+export type { Review } from '../inspect/reviews.ts'
+/** @internal */
+export { adoptDatabases } from './adopt.ts'
+/** @internal */
+export { applyTraits, createDatabase, readTraits } from './database.ts'
+/** @internal */
+export { copyDatabase } from './dump.ts'
+/** @internal */
+export type { Adoption, Obstacle } from './members.ts'
+/** @internal */
+export { planAdoption } from './plan.ts'
+/** @internal */
+export type { AdoptionPlan } from './plan.ts'
+/** @internal */
+export { scramSecret } from './roles.ts'

@@ -1,0 +1,104 @@
+import { MeridianError } from '@meridian/topology'
+import { formatAddress } from '../../db/address.ts'
+import type { DatabaseAddress } from '../../db/address.ts'
+import { connect, value } from '../../db/connection.ts'
+import type { ConnectOptions, Database } from '../../db/connection.ts'
+import type { Tables } from '../../db/tables-file.ts'
+import { isSame, readRelations } from '../catalog.ts'
+import type { Finding } from '../check/finding.ts'
+import { hasDatabase } from './database.ts'
+import { COPY_LOCK } from './dump.ts'
+
+/** What `adopt` works on. It records nothing: each run finds out what is left to do. */
+export interface Adoption {
+  readonly tables: Tables
+  /** One for each region, with the agent's role. */
+  readonly addresses: readonly DatabaseAddress[]
+  /** Who creates roles and databases, and runs the fixes that the agent may not. Default: the agent's role. */
+  readonly admin?: Pick<DatabaseAddress, 'user' | 'passwordFile'> | undefined
+  /** Also run the fixes that need a person's decision. */
+  readonly isScratch?: boolean
+  readonly triesStreams: boolean
+  readonly connecting?: ConnectOptions
+  /** How long it tries to lock one table. */
+  readonly lockTimeoutMs?: number
+  readonly signal: AbortSignal
+}
+
+/** A finding that `adopt` cannot fix. */
+export type Obstacle = Finding & { readonly database: string }
+
+/** A database of the keyspace, as it is now. */
+export interface Member {
+  readonly name: string
+  readonly agent: DatabaseAddress
+  readonly admin: DatabaseAddress
+  /** As the administrator. While the database is missing, it is to `postgres`. */
+  readonly db: Database
+  /** `empty`: it has no table of the file. */
+  readonly state: 'missing' | 'empty' | 'filled'
+  /** It may run the fixes that need a superuser. */
+  readonly isAdministered: boolean
+}
+
+/** Connections that end together, or when the command is interrupted. */
+export class Connections implements Disposable {
+  readonly #adoption: Adoption
+  readonly #open = new DisposableStack()
+
+  constructor(adoption: Adoption) {
+    const interrupt = (): void => this.#open.dispose()
+    this.#adoption = adoption
+    adoption.signal.addEventListener('abort', interrupt)
+    this.#open.defer(() => adoption.signal.removeEventListener('abort', interrupt))
+  }
+
+  async to(address: DatabaseAddress): Promise<Database> {
+    const { connecting, signal } = this.#adoption
+    const db = await connect(address, connecting)
+    const close = (): void => void db.end().catch(() => {})
+    if (signal.aborted) close()
+    signal.throwIfAborted()
+    this.#open.defer(close)
+    // So the server also ends a running statement when we go away. Some systems lack this setting.
+    await db.query(`set client_connection_check_interval = '1s'`).catch(() => {})
+    return db
+  }
+
+  [Symbol.dispose](): void {
+    this.#open.dispose()
+  }
+}
+
+/** @throws MeridianError INVALID_ARGUMENT unless one of them has the tables */
+export async function findMembers(adoption: Adoption, connections: Connections): Promise<Member[]> {
+  const members: Member[] = []
+  for (const agent of adoption.addresses) {
+    const [name, admin] = [formatAddress(agent), { ...agent, ...adoption.admin }]
+    if (members.some((each) => each.name === name))
+      throw new MeridianError('INVALID_ARGUMENT', `${name} is named twice`)
+    const { db, state } = await reach(admin, adoption.tables, connections)
+    const isSuperuser = (await value(db, `select current_setting('is_superuser')::boolean`)) === true
+    members.push({ name, agent, admin, db, state, isAdministered: isSuperuser || adoption.admin !== undefined })
+  }
+  if (members.some(({ state }) => state === 'filled')) return members
+  throw new MeridianError('INVALID_ARGUMENT', 'none of these databases has the tables of the file. Name yours first')
+}
+
+async function reach(
+  admin: DatabaseAddress,
+  { tables }: Tables,
+  connections: Connections,
+): Promise<Pick<Member, 'db' | 'state'>> {
+  let db: Database
+  try {
+    db = await connections.to(admin)
+  } catch (error) {
+    const server = await connections.to({ ...admin, database: 'postgres' }).catch(() => undefined)
+    if (server === undefined || (await hasDatabase(server, admin.database))) throw error
+    return { db: server, state: 'missing' }
+  }
+  await db.query(`select ${COPY_LOCK}`)
+  const isFilled = (await readRelations(db)).some((relation) => tables.some((table) => isSame(table, relation)))
+  return { db, state: isFilled ? 'filled' : 'empty' }
+}

@@ -1,0 +1,119 @@
+import { counted } from '@meridian/topology'
+import { value } from '../../db/connection.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { copiedTables } from '../../db/tables-file.ts'
+import type { Tables } from '../../db/tables-file.ts'
+import { readRelations } from '../catalog.ts'
+import { check } from '../check/check.ts'
+import type { Finding } from '../check/finding.ts'
+import { serverFindings, unusableServer } from '../check/server-findings.ts'
+import { needsRestart, sortFindings } from './fixes.ts'
+import { Connections, findMembers } from './members.ts'
+import type { Adoption, Member, Obstacle } from './members.ts'
+import { preparations } from './preparation.ts'
+
+export interface AdoptionPlan {
+  /** The database whose schema and rows the others get. */
+  readonly source: string
+  readonly databases: readonly {
+    readonly database: string
+    /** A step of which there may be one for each table has a `code`: that of the finding that it fixes, or `via`. */
+    readonly steps: readonly { readonly title: string; readonly sql: readonly string[]; readonly code?: string }[]
+    /** Settings that will need a restart of its server. */
+    readonly restart: readonly string[]
+  }[]
+  readonly obstacles: readonly Obstacle[]
+  readonly warnings: number
+  /** Those warnings. They are of the source. */
+  readonly findings: readonly Finding[]
+  /** What works now, and no longer afterwards, although one database owns everything. */
+  readonly limits: readonly string[]
+}
+
+/** What depends on the role that looks. */
+const isOfRole = ({ code }: Finding): boolean =>
+  ['rights', 'row-security', 'function', 'password-logged'].includes(code)
+
+/** What {@link adoptDatabases} would do. It changes nothing. */
+export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
+  using connections = new Connections(adoption)
+  const members = await findMembers(adoption, connections)
+  const filled = members.filter(({ state }) => state === 'filled')
+  // The administrator sees all rows, also before the agent may.
+  const { databases: checked } = await check(
+    filled.map(({ db }) => db),
+    adoption.tables,
+  )
+  const source = filled[checked.findIndex(({ hasRows }) => hasRows)] ?? filled[0]
+  if (source === undefined) throw new Error('assertion: no database has the tables')
+  const copied = copiedTables(adoption.tables)
+  const owners = [...new Set((await readRelations(source.db, copied)).map(({ owner }) => owner))]
+  const databases = []
+  const obstacles: Obstacle[] = []
+  for (const member of members) {
+    const own = checked[filled.indexOf(member)]
+    const rights = own && (await rightsOfAgent(adoption, member, own.findings, connections))
+    const findings = own
+      ? [...(rights ?? []), ...own.findings.filter((each) => !isOfRole(each))]
+      : await settingsOf(member)
+    const sorted = sortFindings(findings, member, adoption)
+    const titles = [
+      ...(await preparations(adoption, member, source)).map(({ title }) => title),
+      ...(rights === undefined && member.admin.user !== member.agent.user
+        ? [`give ${member.agent.user} the rights of an agent, and those of ${owners.join(', ')}`]
+        : []),
+    ]
+    const steps = [
+      ...titles.map((title) => ({ title, sql: [] })),
+      ...sorted.fixes.map(({ subject, code, fix }) => ({ title: `fix ${subject} [${code}]`, sql: fix, code })),
+      ...(own === undefined ? [{ title: 'fix the copied tables and sequences likewise', sql: [] }] : []),
+      ...adoption.tables.tables.flatMap(({ name, column, via }) =>
+        via === undefined || own?.installed
+          ? []
+          : { title: `add ${column} to ${name}, and fill it through ${via}`, sql: [], code: 'via' },
+      ),
+      { title: `install the fence on ${counted(copied.length, 'table')}`, sql: [] },
+    ]
+    const restart = sorted.fixes.filter(needsRestart).map(({ subject }) => subject)
+    databases.push({ database: member.name, steps, restart })
+    obstacles.push(...sorted.obstacles.map((each) => ({ database: member.name, ...each })))
+  }
+  const { findings: found = [], keyType } = checked[filled.indexOf(source)] ?? {}
+  const findings = found.filter(({ severity }) => severity === 'warning')
+  const limits = limitsOf(adoption.tables, keyType)
+  return { source: source.name, databases, obstacles, warnings: findings.length, findings, limits }
+}
+
+function limitsOf({ keyspace, tables }: Tables, keyType: KeyType | undefined): string[] {
+  const children = tables.filter(({ via }) => via !== undefined).length
+  return [
+    'TRUNCATE of a tenant or global table is refused. Use DELETE',
+    `DDL by hand on them is refused once they replicate. Use meridian schema run ${keyspace}`,
+    'DDL on a table after a write to it, in one transaction, needs SET CONSTRAINTS ALL IMMEDIATE',
+    ...(keyType === 'bigint' ? ['a negative tenant is refused'] : []),
+    ...(children === 0
+      ? []
+      : [
+          `the rows of ${counted(children, 'child table')} keep the tenant of their parent, in a column that SELECT * and COPY meet`,
+        ]),
+  ]
+}
+
+/** Undefined while the role is missing. */
+async function rightsOfAgent(
+  { tables }: Adoption,
+  { db, agent, admin }: Member,
+  ofAdmin: readonly Finding[],
+  connections: Connections,
+): Promise<Finding[] | undefined> {
+  if (agent.user === admin.user) return ofAdmin.filter(isOfRole)
+  const mayConnect = `select has_database_privilege(oid, current_database(), 'connect') from pg_roles where rolname = $1`
+  if ((await value(db, mayConnect, [agent.user])) !== true) return undefined
+  return (await check([await connections.to(agent)], tables)).databases[0]?.findings.filter(isOfRole)
+}
+
+/** Of a server whose database has no tables yet. */
+async function settingsOf({ db }: Member): Promise<Finding[]> {
+  const unusable = await unusableServer(db)
+  return unusable === undefined ? (await serverFindings(db)).filter(({ code }) => code === 'setting') : [unusable]
+}

@@ -1,0 +1,109 @@
+import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto'
+import { rows, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { quoteName, quoteText } from '../../db/quoting.ts'
+
+/** Before PostgreSQL 16, every member may `SET ROLE`, and its own attribute says whether it inherits. */
+interface Membership {
+  readonly group: string
+  readonly admin: boolean
+  readonly inherit: boolean
+  readonly set: boolean
+  /** In the source, the group is a superuser, or a member of one. */
+  readonly leadsToSuperuser: boolean
+}
+
+/** A role that a database needs. */
+export interface Role {
+  readonly name: string
+  /** As `CREATE ROLE` takes them. */
+  readonly attributes: string
+  readonly canLogin: boolean
+  readonly inherits: boolean
+  /** Its password as the server stores it. Null if it has none, or if only a superuser could tell. */
+  readonly secret: string | null
+  readonly memberOf: readonly Membership[]
+}
+
+const SCRAM_ROUNDS = 4096
+
+const leadsToSuperuser = (role: string): string =>
+  `exists (select from pg_roles s where s.rolsuper and pg_has_role(${role}, s.oid, 'member'))`
+
+/** What PostgreSQL stores of a password. Sent in its place, it keeps the password out of the server's log. */
+export function scramSecret(password: string, salt: Buffer = randomBytes(16)): string {
+  const salted = pbkdf2Sync(password.normalize('NFKC'), salt, SCRAM_ROUNDS, 32, 'sha256')
+  const key = (name: string): Buffer => createHmac('sha256', salted).update(name).digest()
+  const stored = createHash('sha256').update(key('Client Key')).digest('base64')
+  return `SCRAM-SHA-256$${SCRAM_ROUNDS}:${salt.toString('base64')}$${stored}:${key('Server Key').toString('base64')}`
+}
+
+/** The roles that own or may use something in this database, and their members. None becomes a superuser. */
+export async function readRoles(db: Database): Promise<Role[]> {
+  const seesSecrets = await value<boolean>(db, `select has_table_privilege('pg_authid', 'select')`)
+  return rows<Role>(
+    db,
+    `with recursive here as (select oid from pg_database where datname = current_database()),
+     needed (oid) as (
+       select refobjid from pg_shdepend, here where refclassid = 'pg_authid'::regclass
+         and (dbid = here.oid or classid = 'pg_database'::regclass and objid = here.oid)
+       union select datdba from pg_database join here using (oid)
+       union select relowner from pg_class where relnamespace <> 'pg_catalog'::regnamespace and oid >= 16384
+       union select member from pg_auth_members join needed on roleid = needed.oid)
+     select rolname as name, rolcanlogin as "canLogin", rolinherit as inherits,
+       concat_ws(' ', case when rolcanlogin then 'login' end, case when not rolinherit then 'noinherit' end,
+         case when rolbypassrls then 'bypassrls' end, 'connection limit ' || rolconnlimit,
+         'valid until ' || quote_literal(rolvaliduntil)) as attributes,
+       ${seesSecrets ? '(select rolpassword from pg_authid a where a.oid = r.oid)' : 'null'} as secret,
+       (select coalesce(json_agg(membership order by "group"), '[]') from (
+          select pg_get_userbyid(roleid) as "group", bool_or(admin_option) as admin,
+            bool_or(coalesce((to_jsonb(m) -> 'inherit_option')::boolean, r.rolinherit)) as inherit,
+            bool_or(coalesce((to_jsonb(m) -> 'set_option')::boolean, true)) as set,
+            ${leadsToSuperuser('roleid')} as "leadsToSuperuser"
+          from pg_auth_members m where member = r.oid
+            and (roleid in (select oid from needed) or pg_get_userbyid(roleid) ~ '^pg_(read|write)_all_data$')
+          group by roleid) membership) as "memberOf"
+     from pg_roles r join needed using (oid) where rolname !~ '^pg_' order by 1`,
+  )
+}
+
+/** Those that the server lacks. */
+export async function missingRoles(db: Database, roles: readonly Role[]): Promise<Role[]> {
+  const present = (await value<string[]>(db, 'select array_agg(rolname::text) from pg_roles')) ?? []
+  return roles.filter(({ name }) => !present.includes(name))
+}
+
+/**
+ * Withholds the memberships that would give more on this server than in the source: its role of that name is a superuser, or
+ * its version lacks the options.
+ */
+export async function withoutWidening(
+  db: Database,
+  major: number,
+  roles: readonly Role[],
+): Promise<(Role & { readonly withheld: readonly string[] })[]> {
+  const sql = `select array_agg(rolname::text) from pg_roles r where ${leadsToSuperuser('r.oid')}`
+  const mighty = (await value<string[]>(db, sql)) ?? []
+  return roles.map((role) => {
+    const widens = (each: Membership): boolean =>
+      (mighty.includes(each.group) && !each.leadsToSuperuser) ||
+      (major < 16 && (!each.set || (role.inherits && !each.inherit)))
+    const withheld = role.memberOf.filter(widens).map(({ group }) => group)
+    return { ...role, memberOf: role.memberOf.filter((each) => !widens(each)), withheld }
+  })
+}
+
+/** For one transaction on a server of that version. It holds secrets. */
+export function createRolesSql(roles: readonly Role[], major: number): string {
+  const options = ({ admin, inherit, set }: Membership): string =>
+    major >= 16 ? ` with admin ${admin}, inherit ${inherit}, set ${set}` : admin ? ' with admin option' : ''
+  return [
+    ...roles.map(
+      ({ name, attributes, secret }) =>
+        `create role ${quoteName(name)} ${attributes}${secret === null ? '' : ` password ${quoteText(secret)}`}`,
+    ),
+    ...roles.flatMap(({ name, memberOf }) =>
+      memberOf.map((each) => `grant ${quoteName(each.group)} to ${quoteName(name)}${options(each)}`),
+    ),
+  ].join(';\n')
+}

@@ -1,0 +1,192 @@
+import { rows } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import type { KeyType } from '../db/keys.ts'
+import { quoteTable } from '../db/quoting.ts'
+import type { QualifiedName } from '../db/quoting.ts'
+import { ROW_TRIGGERS } from '../stored/fence/fence-sql.ts'
+
+export interface Column {
+  readonly name: string
+  /** As SQL writes it, such as `character varying(20)`. */
+  readonly type: string
+  /** The name of a built-in type, such as `int8`. */
+  readonly builtIn: string | null
+  /** The same, also for a domain over one. */
+  readonly base: string | null
+  readonly notNull: boolean
+  /** Its expression, if it is a generated column. */
+  readonly generated: string | null
+  /** `GENERATED ALWAYS AS IDENTITY`: no update may set it. */
+  readonly isFixed: boolean
+  /** Its default is a new uuid. */
+  readonly drawsUuid: boolean
+  /** Its collation takes different bytes as equal. */
+  readonly isInexact: boolean
+  /** Of an enum, in their order. */
+  readonly labels: readonly string[]
+  /** The sequence of its default, its domain's default or its identity. */
+  readonly sequence: QualifiedName | null
+}
+
+/** A valid unique index, or an exclusion constraint. */
+export interface UniqueIndex {
+  readonly name: string
+  /** Without expressions and `INCLUDE` columns. */
+  readonly columns: readonly string[]
+  readonly primary: boolean
+  /** It is the replica identity. */
+  readonly identity: boolean
+  /** It could be that, if its columns are NOT NULL. */
+  readonly usable: boolean
+}
+
+export interface ForeignKey {
+  readonly name: string
+  readonly columns: readonly string[]
+  readonly target: QualifiedName
+  readonly targetColumns: readonly string[]
+  /** Those of its columns that `SET NULL` empties. */
+  readonly nulled: readonly string[]
+  /** A delete of the target changes or deletes the row. */
+  readonly hasDeleteAction: boolean
+}
+
+/** A table, partition or view of the application. */
+export interface Relation extends QualifiedName {
+  /** `relkind` */
+  readonly kind: string
+  readonly owner: string
+  /** The connected role has the rights of the owner. */
+  readonly owned: boolean
+  readonly unlogged: boolean
+  /** The partitioned table at the top, for a partition. */
+  readonly root: QualifiedName | null
+  /** It has a parent or a child by `INHERITS`. */
+  readonly inherits: boolean
+  readonly fullIdentity: boolean
+  /** Its policies bind the connected role, even with the rights of the owner. */
+  readonly forcesPolicies: boolean
+  /** The connected role can read all its rows. */
+  readonly isReadable: boolean
+  readonly ofExtension: boolean
+  /** The column that the fence reads. */
+  readonly fencedBy: string | null
+  readonly columns: readonly Column[]
+  readonly indexes: readonly UniqueIndex[]
+  readonly foreignKeys: readonly ForeignKey[]
+  /** `enabled` is `tgenabled`. Ours have their function in the schema `meridian`. */
+  readonly triggers: readonly { readonly name: string; readonly enabled: string; readonly isOurs: boolean }[]
+}
+
+/** How a child table gets its tenant. */
+export interface Via {
+  readonly column: string
+  readonly key: ForeignKey
+  readonly parent: Sharded
+  /** The tenant column as it is now, if it exists. */
+  readonly present: Column | undefined
+  /** `install` has yet to fill the column, and to set the replica identity. */
+  readonly isPending: boolean
+  /** SQL that holds for a row and its parent, by their aliases. */
+  readonly joins: (row: string, parent: string) => string
+}
+
+/** A listed table that can be fenced and streamed. */
+export interface Copied extends Relation {
+  /** A global table has none. */
+  readonly tenant?: Column
+  readonly via?: Via
+  /** At all levels. */
+  readonly partitions: readonly Relation[]
+}
+
+/** A listed table that can be sharded. */
+export interface Sharded extends Copied {
+  readonly tenant: Column
+  readonly keyType: KeyType
+}
+
+export const isSame = (a: QualifiedName, b: QualifiedName): boolean => a.schema === b.schema && a.name === b.name
+
+const named = (oid: string): string =>
+  `(select json_build_object('schema', relnamespace_.nspname, 'name', rel_.relname) from pg_class rel_
+    join pg_namespace relnamespace_ on relnamespace_.oid = rel_.relnamespace where rel_.oid = ${oid})`
+const columnsAt = (table: string, numbers: string): string =>
+  `array(select attname from unnest(${numbers}) with ordinality u (number, place)
+         join pg_attribute on attrelid = ${table} and attnum = number order by place)`
+const list = (query: string): string => `(select coalesce(json_agg(each), '[]') from (${query}) each)`
+
+/** SQL for the oids of the table with the schema `$1` and the name `$2`, and of its partitions. It needs no right on the schema. */
+export const WITH_PARTITIONS = `(
+  select part from pg_class top join pg_namespace place on place.oid = top.relnamespace,
+    lateral (select top.oid as part union select relid::oid from pg_partition_tree(top.oid)) parts
+  where place.nspname = $1 and top.relname = $2)`
+
+const COLUMNS = `
+  select a.attname as name, format_type(a.atttypid, a.atttypmod) as type, a.attnotnull as "notNull", a.attidentity = 'a' as "isFixed",
+         (select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = c.oid and adnum = a.attnum and a.attgenerated <> '') as generated,
+         exists (select from pg_attrdef where adrelid = c.oid and adnum = a.attnum
+                 and case when a.atttypid = 'uuid'::regtype then pg_get_expr(adbin, adrelid) ~ '(random_uuid|uuid\\w*v[147]\\w*)[(][)]$' end) as "drawsUuid",
+         exists (select from pg_collation where oid = a.attcollation and not collisdeterministic) as "isInexact",
+         array(select enumlabel from pg_enum where enumtypid = a.atttypid order by enumsortorder) as labels,
+         (select b.typname from pg_type t join pg_type b on b.oid in (t.oid, t.typbasetype)
+          where t.oid = a.atttypid and b.typnamespace = 'pg_catalog'::regnamespace limit 1) as base,
+         (select typname from pg_type where oid = a.atttypid and typnamespace = 'pg_catalog'::regnamespace) as "builtIn",
+         ${named(`(select seqrelid from (
+            select d.objid from pg_depend d where d.classid = 'pg_class'::regclass and d.refclassid = d.classid
+              and d.refobjid = c.oid and d.refobjsubid = a.attnum and d.deptype = 'i'
+            union all
+            select d.refobjid from pg_attrdef f join pg_depend d on d.classid = 'pg_attrdef'::regclass and d.objid = f.oid
+              where f.adrelid = c.oid and f.adnum = a.attnum and d.refclassid = 'pg_class'::regclass
+            union all
+            select d.refobjid from pg_depend d
+              where d.classid = 'pg_type'::regclass and d.objid = a.atttypid and d.refclassid = 'pg_class'::regclass
+           ) used join pg_sequence on seqrelid = used.objid limit 1)`)} as sequence
+  from pg_attribute a where a.attrelid = c.oid and a.attnum > 0 and not a.attisdropped order by a.attname`
+const INDEXES = `
+  select x.relname as name, ${columnsAt('c.oid', '(i.indkey::int2[])[0:i.indnkeyatts - 1]')} as columns,
+         i.indisprimary as primary,
+         i.indimmediate and case c.relreplident when 'd' then i.indisprimary when 'i' then i.indisreplident else false end as identity,
+         i.indisunique and i.indimmediate and i.indpred is null and i.indexprs is null as usable
+  from pg_index i join pg_class x on x.oid = i.indexrelid
+  where i.indrelid = c.oid and i.indisvalid and (i.indisunique or i.indisexclusion) order by 1`
+/** `inspect` also reads PostgreSQL 14, which lacks this column. */
+const SET_COLUMNS = `translate(to_jsonb(k) ->> 'confdelsetcols', '[]', '{}')::int2[]`
+const FOREIGN_KEYS = `
+  select k.conname as name, ${columnsAt('k.conrelid', 'k.conkey')} as columns, ${named('k.confrelid')} as target,
+         ${columnsAt('k.confrelid', 'k.confkey')} as "targetColumns",
+         ${columnsAt('k.conrelid', `case when confupdtype = 'n' then conkey when confdeltype = 'n' then coalesce(${SET_COLUMNS}, conkey) end`)} as nulled,
+         confdeltype not in ('a', 'r') as "hasDeleteAction"
+  from pg_constraint k where k.conrelid = c.oid and k.contype = 'f' and k.conparentid = 0 order by 1`
+const TRIGGERS = `
+  select tgname as name, tgenabled as enabled, (select nspname = 'meridian' from pg_proc p
+           join pg_namespace home on home.oid = pronamespace where p.oid = tgfoid) as "isOurs"
+  from pg_trigger where tgrelid = c.oid and not tgisinternal`
+
+/** Everything outside the schemas of PostgreSQL and Meridian, by name. @param only these, with their partitions */
+export function readRelations(db: Database, only?: readonly QualifiedName[]): Promise<Relation[]> {
+  return rows<Relation>(
+    db,
+    `select n.nspname as schema, c.relname as name, c.relkind as kind, r.rolname as owner,
+            pg_has_role(c.relowner, 'usage') as owned, c.relpersistence = 'u' as unlogged,
+            case when c.relispartition then ${named('pg_partition_root(c.oid)')} end as root,
+            c.relkind = 'r' and not c.relispartition
+              and exists (select from pg_inherits where c.oid in (inhrelid, inhparent)) as inherits,
+            c.relreplident = 'f' as "fullIdentity",
+            c.relforcerowsecurity and row_security_active(c.oid) as "forcesPolicies",
+            has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')
+              and not row_security_active(c.oid) as "isReadable",
+            exists (select from pg_depend where classid = 'pg_class'::regclass and objid = c.oid and deptype = 'e') as "ofExtension",
+            (select a.attname from pg_trigger t join pg_depend d on d.classid = 'pg_trigger'::regclass and d.objid = t.oid
+               join pg_attribute a on a.attrelid = c.oid and d.refobjid = c.oid and a.attnum = d.refobjsubid and a.attnum > 0
+             where t.tgrelid = c.oid and t.tgname = '${ROW_TRIGGERS[0]}' limit 1) as "fencedBy",
+            ${list(COLUMNS)} as columns, ${list(INDEXES)} as indexes, ${list(FOREIGN_KEYS)} as "foreignKeys",
+            ${list(TRIGGERS)} as triggers
+     from pg_class c join pg_namespace n on n.oid = c.relnamespace join pg_roles r on r.oid = c.relowner
+     where c.relkind in ('r', 'p', 'v', 'm', 'f') and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'
+       and (n.nspname <> 'meridian' or $1::text[] is not null)
+       and ($1::text[] is null or coalesce(pg_partition_root(c.oid), c.oid) in (select to_regclass(unnest($1::text[]))))
+     order by 1, 2`,
+    [only?.map(quoteTable)],
+  )
+}

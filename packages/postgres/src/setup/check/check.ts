@@ -1,0 +1,262 @@
+import { MeridianError } from '@meridian/topology'
+import { value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { formatTable, quoteTable } from '../../db/quoting.ts'
+import type { Tables } from '../../db/tables-file.ts'
+import { unclaimedRanges } from '../../stored/fence/fence.ts'
+import { findInstallation } from '../../stored/installation.ts'
+import { isSame, readRelations } from '../catalog.ts'
+import type { Copied, Relation, Sharded } from '../catalog.ts'
+import { findTenantTables, withInstalledVia } from '../children/find-children.ts'
+import { unlistedTables } from '../install/unlisted.ts'
+import { childFindings } from './child-findings.ts'
+import { eventTriggerFindings } from './event-trigger-findings.ts'
+import { extensionFindings } from './extension-findings.ts'
+import { asWarning, refused, warning } from './finding.ts'
+import type { Finding } from './finding.ts'
+import { foreignKeyFindings } from './foreign-key-findings.ts'
+import { ddlGuardFindings, installedFindings } from './installed-findings.ts'
+import { addJoiningFindings } from './joining-findings.ts'
+import { failsWithoutPath, pathFindings } from './path-findings.ts'
+import { dumpFindings, exposureFindings, ownerFinding } from './role-findings.ts'
+import { addSequenceFindings, SEQUENCE_STEP } from './sequence-findings.ts'
+import type { WithTables } from './sequence-findings.ts'
+import { serverFindings, unusableServer } from './server-findings.ts'
+import { streamFindings } from './stream-findings.ts'
+import type { StreamTrial } from './stream-findings.ts'
+import { findCopied, findTable, tableFindings } from './table-findings.ts'
+import { uncopiedFindings } from './uncopied-findings.ts'
+
+/** What `check` says of one database. */
+export interface Checked {
+  readonly installed: boolean
+  /** Whether a tenant table or a global table has a row. */
+  readonly hasRows: boolean
+  /** Undefined if no table can be sharded. */
+  readonly keyType: KeyType | undefined
+  /** Their fixes work in this order. */
+  readonly findings: readonly Finding[]
+}
+
+interface Inspected extends WithTables, Omit<Checked, 'findings'> {
+  /** The same for two connections to one database. */
+  readonly identity: string | undefined
+  readonly hasTenants?: boolean
+  /** It takes writes to keys that no range has claimed. */
+  readonly isAdopted?: boolean
+  /** Nothing about its server, role or event triggers is refused. */
+  readonly mayStream?: boolean
+  readonly encoding?: string | undefined
+}
+
+const NAMES_MAX = 10
+/** Earlier releases have accepted these, and no agent serves until the upgrade is done. */
+const PASSED_BY_UPGRADES = ['function-path', 'password-logged']
+
+/**
+ * Finds what stands in the way of sharding these databases, one for each region. It changes nothing, but may read whole tables.
+ *
+ * @param file default: the tables that are installed
+ * @param trial also runs streams between the databases, unless a server or role is refused
+ */
+export async function check(
+  databases: readonly Database[],
+  file?: Tables,
+  trial?: StreamTrial,
+): Promise<{ tables: Tables; databases: Checked[]; streamsTried: boolean }> {
+  if (databases.length > SEQUENCE_STEP)
+    throw new MeridianError('INVALID_ARGUMENT', `a keyspace has at most ${SEQUENCE_STEP} databases`)
+  let tables = file
+  for (const db of databases) {
+    if (tables !== undefined) break
+    const foreign = await ownerFinding(db)
+    if (foreign !== undefined)
+      throw new MeridianError('FORBIDDEN', `the ${foreign.subject} ${foreign.message} With --tables, check prints it`)
+    const installed = await findInstallation(db)
+    // The tables are recorded in the last step of an installation.
+    if (installed !== undefined && installed.tables.length > 0) tables = installed
+  }
+  if (tables === undefined)
+    throw new MeridianError('INVALID_ARGUMENT', 'no tables are installed yet: name the tables file with --tables')
+  const inspected: Inspected[] = []
+  for (const db of databases) inspected.push(await inspect(db, tables))
+  for (const [at, each] of inspected.entries()) each.findings.push(...differences(each, inspected, at))
+  await addJoiningFindings(inspected)
+  await addSequenceFindings(inspected, tables)
+  const streamsTried = trial !== undefined && inspected.length > 1 && inspected.every(({ mayStream }) => mayStream)
+  if (streamsTried)
+    for (const [at, found] of (await streamFindings(trial)).entries()) inspected[at]?.findings.push(...found)
+  return {
+    tables,
+    streamsTried,
+    databases: inspected.map(({ installed, hasRows, keyType, findings }) => ({
+      installed,
+      hasRows,
+      keyType,
+      findings,
+    })),
+  }
+}
+
+async function inspect(db: Database, file: Tables): Promise<Inspected> {
+  const identity = await value<string>(
+    db,
+    'select concat(pg_postmaster_start_time(), inet_server_port(), current_database())',
+  )
+  const unusable = await unusableServer(db)
+  const unread = { db, identity, installed: false, hasRows: false, keyType: undefined, copied: [] }
+  if (unusable !== undefined) return { ...unread, findings: [unusable] }
+  const replicated = [...file.tables, ...(file.global ?? [])]
+  // Event triggers also run for the other fixes, so theirs come first.
+  const findings = [...(await eventTriggerFindings(db, replicated)), ...(await serverFindings(db))]
+  const mayStream = findings.every(({ severity }) => severity !== 'refused')
+  const read = [...replicated, ...file.shared]
+  const ofPaths = await pathFindings(db, read)
+  findings.push(...ofPaths)
+  if (ofPaths.length > 0 && (await failsWithoutPath(db, read))) return { ...unread, findings }
+  const [installation, relations] = [await findInstallation(db), await readRelations(db)]
+  const role = (await value<string>(db, 'select current_user')) ?? ''
+  const sharded: Sharded[] = []
+  for (const table of await findTenantTables(db, relations, await withInstalledVia(db, file.tables))) {
+    if ('severity' in table) {
+      findings.push(table)
+      continue
+    }
+    const [first = table] = sharded
+    if (table.keyType !== first.keyType) {
+      const message = `has a tenant of ${table.tenant.type}, and ${formatTable(first)} one of ${first.tenant.type}. Use one type.`
+      findings.push(refused('tenant-column', formatTable(table), message))
+    }
+    sharded.push(table)
+    const listed = file.tables.find((each) => isSame(each, table))
+    findings.push(...(await childFindings(db, table, listed)), ...(await tableFindings(db, table, role)))
+  }
+  const copied: Copied[] = [...sharded]
+  for (const table of (file.global ?? []).map((listed) => findCopied(relations, listed))) {
+    findings.push(...('severity' in table ? [table] : await tableFindings(db, table, role)))
+    if (!('severity' in table)) copied.push(table)
+  }
+  const keyType = sharded[0]?.keyType
+  const encoding = await value<string>(db, 'show server_encoding')
+  if (keyType === 'text' && encoding !== 'UTF8')
+    findings.push(refused('encoding', 'database', `has the encoding ${encoding}. Keys of text need UTF8.`))
+  findings.push(
+    ...(await extensionFindings(db, file.keyspace, copied)),
+    ...(await dumpFindings(db, copied)),
+    ...(await foreignKeyFindings(db, relations, file, sharded)),
+    ...(await exposureFindings(
+      db,
+      copied.flatMap(({ owner, owned }) => (owned ? [owner] : [])),
+    )),
+    ...otherTables(relations, file, await unlistedTables(db, file)),
+    ...(installation === undefined
+      ? []
+      : [
+          ...installedFindings(installation, file, copied, keyType),
+          ...(await uncopiedFindings(db, copied)),
+          ...(await ddlGuardFindings(db)),
+        ]),
+  )
+  const isAdopted = installation !== undefined && (await unclaimedRanges(db)).length > 0
+  return {
+    db,
+    identity,
+    isAdopted,
+    mayStream,
+    encoding,
+    installed: installation !== undefined,
+    hasRows: await haveRows(db, copied),
+    hasTenants: await haveRows(db, sharded),
+    keyType,
+    copied,
+    findings: findings.map((each) =>
+      installation?.isOutdated === true && PASSED_BY_UPGRADES.includes(each.code) ? asWarning(each) : each,
+    ),
+  }
+}
+
+async function haveRows(db: Database, tables: readonly Relation[]): Promise<boolean> {
+  for (const table of tables.filter(({ isReadable }) => isReadable))
+    if (await value(db, `select true from ${quoteTable(table)} limit 1`)) return true
+  return false
+}
+
+function otherTables(
+  relations: readonly Relation[],
+  { shared, local = [] }: Tables,
+  unlisted: Tables['shared'],
+): Finding[] {
+  const names = (list: Tables['shared']): string =>
+    list.slice(0, NAMES_MAX).map(formatTable).join(', ') +
+    (list.length > NAMES_MAX ? ` and ${list.length - NAMES_MAX} more` : '')
+  return [
+    ...[...shared, ...local].map((table) => findTable(relations, table)).filter((each) => 'severity' in each),
+    ...(shared.length === 0
+      ? []
+      : [
+          warning(
+            'shared',
+            names(shared),
+            'Meridian does not copy shared tables. Make each change in every region; verify compares them.',
+          ),
+        ]),
+    ...(unlisted.length === 0
+      ? []
+      : [
+          warning(
+            'unlisted',
+            names(unlisted),
+            'not in the tables file. These rows stay where they are written when a tenant moves. If that is right, list them under "local".',
+          ),
+        ]),
+  ]
+}
+
+function differences(own: Inspected, all: readonly Inspected[], at: number): Finding[] {
+  const same = all.findIndex(({ identity }) => identity === own.identity)
+  if (same < at)
+    return [
+      refused('same-database', 'database', `is also number ${same + 1} of the command. Each region needs its own.`),
+    ]
+  const found: Finding[] = []
+  const { encoding = own.encoding } = all[0] ?? own
+  if (own.encoding !== undefined && own.encoding !== encoding)
+    found.push(
+      warning(
+        'encoding',
+        'database',
+        `has the encoding ${own.encoding}, and the first one ${encoding}. A character that one of them lacks stops its stream.`,
+      ),
+    )
+  const other = all.findIndex((each, index) => each.hasTenants && (each.installed || index < at))
+  if (own.hasTenants && !own.installed && other >= 0) {
+    const message = `has rows, and so has database ${other + 1}. Only one can be adopted: empty the sharded tables of the others.`
+    found.push(refused('rows-twice', 'database', message))
+  }
+  const adopted = all.findIndex(({ isAdopted }) => isAdopted)
+  if (own.isAdopted === true && adopted < at) {
+    const message = `is adopted, and so is database ${adopted + 1}. If it is a copy, uninstall it and empty its sharded tables.`
+    found.push(refused('rows-twice', 'database', message))
+  }
+  const columnsOf = ({ columns }: Copied): string[] =>
+    columns.map(({ name, type, generated, labels }) =>
+      [
+        name,
+        type,
+        generated === null ? [] : `generated as ${generated}`,
+        labels.length === 0 ? [] : `(${labels.join(' ')})`,
+      ]
+        .flat()
+        .join(' '),
+    )
+  for (const table of own.copied) {
+    const first = all[0]?.copied.find((each) => isSame(each, table)) ?? table
+    const odd = [...new Set(columnsOf(table)).symmetricDifference(new Set(columnsOf(first)))]
+    if (odd.length > 0)
+      found.push(
+        refused('columns-differ', formatTable(table), `differs from the first database in: ${odd.join(', ')}.`),
+      )
+  }
+  return found
+}

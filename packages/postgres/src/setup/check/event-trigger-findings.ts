@@ -1,0 +1,116 @@
+import pg from 'pg'
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { formatTable, quoteName } from '../../db/quoting.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
+import { isSame } from '../catalog.ts'
+import { refused } from './finding.ts'
+import type { Finding } from './finding.ts'
+import { applicationPath, forOwnerOf, HAS_OWN_PATH, pathSql, pinPathSql, ROUTINE } from './search-path.ts'
+import type { Routine } from './search-path.ts'
+
+interface EventTrigger extends Routine {
+  readonly name: string
+  readonly functionName: string
+  readonly hasOwnPath: boolean
+}
+
+interface Outcome {
+  /** `where` names the functions that were running. */
+  readonly failure?: { readonly message: string; readonly where: string }
+  readonly written: readonly QualifiedName[]
+}
+
+/** The commands of `install`, the agent and `uninstall`. A role that has no rights yet can still run the first. */
+const trialOf = (name: string): string[] => [
+  `create temporary table ${name} ()`,
+  `create schema ${name}`,
+  `create table ${name}.t (id int not null)`,
+  `create unique index on ${name}.t (id)`,
+  `create sequence ${name}.s`,
+  `alter sequence ${name}.s increment by 2`,
+  `create function ${name}.f() returns trigger language plpgsql as 'begin return null; end'`,
+  `create trigger t after insert on ${name}.t execute function ${name}.f()`,
+  `alter table ${name}.t enable replica trigger t`,
+  `comment on table ${name}.t is 't'`,
+  `grant select on ${name}.t to public`,
+  `revoke select on ${name}.t from public`,
+  `create publication ${name}`,
+  `alter publication ${name} add table ${name}.t`,
+  `create subscription ${name} connection 'password=none' publication p with (connect = false, slot_name = none)`,
+  `alter subscription ${name} disable`,
+  `drop subscription ${name}`,
+  `drop publication ${name}`,
+  `drop trigger t on ${name}.t`,
+  `drop function ${name}.f`,
+  `drop sequence ${name}.s`,
+  `drop table ${name}.t`,
+  `drop schema ${name}`,
+]
+
+const EXEMPT = `Begin its function with: if current_setting('meridian.ddl', true) = 'on' then return; end if;`
+
+/**
+ * The application's event triggers also run for our DDL, which agents need for every stream and move. They are not switched off
+ * for it, because they may be an audit. So such DDL is tried, and taken back.
+ *
+ * @param fenced tables that take no write in a region that does not own the row
+ */
+export async function eventTriggerFindings(db: Database, fenced: readonly QualifiedName[]): Promise<Finding[]> {
+  const triggers = await rows<EventTrigger>(
+    db,
+    `select evtname as name, quote_ident(proname) as "functionName", ${ROUTINE}, ${HAS_OWN_PATH} as "hasOwnPath" from pg_event_trigger join pg_proc p on p.oid = evtfoid
+     where evtenabled in ('O', 'A') and evtevent <> 'login' and pronamespace is distinct from to_regnamespace('meridian') order by 1`,
+  )
+  if (triggers.length === 0) return []
+  const refuse = (named: readonly EventTrigger[], message: string, ...fix: string[]): Finding =>
+    refused('event-trigger', `event trigger ${named.map(({ name }) => name).join(' or ')}`, message, ...fix)
+  const { failure, written } = await tryDdl(db)
+  if (failure === undefined) {
+    const table = written.find((each) => fenced.some((other) => isSame(each, other)))
+    if (table === undefined) return []
+    const message = `writes ${formatTable(table)} for the DDL of Meridian, which the fence would refuse. List that table under "local".`
+    return [refuse(triggers, `${message} Or: ${EXEMPT}`)]
+  }
+  // It has its schema there, unless its first call had that on the path.
+  const running = triggers.filter(({ functionName }) =>
+    [' ', '.'].some((before) => failure.where.includes(`${before}${functionName}()`)),
+  )
+  const [trigger] = running
+  if (trigger?.hasOwnPath === false) {
+    const path = await applicationPath(db, trigger.owner)
+    if ((await tryDdl(db, path)).failure?.message !== failure.message) {
+      const message = `fails for the DDL of Meridian, which has only pg_catalog on its search path: ${failure.message}.`
+      // The trigger also runs for its fix.
+      const fix = `begin; set local search_path = ${pathSql(path)}; ${pinPathSql(trigger, path)}; commit`
+      return [forOwnerOf(trigger, refuse(running, message, fix))]
+    }
+  }
+  return [refuse(trigger ? running : triggers, `fails for the DDL of Meridian: ${failure.message}. ${EXEMPT}`)]
+}
+
+async function tryDdl(db: Database, path?: readonly string[]): Promise<Outcome> {
+  const [{ pid } = { pid: 0 }] = await rows<{ pid: number }>(db, 'select pg_backend_pid() as pid')
+  await db.query(`begin; set local client_min_messages = error; set local lock_timeout = '3s'`)
+  try {
+    if (path !== undefined) await db.query(`set local search_path = ${pathSql(path)}`)
+    for (const statement of trialOf(quoteName(`meridian_trial_${pid}`))) {
+      try {
+        await db.query(`savepoint trial; ${statement}`)
+      } catch (error) {
+        if (!(error instanceof pg.DatabaseError)) throw error
+        // Without a context it is the statement's own, as for a right that other findings name.
+        if (error.where !== undefined) return { failure: { message: error.message, where: error.where }, written: [] }
+        await db.query('rollback to trial')
+      }
+    }
+    const written = await rows<QualifiedName>(
+      db,
+      `select nspname as schema, relname as name from pg_locks join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
+       where pid = pg_backend_pid() and mode = 'RowExclusiveLock' order by 1, 2`,
+    )
+    return { written }
+  } finally {
+    await db.query('rollback')
+  }
+}

@@ -1,0 +1,146 @@
+import { rows, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { formatTable, quoteName, quoteTable } from '../../db/quoting.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
+import type { Tables } from '../../db/tables-file.ts'
+import { hasPeriodSql, isEnforcedSql } from '../../stored/global/key-sql.ts'
+import { isSame } from '../catalog.ts'
+import type { ForeignKey, Relation, Sharded } from '../catalog.ts'
+import { hasReadableTenant, tenantOf } from '../children/tenant-of.ts'
+import { inGeneral, refused, warning } from './finding.ts'
+import type { Finding } from './finding.ts'
+
+type Kind = 'tenant' | 'global' | 'local' | 'shared' | 'unlisted'
+
+const DANGLING = 'After a move, the reference points to nothing.'
+const KEEP_WITHIN = 'No row points to another tenant now, and the application must keep it so.'
+
+const withoutAction = (target: string): string =>
+  `So a row of ${target} cannot be deleted in one transaction with the rows of other regions that refer to it. ` +
+  'If you delete such rows, give it CASCADE or SET NULL, and let the application leave that work to the database.'
+
+const WITH_PERIOD =
+  'The home checks a delete or a shorter period only against the rows that it has. `meridian status` names a tenant whose rows are no longer covered.'
+
+interface KeyFacts {
+  readonly isEnforced: boolean
+  readonly hasPeriod: boolean
+  /** For each column, between the target's value and its own. Those of extensions are not on the search path. */
+  readonly operators: readonly string[]
+}
+
+const KEY_FACTS = `select ${isEnforcedSql('k')} as "isEnforced", ${hasPeriodSql('k')} as "hasPeriod",
+    array(select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
+          from unnest(conpfeqop) with ordinality u (id, n) join pg_operator o on o.oid = id order by n) as operators
+  from pg_constraint k join pg_class c on c.oid = conrelid join pg_namespace s on s.oid = relnamespace
+  where nspname = $1 and relname = $2 and conname = $3`
+
+const factsOf = async (db: Database, { schema, name }: QualifiedName, key: ForeignKey): Promise<KeyFacts | undefined> =>
+  (await rows<KeyFacts>(db, KEY_FACTS, [schema, name, key.name]))[0]
+
+/**
+ * By the kinds of a table and of its target. Streams check no foreign key, so none stops them. A key is refused if rows
+ * would be left behind and the tables file does not say so.
+ */
+const VERDICTS: Partial<Record<`${Kind} ${Kind}`, (table: string, target: string) => [typeof refused, string]>> = {
+  'shared tenant': (table) => [refused, `whose rows move away. List ${table} under "tables".`],
+  'unlisted tenant': (table) => [refused, `whose rows move away. List ${table} under "tables".`],
+  'tenant unlisted': () => [refused, 'which other regions lack. List that under "tables", "global" or "shared".'],
+  'global unlisted': () => [refused, 'which other regions lack. List that under "global" or "shared".'],
+  'tenant local': (_, target) => [warning, `which is local. ${DANGLING} List ${target} under "tables" or "global".`],
+  'global local': (_, target) => [warning, `which is local. ${DANGLING} List ${target} under "global".`],
+  'global tenant': (table) => [
+    warning,
+    'whose rows belong to tenants. The home can refer only to rows that it has: keep it a standby of these tenants. ' +
+      `Away from the home, a delete whose action changes ${table} is refused: change those rows first. To avoid both, list ${table} under "tables".`,
+  ],
+  'local tenant': (table) => [
+    warning,
+    `whose rows move away. The rows of ${table} stay, and may then point to nothing. If they must follow, list ${table} under "tables".`,
+  ],
+  'shared global': (table) => [
+    warning,
+    `which is global. A delete there leaves the rows of other regions. List ${table} under "global".`,
+  ],
+}
+
+/** A tenant moves alone. So a foreign key should stay within one tenant, or point to a table that every region has. */
+export async function foreignKeyFindings(
+  db: Database,
+  relations: readonly Relation[],
+  file: Tables,
+  sharded: readonly Sharded[],
+): Promise<Finding[]> {
+  const rootOf = (table: QualifiedName): QualifiedName => relations.find((each) => isSame(each, table))?.root ?? table
+  const among = <T extends QualifiedName>(tables: readonly T[], table: QualifiedName): T | undefined =>
+    tables.find((each) => isSame(each, rootOf(table)))
+  const { tables: tenant, global = [], local = [], shared } = file
+  const lists = { tenant, global, local, shared }
+  const kindOf = (table: QualifiedName): Kind =>
+    (['tenant', 'global', 'local', 'shared'] as const).find((kind) => among(lists[kind], table)) ?? 'unlisted'
+  const found: Finding[] = []
+  for (const table of relations) {
+    for (const key of table.foreignKeys) {
+      const [subject, target] = [formatTable(table), formatTable(rootOf(key.target))]
+      const add = (finding: Finding, general: string): void =>
+        void found.push(inGeneral(finding, `has a foreign key ${general}`, `${key.name} to ${target}`))
+      const orDrop = (finding: typeof refused, message: string): Finding => {
+        const drop = `alter table ${quoteTable(table)} drop constraint ${quoteName(key.name)}`
+        return finding('foreign-key', subject, `${key.name} ${message} Or drop the constraint: ${drop}`)
+      }
+      const kinds = `${kindOf(table)} ${kindOf(key.target)}` as const
+      const verdictOn = VERDICTS[kinds]
+      if (verdictOn !== undefined) {
+        const [[finding, verdict], [, general]] = [verdictOn(subject, target), verdictOn('this table', 'the target')]
+        add(orDrop(finding, `points to ${target}, ${verdict}`), `to a table ${general} Or drop the constraint.`)
+      }
+      if (['tenant global', 'local global'].includes(kinds) && !key.hasDeleteAction) {
+        const { isEnforced = true, hasPeriod = false } = (await factsOf(db, table, key)) ?? {}
+        const [message, general] = hasPeriod
+          ? [`has a period, and so no ON DELETE action. ${WITH_PERIOD}`, `with a period. ${WITH_PERIOD}`]
+          : [
+              `has no ON DELETE action. ${withoutAction(target)}`,
+              `without an ON DELETE action. ${withoutAction('the target')}`,
+            ]
+        if (isEnforced) add(warning('delete-action', subject, `${key.name} ${message}`), general)
+      }
+      const [from, to] = [among(sharded, table), among(sharded, key.target)]
+      if (from === undefined || to === undefined) continue
+      if (key.columns.some((column, at) => column === from.tenant.name && key.targetColumns[at] === to.tenant.name))
+        continue
+      if (key === from.via?.key && from.via.present === undefined) continue
+      const crossing = await crossingTenant(db, table, key, from, to)
+      if (crossing === undefined) {
+        // Our trigger keeps that one within the tenant.
+        if (key === from.via?.key) continue
+        const lack = `lacks ${from.tenant.name}. ${KEEP_WITHIN}`
+        add(warning('foreign-key', subject, `${key.name} ${lack}`), `that ${lack}`)
+      } else
+        found.push(
+          orDrop(refused, `links a row of tenant ${crossing} to another tenant in ${target}. Change such rows.`),
+        )
+    }
+  }
+  return found
+}
+
+async function crossingTenant(
+  db: Database,
+  table: Relation,
+  key: ForeignKey,
+  from: Sharded,
+  to: Sharded,
+): Promise<string | undefined> {
+  // These are refused already, and could not be read.
+  if (!table.isReadable || ![from, to].every(hasReadableTenant)) return undefined
+  const { operators = [] } = (await factsOf(db, table, key)) ?? {}
+  const on = key.columns.map(
+    (column, at) => `b.${quoteName(key.targetColumns[at] ?? '')} ${operators[at] ?? '='} a.${quoteName(column)}`,
+  )
+  const [mine, theirs] = [`${tenantOf(from, 'a')}::text`, `${tenantOf(to, 'b')}::text`]
+  return value<string>(
+    db,
+    `select ${mine} from ${quoteTable(table)} a join ${quoteTable(key.target)} b on ${on.join(' and ')}
+     where ${mine} collate "C" <> ${theirs} collate "C" limit 1`,
+  )
+}

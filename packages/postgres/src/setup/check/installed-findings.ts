@@ -1,0 +1,59 @@
+import type { Database } from '../../db/connection.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { formatTable } from '../../db/quoting.ts'
+import type { Tables } from '../../db/tables-file.ts'
+import { ROW_TRIGGERS, TRUNCATE_TRIGGER } from '../../stored/fence/fence-sql.ts'
+import { TENANT_TRIGGERS } from '../../stored/fence/tenant-change-sql.ts'
+import { countStreams, OUTDATED } from '../../stored/installation.ts'
+import type { Installation } from '../../stored/installation.ts'
+import { CHILD_TRIGGERS } from '../../stored/sql/child-sql.ts'
+import { GUARD_TRIGGERS } from '../../stored/sql/guard-sql.ts'
+import { isSame } from '../catalog.ts'
+import type { Copied } from '../catalog.ts'
+import { hasDdlGuard } from '../install/ddl-guard.ts'
+import { refused, warning } from './finding.ts'
+import type { Finding } from './finding.ts'
+
+/** Where the tables file or the triggers differ from what was installed. */
+export function installedFindings(
+  installation: Installation,
+  file: Tables,
+  copied: readonly Copied[],
+  keyType: KeyType = installation.keyType,
+): Finding[] {
+  const found: Finding[] = []
+  const refuse = (subject: string, message: string): void =>
+    void found.push(
+      refused('installed', subject, `${message} Only tables can be added; for anything else, uninstall first.`),
+    )
+  if (installation.keyspace !== file.keyspace || installation.keyType !== keyType)
+    refuse('database', `serves the keyspace ${installation.keyspace} with ${installation.keyType} keys.`)
+  if (installation.isOutdated) found.push(warning('fence-outdated', 'database', `${OUTDATED}.`))
+  for (const table of installation.tables) {
+    // The triggers follow a column that is renamed.
+    const isRenamed = copied.some((each) => isSame(each, table) && each.fencedBy === each.tenant?.name)
+    if (!isRenamed && !file.tables.some((each) => isSame(each, table) && each.column === table.column))
+      refuse(formatTable(table), `is sharded by ${table.column}, and the tables file does not say so.`)
+  }
+  for (const table of installation.global ?? []) {
+    if (!file.global?.some((each) => isSame(each, table)))
+      refuse(formatTable(table), 'is global, and the tables file does not say so.')
+  }
+  for (const table of copied) {
+    const wanted = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, TRUNCATE_TRIGGER, ...(table.via ? CHILD_TRIGGERS : [])].filter(
+      (name) => table.tenant !== undefined || !TENANT_TRIGGERS.some((each) => each === name),
+    )
+    for (const part of [table, ...table.partitions]) {
+      if (!wanted.every((name) => part.triggers.some((trigger) => trigger.name === name)))
+        found.push(warning('fence-missing', formatTable(part), 'lacks triggers of the fence. Run install.'))
+    }
+  }
+  return found
+}
+
+export async function ddlGuardFindings(db: Database): Promise<Finding[]> {
+  if ((await countStreams(db)) === 0 || (await hasDdlGuard(db))) return []
+  const message =
+    'takes DDL by hand that stops its streams. To refuse that, run install once with the URL of a superuser.'
+  return [warning('ddl-guard', 'database', message)]
+}

@@ -1,0 +1,122 @@
+import { counted, EMPTY_KEY } from '@meridian/topology'
+import type { KeyRange } from '@meridian/topology'
+import { value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { rangesCondition } from '../../db/keys.ts'
+import { formatTable, quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
+import { fencedShards, unclaimedRanges } from '../../stored/fence/fence.ts'
+import { findInstallation } from '../../stored/installation.ts'
+import type { Installation } from '../../stored/installation.ts'
+import { isSame } from '../catalog.ts'
+import type { Copied } from '../catalog.ts'
+import { hasReadableTenant, tenantOf } from '../children/tenant-of.ts'
+import { needing, refused } from './finding.ts'
+import type { Finding } from './finding.ts'
+import type { WithTables } from './sequence-findings.ts'
+
+/** So many digests of rows go from one database to another at once. */
+const SLICE_ROWS = 500_000
+
+interface Joined extends WithTables {
+  readonly installed: boolean
+  readonly hasRows: boolean
+  readonly hasTenants?: boolean
+}
+
+/** A table that joins the streams may have rows only where they are owned. Any other row would stop its first copy. */
+export async function addJoiningFindings(all: readonly Joined[]): Promise<void> {
+  const databases = []
+  for (const each of all.filter(({ copied }) => copied.length > 0)) {
+    const installation = await findInstallation(each.db)
+    const owned = installation === undefined || installation.isFirstRelease ? [] : await ownedRanges(each.db)
+    databases.push({ ...each, installation, owned })
+  }
+  const adoptable = all.some(({ installed, hasRows }) => installed && hasRows) ? [] : databases
+  const home =
+    databases.find(({ owned }) => owned.some(({ start }) => start === EMPTY_KEY)) ??
+    adoptable.find(({ hasTenants }) => hasTenants) ??
+    adoptable.find(({ hasRows }) => hasRows)
+  for (const each of databases) {
+    const { db, installation, owned, findings } = each
+    for (const table of each.copied.filter(hasReadableTenant)) {
+      if (table.tenant !== undefined) {
+        if (installation !== undefined && !installation.isFirstRelease)
+          findings.push(...(await strangerFindings(db, installation, table, owned)))
+      } else if (each !== home && !installation?.global?.some((global) => isSame(global, table)))
+        findings.push(...(await secondCopyFindings(db, table, home)))
+    }
+  }
+}
+
+async function ownedRanges(db: Database): Promise<KeyRange[]> {
+  const open = (await fencedShards(db)).filter(({ state }) => state === 'open')
+  return [...open.map(({ range }) => range), ...(await unclaimedRanges(db))]
+}
+
+/** Of a shared or local table that becomes a tenant table. */
+async function strangerFindings(
+  db: Database,
+  { keyType, shared, local = [] }: Installation,
+  table: Copied,
+  owned: readonly KeyRange[],
+): Promise<Finding[]> {
+  const column = table.tenant?.name
+  if (column === undefined || ![...shared, ...local].some((each) => isSame(each, table))) return []
+  const row = `(select ${tenantOf(table, 'c')} as ${quoteName(column)}) r`
+  const from = `${quoteTable(table)} c where not exists (select from ${row} where ${rangesCondition(keyType, column, owned)})`
+  const count = Number(await value(db, `select count(*) from ${from}`))
+  if (count === 0) return []
+  const message = `has ${counted(count, 'row')} of tenants that this database does not own. Copy those that their owners lack, and then run here: ${deletion(from)}`
+  return [refused('rows-twice', formatTable(table), message)]
+}
+
+/** As a replica, so that no foreign key cascades. */
+const deletion = (from: string, first = ''): string =>
+  `begin; ${first}set local session_replication_role = replica; delete from ${from}; commit`
+
+/** Of a table that becomes global, away from the home. Only rows that the home has too are deleted by a fix. */
+async function secondCopyFindings(db: Database, table: Copied, home: WithTables | undefined): Promise<Finding[]> {
+  const name = quoteTable(table)
+  const count = Number(await value(db, `select count(*) from ${name}`))
+  if (count === 0) return []
+  const refuse = (advice: string, ...fix: string[]): Finding[] => [
+    needing(
+      refused('rows-twice', formatTable(table), `becomes global, so only the home may have rows. ${advice}`, ...fix),
+      'review',
+    ),
+  ]
+  if (home === undefined)
+    return refuse(
+      'No database of the command owns the first range now. Name all, upgrade them first, and open that range.',
+    )
+  const original = home.copied.find((each) => isSame(each, table))
+  const columnsOf = ({ columns }: Copied): string => columns.map((column) => quoteName(column.name)).join(', ')
+  if (original?.isReadable !== true || columnsOf(original) !== columnsOf(table))
+    return refuse('Check again when the agent can read the same columns there.')
+  const digests = `(select left(encode(sha256(convert_to(row(${columnsOf(table)})::text, 'UTF8')), 'hex'), 32) as digest from ${name}) digests`
+  const sum = `select sum(hashtextextended(digest, 0))::text from ${digests}`
+  const before = (await value<string>(db, sum)) ?? ''
+  const slices = Math.ceil(count / SLICE_ROWS)
+  let lacking = 0
+  for (let slice = 0; slice < slices; slice++) {
+    const some = `${digests} where abs(hashtext(digest)::int8) % ${slices} = ${slice}`
+    const own = await value<string>(db, `select array_agg(digest)::text from ${some}`)
+    const sql = `select count(*) from (select unnest($1::text[]) except select digest from ${some}) lacking`
+    lacking += Number(await value(home.db, sql, [own]))
+  }
+  if (lacking > 0)
+    return refuse(
+      `It has ${counted(lacking, 'row')} that the home lacks, or has with other values. Copy them to the home, and check again. To give them up, run: ${deletion(name)}`,
+    )
+  // The digests depend on how values are printed.
+  const settings = await value<string>(
+    db,
+    `select string_agg(format('set local %s = %L; ', name, setting), '' order by name) from pg_settings
+     where lower(name) in ('timezone', 'datestyle', 'intervalstyle', 'extra_float_digits', 'bytea_output', 'lc_monetary')`,
+  )
+  const unchanged = `begin if (${sum}) <> ${quoteText(before)} then raise exception 'the rows have changed: check again'; end if; end`
+  return refuse(
+    'The home has all of these. The fix deletes them here, without cascades. The table is then empty until install has run and a stream has copied it, which needs this database as a standby of the first range.',
+    deletion(name, `lock table ${name} in exclusive mode; ${settings}do ${quoteText(unchanged)}; `),
+  )
+}

@@ -1,0 +1,163 @@
+import { rows, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { MAJOR_MIN } from '../../db/local/programs.ts'
+import { otherManager, providerOf } from '../../db/providers.ts'
+import type { Provider } from '../../db/providers.ts'
+import { needing, refused, warning } from './finding.ts'
+import type { Finding } from './finding.ts'
+import { ownerFinding, roleFindings } from './role-findings.ts'
+
+/** Each stream takes one of each, and two more while it copies. */
+const CAPACITIES = [
+  'max_replication_slots',
+  'max_wal_senders',
+  'max_logical_replication_workers',
+  'max_worker_processes',
+  'max_active_replication_origins',
+]
+const CAPACITY = { least: 4, wanted: 32, advised: 40 }
+/** The right value depends on the disk, or on what else uses the server. */
+const REVIEWED = ['max_slot_wal_keep_size', 'idle_replication_slot_timeout', 'session_replication_role']
+/** The latest version that the tests have run on. */
+const MAJOR_TESTED = 18
+const RELOAD = 'select pg_reload_conf()'
+
+/** Why nothing else can be checked, if so. */
+export async function unusableServer(db: Database): Promise<Finding | undefined> {
+  const major = await majorOf(db)
+  if (major < MAJOR_MIN)
+    return refused('version', 'server', `is PostgreSQL ${major}. Upgrade to ${MAJOR_MIN} or later.`)
+  if (await value(db, 'select pg_is_in_recovery()'))
+    return refused('standby', 'server', 'is a standby. Name the primary.')
+  const isForeign = await value(
+    db,
+    `select bool_and(relname <> 'installation')
+     from pg_class join pg_namespace n on n.oid = relnamespace where nspname = 'meridian'`,
+  )
+  if (isForeign !== true) return ownerFinding(db)
+  return refused('schema-taken', 'schema meridian', 'has objects that are not ours. Move them to another schema.')
+}
+
+export async function serverFindings(db: Database): Promise<Finding[]> {
+  const [provider, major] = [await providerOf(db), await majorOf(db)]
+  return [
+    ...versionFindings(major),
+    ...(await settingFindings(db, provider)),
+    ...(await replicaFindings(db)),
+    ...(await roleFindings(db, major, provider)),
+  ]
+}
+
+export function versionFindings(major: number): Finding[] {
+  const message = `is PostgreSQL ${major}, and this Meridian was tested up to ${MAJOR_TESTED}. Look for a later release, or try a move and a takeover on a copy first.`
+  return major > MAJOR_TESTED ? [warning('version', 'server', message)] : []
+}
+
+export const majorOf = async (db: Database): Promise<number> =>
+  Math.floor(Number(await value(db, 'show server_version_num')) / 10_000)
+
+async function settingFindings(db: Database, provider: Provider | undefined): Promise<Finding[]> {
+  const all = await rows<Record<'name' | 'setting' | 'context' | 'source', string>>(
+    db,
+    'select name, setting, context, source from pg_settings',
+  )
+  const settings = new Map(all.map((each) => [each.name, each]))
+  const text = (name: string): string | undefined => settings.get(name)?.setting
+  const number = (name: string): number => Number(text(name))
+  const manager = await otherManager(db)
+  const found: Finding[] = []
+  const change = (finding: typeof refused, name: string, to: string | number, why: string): void => {
+    const { context, source } = settings.get(name) ?? {}
+    const restarts = context === 'postmaster'
+    const message = restarts ? `${why} The change needs a restart.` : why
+    const elsewhere = manager ?? (source === 'command line' ? 'It is on the command line of the server' : undefined)
+    const wanted = (name === 'wal_level' && provider?.logical) || `${name} = ${to}`
+    found.push(
+      elsewhere === undefined
+        ? needing(
+            finding('setting', name, message, `alter system set ${name} = '${to}'`, ...(restarts ? [] : [RELOAD])),
+            'superuser',
+            ...(restarts ? (['restart'] as const) : []),
+            ...(REVIEWED.includes(name) ? (['review'] as const) : []),
+          )
+        : finding('setting', name, `${message} Set ${wanted}. ${elsewhere}.`),
+    )
+  }
+  if (text('wal_level') !== 'logical') change(refused, 'wal_level', 'logical', 'must be logical.')
+  for (const name of CAPACITIES.filter((each) => number(each) < CAPACITY.wanted)) {
+    const why = `is ${number(name)}, and each other database needs up to seven while ranges are copied.`
+    change(number(name) < CAPACITY.least ? refused : warning, name, CAPACITY.advised, why)
+  }
+  if (number('max_sync_workers_per_subscription') === 0)
+    change(refused, 'max_sync_workers_per_subscription', 2, 'is 0, so no first copy starts.')
+  if (number('max_slot_wal_keep_size') < 0) {
+    const why =
+      'has no limit. While the agent is down, a lost standby can fill the disk. Choose a size that the disk has free.'
+    change(warning, 'max_slot_wal_keep_size', '20GB', why)
+  }
+  const retryMs = number('wal_retrieve_retry_interval')
+  if (retryMs > 1_000)
+    change(
+      warning,
+      'wal_retrieve_retry_interval',
+      '200ms',
+      `is ${retryMs} ms. A stream may wait that long before it starts.`,
+    )
+  const silenceMs = number('wal_receiver_timeout')
+  if (silenceMs > 0 && silenceMs < 60_000) {
+    const why = `is ${silenceMs} ms. A stream begins again and again while its sender skips a large transaction of other tenants.`
+    change(warning, 'wal_receiver_timeout', '60s', why)
+  }
+  if (number('idle_replication_slot_timeout') > 0)
+    change(
+      warning,
+      'idle_replication_slot_timeout',
+      0,
+      'ends the slots of a region that is cut off. Its lost transactions cannot be listed then.',
+    )
+  const role = settings.get('session_replication_role')
+  if (role?.setting === 'replica' && ['configuration file', 'command line'].includes(role.source))
+    change(refused, role.name, 'origin', 'is replica, so the fence checks no write.')
+  if (text('synchronous_standby_names')?.includes('*')) {
+    const message =
+      'has *, so a stream to another region can confirm commits in the place of your standbys. List them by name.'
+    found.push(warning('setting', 'synchronous_standby_names', message))
+  }
+  if (number('max_prepared_transactions') > 0) {
+    const message = 'allows two-phase commit. A prepared transaction blocks a freeze, and can commit after the lease.'
+    found.push(warning('two-phase', 'max_prepared_transactions', message))
+  }
+  const hasStandby = await value(
+    db,
+    `select exists (select from pg_replication_slots where slot_type = 'physical')
+         or exists (select from pg_stat_replication where pid not in (select coalesce(active_pid, 0) from pg_replication_slots))`,
+  )
+  if (hasStandby === true && !text('synchronized_standby_slots')) {
+    const message =
+      'is not set, and the server has a physical standby. After a failover the other regions must copy everything again. ' +
+      'Use PostgreSQL 17 or later, and list the slots of the standbys.'
+    found.push(warning('failover', 'synchronized_standby_slots', message))
+  }
+  return found
+}
+
+/** Ordinary triggers do not fire in such sessions, so they pass the fence. */
+async function replicaFindings(db: Database): Promise<Finding[]> {
+  const name = 'session_replication_role'
+  const stored = await rows<{ role: string | null; sql: string }>(
+    db,
+    `select rolname as role, format('alter role %s%s reset ${name}', coalesce(quote_ident(rolname), 'all'), ' in database ' || quote_ident(datname)) as sql
+     from pg_db_role_setting left join pg_roles r on r.oid = setrole left join pg_database d on d.oid = setdatabase
+     where '${name}=replica' ilike any(setconfig) and (setdatabase = 0 or datname = current_database()) order by 1`,
+  )
+  return stored
+    .map(({ role, sql }) =>
+      (role === null ? refused : warning)(
+        'setting',
+        name,
+        `is replica for ${role ?? 'all roles'}, whose writes the fence does not check.`,
+        sql,
+      ),
+    )
+    .map((found) => needing(found, 'superuser', 'review'))
+}

@@ -1,0 +1,135 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import { messageOf } from '@meridian/topology'
+import { formatAddress } from '../../db/address.ts'
+import type { DatabaseAddress } from '../../db/address.ts'
+import { isLockTimeout, passwordOf, transaction, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { withoutPasswordLogs } from '../../db/password-logs.ts'
+import { conninfoOf } from '../../streams/steps/subscriptions.ts'
+import { refused, warning } from './finding.ts'
+import type { Finding } from './finding.ts'
+import { majorOf } from './server-findings.ts'
+import { openTrialSession } from './trial-session.ts'
+import type { TrialSession } from './trial-session.ts'
+
+export interface StreamTrial {
+  /** In the order of the databases. */
+  readonly addresses: readonly DatabaseAddress[]
+  readonly signal: AbortSignal
+  /** How long a stream may take to start, beyond `wal_retrieve_retry_interval`. Default 20 s. */
+  readonly startMsMax?: number
+}
+
+const START_MS_MAX = 20_000
+const POLL_MS = 50
+const OPEN_TRANSACTIONS_WAIT = '3s'
+
+/** By the words of libpq and PostgreSQL, which have one code for most of these. */
+const ADVICE = [
+  [
+    /certificate|SSL|private key/,
+    'This server itself reads the files of that URL. Give it its own with stream_sslrootcert, or set stream_sslmode.',
+  ],
+  [
+    /password/,
+    'A role that is no superuser can only subscribe with a password, and pg_hba.conf there must ask for it.',
+  ],
+  [/max_wal_senders|slots are in use|replication state/, 'Raise the limits on slots and WAL senders.'],
+  [
+    /connect|timeout/,
+    'This server must reach that URL, without a pooler. If the agents use other URLs, pass --no-streams.',
+  ],
+] as const
+
+/** Runs a stream without tables from each database to each other one. @returns the findings of each receiver */
+export async function streamFindings({
+  addresses,
+  signal,
+  startMsMax = START_MS_MAX,
+}: StreamTrial): Promise<Finding[][]> {
+  await using stack = new AsyncDisposableStack()
+  const sessions: TrialSession[] = []
+  for (const address of addresses) sessions.push(stack.use(await openTrialSession(address, signal)))
+  const found = sessions.map((): Finding[] => [])
+  // In a round, each database sends one stream and receives one.
+  for (let round = 1; round < sessions.length; round++) {
+    const pairs = sessions.map((to, at) => ({ to, from: sessions.at(at - round) ?? to, round }))
+    const offers = await Promise.allSettled(pairs.map(offer))
+    const receiving = pairs.map(async (pair, at) => {
+      const subject = `stream from ${formatAddress(pair.from.address)}`
+      const offered = offers[at]
+      try {
+        if (offered?.status !== 'fulfilled') throw offered?.reason
+        await subscribe(pair)
+        const message = 'can log in, but was not started: a write transaction stays open there. Check again later.'
+        if (offered.value) await arrival(pair, startMsMax)
+        else found[at]?.push(warning('stream', subject, message))
+      } catch (error) {
+        const [reason = ''] = messageOf(error).split('\n')
+        const advice = ADVICE.find(([words]) => words.test(reason))?.[1] ?? "See PostgreSQL's log at both ends."
+        found[at]?.push(refused('stream', subject, `does not start: ${reason}. ${advice}`))
+      }
+      // This frees its worker. It may not exist.
+      await pair.to.db.query(`alter subscription ${pair.to.name}_${round} disable`).catch(() => {})
+    })
+    await Promise.all(receiving)
+  }
+  return found
+}
+
+interface Pair {
+  readonly from: TrialSession
+  readonly to: TrialSession
+  readonly round: number
+}
+
+/** Makes a publication and a slot. @returns false if the slot would have to wait for a long transaction */
+async function offer({ from: { db, name }, round }: Pair): Promise<boolean> {
+  await db.query(`create publication ${name}_${round}`)
+  try {
+    const create = `select pg_create_logical_replication_slot('${name}_${round}', 'pgoutput')`
+    await transaction(db, () => db.query(create), { lock_timeout: OPEN_TRANSACTIONS_WAIT })
+    return true
+  } catch (error) {
+    if (isLockTimeout(error)) return false
+    throw error
+  }
+}
+
+async function subscribe({ from, to: { db, name }, round }: Pair): Promise<void> {
+  const [subscription, source] = [`${name}_${round}`, `${from.name}_${round}`]
+  // The password comes later, because a warning of this statement would put it into the server's log.
+  await db.query(`create subscription ${subscription} connection 'password=none' publication ${source}
+    with (connect = false, slot_name = ${source}, streaming = off)`)
+  const conninfo = conninfoOf(from.address, await passwordOf(from.address), await majorOf(db))
+  await withoutPasswordLogs(db, () => setConnection(db, subscription, conninfo))
+  await db.query(`alter subscription ${subscription} enable`)
+  // It logs in as the worker does. The worker tells its errors only to the log.
+  await db.query(`alter subscription ${subscription} refresh publication`)
+}
+
+/** As `meridian.secretly` does, which may not be installed yet. */
+async function setConnection(db: Database, subscription: string, conninfo: string): Promise<void> {
+  await db.query(`select set_config('meridian.conninfo', $1, false) is null`, [conninfo])
+  await db.query(`do $$ begin
+      execute format('alter subscription ${subscription} connection %L', current_setting('meridian.conninfo'));
+    exception when others or query_canceled then
+      raise exception using errcode = sqlstate, message = sqlerrm;
+    end $$`)
+}
+
+async function arrival({ to: { db, name }, round }: Pair, startMsMax: number): Promise<void> {
+  const retryMs = await value<number>(
+    db,
+    `select setting::int from pg_settings where name = 'wal_retrieve_retry_interval'`,
+  )
+  const received = 'select received_lsn from pg_stat_subscription where subname = $1'
+  const endMs = performance.now() + startMsMax + (retryMs ?? 0)
+  while ((await value(db, received, [`${name}_${round}`])) === undefined) {
+    if (performance.now() > endMs)
+      throw new Error(
+        'the login works, but nothing arrives. All of max_logical_replication_workers or max_worker_processes may be in use',
+      )
+    await delay(POLL_MS)
+  }
+}

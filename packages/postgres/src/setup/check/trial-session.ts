@@ -1,0 +1,86 @@
+import { randomInt } from 'node:crypto'
+import { MeridianError, messageOf } from '@meridian/topology'
+import { formatAddress } from '../../db/address.ts'
+import type { DatabaseAddress } from '../../db/address.ts'
+import type { Database } from '../../db/connection.ts'
+import { connectUntil } from '../../db/connections.ts'
+import { GATE_LOCKS } from '../../stored/fence/fence-sql.ts'
+
+/** The second key is the number in the names of a session's objects. */
+const TRIAL_LOCKS = GATE_LOCKS - 1
+const STATEMENT_MS_MAX = 30_000
+const applicationName = 'meridian check'
+
+/** Waits until the session has ended. Then it drops the objects of all that have, also by a crash of the server. */
+const sweepSql = (key: number): string => `do $$
+declare
+  each record;
+begin
+  perform pg_advisory_lock(${TRIAL_LOCKS}, ${key});
+  for each in select kind, name from (
+      select 'subscription' as kind, subname as name from pg_subscription
+        where subdbid = (select oid from pg_database where datname = current_database()) and pg_has_role(subowner, 'usage')
+      union all select 'slot', slot_name from pg_replication_slots where database = current_database()
+      union all select 'publication', pubname from pg_publication where pg_has_role(pubowner, 'usage')) objects
+      where name ~ '^meridian_check_[0-9]{1,9}(_[0-9]+)?$' order by kind desc loop
+    continue when not pg_try_advisory_lock(${TRIAL_LOCKS}, split_part(each.name, '_', 3)::int);
+    loop
+      begin
+        if each.kind = 'slot' then
+          perform pg_drop_replication_slot(each.name);
+        elsif each.kind = 'publication' then
+          execute format('drop publication %I', each.name);
+        else
+          execute format('alter subscription %1$I disable; alter subscription %1$I set (slot_name = none); drop subscription %1$I', each.name);
+        end if;
+        exit;
+      exception
+        when undefined_object then exit;
+        when object_in_use then
+          perform pg_terminate_backend(active_pid), pg_sleep(0.01) from pg_replication_slots where slot_name = each.name;
+      end;
+    end loop;
+    commit;
+  end loop;
+end $$`
+
+export interface TrialSession extends AsyncDisposable {
+  readonly address: DatabaseAddress
+  readonly db: Database
+  /** For its subscriptions, slots and publications. `_` and a number may follow. */
+  readonly name: string
+}
+
+/**
+ * A connection whose objects end with it. A forgotten slot would fill the disk. So the statement that drops them waits
+ * in the server from the start, and also runs if this process is killed.
+ */
+export async function openTrialSession(address: DatabaseAddress, signal: AbortSignal): Promise<TrialSession> {
+  const key = randomInt(1e9)
+  const name = `meridian_check_${key}`
+  await using stack = new AsyncDisposableStack()
+  const sweeper = stack.adopt(await connectUntil(address, { applicationName }, signal), (each) => each.end())
+  const db = stack.adopt(
+    await connectUntil(address, { applicationName, statementTimeoutMs: STATEMENT_MS_MAX }, signal),
+    (each) => each.end(),
+  )
+  await db.query(`set idle_session_timeout = '10min'; select pg_advisory_lock(${TRIAL_LOCKS}, ${key})`)
+  await sweeper.query('set client_connection_check_interval = 0; set client_min_messages = error')
+  const swept = sweeper.query(sweepSql(key)).then(() => undefined, messageOf)
+  stack.move()
+  return {
+    address,
+    db,
+    name,
+    async [Symbol.asyncDispose]() {
+      await db.end()
+      const failure = await swept
+      await sweeper.end()
+      if (failure === undefined) return
+      throw new MeridianError(
+        'UNAVAILABLE',
+        `${formatAddress(address)} may still have the trial stream ${name}: ${failure}. Run check again to remove it`,
+      )
+    },
+  }
+}

@@ -1,0 +1,48 @@
+import { value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { formatTable, quoteTable } from '../../db/quoting.ts'
+import { TRUNCATE_TRIGGER } from '../../stored/fence/fence-sql.ts'
+import { countStreams } from '../../stored/installation.ts'
+import type { Copied, Relation } from '../catalog.ts'
+import { refused } from './finding.ts'
+import type { Finding } from './finding.ts'
+
+const ADVICE =
+  'Logical replication does not copy such rows. Remove all standbys with `meridian range standbys`, run install, and add them again.'
+
+const isFenced = ({ triggers }: Relation): boolean => triggers.some(({ name }) => name === TRUNCATE_TRIGGER)
+
+/** Rows that came into the tables of an installed database by DDL. Until `install` has passed, no transfer ends. */
+export async function uncopiedFindings(db: Database, copied: readonly Copied[]): Promise<Finding[]> {
+  if ((await countStreams(db)) === 0) return []
+  const isOneGone = await value(
+    db,
+    `select true from meridian.listed_table
+     where tenant_column is not null and not exists (select from pg_class where oid = relation)`,
+  )
+  const found: Finding[] = []
+  for (const table of copied) {
+    if (!isFenced(table)) {
+      if (isOneGone === true)
+        found.push(
+          refused('uncopied', formatTable(table), `is new, and may replace a table that was dropped. ${ADVICE}`),
+        )
+      continue
+    }
+    for (const part of table.partitions.filter((each) => each.isReadable && !isFenced(each))) {
+      if (await wasAttachedWithRows(db, part))
+        found.push(refused('uncopied', formatTable(part), `was attached, and has rows that may be older. ${ADVICE}`))
+    }
+  }
+  return found
+}
+
+/**
+ * A partition that was created by the transaction that attached it can have had only rows of that transaction. Of any other,
+ * each row counts: an update hides when a row first came.
+ */
+async function wasAttachedWithRows(db: Database, part: Relation): Promise<boolean> {
+  const sql = `select true from pg_inherits i join pg_type y on y.typrelid = i.inhrelid
+    where i.inhrelid = $1::regclass and exists (select from ${quoteTable(part)} p where not y.xmin = i.xmin or p.xmin = i.xmin)`
+  return (await value(db, sql, [quoteTable(part)])) === true
+}

@@ -1,0 +1,135 @@
+import { MeridianError } from '@meridian/topology'
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { formatTable, quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
+import type { ShardedTable } from '../../db/tables-file.ts'
+import { CHILD_TRIGGERS, childTriggerSql, HAS_TENANT, OUR_COLUMN } from '../../stored/sql/child-sql.ts'
+import { readRelations } from '../catalog.ts'
+import type { Relation, Sharded, Via } from '../catalog.ts'
+import { identityFindings } from '../check/identity-findings.ts'
+import { readPublications } from '../check/publications.ts'
+import type { Step } from '../install/steps.ts'
+import { findTenantTables, withInstalledVia } from './find-children.ts'
+import { ofParent } from './tenant-of.ts'
+
+/** One transaction fills so many pages: 256 kB. Writers of these rows wait for it. */
+const BATCH_PAGES = 32
+
+/** What comes before the fence of a child table. */
+export interface ChildPlan {
+  readonly table: ShardedTable
+  readonly steps: readonly Step[]
+  /** Of its tenant column, after the steps. */
+  readonly isNullable: boolean
+}
+
+/** Parents first. Steps that are done are left out. @throws MeridianError CONFIG_INVALID if `check` would refuse a table */
+export async function childPlans(db: Database, listed: readonly ShardedTable[]): Promise<ChildPlan[]> {
+  const tables = await withInstalledVia(db, listed)
+  if (tables.every(({ via }) => via === undefined)) return []
+  const plans: ChildPlan[] = []
+  for (const table of await findTenantTables(db, await readRelations(db, tables), tables)) {
+    if ('severity' in table) throw new MeridianError('CONFIG_INVALID', `${table.subject} ${table.message}`)
+    const { schema, name, tenant, via } = table
+    if (via === undefined) continue
+    const steps = [linkStep(table, via)]
+    if (via.isPending) {
+      const leaves = [table, ...table.partitions].filter(({ kind }) => kind === 'r')
+      if (via.present?.notNull !== true)
+        steps.push(...leaves.map((leaf) => fillStep(table, via, leaf)), ...(tenant.notNull ? notNullSteps(table) : []))
+      steps.push(...(await identitySteps(db, table)))
+    }
+    plans.push({ table: { schema, name, column: tenant.name, via: via.column }, steps, isNullable: !tenant.notNull })
+  }
+  return plans
+}
+
+/** The column comes with its triggers, so every row that is written afterwards has a tenant. */
+function linkStep(table: Sharded, via: Via): Step {
+  const [name, { tenant }, { parent }] = [quoteTable(table), table, via]
+  const changes = [
+    ...(via.present === undefined
+      ? [
+          `alter table ${name} add ${quoteName(tenant.name)} ${tenant.type}`,
+          `comment on column ${name}.${quoteName(tenant.name)} is ${quoteText(OUR_COLUMN)}`,
+        ]
+      : []),
+    ...CHILD_TRIGGERS.filter((wanted) => !table.triggers.some((each) => each.name === wanted)).map(
+      (missing) => childTriggerSql(table)[missing],
+    ),
+  ]
+  const record = `delete from meridian.child_table where relation = ${quoteText(name)}::regclass;
+insert into meridian.child_table
+  select attrelid, t.attname, t.attnum, v.attname, v.attnum, ${quoteText(quoteTable(parent))}, ${quoteText(parent.tenant.name)},
+    ${via.key.columns.length > 1}
+  from pg_attribute t join pg_attribute v using (attrelid)
+  where attrelid = ${quoteText(name)}::regclass and t.attname = ${quoteText(tenant.name)} and v.attname = ${quoteText(via.column)};`
+  return {
+    title: `give ${formatTable(table)} the tenant of ${formatTable(parent)}`,
+    sql: [...changes, record].join(';\n'),
+    ...(changes.length > 0 && { locks: name }),
+  }
+}
+
+/** It goes by pages, which needs no index. As a replica, it fires none of the application's triggers. */
+function fillStep({ tenant }: Sharded, via: Via, leaf: Relation): Step {
+  const [name, column] = [quoteTable(leaf), quoteName(tenant.name)]
+  const inherited = ofParent(via, 'c', `c_.${quoteName(via.parent.tenant.name)}`)
+  const title = `fill ${formatTable(leaf)}.${tenant.name}`
+  const update = `set local session_replication_role = replica;
+update ${name} c set ${column} = ${inherited}
+  where c.${column} is null and ${inherited} is not null`
+  return {
+    title,
+    sql: `-- In transactions of ${BATCH_PAGES} pages.\n${update};`,
+    async *parts(db) {
+      // A rewrite, as by VACUUM FULL, moves rows to pages that are done.
+      for (let done = 0; ;) {
+        const [{ file, pages } = { file: done, pages: 0 }] = await rows<{ file: number; pages: number }>(
+          db,
+          `select pg_relation_filenode($1) as file, (pg_relation_size($1) / current_setting('block_size')::int)::float8 as pages`,
+          [name],
+        )
+        if (file === done) return
+        for (let page = 0; page < pages; page += BATCH_PAGES) {
+          const end = Math.min(page + BATCH_PAGES, pages)
+          yield {
+            title: `${title}: ${Math.floor((100 * end) / pages)} %`,
+            sql: `${update} and c.ctid >= '(${page},0)' and c.ctid < '(${end},0)'`,
+          }
+        }
+        done = file
+      }
+    },
+  }
+}
+
+/** A valid check spares SET NOT NULL its scan, and validating blocks no writes. */
+function notNullSteps(table: Sharded): Step[] {
+  const [locks, column] = [quoteTable(table), quoteName(table.tenant.name)]
+  const [alter, subject] = [`alter table ${locks}`, `${formatTable(table)}.${table.tenant.name}`]
+  return [
+    {
+      title: `require ${subject} of new rows`,
+      sql: `${alter} drop constraint if exists ${HAS_TENANT}, add constraint ${HAS_TENANT} check (${column} is not null) not valid;`,
+      locks,
+    },
+    { title: `validate ${subject}`, sql: `${alter} validate constraint ${HAS_TENANT};`, locks },
+    {
+      title: `make ${subject} NOT NULL`,
+      sql: `${alter} alter ${column} set not null;\n${alter} drop constraint ${HAS_TENANT};`,
+      locks,
+    },
+  ]
+}
+
+async function identitySteps(db: Database, table: Sharded): Promise<Step[]> {
+  const findings = await identityFindings(db, table, await readPublications(db, table), true)
+  return findings
+    .flatMap(({ fix }) => fix)
+    .map((line) => {
+      const isConcurrent = !line.startsWith('alter table')
+      const title = `${isConcurrent ? 'build' : 'set'} the replica identity of ${formatTable(table)}`
+      return { title, sql: `${line};`, locks: quoteTable(table), isConcurrent }
+    })
+}

@@ -1,0 +1,61 @@
+import { formatTable } from '../../db/quoting.ts'
+import type { Inspection } from './inspect.ts'
+import type { TableKind } from './table-kinds.ts'
+
+const SECTIONS = [
+  ['tenant', 'tables', 'Rows move with their tenant. With "via", the column is added, and filled from the parent.'],
+  ['global', 'global', 'One region writes them, and every region has a copy.'],
+  ['local', 'local', 'Never copied: each region has its own rows.'],
+  ['shared', 'shared', 'The same in every region, but not streamed.'],
+] as const
+/** Comments begin in one column, unless an entry is longer. */
+const ENTRY_CHARS_MAX = 56
+
+/** The tables file, with the reason for each table in a comment. */
+export function tablesFileText({ keyspace, tenant, column, tables }: Inspection): string {
+  const sections = SECTIONS.flatMap(([kind, key, meaning]) => {
+    const entries = tables
+      .filter((table) => table.kind === kind)
+      .map((table) => [table, entryOf(table, column)] as const)
+    const width = Math.max(0, ...entries.map(([, { length }]) => length).filter((length) => length <= ENTRY_CHARS_MAX))
+    const lines = entries.flatMap(([{ reason, doubt, problem }, entry]) => [
+      `  - ${entry.padEnd(width)} ${comment(reason)}`,
+      ...(doubt === undefined ? [] : [`    ${comment(`REVIEW: ${doubt}`)}`]),
+      ...(problem === undefined ? [] : [`    ${comment(`CANNOT FIT: ${problem}`)}`]),
+    ])
+    return lines.length === 0 ? [] : ['', comment(meaning), `${key}:`, ...lines]
+  })
+  const head = comment(
+    `Written by meridian postgres inspect, with the tenant ${tenant}. Read it, and change what is wrong.`,
+  )
+  const marks = tables.some(({ doubt }) => doubt !== undefined)
+    ? [comment('adopt asks about the marked tables. Delete a mark when you have decided.')]
+    : []
+  return [head, ...marks, `keyspace: ${scalar(keyspace)}`, `column: ${scalar(column)}`, ...sections, ''].join('\n')
+}
+
+function entryOf(table: TableKind, usual: string): string {
+  const { schema, name, column = usual, via } = table
+  if (column === usual && via === undefined && !`${schema}${name}`.includes('.')) return scalar(formatTable(table))
+  const fields = {
+    ...(schema !== 'public' && { schema }),
+    name,
+    ...(column !== usual && { column }),
+    ...(via && { via }),
+  }
+  const pairs = Object.entries(fields).map(([key, text]) => `${key}: ${scalar(text)}`)
+  return `{ ${pairs.join(', ')} }`
+}
+
+/** Other characters could end a line, or control the terminal. */
+const visible = (text: string): string =>
+  text.replaceAll(/[\p{C}\u2028\u2029]/gu, (char) => {
+    const code = (char.codePointAt(0) ?? 0).toString(16)
+    return code.length > 4 ? `\\U${code.padStart(8, '0')}` : `\\u${code.padStart(4, '0')}`
+  })
+
+const comment = (text: string): string => `# ${visible(text)}`
+
+/** Without quotes only if every YAML reader takes it as text. */
+const scalar = (text: string): string =>
+  /^(?!(true|false|null|yes|no|on|off|y|n)$)[a-z_][\w.-]*$/i.test(text) ? text : visible(JSON.stringify(text))

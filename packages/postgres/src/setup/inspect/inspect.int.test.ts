@@ -1,0 +1,189 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import type { Database } from '../../db/connection.ts'
+import { formatTable } from '../../db/quoting.ts'
+import { tablesFile } from '../../db/tables-file.ts'
+import { startPostgres } from '../../testing/index.ts'
+import type { PostgresServer } from '../../testing/index.ts'
+import { check } from '../check/check.ts'
+import { install } from '../install/install.ts'
+import { tablesFileText } from './file-text.ts'
+import { inspect, proposeTenants } from './inspect.ts'
+import type { Inspection } from './inspect.ts'
+import { reviewsIn } from './reviews.ts'
+
+let server: PostgresServer
+let databases = 0
+beforeAll(async () => {
+  server = await startPostgres()
+})
+afterAll(() => server[Symbol.asyncDispose]())
+
+const withSchema = async (sql: string): Promise<Database> =>
+  (await server.createDatabase(`My_App_${++databases}`, sql)).connect()
+
+const kindsOf = ({ tables }: Inspection): Record<string, string> =>
+  Object.fromEntries(
+    tables.map((table) => [formatTable(table), table.via ? `via ${table.via}` : (table.column ?? table.kind)]),
+  )
+
+it('follows foreign keys to the tenants under any name, and down to children', async () => {
+  const db = await withSchema(`
+    create table users (id serial primary key, email text unique, last_project int);
+    create table sessions (token text primary key, user_id int not null references users);
+    create table organizations (id serial primary key);
+    create table organization_users (organization_id int not null references organizations, user_id int not null references users);
+    create table projects (id serial primary key, organization_id int not null references organizations);
+    alter table users add foreign key (last_project) references projects;
+    create table invoices (id serial primary key, payer int not null references organizations, reseller int references organizations);
+    create table templates (id serial primary key, organization_id int references organizations);
+    create table labels (id serial primary key);
+    create table tasks (id serial primary key, draft int references templates, project_id int not null references projects);
+    create table task_labels (label_id int not null references labels, task_id int not null references tasks);
+    create table task_logs (task_id int references tasks, at date) partition by range (at);
+    create table task_logs_old partition of task_logs default;
+    create table outbox (id serial primary key);
+    create table jobs (id serial primary key, organization_id int, attempts int);
+    create table page_cache (key text primary key);
+    create unlogged table presence (organization_id int);
+    create table schema_migrations (version text primary key);
+    create view names as select email from users`)
+  const found = await inspect(db, 'organizations')
+  expect(found).toMatchObject({ keyspace: 'my-app-1', column: 'organization_id' })
+  expect(kindsOf(found)).toEqual({
+    organizations: 'id',
+    organization_users: 'organization_id',
+    projects: 'organization_id',
+    templates: 'organization_id',
+    invoices: 'payer',
+    tasks: 'via project_id',
+    task_labels: 'via task_id',
+    task_logs: 'via task_id',
+    users: 'global',
+    sessions: 'global',
+    labels: 'global',
+    jobs: 'organization_id',
+    outbox: 'global',
+    page_cache: 'local',
+    presence: 'local',
+    schema_migrations: 'shared',
+  })
+  expect(found.tables.filter(({ doubt }) => !doubt).map(formatTable)).toEqual([
+    'organization_users',
+    'organizations',
+    'projects',
+    'schema_migrations',
+    'task_labels',
+    'tasks',
+  ])
+  expect(await inspect(db, 'organization_id')).toEqual(found)
+  expect(await proposeTenants(db)).toMatchObject({ isClear: true, candidates: { 0: { name: 'organizations' } } })
+
+  const ofKind = (kind: string): object[] =>
+    found.tables
+      .filter((table) => table.kind === kind)
+      .map(({ name, column, via }) => (column ? { name, column, via } : { name }))
+  const lists = { tables: ofKind('tenant'), global: ofKind('global'), local: ofKind('local'), shared: ofKind('shared') }
+  const file = tablesFile.parse({ keyspace: found.keyspace, column: found.column, ...lists })
+  const findings = (await check([db], file)).databases.flatMap((each) => each.findings)
+  expect(findings.filter(({ severity, fix }) => severity === 'refused' && fix.length === 0)).toEqual([])
+  await install(db, file, { keyType: 'bigint', adopt: true })
+  expect(kindsOf(await inspect(db, 'organizations'))).toEqual(kindsOf(found))
+})
+
+it('takes no rows from a tenant for the name of their table, and marks each guess that can lose or spread rows', async () => {
+  const db = await withSchema(`
+    create table tenants (id int primary key);
+    create table tasks (id int primary key, tenant_id int not null, queue text, retry_count int);
+    create table river_crossings (id int primary key, tenant_id int not null);
+    create table good_job_notes (task int not null references tasks);
+    create table data_migrations (tenant_id int not null);
+    create unlogged table drafts (task int not null references tasks);
+    create table oban_jobs (id int primary key);
+    create table active_storage_blobs (id int primary key);
+    create table active_storage_attachments (record_type text, record_id int, blob_id int references active_storage_blobs);
+    create table audits (id int primary key, tenant_id int references tenants on delete set null);
+    create table "odd # REVIEW: name" (payload jsonb);
+    create table countries (code text primary key)`)
+  const found = await inspect(db, 'tenants')
+  expect(kindsOf(found)).toMatchObject({
+    tasks: 'tenant_id',
+    river_crossings: 'tenant_id',
+    good_job_notes: 'via task',
+    data_migrations: 'tenant_id',
+  })
+  const reviews = reviewsIn(tablesFileText(found)).map(
+    ({ list, table, doubt }) => `${list} ${table}: ${doubt.split(/[,:]/)[0]}`,
+  )
+  expect(reviews).toEqual([
+    'local drafts: drafts_task_fkey points to tasks',
+    'global active_storage_attachments: record_id can name a row of a tenant',
+    'global active_storage_blobs: by its name it may hold files or records of tenants',
+    'global audits: tenant_id names a tenant',
+    'global tenants: each row describes a tenant',
+    'local oban_jobs: no standby has its rows',
+    'tables good_job_notes: looks like a queue',
+    'tables river_crossings: looks like a queue',
+    'tables tasks: looks like a queue',
+    'global "odd # REVIEW: name": its rows are copied to every region',
+  ])
+})
+
+it('knows the templates of pg_partman, with and without the right to read its settings', async () => {
+  const database = await server.createDatabase(
+    'partitioned',
+    `create schema partman; create table events (tenant_id int not null) partition by list (tenant_id);
+     create table partman.template_public_events (like events); create table pattern (like events);
+     create table partman.part_config as select unnest('{partman.template_public_events, public.pattern}'::text[]) as template_table`,
+  )
+  await (
+    await database.connect('postgres')
+  ).query(`create extension tcn schema partman; alter extension tcn add table partman.part_config;
+    update pg_extension set extname = 'pg_partman' where extname = 'tcn'`)
+  const kinds = { events: 'tenant_id', 'partman.template_public_events': 'local' }
+  expect(kindsOf(await inspect(await database.connect(), 'tenant_id'))).toEqual({ ...kinds, pattern: 'local' })
+  expect(kindsOf(await inspect(await database.connect('app'), 'tenant_id'))).toEqual({ ...kinds, pattern: 'tenant_id' })
+})
+
+it('needs no foreign keys, and says which one would make a child', async () => {
+  const db = await withSchema(`
+    create table "Site" ("siteId" uuid primary key);
+    create table session (id uuid primary key, "siteId" uuid not null);
+    create table event (id uuid primary key, site_id uuid not null);
+    create table event_tag (event_id uuid not null, tag text)`)
+  const found = await inspect(db, 'site')
+  expect(kindsOf(found)).toEqual({ Site: 'siteId', session: 'siteId', event: 'site_id', event_tag: 'global' })
+  expect(found.tables.find(({ name }) => name === 'event_tag')?.doubt).toContain('from event_id to event')
+})
+
+it.each([
+  ['slug text unique', '', 'slug must be unique'],
+  ['', 'create table users (id int primary key, team_id int references teams)', 'the global table users refers'],
+  ['', 'create table invites (team_id int references teams on delete set null)', 'the global table invites refers'],
+])('makes the tenants global with "%s" "%s"', async (column, more, reason) => {
+  const db = await withSchema(`create table teams (id int primary key ${column && `, ${column}`});
+    create table notes (team_id int not null references teams); ${more}`)
+  const { tables } = await inspect(db, 'teams')
+  expect(tables.find(({ name }) => name === 'teams')).toMatchObject({
+    kind: 'global',
+    reason: expect.stringContaining(reason),
+  })
+})
+
+it('gives the reason for each table that cannot fit, and refuses a tenant that has no tables', async () => {
+  const db = await withSchema(`
+    create table shops (id int primary key);
+    create table orders (shop_id text not null);
+    create table prices (shop_id numeric not null);
+    create table logs (shop_id int not null);
+    create table old_logs () inherits (logs);
+    create table countries (id int primary key, code text unique)`)
+  const { tables } = await inspect(db, 'shops')
+  expect(tables.flatMap(({ name, problem }) => (problem ? `${name} ${problem}` : []))).toEqual([
+    expect.stringMatching(/^logs uses INHERITS/),
+    expect.stringMatching(/^old_logs uses INHERITS/),
+    expect.stringMatching(/^orders shop_id has the type text/),
+    expect.stringMatching(/^prices shop_id has the type numeric/),
+  ])
+  await expect(inspect(db, 'countries')).rejects.toThrow('no table would belong to tenants')
+  await expect(inspect(db, 'shopz')).rejects.toThrow('Candidates: shops')
+})

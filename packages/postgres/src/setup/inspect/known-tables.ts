@@ -1,0 +1,66 @@
+import type { Relation } from '../catalog.ts'
+import { snakeCase } from './schema-graph.ts'
+
+/** What the names of tables tell. All are matched in lower case with underscores. */
+const HISTORY = new RegExp(
+  '^(_*(schema|data|django|prisma|drizzle|sqlx|diesel_schema|gorp|knex|kysely|mikro_orm|seaql)_migrations?(_lock)?|(pg)?migrations|' +
+    'ar_internal_metadata|alembic_version|goose_db_version|flyway_schema_history|databasechangelog(lock)?|schema_version|' +
+    'sequelize_meta|__efmigrations_history|typeorm_metadata|atlas_schema_revisions|doctrine_migration_versions)$',
+)
+const QUEUE_LIBRARY =
+  /^(solid_(queue|cache|cable)_|good_job|delayed_jobs$|que_|oban_|river_|procrastinate_|django_q_|celery_|qrtz_)/
+const QUEUE_SCHEMA = /^(pgboss|graphile_worker|pgmq|hangfire|procrastinate)$/
+const CACHE = /(^|_)(caches?(_(entries|items|locks|table))?|queues?(_(items|entries|jobs))?)$/
+const JOBS = /(^|_)(jobs?|tasks?|outbox|queue)$/
+const JOB_COLUMN = /^(attempts?|max_attempts|retries|retried|retry_count|queue|queue_name|run_at|locked_at|locked_by)$/
+const LOGIN = /(^|_)(users?|sessions?|tokens?|keys?|identities|credentials)$/
+const USERS = /(^|_)users?$/
+const FILES_OR_RECORDS =
+  /(^|_)(attachment|blob|upload|file|document|media|image|audit|log|version|revision|histor(y|ie)|activit(y|ie)|event|comment|note|message|notification)s?(_|$)/
+const REFERENCE_DATA =
+  /^(countr(y|ies)|currenc(y|ies)|(language|locale|time_?zone|continent)s?|django_content_type|auth_permission)$/
+const TENANTS =
+  /(^|_)(tenant|organi[sz]ation|org|account|company|companie|team|workspace|project|(web)?site|shop|store)s?$/
+
+export const isHistory = ({ name }: Pick<Relation, 'name'>): boolean => HISTORY.test(snakeCase(name))
+
+/** An application may have a table of such a name for its own purposes. */
+export const hasPlainHistoryName = ({ name }: Relation): boolean => /^(data_)?migrations?$/.test(snakeCase(name))
+
+export const isOfQueueLibrary = ({ schema, name }: Relation): boolean =>
+  QUEUE_SCHEMA.test(schema) || QUEUE_LIBRARY.test(snakeCase(name))
+
+/** A table `jobs` may also list vacancies, so its columns count too. */
+export const isJobQueue = ({ name, columns }: Relation): boolean =>
+  JOBS.test(snakeCase(name)) && columns.some((column) => JOB_COLUMN.test(snakeCase(column.name)))
+
+export const mayBeQueue = ({ name }: Relation): boolean =>
+  JOBS.test(snakeCase(name)) || /(^|_)e?mails?$/.test(snakeCase(name))
+
+export const isQueueOrCache = (table: Relation): boolean => CACHE.test(snakeCase(table.name)) || isJobQueue(table)
+
+/** Such rows are mostly about other rows, often without a foreign key. */
+export const holdsFilesOrRecords = ({ name }: Relation): boolean => FILES_OR_RECORDS.test(snakeCase(name))
+
+/** Its rows are nobody's data. */
+export const isReferenceData = ({ name }: Relation): boolean => REFERENCE_DATA.test(snakeCase(name))
+
+/** The column that can refer to a row of any table, as `record_id` beside `record_type`. */
+export function polymorphicColumn({ columns }: Relation): string | undefined {
+  const names = new Set(columns.map(({ name }) => snakeCase(name)))
+  return columns.find(({ name }) => {
+    const [, stem] = /^(.+)_(?:(?:uu)?id|pk)$/.exec(snakeCase(name)) ?? []
+    const types = [`${stem}_type`, `${stem}_table`, `${stem}_class`, 'content_type_id', 'table_name']
+    return stem !== undefined && stem !== 'content_type' && types.some((each) => names.has(each))
+  })?.name
+}
+
+/** Applications read such a table before they know the tenant. */
+export const isForLogins = ({ name }: Relation): boolean => LOGIN.test(snakeCase(name))
+
+/** `team_users` with a column `user_id` lists members. */
+export const isUsers = ({ name, columns }: Relation): boolean =>
+  USERS.test(snakeCase(name)) &&
+  (/^users?$/i.test(name) || !columns.some((column) => snakeCase(column.name) === 'user_id'))
+
+export const soundsLikeTenants = (name: string): boolean => TENANTS.test(snakeCase(name).replace(/_?id$/, ''))

@@ -1,0 +1,26 @@
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { quoteName } from '../../db/quoting.ts'
+import type { Relation } from '../catalog.ts'
+
+/** pg_partman cuts the names that it makes to this length. */
+const NAME_CHARS_MAX = 63
+
+/** The templates of pg_partman: those in its settings, or, for a role that may not read these, those with its default name. */
+export async function partmanTemplates(db: Database, tables: readonly Relation[]): Promise<Relation[]> {
+  const [partman] = await rows<{ schema: string; isReadable: boolean | null }>(
+    db,
+    `select nspname as schema, has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select') as "isReadable"
+     from pg_extension join pg_namespace n on n.oid = extnamespace left join pg_class c on relnamespace = n.oid and relname = 'part_config'
+     where extname = 'pg_partman'`,
+  )
+  if (partman === undefined) return []
+  const names = partman.isReadable
+    ? (
+        await rows<{ name: string }>(db, `select template_table as name from ${quoteName(partman.schema)}.part_config`)
+      ).map(({ name }) => name)
+    : tables
+        .filter(({ kind }) => kind === 'p')
+        .map(({ schema, name }) => `${partman.schema}.${`template_${schema}_${name}`.slice(0, NAME_CHARS_MAX)}`)
+  return tables.filter(({ schema, name, kind }) => kind === 'r' && names.includes(`${schema}.${name}`))
+}

@@ -1,0 +1,57 @@
+import type { Provider } from '../../db/providers.ts'
+import { quoteName } from '../../db/quoting.ts'
+
+export interface Right {
+  /** An expression that is true if the connected role has it. */
+  readonly held: string
+  /** A superuser runs this in the database. */
+  readonly grant: string
+  /** A statement that succeeds if a service gives the right in a way of its own. */
+  readonly trial?: string
+  /** What it allows, if the administrator of a managed service cannot grant it. */
+  readonly reserved?: string
+}
+
+const ORIGIN_PROGRESS = 'pg_catalog.pg_replication_origin_progress(text, boolean)'
+export const MAY_READ_ORIGIN = {
+  progress: `has_function_privilege('${ORIGIN_PROGRESS}', 'execute')`,
+  status: `has_function_privilege('pg_show_replication_origin_status()', 'execute')`,
+}
+
+/** What the agent's role needs besides the rights of the tables' owner. */
+export function agentRights(major: number, role: string, database: string, provider?: Provider): Right[] {
+  const name = quoteName(role)
+  const isSuperuser = `current_setting('is_superuser')::boolean`
+  if (major < 16) return [{ held: isSuperuser, grant: `alter role ${name} superuser` }]
+  return [
+    {
+      // Amazon RDS gives this right as a role.
+      held: `${isSuperuser} or exists (select from pg_roles where rolname = current_user and rolreplication
+                                       or rolname = 'rds_replication' and pg_has_role(oid, 'member'))`,
+      grant: provider?.replication ? `grant ${provider.replication} to ${name}` : `alter role ${name} replication`,
+    },
+    ...['pg_create_subscription', 'pg_signal_backend'].map((group) => ({
+      held: `pg_has_role('${group}', 'usage')`,
+      grant: `grant ${group} to ${name}`,
+    })),
+    {
+      held: `has_database_privilege(current_database(), 'create')`,
+      grant: `grant create on database ${quoteName(database)} to ${name}`,
+    },
+    {
+      held: `has_parameter_privilege('session_replication_role', 'set')`,
+      grant: `grant set on parameter session_replication_role to ${name}`,
+      trial: 'set local session_replication_role = replica',
+      reserved: 'set session_replication_role',
+    },
+    {
+      held: Object.values(MAY_READ_ORIGIN).join(' or '),
+      grant: `grant execute on function ${ORIGIN_PROGRESS} to ${name}`,
+      reserved: 'call pg_replication_origin_progress or pg_show_replication_origin_status',
+    },
+  ]
+}
+
+/** The statements for all of {@link agentRights}. */
+export const agentGrants = (major: number, role: string, database: string): string[] =>
+  agentRights(major, role, database).map(({ grant }) => grant)

@@ -1,0 +1,139 @@
+import { value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { quoteText } from '../../db/quoting.ts'
+import { ROW_TRIGGERS } from '../../stored/fence/fence-sql.ts'
+import { END_BLOCKER_SQL } from '../../stored/sql/blocker-sql.ts'
+import { GUARD_TRIGGERS } from '../../stored/sql/guard-sql.ts'
+import type { Step } from './steps.ts'
+
+/** PostgreSQL gives it to a new partition at once. */
+const FENCE = `'${ROW_TRIGGERS[0]}'`
+
+const HAS_STREAMS = `exists (
+  select from (select slot_name from pg_replication_slots where database = current_database()
+               union all select subname from pg_subscription join pg_database d on d.oid = subdbid where datname = current_database()) s
+  where slot_name ~ '^meridian_[0-9a-f]{12}_')`
+
+/**
+ * For each copied table and partition, a digest of what both ends of a stream must agree on: its name, place, columns,
+ * types and constraints. It locks no table.
+ */
+const SHAPES = `(
+  with recursive used (relation, type) as (
+    select attrelid, atttypid from pg_trigger join pg_attribute on attrelid = tgrelid and attnum > 0
+    where tgname = ${FENCE} and tgparentid = 0 and atttypid >= 16384
+    union select relation, inner_type from used join pg_type t on t.oid = type, lateral (
+      values (typelem), (typbasetype) union all select atttypid from pg_attribute where attrelid = typrelid) inside (inner_type)
+    where inner_type >= 16384
+  ), types as (
+    select relation, array_agg(row(typnotnull,
+      array(select enumlabel from pg_enum where enumtypid = type order by enumsortorder),
+      array(select atttypid from pg_attribute where attrelid = typrelid order by attnum),
+      array(select oid from pg_constraint where contypid = type order by 1)) order by type) as shape
+    from used join pg_type t on t.oid = type group by 1
+  )
+  select coalesce(jsonb_object_agg(c.oid::regclass::text, hashtextextended(row(relpartbound, types.shape,
+      array(select inhparent from pg_inherits where inhrelid = c.oid order by 1),
+      array(select inhrelid from pg_inherits where inhparent = c.oid and relkind = 'r' order by 1),
+      array(select row(attname, atttypid, atttypmod, attcollation, attnotnull, attgenerated,
+              (select oid from pg_attrdef where adrelid = attrelid and adnum = attnum and attgenerated <> '')) from pg_attribute
+            where attrelid = c.oid and attnum > 0 and not attisdropped order by attnum),
+      array(select oid from pg_constraint where conrelid = c.oid and contype in ('c', 'p', 'u', 'x') order by 1))::text, 0)), '{}')
+  from pg_trigger join pg_class c on c.oid = tgrelid left join types on relation = c.oid where tgname = ${FENCE})`
+
+/** The index of the replica identity of the table `c`, if it has the column that the fence `t` reads. */
+const IDENTITY = `select indexrelid from pg_index where indrelid = c.oid and indimmediate
+  and case c.relreplident when 'd' then indisprimary when 'i' then indisreplident end
+  and (indkey::int2[])[0:indnkeyatts - 1] @> array(select refobjsubid::int2 from pg_depend
+    where classid = 'pg_trigger'::regclass and objid = t.oid and refobjid = c.oid and refobjsubid > 0)`
+const FENCED = `pg_trigger t join pg_class c on c.oid = tgrelid and tgname = ${FENCE}`
+const HAS_IDENTITY = `(c.relreplident = 'f' or exists (${IDENTITY}))`
+
+/** What is compared after a statement: the shapes, the tables whose updates work, and our triggers that run for copied rows. */
+const BEFORE = `jsonb_build_object('shapes', ${SHAPES},
+  'identities', (select coalesce(jsonb_object_agg(c.oid, true), '{}') from ${FENCED} where ${HAS_IDENTITY}),
+  'modes', (select coalesce(jsonb_object_agg(t.oid, tgenabled), '{}') from pg_trigger t join pg_proc p on p.oid = tgfoid
+            where tgenabled in ('R', 'A') and pronamespace = 'meridian'::regnamespace))`
+
+/** The reasons of a rewrite, as PostgreSQL numbers them. */
+const REWRITE = { persistence: 1, newValues: 2 | 4 }
+
+/** These are compared before and after. Others are too frequent for that, as on temporary tables. */
+const ALTERS = `'ALTER TABLE', 'ALTER TYPE', 'ALTER DOMAIN', 'ALTER SCHEMA', 'DROP INDEX'`
+
+const EVENTS = ['start', 'end', 'drop', 'rewrite']
+
+/** Superusers run it, so it belongs to one, and reads nothing that the agent's role could replace. */
+const guardSql = (keyspace: string): string => `
+create function meridian.guard_ddl() returns event_trigger language plpgsql
+  set search_path = pg_catalog, pg_temp set jit = off as $guard$
+declare
+  before jsonb := nullif(current_setting('meridian.shapes', true), '');
+  changed text;
+  statement text;
+begin
+  if lower(current_setting('meridian.ddl', true)) in ('on', 'true', '1') then return; end if;
+  if tg_event = 'ddl_command_start' then
+    if not ${HAS_STREAMS} then return; end if;
+    perform set_config('meridian.shapes', ${BEFORE}::text, true);
+    -- It commits the end of the index before any later event, and this one does not name the index.
+    if tg_tag = 'DROP INDEX' and current_query() ~* 'drop[[:space:]]+index[[:space:]]+concurrently' then
+      select min(c.oid::regclass::text) into changed from ${FENCED} join pg_class x on x.oid in (${IDENTITY})
+      where strpos(current_query(), '"' || x.relname || '"') > 0 or x.relname = any(regexp_split_to_array(lower(current_query()), '[[:space:].;]+'));
+    end if;
+  elsif tg_event = 'table_rewrite' then
+    select c.oid::regclass into changed from ${FENCED} where c.oid = pg_event_trigger_table_rewrite_oid()
+      and pg_event_trigger_table_rewrite_reason() & (${REWRITE.newValues} + ${REWRITE.persistence} * (relpersistence = 'p')::int) <> 0;
+  elsif tg_event = 'sql_drop' then
+    select address_names[1] || '.' || address_names[2] into changed from pg_event_trigger_dropped_objects()
+    where object_type = 'trigger' and address_names[3] in (${[FENCE, ...GUARD_TRIGGERS.map(quoteText)].join(', ')})
+       or object_type = 'table column' and exists (select from pg_trigger where tgrelid = objid and tgname = ${FENCE});
+  elsif tg_tag not in (${ALTERS}) then
+    select object_identity into changed from pg_event_trigger_ddl_commands()
+    where object_type in ('table', 'foreign table') and exists (select from pg_trigger where tgname = ${FENCE}
+      and tgrelid = any(array(select inhparent from pg_inherits where inhrelid = objid) || objid));
+  elsif before is not null then
+    perform set_config('meridian.shapes', '', true);
+    select min(key) into changed from jsonb_each(before -> 'shapes') a full join jsonb_each(${SHAPES}) b using (key)
+    where a.value is distinct from b.value;
+    changed := coalesce(changed, (select min(c.oid::regclass::text) from ${FENCED} where before -> 'identities' ? c.oid::text and not ${HAS_IDENTITY}));
+    -- DISABLE TRIGGER USER is meant for the application's. Those that guard the streams stay as they are.
+    for statement in select format('alter table %s enable %s trigger %I', tgrelid::regclass, case value when 'R' then 'replica' else 'always' end, tgname)
+        from jsonb_each_text(before -> 'modes') join pg_trigger on oid = key::oid where tgenabled::text <> value loop
+      perform set_config('meridian.ddl', 'on', true);
+      execute statement;
+      perform set_config('meridian.ddl', '', true);
+    end loop;
+  end if;
+  if changed is null or not ${HAS_STREAMS} then return; end if;
+  raise exception using errcode = '0A000',
+    message = format('meridian: this %s changes %s in one region only, which could stop its streams or its updates, or let the regions differ', tg_tag, changed),
+    hint = format('Run it in all regions at once: meridian schema run %s -- COMMAND. '
+      'To change each region by hand, first run: SET meridian.ddl = ''on''', ${quoteText(keyspace)});
+end $guard$;
+create event trigger meridian_ddl_start on ddl_command_start when tag in (${ALTERS})
+  execute function meridian.guard_ddl();
+create event trigger meridian_ddl_end on ddl_command_end when tag in (${ALTERS}, 'CREATE TABLE', 'CREATE FOREIGN TABLE', 'CREATE SCHEMA')
+  execute function meridian.guard_ddl();
+create event trigger meridian_ddl_drop on sql_drop execute function meridian.guard_ddl();
+create event trigger meridian_ddl_rewrite on table_rewrite execute function meridian.guard_ddl();
+-- Bulk loads set session_replication_role.
+${EVENTS.map((event) => `alter event trigger meridian_ddl_${event} enable always;`).join('\n')}`
+
+/** The owner of the schema may run it, though a superuser owns the function and its event triggers. */
+export const DROP_DDL_GUARD = 'drop function if exists meridian.guard_ddl() cascade;'
+
+/** Makes the database refuse DDL that would stop a stream. Without the right to create event triggers, it changes nothing. */
+export const ddlGuardStep = (keyspace: string): Step => ({
+  title: 'guard against DDL by hand',
+  sql: `do $try$ begin
+${DROP_DDL_GUARD}${guardSql(keyspace)}
+exception when insufficient_privilege then null;
+end $try$;
+${END_BLOCKER_SQL}`,
+})
+
+export async function hasDdlGuard(db: Database): Promise<boolean> {
+  const sql = `select count(*) = ${EVENTS.length} from pg_event_trigger where evtfoid = to_regproc('meridian.guard_ddl') and evtenabled <> 'D'`
+  return (await value(db, sql)) === true
+}

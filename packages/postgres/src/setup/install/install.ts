@@ -1,0 +1,161 @@
+import { MeridianError } from '@meridian/topology'
+import { rows, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { homeTenant } from '../../db/keys.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { formatTable, quoteTable, quoteText } from '../../db/quoting.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
+import { copiedTables } from '../../db/tables-file.ts'
+import type { ShardedTable, Tables } from '../../db/tables-file.ts'
+import { agentSql } from '../../stored/agent-sql.ts'
+import {
+  fenceSql,
+  ROW_TRIGGERS,
+  rowTriggerSql,
+  TRUNCATE_TRIGGER,
+  truncateTriggerSql,
+} from '../../stored/fence/fence-sql.ts'
+import { TENANT_TRIGGERS } from '../../stored/fence/tenant-change-sql.ts'
+import { deleteTriggerSql, hasGlobalRows } from '../../stored/global/global-triggers.ts'
+import { findInstallation, SCHEMA_VERSION } from '../../stored/installation.ts'
+import { CHILD_SQL } from '../../stored/sql/child-sql.ts'
+import { GUARD_TRIGGERS, guardTriggerSql } from '../../stored/sql/guard-sql.ts'
+import { childPlans } from '../children/child-steps.ts'
+import { ddlGuardStep } from './ddl-guard.ts'
+import { DUMP_RIGHTS_SQL } from './dump-rights.ts'
+import { runSteps } from './steps.ts'
+import type { Step, StepOptions } from './steps.ts'
+
+export interface InstallOptions extends StepOptions {
+  readonly keyType: KeyType
+  /** Admit writes to every key until a shard claims it. Only the first installation decides this. */
+  readonly adopt?: boolean
+}
+
+/** Installs the fence and the agent's tables, or adds what is missing. It checks nothing: `check` comes first. */
+export async function install(db: Database, tables: Tables, options: InstallOptions): Promise<void> {
+  await runSteps(db, await installSteps(db, tables, options), options)
+}
+
+/** Each table has its own transaction. One for all would hold the first lock while it waits for the next. */
+export async function installSteps(db: Database, file: Tables, { keyType, adopt }: InstallOptions): Promise<Step[]> {
+  const before = await findInstallation(db)
+  if (before !== undefined && (before.keyspace !== file.keyspace || before.keyType !== keyType)) {
+    throw new MeridianError(
+      'CONFIG_INVALID',
+      `this database serves the keyspace ${before.keyspace} with ${before.keyType} keys. Uninstall that first`,
+    )
+  }
+  const first = `insert into meridian.installation (version, keyspace, key_type)
+    values (${SCHEMA_VERSION}, ${quoteText(file.keyspace)}, '${keyType}');`
+  const unclaimed = `insert into meridian.shard (start_key, end_key, low, layout)
+    values ('', '', ${quoteText(homeTenant(keyType))}, 1);`
+  const own = before === undefined ? [first, ...(adopt ? [unclaimed] : [])] : []
+  // What an administrator adds must belong to the agent's role too.
+  const asOwner = await value<string>(
+    db,
+    `select format('set local role %s;', relowner::regrole) from pg_class
+     where oid = to_regclass('meridian.installation') and pg_get_userbyid(relowner) <> current_user`,
+  )
+  const step = (title: string, ...sql: string[]): Step => ({
+    title,
+    sql: [...(asOwner ? [asOwner] : []), ...sql].join('\n'),
+  })
+  // Running agents wait for the locked fence while they read their own tables. One transaction would hardly get both.
+  const steps = before?.isOutdated
+    ? [step('upgrade the fence', fenceSql(keyType)), step('upgrade the schema meridian', agentSql(keyType))]
+    : [step('create the schema meridian', fenceSql(keyType), agentSql(keyType), ...own)]
+  const copied = copiedTables({ ...file, hasTombstones: await hasGlobalRows(db, file) })
+  const children = await childPlans(db, file.tables)
+  for (const table of copied) {
+    if (!children.some((child) => quoteTable(child.table) === quoteTable(table)))
+      steps.push(...(await fenceSteps(db, keyType, table)))
+  }
+  if (children.length > 0) steps.push(step('prepare for child tables', CHILD_SQL))
+  for (const child of children) steps.push(...child.steps, ...(await fenceSteps(db, keyType, child.table, child)))
+  steps.push(ddlGuardStep(file.keyspace))
+  const listed = [
+    ...copied.map((table) => `(${quoteText(quoteTable(table))}, ${quoteText(table.column)})`),
+    ...file.shared.map((table) => `(${quoteText(quoteTable(table))}, null)`),
+  ]
+  const texts = (all: readonly string[]): string => `unnest(array[${all.map(quoteText).join(', ')}]::text[])`
+  steps.push({
+    title: 'record the tables',
+    sql: `delete from meridian.listed_table;
+insert into meridian.listed_table values ${listed.join(', ')};
+delete from meridian.local_table;
+insert into meridian.local_table select ${texts((file.local ?? []).map(quoteTable))}::regclass;
+delete from meridian.tenant_setting;
+insert into meridian.tenant_setting select ${texts(file.setting === undefined ? [] : [file.setting])};
+update meridian.installation set complete = true, version = ${SCHEMA_VERSION};${DUMP_RIGHTS_SQL}`,
+  })
+  return steps
+}
+
+/** None if the table and its partitions have all their triggers. @param planned its tenant column after earlier steps */
+export async function fenceSteps(
+  db: Database,
+  keyType: KeyType,
+  table: ShardedTable,
+  planned?: { readonly isNullable: boolean },
+): Promise<Step[]> {
+  const missing = await missingTriggerSql(db, keyType, table, await partsOf(db, table), planned)
+  if (missing.length === 0) return []
+  return [{ title: `fence ${formatTable(table)}`, sql: `${missing.join(';\n')};`, locks: quoteTable(table) }]
+}
+
+/** The statements that fence a table without any trigger and without partitions. */
+export const allTriggerSql = (db: Database, keyType: KeyType, table: ShardedTable): Promise<string[]> =>
+  missingTriggerSql(db, keyType, table, [])
+
+async function missingTriggerSql(
+  db: Database,
+  keyType: KeyType,
+  table: ShardedTable,
+  parts: Awaited<ReturnType<typeof partsOf>>,
+  planned?: { readonly isNullable: boolean },
+): Promise<string[]> {
+  const isNullable =
+    planned?.isNullable ??
+    (await value<boolean>(
+      db,
+      'select not attnotnull from pg_attribute where attrelid = to_regclass($1) and attname = $2',
+      [quoteTable(table), table.column],
+    ))
+  const triggers = { ...rowTriggerSql(keyType, table, isNullable), ...guardTriggerSql(table) }
+  const present = parts[0]?.triggers ?? []
+  // The column has become nullable since.
+  const lacksGlobal = isNullable === true && !parts[0]?.admitsGlobal
+  // Those of 0.5.0 know no change of the tenant.
+  const isOld = TENANT_TRIGGERS.filter((name) => present.includes(name)).length === 1
+  const outdated = [...ROW_TRIGGERS, ...GUARD_TRIGGERS].filter(
+    (name) => (lacksGlobal || isOld) && present.includes(name),
+  )
+  return [
+    ...outdated.map((name) => `drop trigger ${name} on ${quoteTable(table)}`),
+    ...[...ROW_TRIGGERS, ...GUARD_TRIGGERS]
+      .filter((name) => !present.includes(name) || outdated.some((each) => each === name))
+      .flatMap((name) => triggers[name] ?? []),
+    ...(await deleteTriggerSql(db, keyType, table, present)),
+    // The table of tombstones may be made by an earlier step.
+    ...(parts.length === 0 ? [table] : parts.filter((part) => !part.triggers.includes(TRUNCATE_TRIGGER))).map(
+      truncateTriggerSql,
+    ),
+  ]
+}
+
+/** The table, and then its partitions at all levels. */
+function partsOf(
+  db: Database,
+  table: QualifiedName,
+): Promise<(QualifiedName & { triggers: string[]; admitsGlobal: boolean })[]> {
+  return rows(
+    db,
+    `select n.nspname as schema, c.relname as name, array(select tgname::text from pg_trigger where tgrelid = c.oid) as triggers,
+       exists (select from pg_trigger where tgrelid = c.oid and tgfoid = to_regproc('meridian.at_global_commit')) as "admitsGlobal"
+     from pg_class c join pg_namespace n on n.oid = c.relnamespace
+     where c.oid = to_regclass($1) or c.oid in (select relid from pg_partition_tree(to_regclass($1)))
+     order by c.oid <> to_regclass($1), 1, 2`,
+    [quoteTable(table)],
+  )
+}

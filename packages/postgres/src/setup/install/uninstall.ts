@@ -1,0 +1,141 @@
+import { counted, EVERY_KEY } from '@meridian/topology'
+import { rows, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { NO_TENANT, rangesCondition } from '../../db/keys.ts'
+import { formatTable, quoteName, quoteTable } from '../../db/quoting.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
+import { copiedTables } from '../../db/tables-file.ts'
+import { agentSql } from '../../stored/agent-sql.ts'
+import { fenceSql, openFenceSql } from '../../stored/fence/fence-sql.ts'
+import { fencedShards, unclaimedRanges } from '../../stored/fence/fence.ts'
+import { PARAMETERS_SQL } from '../../stored/held-parameters.ts'
+import { countStreams, findInstallation } from '../../stored/installation.ts'
+import { removeStreams } from '../../stored/remove-streams.ts'
+import { DROP_END_BLOCKER } from '../../stored/sql/blocker-sql.ts'
+import { CHILD_SQL } from '../../stored/sql/child-sql.ts'
+import { OLD_OBJECTS } from '../../stored/upgrade/old-sql.ts'
+import { childRemovalSteps } from '../children/removal-steps.ts'
+import { DROP_DDL_GUARD } from './ddl-guard.ts'
+import { runSteps } from './steps.ts'
+import type { Step, StepOptions } from './steps.ts'
+
+const AGENT_END_MS = 5_000
+const GATE = /^((open|until|lease)_\d+|layout_floor)$/
+
+/** Why the database should keep its fence: without it, it takes writes for all the rows that it has. */
+export async function uninstallObjections(db: Database): Promise<string[]> {
+  const installation = await findInstallation(db)
+  // An interrupted uninstall has passed these checks, and an interrupted install has served nothing.
+  if (installation?.complete !== true) return []
+  const objections: string[] = []
+  const streams = await countStreams(db)
+  if (streams > 0) {
+    objections.push(
+      `it has ${counted(streams, 'stream')} to or from other regions, and a standby could take over. ` +
+        'Move all ranges to one region, and remove their standbys with `meridian range standbys`. ' +
+        'A removed standby ends its streams within a minute, if its agent runs',
+    )
+  }
+  const open = (await fencedShards(db)).filter(({ state }) => state === 'open').map(({ range }) => range)
+  const own = [...open, ...(await unclaimedRanges(db))]
+  for (const table of copiedTables(installation)) {
+    const within = (ranges: typeof own): string => rangesCondition(installation.keyType, table.column, ranges)
+    const [stranger] = await rows<{ tenant: string | null }>(
+      db,
+      `select ${table.column === NO_TENANT ? 'null' : quoteName(table.column)}::text as tenant from ${quoteTable(table)} where (${within([EVERY_KEY])}) and ${within(own)} is not true limit 1`,
+    )
+    if (stranger === undefined) continue
+    const what = stranger.tenant === null ? 'global rows' : `rows of tenant ${stranger.tenant}`
+    objections.push(`${formatTable(table)} has ${what}, which this database does not own now`)
+    break
+  }
+  const lost =
+    (await value(db, `select to_regclass('meridian.lost')`)) &&
+    (await value(db, 'select true from meridian.lost limit 1'))
+  if (lost === true)
+    objections.push('it has a list of lost transactions. Review it with `meridian quarantine list`, and drop it')
+  return objections
+}
+
+/**
+ * Removes all that `install` and the agent have made. The first step opens the fence, so no write fails. The rows
+ * stay. It can be repeated.
+ */
+export async function uninstall(db: Database, options: StepOptions = {}): Promise<void> {
+  const steps = await uninstallSteps(db)
+  if (steps.length === 0) return
+  const children = await childRemovalSteps(db)
+  await runSteps(db, steps.slice(0, -1 - children.length), options)
+  // The agent would make new streams. It cannot begin again, because the installation is incomplete.
+  await db.query(`select pg_terminate_backend(pid, ${AGENT_END_MS}) from pg_stat_activity
+    where datname = current_database() and application_name = 'meridian agent'`)
+  await removeStreams(db)
+  // The agent may have added a gate meanwhile.
+  await runSteps(db, [...children, await dropSchema(db)], options)
+}
+
+/** None if nothing is installed. Streams are removed before the steps of child tables, and the last one. */
+export async function uninstallSteps(db: Database): Promise<Step[]> {
+  if ((await value(db, `select to_regclass('meridian.installation')`)) === undefined) return []
+  const keyType = (await findInstallation(db))?.keyType
+  const fenced = await rows<QualifiedName & { triggers: string[] }>(
+    db,
+    `select n.nspname as schema, c.relname as name, array_agg(t.tgname::text order by t.tgname) as triggers
+     from pg_trigger t join pg_proc p on p.oid = t.tgfoid join pg_class c on c.oid = t.tgrelid
+       join pg_namespace n on n.oid = c.relnamespace
+     where p.pronamespace = 'meridian'::regnamespace and n.nspname <> 'meridian' and t.tgparentid = 0
+       and p.proname <> 'follow_parent' group by 1, 2 order by 1, 2`,
+  )
+  return [
+    {
+      title: 'admit all writes',
+      sql: `update meridian.installation set complete = false;${keyType ? openFenceSql(keyType) : ''}`,
+    },
+    ...fenced.map((table) => ({
+      title: `remove the fence from ${formatTable(table)}`,
+      sql: table.triggers.map((name) => `drop trigger ${quoteName(name)} on ${quoteTable(table)};`).join('\n'),
+      locks: quoteTable(table),
+    })),
+    ...(await childRemovalSteps(db)),
+    await dropSchema(db),
+  ]
+}
+
+/** Without CASCADE: a user's table in the schema, or a view on ours, stops it instead of vanishing. */
+async function dropSchema(db: Database): Promise<Step> {
+  const ours = new Set(
+    [
+      ...(fenceSql('bigint') + PARAMETERS_SQL + CHILD_SQL + agentSql('bigint')).matchAll(
+        / (?:not exists|function) meridian\.(\w+)/g,
+      ),
+    ].map(([, name]) => name),
+  )
+  const objects = await rows<{ kind: string; name: string; id: string }>(
+    db,
+    `select case relkind when 'r' then 'table' else 'sequence' end as kind, relname as name, oid::regclass::text as id
+       from pg_class where relnamespace = 'meridian'::regnamespace and relkind in ('r', 'S')
+     union all select 'function', proname, oid::regprocedure::text from pg_proc where pronamespace = 'meridian'::regnamespace
+     order by 3`,
+  )
+  const drop = (kind: string, which: (name: string) => boolean = () => true): string[] => {
+    const ids = objects.filter(
+      (each) =>
+        each.kind === kind &&
+        (ours.has(each.name) || OLD_OBJECTS.has(each.name) || GATE.test(each.name)) &&
+        which(each.name),
+    )
+    return ids.length === 0 ? [] : [`drop ${kind} ${ids.map(({ id }) => id).join(', ')};`]
+  }
+  // These functions refer to a table, and the triggers of tables refer to other functions.
+  const isFirst = (name: string): boolean => ['open_token', 'next_mark', 'await_news', 'apply_news'].includes(name)
+  const drops = [
+    ...drop('function', isFirst),
+    ...drop('table'),
+    ...drop('function', (name) => !isFirst(name)),
+    ...drop('sequence'),
+  ]
+  return {
+    title: 'drop the schema meridian',
+    sql: [DROP_DDL_GUARD, DROP_END_BLOCKER, ...drops, 'drop schema meridian;'].join('\n'),
+  }
+}

@@ -1,0 +1,50 @@
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { formatTable } from '../../db/quoting.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
+import type { Tables } from '../../db/tables-file.ts'
+import { readInstallation } from '../../stored/installation.ts'
+
+/**
+ * The tables of no kind, by name. Their rows stay behind when a tenant moves. Partitions, temporary tables and those of
+ * extensions need no kind.
+ *
+ * @param listed a tables file, or what is installed
+ */
+export function unlistedTables(db: Database, listed: Tables): Promise<QualifiedName[]> {
+  const { tables, shared, global = [], local = [] } = listed
+  return rows(
+    db,
+    `select nspname as schema, relname as name from pg_class c join pg_namespace n on n.oid = relnamespace
+     where relkind in ('r', 'p') and not relispartition and nspname !~ '^pg_' and nspname not in ('information_schema', 'meridian')
+       and not exists (select from pg_depend where classid = 'pg_class'::regclass and objid = c.oid and deptype = 'e')
+       and (nspname, relname) not in (select * from unnest($1::name[], $2::name[]))
+     order by 1, 2`,
+    (['schema', 'name'] as const).map((part) =>
+      [...tables, ...shared, ...global, ...local].map((table) => table[part]),
+    ),
+  )
+}
+
+const NAMES_MAX = 5
+
+/** The table of tenants calls its tenant column `id`, as any table calls its key. New tables of `schema apply` are hidden. */
+const OF_TENANTS = `select nspname as schema, relname as name from pg_class given join pg_namespace n on n.oid = relnamespace
+  where (nspname, relname) in (select * from unnest($1::name[], $2::name[])) and given.oid not in (select relation from meridian.hidden) and (
+    exists (select from pg_attribute join meridian.listed_table on tenant_column = attname where attrelid = given.oid and attname <> 'id')
+    or exists (select from pg_constraint join meridian.listed_table on relation = confrelid where conrelid = given.oid and tenant_column <> ''))
+  order by 1, 2`
+
+/** Why no tenant may move: a table of no kind has the tenant column, or refers to a tenant table. Undefined: none does. */
+export async function whyRowsStayBehind(db: Database): Promise<string | undefined> {
+  const all = await unlistedTables(db, await readInstallation(db))
+  if (all.length === 0) return undefined
+  const values = [all.map(({ schema }) => schema), all.map(({ name }) => name)]
+  const names = (await rows<QualifiedName>(db, OF_TENANTS, values)).map(formatTable)
+  if (names.length === 0) return undefined
+  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
+  return (
+    `rows of tenants would stay behind in ${names.slice(0, NAMES_MAX).join(', ')}${more}, which the tables file does not list. ` +
+    'List each under tables, or under local to leave its rows, and run `meridian postgres install`'
+  )
+}

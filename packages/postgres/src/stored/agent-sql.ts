@@ -1,0 +1,81 @@
+import type { KeyType } from '../db/keys.ts'
+import { deletesSql } from './global/global-triggers.ts'
+import { COPY_SQL } from './sql/copy-sql.ts'
+import { FILTER_SQL } from './sql/filter-sql.ts'
+import { guardSql } from './sql/guard-sql.ts'
+import { IDENTITY_SQL } from './sql/identity-sql.ts'
+import { MARK_SQL } from './sql/mark-sql.ts'
+import { OUTAGE_SQL } from './sql/outage-sql.ts'
+import { PROOF_SQL } from './sql/proof-sql.ts'
+import { PROXY_SQL } from './sql/proxy-sql.ts'
+import { RECEIVER_SQL } from './sql/receiver-sql.ts'
+import { REPLAY_SQL } from './sql/replay-sql.ts'
+import { SCHEMA_SQL } from './sql/schema-sql.ts'
+import { PIN_OLD_MARKS } from './upgrade/old-sql.ts'
+
+/** The agent's tables and functions. It can be applied again. `state.ts` describes the documents. */
+export const agentSql = (type: KeyType): string => `
+-- All at once: agents and streams would else hold the next table while they wait for the first.
+do $$
+declare
+  tables text := concat_ws(', ', to_regclass('meridian.signal'), to_regclass('meridian.lost'), to_regclass('meridian.copy'), to_regclass('meridian.mark'));
+begin
+  if tables <> '' then execute 'lock table ' || tables; end if;
+end $$;
+create table if not exists meridian.agent (
+  single boolean primary key default true check (single),
+  node text,
+  node_epoch bigint not null default 0,
+  attempt text not null default '',
+  probed_at timestamptz
+);
+insert into meridian.agent default values on conflict do nothing;
+create table if not exists meridian.lost (
+  shard text,
+  n bigint generated always as identity,
+  generation bigint not null,
+  superseded_by bigint not null,
+  id text not null,
+  committed_ms double precision not null,
+  document text not null,
+  statements text not null,
+  primary key (shard, n)
+);
+
+create or replace function meridian.timeline() returns text language sql volatile
+  return left(pg_walfile_name(pg_current_wal_insert_lsn()), 8);
+
+-- The commit waits for the disk and for synchronous standbys inside the region, but never for another region.
+create or replace function meridian.durable() returns text language sql volatile
+  return set_config('synchronous_commit',
+    case when strpos(current_setting('synchronous_standby_names'), 'meridian_') > 0 then 'local' else 'on' end, true);
+
+-- Runs a statement that holds a password. As a parameter it shows neither in pg_stat_activity nor in an error's context.
+create or replace function meridian.secretly(statement text) returns void language plpgsql as $$
+begin
+  execute statement;
+exception when others or query_canceled then
+  raise exception using errcode = sqlstate, message = sqlerrm;
+end $$;
+revoke all on function meridian.secretly from public;
+${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${RECEIVER_SQL}${PROXY_SQL}${deletesSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
+
+/**
+ * Makes the fence's unlogged sequences again if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was
+ * created shortly before a promotion. A new one is empty, as after any promotion, so the fence stays closed.
+ */
+export const REPAIR_SEQUENCES = `
+do $$
+declare
+  s record;
+begin
+  for s in select oid, oid::regclass::text as name, seqmin, seqstart from pg_class join pg_sequence on seqrelid = oid
+      where relnamespace = 'meridian'::regnamespace and relpersistence = 'u' loop
+    begin
+      perform pg_sequence_last_value(s.oid);
+    exception when internal_error then
+      execute format('drop sequence %1$s; create unlogged sequence %1$s minvalue %2$s start %3$s; grant select on %1$s to public',
+        s.name, s.seqmin, s.seqstart);
+    end;
+  end loop;
+end $$`

@@ -1,0 +1,163 @@
+import { quoteText } from '../db/quoting.ts'
+import { TRUNCATE_TRIGGER } from './fence/fence-sql.ts'
+import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
+
+// All that Meridian assumes of a database after `install`. `watch.ts` checks it for as long as the agent runs.
+
+/** Something that holds for each tenant table, each global table and each of their partitions. */
+export interface TableAssumption {
+  /** SQL: it does not hold. `t` is the row of `meridian.listed_table`, and `c` that of `pg_class` for the table or partition. */
+  readonly isBroken: string
+  /** Follows the name of the table. `%s` stands for that name in SQL. */
+  readonly says: string
+  /** While it is broken, copies can come to differ. So none counts as in sync. */
+  readonly endangersCopies?: true
+}
+
+const INSTALL = 'Run `meridian postgres install` in every region'
+
+/** SQL: the replica identity of a row of `pg_class` has the column `tenant_column`. For a global table, any will do. */
+export const hasTenantIdentity = (table: string): string => `(${table}.relreplident = 'f' or exists (
+  select from pg_index join pg_attribute on attrelid = indrelid and attnum = any((indkey::int2[])[0:indnkeyatts - 1])
+  where indrelid = ${table}.oid and tenant_column in (attname, '') and indimmediate and indisvalid
+    and case ${table}.relreplident when 'd' then indisprimary when 'i' then indisreplident end))`
+
+/** SQL for a row of `pg_trigger`. */
+export const IS_OUR_TRIGGER = `tgfoid = any(array(select oid from pg_proc where pronamespace = 'meridian'::regnamespace))`
+
+const TENANT = `select from pg_attribute where attrelid = c.oid and tenant_column in (attname, '')`
+const IS_ROOT = 'c.oid = t.relation'
+
+export const TABLE_ASSUMPTIONS = {
+  exists: {
+    isBroken: 'c.oid is null',
+    says: `was dropped. ${INSTALL}, with a tables file that lacks it`,
+    endangersCopies: true,
+  },
+  logged: {
+    isBroken: `c.relkind = 'r' and c.relpersistence <> 'p'`,
+    says: 'is unlogged, so its rows are not copied. Run: ALTER TABLE %s SET LOGGED',
+    endangersCopies: true,
+  },
+  stored: {
+    isBroken: `c.relkind = 'f'`,
+    says: 'is a foreign partition, so its rows are not copied. Detach it',
+    endangersCopies: true,
+  },
+  alone: {
+    isBroken: `${IS_ROOT} and (exists (select from pg_inherits where inhrelid = c.oid)
+      or c.relkind = 'r' and exists (select from pg_inherits where inhparent = c.oid))`,
+    says: 'has got a parent, or a child by INHERITS, whose rows are not copied. Undo that',
+    endangersCopies: true,
+  },
+  guarded: {
+    isBroken: `c.oid is not null and (select count(*) from pg_trigger
+      where tgrelid = c.oid and tgname = any('{${GUARD_TRIGGERS.join()}}') and tgenabled in ('R', 'A')) < ${GUARD_TRIGGERS.length}`,
+    says: 'has lost the triggers that keep out the rows of former owners. Streams to this database stand still until the agent has restored them',
+    endangersCopies: true,
+  },
+  tenantColumn: {
+    isBroken: `${IS_ROOT} and not exists (${TENANT})`,
+    says: `has lost its tenant column, or that has another name. Undo that, or name the new one in the tables file. ${INSTALL}`,
+  },
+  tenantRequired: {
+    isBroken: `${IS_ROOT} and exists (${TENANT} and not attnotnull) and exists (select from pg_trigger
+      where tgrelid = c.oid and tgfoid = 'meridian.at_commit'::regproc)`,
+    says: `has a tenant column that may be NULL now, and the fence refuses such rows. ${INSTALL}`,
+  },
+  knownPartition: {
+    isBroken: `not ${IS_ROOT} and not exists (select from pg_trigger where tgrelid = c.oid and tgname = '${TRUNCATE_TRIGGER}')`,
+    says: `is a partition that was made by hand. Make it in every region. ${INSTALL}`,
+  },
+  identity: {
+    isBroken: `c.relkind <> 'f' and exists (${TENANT}) and not ${hasTenantIdentity('c')}`,
+    says: 'has no replica identity with the tenant, so its updates and deletes fail',
+  },
+  owned: {
+    isBroken: `not pg_has_role(c.relowner, 'usage') or not has_schema_privilege(c.relnamespace, 'usage')
+      or not has_table_privilege(c.oid, 'select')`,
+    says: 'is out of reach for the agent, which needs the rights of its owner. `meridian postgres check` prints the fix',
+  },
+  visible: {
+    isBroken: 'c.relforcerowsecurity and row_security_active(c.oid)',
+    says: 'forces row-level security on the agent, which must see all rows. `meridian postgres check` prints the fix',
+  },
+  plainTriggers: {
+    isBroken: `exists (select from pg_trigger where tgrelid = c.oid and tgenabled in ('R', 'A') and tgparentid = 0 and not ${IS_OUR_TRIGGER})`,
+    says: 'has a trigger that runs for copied rows, so regions may differ. `meridian postgres check` prints the fix',
+  },
+  plainRules: {
+    isBroken: `c.relhasrules and exists (select from pg_rewrite where ev_class = c.oid and ev_enabled in ('R', 'A'))`,
+    says: 'has a rule that is enabled as REPLICA or ALWAYS, so it changes what the agent does to copies. Use ENABLE RULE',
+  },
+} as const satisfies Record<string, TableAssumption>
+
+/** SQL: a publication of ours leaves out a kind of change, or sends `TRUNCATE`, which ignores its row filter. */
+export const PUBLISHES_WRONGLY = 'not (pubinsert and pubupdate and pubdelete and pubviaroot) or pubtruncate'
+
+const THIS_DATABASE = '(select oid from pg_database where datname = current_database())'
+
+/** Something that holds for the whole database. */
+export interface DatabaseAssumption extends Pick<TableAssumption, 'endangersCopies'> {
+  /** SQL for the names of what breaks it. */
+  readonly breakers: string
+  /** `%s` stands for such a name. */
+  readonly says: string
+}
+
+export const DATABASE_ASSUMPTIONS: readonly DatabaseAssumption[] = [
+  {
+    breakers: `select pubname from meridian.stamp join pg_publication on pubname = name where ${PUBLISHES_WRONGLY}`,
+    says: 'the publication %s has other options than the agent gave it',
+    endangersCopies: true,
+  },
+  {
+    breakers: `select subname from pg_subscription join meridian.stream on name = subname
+      where subdbid = ${THIS_DATABASE} and subskiplsn <> '0/0'`,
+    says: 'the subscription %s was told to skip a transaction',
+    endangersCopies: true,
+  },
+  {
+    breakers: `select current_database() where exists (select from pg_db_role_setting
+        where setrole = 0 and setdatabase in (0, ${THIS_DATABASE}) and 'session_replication_role=replica' ilike any(setconfig))
+      or exists (select from pg_settings where name = 'session_replication_role' and reset_val = 'replica' and source = 'configuration file')`,
+    says: 'sessions of the database %s begin with session_replication_role = replica, so they pass the fence. `meridian postgres check` prints the fix',
+  },
+]
+
+/** SQL for the text of a breach, or NULL. */
+export const breachSql = ({ breakers, says }: DatabaseAssumption): string =>
+  `(select min(format(${quoteText(says)}, breaker)) from (${breakers}) found (breaker))`
+
+/**
+ * What never happens without Meridian. Each leaves a trace in the catalog, even if it is undone at once. No stream carries
+ * it, so the copies count as in sync only after a comparison. `changes-sql.ts` looks for the traces with each mark.
+ */
+export const CHANGES = {
+  triggers: 'the triggers of Meridian on %s were changed',
+  columns: 'the columns of %s were changed',
+  labels: 'a label of an enum in %s was renamed',
+  rows: 'the table %s was rewritten or truncated',
+  partitions: 'the table %s lost a partition, or got one with rows',
+  publication: 'the publication %s was changed',
+} as const
+
+/** Of each sequence that feeds a listed table. `sequences.ts` keeps them true. The texts follow its name. */
+export const SEQUENCE_ASSUMPTIONS = {
+  interleaved: 'draws the same values as in other regions. `meridian postgres check` prints the fix',
+  ownOffset: (peer: string): string =>
+    `has the same offset as in the database of ${peer}, so both draw the same values. \`meridian postgres check\` prints the fix`,
+  onCourse: (why: string): string =>
+    `was set to values that other regions have or draw, and cannot be set back: ${why}`,
+} as const
+
+/** SQL for the name of a row of `pg_class`, as `formatTable` writes it. */
+export const shownName = (table: string): string =>
+  `concat((select nspname || '.' from pg_namespace where oid = ${table}.relnamespace and nspname <> 'public'), ${table}.relname)`
+
+/** For `from`: each replicated table and each of its partitions, as `t` and `c`. It locks no table. */
+export const PARTS = `(
+  with recursive part (root, oid) as (
+    select relation, relation::oid from meridian.listed_table where tenant_column is not null
+    union all select root, inhrelid from part join pg_inherits on inhparent = part.oid join pg_class on pg_class.oid = inhrelid and relispartition
+  ) table part) part join meridian.listed_table t on t.relation = part.root left join pg_class c on c.oid = part.oid`

@@ -1,0 +1,159 @@
+import type { KeyType } from '../../db/keys.ts'
+import { FENCE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.ts'
+import { IS_MIGRATING } from './migrating.ts'
+
+/** A transaction locks this many tenants, then as many shards, and then the whole fence. */
+const LOCKS_MAX = 20
+/** Less in `meridian.gates` stands for about as many at most, without counting. */
+export const HELD_CHARACTERS_MAX = 200
+
+/**
+ * The sequence `calm` holds the earliest end of a lease, less this for each version of the fence. So one comparison tells
+ * that no lease has ended, and that no later version exists. It is empty from before a change until the next compilation.
+ */
+export const CALM_STEP_MS = 100_000_000
+export const CALM = `pg_sequence_last_value('meridian.calm')`
+export const NOW_MS = `date_part('epoch', clock_timestamp()) * 1000`
+
+const HAS_OLD_SNAPSHOT = `current_setting('transaction_isolation') in ('repeatable read', 'serializable')`
+
+/** No region owns such a tenant, so its writer must not try again. */
+const NEGATIVE = `
+      if tenant < 0 then
+        raise exception using errcode = '23514', message = format('meridian: the tenant %s is negative', tenant);
+      end if;`
+
+export const exactly = (type: KeyType): string => (type === 'text' ? ' collate "C"' : '')
+
+/** How the entry of `tenant` ends in `meridian.gates`. */
+export const tagSql = (type: KeyType): string =>
+  `concat('/', ${type === 'text' ? `encode(convert_to(tenant, 'UTF8'), 'hex')` : 'tenant'}, ';')`
+
+/**
+ * The checks that read `meridian.shard`.
+ *
+ * The setting `meridian.gates` has ` OPENING/LEASE/VERSION/TENANT;` for each lock of the transaction. The tenant `*` and the
+ * opening 0 stand for any. It ends with the transaction or its savepoint, as the locks do, and then reads as ''.
+ */
+export const lookUpSql = (type: KeyType): string => `
+-- Returns whether the transaction needs one more check at its commit.
+create or replace function meridian.look_up(tenant ${type}) returns boolean language plpgsql as $$
+declare
+  held text collate "C" := coalesce(current_setting('meridian.gates', true), '');
+  tag text collate "C" := ${tagSql(type)};
+  s record;
+  entry text collate "C";
+  locked bigint;
+  is_stale boolean := false;
+  refusal text;
+begin
+  if strpos(held, tag) > 0 or current_setting('meridian.admitted', true) = tag or ${IS_MIGRATING} then return false; end if;
+  -- Lock, then make sure of the row. A freeze writes first, and then looks for locks.
+  loop
+    select *, (select version from meridian.fence) as seen into s
+      from (select high, opening, token, layout, state, lease, xmax <> '0' as is_changed from meridian.shard
+            where low${exactly(type)} <= tenant order by low${exactly(type)} desc limit 1) below
+      where high is null or tenant < high${exactly(type)};
+    if not found then${type === 'bigint' ? NEGATIVE : ''}
+      refusal := 'NOT_LEADER';
+    elsif locked = coalesce(s.opening, -s.layout) then
+      is_stale := s.is_changed and ${HAS_OLD_SNAPSHOT};
+      exit;
+    elsif s.opening is null then
+      perform pg_advisory_xact_lock_shared(${LAYOUT_LOCKS}, s.layout);
+    elsif octet_length(held) < ${HELD_CHARACTERS_MAX} or regexp_count(held, ';') < ${LOCKS_MAX} then
+      entry := concat(' ', s.opening, '/', s.lease, '/', s.seen, tag);
+      if not pg_try_advisory_xact_lock_shared(${tenantLockSql(type)}, s.opening::integer) then refusal := 'RANGE_FROZEN'; end if;
+    elsif strpos(held, ' 0/') > 0 then
+      entry := case when strpos(held, concat(' 0/', s.lease, '/')) = 0 then concat(' 0/', s.lease, '/', s.seen, '/*;') end;
+    elsif held ~ concat(' ', s.opening, '/[0-9/]+[*]') then
+      entry := null;
+    elsif regexp_count(held, ';') < ${2 * LOCKS_MAX} then
+      entry := concat(' ', s.opening, '/', s.lease, '/', s.seen, '/*;');
+      perform pg_advisory_xact_lock_shared(${SHARD_LOCKS}, s.opening::integer);
+    else
+      entry := concat(' 0/', s.lease, '/', s.seen, '/*;');
+      perform pg_advisory_xact_lock_shared(${FENCE_LOCKS}, s.seen);
+    end if;
+    exit when refusal is not null or (pg_sequence_last_value('meridian.narrowed') > s.seen) is not true;
+    locked := coalesce(s.opening, -s.layout);
+  end loop;
+
+  if refusal is not null then null;
+  elsif s.opening is null then
+    if is_stale then perform meridian.refuse('TOKEN_MISMATCH', 'The ranges have changed since this transaction began.'); end if;
+  elsif current_setting('meridian.token', true) not in ('', s.token) then
+    perform meridian.refuse('TOKEN_MISMATCH',
+      format('Tenant %s has token %s, not %s.', tenant, s.token, current_setting('meridian.token')));
+  elsif s.state = 'open' and not is_stale then
+    refusal := case meridian.lease_end(s.lease) > ${NOW_MS} when true then null when false then 'NO_REGION_LEASE' else 'NOT_LEADER' end;
+  elsif s.state = 'closed' or meridian.lease_end(s.lease) is null or is_stale and pg_sequence_last_value('meridian.replaced') > s.seen then
+    refusal := 'NOT_LEADER';
+  -- A freeze waits for those who have written to the shard, so they may go on.
+  elsif strpos(held, concat(' ', s.opening, '/')) = 0 then
+    refusal := 'RANGE_FROZEN';
+  end if;
+  if refusal is not null then perform meridian.refuse_tenant(refusal, tenant::text, held <> ''); end if;
+
+  if entry is null then return set_config('meridian.admitted', tag, true) is null; end if;
+  return set_config('meridian.gates', held || entry, true) = entry;
+end $$;
+
+create or replace function meridian.check_gates() returns void language plpgsql as $$
+declare
+  entry text;
+  doubted bigint;
+  its_lease integer;
+  until_ms bigint;
+begin
+  foreach entry in array string_to_array(ltrim(current_setting('meridian.gates')), ' ') loop
+    if strpos(entry, ':') > 0 then
+      -- The fence of 0.4.0 has admitted it.
+      doubted := split_part(entry, ':', 2);
+    else
+      -- The lease first: it may be renewed for others as soon as the shard has left it.
+      until_ms := meridian.lease_end(split_part(entry, '/', 2)::integer);
+      doubted := case when split_part(entry, '/', 3)::integer < greatest(pg_sequence_last_value('meridian.revoked'),
+          case when current_setting('meridian.token', true) <> '' then pg_sequence_last_value('meridian.replaced') end)
+        then split_part(entry, '/', 1) end;
+    end if;
+    if doubted is not null then
+      select lease, meridian.lease_end(lease) into its_lease, until_ms from meridian.shard where opening = doubted;
+      perform from meridian.shard where opening = doubted and lease = its_lease and state <> 'closed'
+        and (xmax = '0' or not ${HAS_OLD_SNAPSHOT});
+      if not found then until_ms := null; end if;
+    end if;
+    if until_ms is null then
+      perform meridian.refuse('NOT_LEADER', 'This database lost the range before the commit.');
+    elsif until_ms <= ${NOW_MS} then
+      perform meridian.refuse('NO_REGION_LEASE', 'The lease ended before the commit.');
+    end if;
+  end loop;
+end $$;`
+
+/** The functions that 0.4.0 has too. Its own stay in place while its agent may run. */
+export const entrancesSql = (type: KeyType): string => `
+create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql stable as $$
+begin
+  return meridian.look_up(tenant);
+end $$;
+
+create or replace function meridian.at_commit() returns trigger language plpgsql stable as $$
+declare
+  held text := current_setting('meridian.gates');
+begin
+  if ${CALM} + nullif(split_part(held, '/', 3), '')::bigint * ${CALM_STEP_MS} > ${NOW_MS} and held not like '%:%' then
+    return null;
+  end if;
+  perform meridian.check_gates();
+  return null;
+end $$;
+
+-- 'meridian.until_': the end of the lease. 'meridian.open_': the opening, negative while frozen. Both are 0 if it is closed.
+create or replace function meridian.gauge(kind text, gate integer) returns bigint language plpgsql as $$
+begin
+  return coalesce((
+    select case when kind = 'meridian.until_' then meridian.lease_end(lease) when state = 'open' then opening else -opening end
+    from meridian.shard s where s.gate = gauge.gate and state <> 'closed' and meridian.lease_end(lease) is not null
+      and (xmax = '0' or not ${HAS_OLD_SNAPSHOT})), 0);
+end $$;`

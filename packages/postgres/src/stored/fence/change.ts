@@ -1,0 +1,71 @@
+import { value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { entrancesSql } from './admit-sql.ts'
+import { LEASES } from './lease-groups.ts'
+import { CHANGE_LOCK } from './locks.ts'
+import { mirrorFence, VERSIONS_KEPT } from './mirror.ts'
+import type { FenceMirror, ShardRow } from './mirror.ts'
+import { READ_LEASE } from './read-lease.ts'
+
+const mirrors = new WeakMap<Database, FenceMirror>()
+
+/** It costs as much as has changed since this connection read it last. */
+export async function readFence(db: Database): Promise<FenceMirror> {
+  const before = mirrors.get(db)
+  const json = await value<string>(db, `select meridian.fence_changes(${before?.version ?? 0})::text`)
+  const fence = mirrorFence(before, json ?? '')
+  mirrors.set(db, fence)
+  return fence
+}
+
+/** Runs `work` while nobody else changes the fence. It must not wait for writers: leases are not renewed meanwhile. */
+export async function changing<T>(db: Database, work: (fence: FenceMirror) => Promise<T>): Promise<T> {
+  await db.query(`select pg_advisory_lock(${CHANGE_LOCK})`)
+  try {
+    const fence = await readFence(db)
+    return await work(fence.isOld || Object.values(fence.leases).includes(null) ? await prepare(db, fence) : fence)
+  } finally {
+    // A broken connection has lost the lock.
+    await db.query(`select pg_advisory_unlock(${CHANGE_LOCK})`).catch(() => {})
+  }
+}
+
+/** See `fenceSql`. */
+export type Loss = 'narrowed' | 'revoked' | 'replaced'
+
+export const END_CALM = `select setval('meridian.calm', 0, false);`
+
+/** Begins a transaction that changes rows. They must get this version. */
+export const versionSql = (version: number, losses: readonly Loss[]): string => `${END_CALM}
+  ${losses.map((loss) => `select setval('meridian.${loss}', ${version});`).join('')}
+  update meridian.fence set version = ${version}, changed_ms = meridian.now_ms(), is_compiled = false;
+  notify ${READ_LEASE.channel}, 'changed';`
+
+export const openingsSql = (shards: readonly Pick<ShardRow, 'opening'>[]): string =>
+  `'{${shards.map(({ opening }) => opening).join(',')}}'::bigint[]`
+
+export const removeSql = (version: number, shards: readonly ShardRow[]): string => `
+  delete from meridian.shard where opening = any(${openingsSql(shards)});
+  insert into meridian.removed_shards values (${version}, ${openingsSql(shards)});
+  delete from meridian.removed_shards where version < ${version - VERSIONS_KEPT};`
+
+const old = (kind: 'open' | 'until'): string => `pg_sequence_last_value(to_regclass('meridian.${kind}_' || gate))`
+
+/** Converts a fence of 0.4.0 as it stands, and closes the shards whose leases a crash has emptied. Then those can be used again. */
+async function prepare(db: Database, fence: FenceMirror): Promise<FenceMirror> {
+  const version = fence.version + 1
+  const convert = `
+    update meridian.shard set version = ${version}, lease = case when ${old('until')} > ${fence.nowMs} then 1 else 2 end,
+      state = case ${old('open')} when opening then 'open' when -opening then 'frozen' else 'closed' end where id is not null;
+    select setval('meridian.lease_' || lease, coalesce(min(${old('until')}), 0)) from meridian.shard where state <> 'closed' group by lease;
+    update meridian.fence set is_old = false;
+    ${entrancesSql(fence.keyType)}`
+  await db.query(`${versionSql(version, fence.shards.length > 0 ? ['narrowed', 'revoked'] : [])} ${fence.isOld ? convert : ''}
+    update meridian.shard set state = 'closed', version = ${version} where state <> 'closed' and meridian.lease_end(lease) is null`)
+  // A running transaction may still have the functions of 0.4.0. They admit it to nothing more.
+  await db.query(`
+    select setval(oid, case relname when 'layout_floor' then ${2 ** 31} else -abs(pg_sequence_last_value(oid)) end) from pg_class
+      where relnamespace = 'meridian'::regnamespace and relname ~ '^(open_[0-9]+|layout_floor)$';
+    select setval('meridian.lease_' || n, 0) from generate_series(1, ${LEASES}) n where meridian.lease_end(n) is null`)
+  return readFence(db)
+}

@@ -1,0 +1,77 @@
+import { rows, transaction, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { quoteText } from '../../db/quoting.ts'
+import { CALM, CALM_STEP_MS, exactly, HELD_CHARACTERS_MAX, NOW_MS, tagSql } from './admit-sql.ts'
+import { tenantLockSql } from './locks.ts'
+import type { FenceMirror } from './mirror.ts'
+
+/** Bounds in one array. PostgreSQL walks through an array of texts, and parses only the arrays that a session reaches. */
+const BOUNDS_MAX = { bigint: 2048, uuid: 1024, text: 64 }
+
+/** The tenants from `low` up to the next span. Null where no shard is open. */
+interface Span {
+  readonly low: string
+  readonly opening: string | null
+  readonly lease: number | null
+}
+
+/**
+ * Writes the open shards into `meridian.admit` as constants, which spares writers a query. It is only a cache: it refuses
+ * nobody, and counts only while the fence has this version.
+ */
+export async function compile(db: Database, { keyType, version }: FenceMirror): Promise<void> {
+  const open = await rows<Span & { high: string | null }>(
+    db,
+    `select low, high, opening, lease from meridian.shard where state = 'open' and low is not null order by start_key`,
+  )
+  const spans = open.flatMap((shard, at): Span[] =>
+    shard.high === null || shard.high === open[at + 1]?.low
+      ? [shard]
+      : [shard, { low: shard.high, opening: null, lease: null }],
+  )
+  await transaction(db, async () => {
+    const xid = await value<string>(
+      db,
+      'update meridian.fence set is_compiled = true from meridian.installation where complete returning pg_current_xact_id()',
+    )
+    // `uninstall` has opened the fence.
+    if (xid === undefined) return
+    const body = `
+declare
+  held text collate "C" := coalesce(current_setting('meridian.gates', true), '');
+  tag text collate "C" := ${tagSql(keyType)};
+  calm bigint := ${CALM};
+  i integer;
+begin
+  if strpos(held, tag) > 0 then return false; end if;
+  if calm + ${version * CALM_STEP_MS} > ${NOW_MS} and octet_length(held) < ${HELD_CHARACTERS_MAX}
+    and (current_setting('meridian.token', true) <> '') is not true and pg_visible_in_snapshot('${xid}', pg_current_snapshot()) then
+    ${searchSql(keyType, version, spans)}
+  end if;
+  return meridian.look_up(tenant);
+end`
+    await db.query(
+      `create or replace function meridian.admit(tenant ${keyType}) returns boolean language plpgsql stable as ${quoteText(body)}`,
+    )
+  })
+}
+
+function searchSql(type: KeyType, version: number, spans: readonly Span[]): string {
+  const tenant = `tenant${exactly(type)}`
+  if (spans.length > BOUNDS_MAX[type]) {
+    const half = spans.length >> 1
+    return `if ${tenant} < ${quoteText(spans[half]?.low ?? '')} then ${searchSql(type, version, spans.slice(0, half))}
+    else ${searchSql(type, version, spans.slice(half))} end if;`
+  }
+  const lows = quoteText(`{${spans.map(({ low }) => `"${low.replaceAll(/["\\]/g, '\\$&')}"`).join(',')}}`)
+  // A session may have `array_nulls` off.
+  const its = (field: 'opening' | 'lease'): string =>
+    `('{${spans.map((span) => span[field] ?? 0).join(',')}}'::integer[])[i]`
+  return `i := width_bucket(${tenant}, ${lows}::${type}[]);
+    declare opening integer := ${its('opening')}; begin
+      if opening > 0 and pg_try_advisory_xact_lock_shared(${tenantLockSql(type)}, opening) and ${CALM} >= calm then
+        return set_config('meridian.gates', concat(held, ' ', opening, '/', ${its('lease')}, '/${version}', tag), true) is not null and held = '';
+      end if;
+    end;`
+}

@@ -1,0 +1,149 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import { MeridianError, waitMsOf } from '@meridian/topology'
+import { rows, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { DRAINED_LOCKS, PROXY_LOCKS } from './locks.ts'
+import type { FenceMirror, ShardRow } from './mirror.ts'
+import { READ_LEASE } from './read-lease.ts'
+import { heldLocks, writersOf } from './writers.ts'
+import type { HeldLock } from './writers.ts'
+import { overdue } from './writing-ms.ts'
+
+export interface DrainOptions {
+  /** How long running transactions may go on before their sessions are ended. Default 2 s. */
+  readonly graceMs?: number
+  /** Proxies keep their read leases. Only for a freeze after which no other database may open the shard. */
+  readonly keepsReaders?: boolean
+  /** Ends the wait with an error. The shards may be frozen, but are not drained. */
+  readonly signal?: AbortSignal
+}
+
+/** Proxies hold new transactions back when the map shows a freeze. Those that have begun get this long for their first write. */
+const NOTICE_MS = 100
+const GRACE_MS = 2_000
+/** After the grace: how long a proxy gets to roll a transaction back. */
+const ABORT_MS = 1_000
+/** After that: how long ended sessions get to let go of the lock, and how often. */
+const ENDING_MS = 500
+const ENDINGS_MAX = 20
+const LOOK_EVERY_MS_MAX = 25
+
+/** Waits until the proxies have drained the shards, but not for long. */
+export async function giveNotice(db: Database, shards: readonly ShardRow[], { signal }: DrainOptions): Promise<void> {
+  if (shards.length > 0) await outwait(db, readersOf(shards), NOTICE_MS, signal)
+}
+
+/** Waits for the writers of shards that admit no new ones, and ends the read leases. @returns how many sessions it had to end */
+export async function drain(
+  db: Database,
+  fence: FenceMirror,
+  shards: readonly ShardRow[],
+  options: DrainOptions,
+): Promise<number> {
+  if (shards.length === 0) return 0
+  const writers = [...(await writersOf(db, fence, shards)).keys()]
+  // A freeze that can be called off would be, before the grace is over. These have had theirs.
+  let ended = options.signal ? await endWriters(db, await overdue(db, writers), { graceMs: 0 }) : 0
+  ended += await endWriters(db, writers, options)
+  if (options.keepsReaders !== true) await recall(db, shards, options)
+  return ended
+}
+
+type Choice = (locks: readonly HeldLock[]) => HeldLock[]
+
+/** Asking for the locks would hold up other tenants, so it looks. @returns those that are still held */
+async function outwait(db: Database, choose: Choice, waitMs: number, signal?: AbortSignal): Promise<HeldLock[]> {
+  for (const startMs = performance.now(); ;) {
+    const waitedMs = performance.now() - startMs
+    const held = choose(await heldLocks(db))
+    signal?.throwIfAborted()
+    if (held.length === 0 || waitedMs >= waitMs) return held
+    await delay(Math.min(1 + waitedMs / 10, LOOK_EVERY_MS_MAX))
+  }
+}
+
+async function endWriters(
+  db: Database,
+  writers: readonly HeldLock[],
+  { graceMs = GRACE_MS, signal }: DrainOptions,
+): Promise<number> {
+  if (writers.length === 0) return 0
+  // A transaction that is prepared meanwhile keeps its locks, but not its name.
+  const nameOf = ({ kind, key, pid, transaction }: HeldLock): string => `${kind} ${key} ${pid && transaction}`
+  const names = new Set(writers.flatMap((lock) => [nameOf(lock), nameOf({ ...lock, pid: null })]))
+  const after = async (waitMs: number): Promise<(number | null)[]> => {
+    const held = await outwait(db, (locks) => locks.filter((lock) => names.has(nameOf(lock))), waitMs, signal)
+    return [...new Set(held.map(({ pid }) => pid))]
+  }
+  let pids = await after(graceMs)
+  if (pids.length > 0 && (await heldLocks(db)).some(({ kind }) => kind === PROXY_LOCKS)) {
+    // Their clients then get 40001.
+    await notify(
+      db,
+      'abort',
+      pids.filter((pid) => pid !== null),
+    )
+    pids = await after(ABORT_MS)
+  }
+  const ended = new Set<number>()
+  for (let round = 0; pids.length > 0; round++) {
+    // Only a superuser may end the session of a superuser.
+    const holders = await rows<{ pid: number; ended: boolean | null }>(
+      db,
+      `select pid, case when not rolsuper or current_setting('is_superuser')::boolean then pg_terminate_backend(pid) end as ended
+       from pg_stat_activity left join pg_roles on pg_roles.oid = usesysid where pid = any($1)`,
+      [pids],
+    )
+    for (const holder of holders) if (holder.ended === true) ended.add(holder.pid)
+    const isStuck = pids.includes(null) || holders.some((holder) => holder.ended === null)
+    if (round === ENDINGS_MAX || (round > 0 && isStuck)) {
+      const who = pids.map((pid) => (pid === null ? 'a prepared transaction' : `process ${pid}`))
+      throw new MeridianError(
+        'RANGE_BUSY',
+        `the freeze waits for ${who.join(', ')}, which it cannot end. End it by hand`,
+      )
+    }
+    pids = await after(ENDING_MS)
+  }
+  return ended.size
+}
+
+/** The locks of proxies that may have a read lease on one of the shards. */
+function readersOf(shards: readonly ShardRow[]): Choice {
+  const openings = new Set(shards.map(({ opening }) => opening))
+  return (locks) => {
+    const reports = locks.filter(({ kind, key }) => kind === DRAINED_LOCKS && openings.has(key))
+    return locks.filter(
+      ({ kind, pid }) => kind === PROXY_LOCKS && reports.filter((report) => report.pid === pid).length < openings.size,
+    )
+  }
+}
+
+/** See {@link READ_LEASE}. */
+async function recall(db: Database, shards: readonly ShardRow[], { signal }: DrainOptions): Promise<void> {
+  const choose = readersOf(shards)
+  const readers = choose(await heldLocks(db))
+  if (readers.length === 0) return
+  await notify(
+    db,
+    'release',
+    shards.map(({ opening }) => opening),
+  )
+  // Whoever confirms this number or a higher one has heard the above.
+  const number = await value<number>(
+    db,
+    `select n::integer, pg_notify($1, 'confirm ' || n) from nextval('meridian.recalls') n`,
+    [READ_LEASE.channel],
+  )
+  const isAwaited = ({ key, pid }: HeldLock): boolean =>
+    readers.some((reader) => reader.pid === pid) && key < (number ?? Infinity)
+  await outwait(db, (locks) => choose(locks).filter(isAwaited), waitMsOf(READ_LEASE.ms), signal)
+}
+
+async function notify(db: Database, order: string, numbers: readonly number[]): Promise<void> {
+  await db.query(`select count(pg_notify($1, $2::text || ' ' || n)) from unnest($3::bigint[]) n`, [
+    READ_LEASE.channel,
+    order,
+    numbers,
+  ])
+}

@@ -1,0 +1,182 @@
+import { NO_TENANT } from '../../db/keys.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { quoteName, quoteTable } from '../../db/quoting.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
+import type { ShardedTable } from '../../db/tables-file.ts'
+import { entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
+import { globalSql } from './global-sql.ts'
+import { LEASES } from './lease-groups.ts'
+import { CHANGE_LOCK } from './locks.ts'
+import { IS_MIGRATING } from './migrating.ts'
+import { CHANGES_SQL } from './mirror.ts'
+import { WATCH_SQL } from './read-lease.ts'
+import { TENANT_TRIGGERS, tenantChangeSql, tenantTriggerSql } from './tenant-change-sql.ts'
+
+export { GATE_LOCKS } from './locks.ts'
+
+/**
+ * The schema of the fence. It can be applied again. Its sequences and locks do not grow with the shards.
+ *
+ * A row of `meridian.shard` has a state, an opening that is never reused, and the number of a sequence `lease_N`. That holds
+ * the end of the lease, in milliseconds of the database's clock. It is unlogged, so a crash or a promotion closes every shard.
+ *
+ * Each change of rows raises the version. An old snapshot hides it, but neither a row's `xmax` nor a sequence. Three hold the
+ * last version that has taken something away: `narrowed` from new writers, `revoked` from running ones, and `replaced` an
+ * opening. A changed row counts until they pass the version of its reader. So a cut or a merge disturbs nobody.
+ *
+ * A row without an id holds keys of an adopted database that no shard has claimed yet. They need no lease. Each claim
+ * rewrites these rows with the next layout, and a freeze waits for the writers of older ones.
+ */
+export function fenceSql(type: KeyType): string {
+  const exact = exactly(type)
+  return `
+select pg_advisory_xact_lock(${CHANGE_LOCK});
+create schema if not exists meridian;
+create table if not exists meridian.installation (
+  single boolean primary key default true check (single),
+  version integer not null,
+  keyspace text not null,
+  key_type text not null,
+  layout integer not null default 1,
+  complete boolean not null default false
+);
+-- The tenant column of a global table is empty, and that of a shared one NULL.
+create table if not exists meridian.listed_table (relation regclass primary key, tenant_column name);
+create table if not exists meridian.local_table (relation regclass primary key);
+-- The application's own name for meridian.key, if it has one.
+create table if not exists meridian.tenant_setting (name text primary key);
+create table if not exists meridian.shard (
+  id text unique,
+  start_key bytea primary key,
+  end_key bytea not null,
+  low ${type},
+  high ${type},
+  gate integer unique,
+  opening bigint,
+  token text,
+  layout integer
+);
+create sequence if not exists meridian.openings;
+create table if not exists meridian.fence (
+  single boolean primary key default true check (single),
+  version integer not null default 1,
+  changed_ms bigint not null default 0,
+  is_compiled boolean not null default false,
+  -- It works as in 0.4.0, until a later agent converts it.
+  is_old boolean not null
+);
+create table if not exists meridian.removed_shards (version integer primary key, openings bigint[] not null);
+do $$ begin
+  if exists (select from meridian.fence) then return; end if;
+  insert into meridian.fence (is_old) select exists (select from meridian.installation);
+  -- Versions: of the row's last change, and of that which ended its state 'open'.
+  alter table meridian.shard add state text not null default 'closed', add lease integer, add version integer, add shut integer;
+  create index on meridian.shard (low${exact});
+  create index on meridian.shard (opening);
+  create index on meridian.shard (version);
+  for n in 1..${LEASES} loop
+    execute format('create unlogged sequence meridian.lease_%1$s minvalue 0; grant select on meridian.lease_%1$s to public', n);
+  end loop;
+end $$;
+create unlogged sequence if not exists meridian.calm minvalue ${-(2n ** 63n)};
+create unlogged sequence if not exists meridian.narrowed;
+create unlogged sequence if not exists meridian.revoked;
+create unlogged sequence if not exists meridian.replaced;
+create unlogged sequence if not exists meridian.recalls;
+-- Until this time, the shards are frozen for a change of the schema, or about to be.
+create unlogged sequence if not exists meridian.paused_until minvalue 0;
+grant usage on schema meridian to public;
+grant select on meridian.installation, meridian.listed_table, meridian.tenant_setting, meridian.shard, meridian.fence, meridian.removed_shards,
+  meridian.calm, meridian.narrowed, meridian.revoked, meridian.replaced, meridian.paused_until to public;
+
+create or replace function meridian.now_ms() returns bigint language sql volatile
+  return (date_part('epoch', clock_timestamp()) * 1000)::bigint;
+
+create or replace function meridian.lease_end(lease integer) returns bigint language sql volatile
+  return pg_sequence_last_value(textcat('meridian.lease_', lease::text)::regclass);
+
+create or replace function meridian.refuse(code text, detail text) returns void language plpgsql as $$
+begin
+  raise exception using errcode = '40001', message = 'meridian: ' || code, detail = detail,
+    hint = 'Run the transaction again, in the region that owns the tenant.';
+end $$;
+${lookUpSql(type)}
+${globalSql(type)}
+${tenantChangeSql(type)}
+${CHANGES_SQL}
+${WATCH_SQL}
+
+do $entrances$ begin
+if exists (select from meridian.fence, meridian.installation where is_old and complete) then return; end if;
+update meridian.fence set is_compiled = false;
+${entrancesSql(type)}
+end $entrances$;
+
+create or replace function meridian.forbid() returns trigger language plpgsql as $$
+begin
+  if ${IS_MIGRATING} then return null; end if;
+  raise exception using errcode = '0A000', hint = tg_argv[1],
+    message = format('meridian: %s is not allowed on the sharded table %I', tg_argv[0], tg_table_name);
+end $$;
+
+-- The token under which writes of a tenant are admitted now, or NULL.
+-- It finds sequences by name at run time: a dependency would keep the agent from making them again after a promotion.
+create or replace function meridian.open_token(tenant text) returns text language sql volatile
+  return (select case when meridian.gauge('meridian.open_', gate) = opening
+                       and meridian.gauge('meridian.until_', gate) > meridian.now_ms()
+                       and coalesce(pg_sequence_last_value('meridian.paused_until'::text::regclass), 0) <= meridian.now_ms() then token end
+          from (select gate, opening, token, high from meridian.shard
+                where low${exact} <= tenant::${type} order by low${exact} desc limit 1) below
+          where gate is not null and (high is null or tenant::${type} < high${exact}));
+
+grant execute on function meridian.now_ms, meridian.gauge, meridian.refuse, meridian.admit, meridian.open_token,
+  meridian.lease_end, meridian.look_up, meridian.check_gates, meridian.fence_changes, meridian.watch_fence to public;
+`
+}
+
+/** Makes the triggers admit everything, without a lock on any table. {@link fenceSql} undoes it. */
+export const openFenceSql = (type: KeyType): string => `
+select pg_advisory_xact_lock(${CHANGE_LOCK});
+create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql as $$ begin return false; end $$;
+create or replace function meridian.at_commit() returns trigger language plpgsql as $$ begin return null; end $$;
+create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$ begin return null; end $$;`
+
+/** The row triggers of a sharded table. PostgreSQL copies them to its partitions. */
+export const ROW_TRIGGERS = ['meridian_write', 'meridian_delete', ...TENANT_TRIGGERS] as const
+export const TRUNCATE_TRIGGER = 'meridian_truncate'
+
+/**
+ * The statement for each of {@link ROW_TRIGGERS} that the table needs. `WHEN` runs at once for each row, even in a deferred
+ * trigger. It is short, because PostgreSQL compiles it again for each statement.
+ *
+ * @param isNullable its tenant column may be NULL. Without this, the triggers refuse such a row
+ */
+export function rowTriggerSql(
+  type: KeyType,
+  table: ShardedTable,
+  isNullable = false,
+): Partial<Record<(typeof ROW_TRIGGERS)[number], string>> {
+  const isGlobal = table.column === NO_TENANT
+  const tenant = (row: string): string => `${row}.${quoteName(table.column)}`
+  const admission = (row: string): string => {
+    const ofHome = `meridian.admit_global(${row}.tableoid)`
+    if (isGlobal) return ofHome
+    const ofTenant = `meridian.admit(${tenant(row)}::${type})`
+    return isNullable ? `case when ${tenant(row)} is null then ${ofHome} else ${ofTenant} end` : ofTenant
+  }
+  const admits = (name: string, events: string, row: string): string =>
+    `create constraint trigger ${name} after ${events} on ${quoteTable(table)} initially deferred for each row
+       when (${admission(row)})
+       execute function meridian.${isGlobal || isNullable ? 'at_global_commit' : 'at_commit'}()`
+  const fence = {
+    meridian_write: admits('meridian_write', 'insert or update', 'new'),
+    meridian_delete: admits('meridian_delete', 'delete', 'old'),
+  }
+  return isGlobal ? fence : { ...fence, ...tenantTriggerSql(type, table) }
+}
+
+/** Each partition needs its own. */
+export function truncateTriggerSql(table: QualifiedName): string {
+  return `create trigger ${TRUNCATE_TRIGGER} before truncate on ${quoteTable(table)}
+    execute function meridian.forbid('TRUNCATE', 'Use DELETE.')`
+}

@@ -1,0 +1,250 @@
+import { formatToken, MeridianError, rangesOverlap } from '@meridian/topology'
+import type { KeyRange, ShardId, Token } from '@meridian/topology'
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { byStart } from '../../db/key-sets.ts'
+import { changing, openingsSql, readFence, removeSql, versionSql } from './change.ts'
+import { compile } from './compile.ts'
+import { drain, giveNotice } from './drain.ts'
+import type { DrainOptions } from './drain.ts'
+import { LEASES } from './lease-groups.ts'
+import { wantedFor, writeLeases } from './leases.ts'
+import { parseToken } from './mirror.ts'
+import type { FenceMirror, ShardRow } from './mirror.ts'
+import { rangeOf, tryToOpen } from './open.ts'
+import type { StoredRange } from './open.ts'
+import { mayHaveWriters } from './writers.ts'
+
+export type { DrainOptions } from './drain.ts'
+export { unclaimedRanges } from './open.ts'
+export { writingMs } from './writing-ms.ts'
+
+/** A shard that this database has opened. */
+export interface FencedShard {
+  readonly id: ShardId
+  readonly range: KeyRange
+  readonly token: Token
+  /** `closed` also after a crash or a promotion. */
+  readonly state: 'open' | 'frozen' | 'closed'
+  /** By the database's clock; 0 if the lease has ended. */
+  readonly leaseLeftMs: number
+}
+
+/** A shard as the agent plans with it. `isOpen` ignores the lease. */
+export interface Gate extends KeyRange {
+  readonly shard: ShardId
+  readonly token: string
+  readonly isOpen: boolean
+}
+
+/** What is left of the lease, in milliseconds. It is called after the database's clock was read, so delays shorten the lease. */
+export type LeaseLeft = () => number
+
+/** Each session parses a compiled fence again, so it must have been unchanged for this long. */
+const QUIET_MS = 3_000
+
+/** The shards that this database has opened and not removed, in the order of their keys. It reads the fence of any release. */
+export async function fencedShards(db: Database): Promise<FencedShard[]> {
+  const found = await rows<StoredRange & Omit<FencedShard, 'range' | 'token'> & { token: string }>(
+    db,
+    `select id, start_key, end_key, token,
+       case meridian.gauge('meridian.open_', gate) when opening then 'open' when -opening then 'frozen' else 'closed' end as state,
+       greatest(0, meridian.gauge('meridian.until_', gate) - meridian.now_ms())::float8 as "leaseLeftMs"
+     from meridian.shard where id is not null order by start_key`,
+  )
+  return found.map(({ id, token, state, leaseLeftMs, ...keys }) => ({
+    id,
+    range: rangeOf(keys),
+    token: parseToken(token),
+    state,
+    leaseLeftMs,
+  }))
+}
+
+const gates = new WeakMap<readonly ShardRow[], readonly Gate[]>()
+
+/** By key. On one connection it reads only changes, and returns the same array while there are none. */
+export async function readGates(db: Database): Promise<readonly Gate[]> {
+  const { shards } = await readConverted(db)
+  const found =
+    gates.get(shards) ??
+    shards.map(({ id, start, end, token, state }) => ({
+      start,
+      end,
+      shard: id,
+      token: formatToken(token),
+      isOpen: state === 'open',
+    }))
+  gates.set(shards, found)
+  return found
+}
+
+/**
+ * Admits writes to the ranges under these tokens. It also thaws. Open shards that they cut or merge, and cover whole, are
+ * replaced while their transactions go on. Other shards in the way are frozen and removed first. In an adopted database no
+ * write fails meanwhile.
+ *
+ * @param options.resumes transactions also go on if only the epoch rises, as after a freeze that was called off
+ * @throws MeridianError TOKEN_STALE if a shard was opened with a higher token; INVALID_ARGUMENT if two overlap.
+ */
+export async function openShards(
+  db: Database,
+  shards: readonly Pick<FencedShard, 'id' | 'range' | 'token'>[],
+  leaseLeft: (id: ShardId) => number,
+  options: DrainOptions & { readonly resumes?: boolean } = {},
+): Promise<void> {
+  const sorted = shards.map(({ id, range: { start, end }, token }) => ({ id, start, end, token })).toSorted(byStart)
+  const twice = sorted.find((shard, at) => at > 0 && rangesOverlap(sorted[at - 1] ?? shard, shard))
+  if (twice !== undefined)
+    throw new MeridianError('INVALID_ARGUMENT', `shard ${twice.id} overlaps another that is to open`)
+  const drained = new Map<number, number>()
+  for (;;) {
+    const busy = (
+      await changing(db, (fence) => tryToOpen(db, fence, sorted, leaseLeft, drained, options.resumes === true))
+    ).map(({ id }) => id)
+    if (busy.length === 0) return
+    const fence = await shut(db, busy, 'frozen')
+    await drain(db, fence, named(fence, busy), options)
+    for (const { opening } of named(fence, busy)) drained.set(opening, fence.version)
+  }
+}
+
+/** {@link openShards} for one. */
+export function openShard(
+  db: Database,
+  shard: Pick<FencedShard, 'id' | 'range' | 'token'>,
+  leaseLeft: LeaseLeft,
+  options: DrainOptions = {},
+): Promise<void> {
+  return openShards(db, [shard], leaseLeft, options)
+}
+
+/**
+ * Sets the end of the lease of every shard that is open or frozen; undefined leaves one as it is. A lease may be set shorter
+ * than it is, to share a sequence: call this every second. It also compiles a fence that has been unchanged for `quietMs`.
+ */
+export function renewLeases(
+  db: Database,
+  leaseLeft: (id: ShardId) => number | undefined,
+  quietMs = QUIET_MS,
+): Promise<void> {
+  return changing(db, async (before) => {
+    const renew = (fence: FenceMirror): Promise<void> =>
+      writeLeases(
+        db,
+        fence,
+        fence.shards.filter(({ state }) => state !== 'closed').map((row) => wantedFor(fence, [row], leaseLeft(row.id))),
+      )
+    const isDue = (fence: FenceMirror): boolean =>
+      !fence.isCompiled && Math.abs(fence.nowMs - fence.changedMs) >= quietMs
+    await renew(before)
+    if (!isDue(before)) return
+    const renewed = await readFence(db)
+    if (!isDue(renewed)) return
+    await compile(db, renewed)
+    await renew(await readFence(db))
+  })
+}
+
+/** Sets the end of the lease of these shards. @returns those that are open or frozen; open the others again. */
+export async function renewLease(db: Database, ids: readonly ShardId[], leaseLeft: LeaseLeft): Promise<ShardId[]> {
+  const [asked, renewed] = [new Set(ids), new Set<ShardId>()]
+  await renewLeases(db, (id) => {
+    if (!asked.has(id)) return undefined
+    renewed.add(id)
+    return leaseLeft()
+  })
+  return [...renewed]
+}
+
+/**
+ * Ends the lease of every shard, and waits for running transactions as {@link freezeShard} does. When it returns, no row of
+ * a shard commits until its next lease. The shards stay open.
+ */
+export async function endLeases(db: Database, options: DrainOptions = {}): Promise<void> {
+  const ended = await changing(db, async (fence) => {
+    await db.query(`${versionSql(fence.version + 1, ['narrowed'])}
+      select setval('meridian.lease_' || n, 0) from generate_series(1, ${LEASES}) n`)
+    return fence
+  })
+  await drain(db, ended, ended.shards, { ...options, keepsReaders: false })
+}
+
+/**
+ * Refuses new transactions, and waits for those that run. When it returns, no row of the shard commits until the next
+ * {@link openShard}: the barrier may be written, and no proxy sends a statement.
+ * Renew the lease on another connection meanwhile.
+ *
+ * @returns how many sessions it had to end.
+ * @throws MeridianError RANGE_BUSY if a transaction cannot be ended, such as a prepared one. The shard stays frozen.
+ */
+export async function freezeShard(db: Database, id: ShardId, options: DrainOptions = {}): Promise<number> {
+  const fence = await shut(db, [id], 'frozen')
+  return drain(db, fence, named(fence, [id]), options)
+}
+
+/**
+ * {@link freezeShard} for many. First the proxies get a moment to drain them.
+ *
+ * @throws MeridianError RANGE_BUSY also if one is gone: another shard may have its keys open.
+ */
+export async function freezeShards(db: Database, ids: readonly ShardId[], options: DrainOptions = {}): Promise<number> {
+  const before = await readConverted(db)
+  await giveNotice(
+    db,
+    named(before, ids).filter(({ state }) => state === 'open'),
+    options,
+  )
+  const fence = await shut(db, ids, 'frozen')
+  const frozen = named(fence, ids)
+  if (frozen.length < new Set(ids).size) throw new MeridianError('RANGE_BUSY', 'a shard was replaced before its freeze')
+  return drain(db, fence, frozen, options)
+}
+
+/** Refuses new transactions and the commits of running ones. It does not wait: before a barrier, use {@link freezeShard}. */
+export function closeShard(db: Database, id: ShardId): Promise<void> {
+  return closeShards(db, [id])
+}
+
+export async function closeShards(db: Database, ids: readonly ShardId[]): Promise<void> {
+  await shut(db, ids, 'closed')
+}
+
+/** Closes the shard, waits as {@link freezeShard} does, and forgets it. Its keys stay closed, and its rows stay. */
+export function removeShard(db: Database, id: ShardId, options: DrainOptions = {}): Promise<void> {
+  return removeShards(db, [id], options)
+}
+
+export async function removeShards(db: Database, ids: readonly ShardId[], options: DrainOptions = {}): Promise<void> {
+  const closed = await shut(db, ids, 'closed')
+  await drain(db, closed, named(closed, ids), options)
+  await changing(db, async (fence) => {
+    const drained = named(fence, ids).filter((row) => row.state === 'closed' && (row.shut ?? 0) <= closed.version)
+    if (drained.length > 0) await db.query(versionSql(fence.version + 1, []) + removeSql(fence.version + 1, drained))
+  })
+}
+
+async function readConverted(db: Database): Promise<FenceMirror> {
+  const fence = await readFence(db)
+  return fence.isOld ? changing(db, (converted) => Promise.resolve(converted)) : fence
+}
+
+function named({ shards }: FenceMirror, ids: readonly ShardId[]): ShardRow[] {
+  const wanted = new Set(ids)
+  return shards.filter(({ id }) => wanted.has(id))
+}
+
+/** @returns the fence afterwards */
+function shut(db: Database, ids: readonly ShardId[], state: 'frozen' | 'closed'): Promise<FenceMirror> {
+  return changing(db, async (fence) => {
+    const shards = named(fence, ids).filter((row) => row.state !== state && row.state !== 'closed')
+    if (shards.length === 0) return fence
+    const version = fence.version + 1
+    const revokes = state === 'closed' && (await mayHaveWriters(db, fence, shards))
+    // A crash closes every shard, so this need not wait for the disk.
+    await db.query(`set local synchronous_commit = off; ${versionSql(version, revokes ? ['narrowed', 'revoked'] : ['narrowed'])}
+      update meridian.shard set state = '${state}', version = ${version}, shut = coalesce(shut, ${version})
+      where opening = any(${openingsSql(shards)})`)
+    return readFence(db)
+  })
+}

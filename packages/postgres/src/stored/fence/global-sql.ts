@@ -1,0 +1,104 @@
+import { homeTenant } from '../../db/keys.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { quoteText } from '../../db/quoting.ts'
+
+/** What the fence and a proxy tell each other about global rows. */
+export const GLOBAL_WRITES = {
+  /** A setting of the login. Such a session gets a notice with {@link GLOBAL_WRITES.written} at its first global write. */
+  watched: 'meridian.watched',
+  written: 'MD002',
+  /** In a transaction that a proxy has led to the home: the key of its tenant, in hex after an x. */
+  visitor: 'meridian.visitor',
+  /** Of the refusal of a transaction that writes global rows and a tenant that is not at the home. */
+  mixed: '0A000',
+} as const
+
+/**
+ * The fence of global rows: that of the lowest tenant. The setting `meridian.global` names the first global table that the
+ * transaction has written, and `meridian.globals` has ` OID;` for each.
+ */
+export const globalSql = (type: KeyType): string => `
+-- Transactions that wrote global rows and a tenant. It has no key, so writers never meet. The agent moves its rows to mixed_count.
+create unlogged table if not exists meridian.mixed_write (xid xid8 not null, at_ms bigint not null, gates text not null,
+  globals text not null, cascaded text not null) with (vacuum_truncate = false);
+grant insert on meridian.mixed_write to public;
+-- The tenant is as in meridian.gates.
+create unlogged table if not exists meridian.mixed_count (
+  tenant text collate "C",
+  relation oid,
+  transactions bigint not null,
+  first_ms bigint not null,
+  last_ms bigint not null,
+  primary key (tenant, relation)
+);
+-- It has a row while this database is the home. A crash empties it, together with the counts.
+create unlogged table if not exists meridian.mixed_since (single boolean primary key default true check (single), since_ms bigint not null);
+
+-- If the transaction has written no other tenant, the error's field "column" names this one: it could run at that owner.
+create or replace function meridian.refuse_tenant(code text, tenant text, has_written boolean) returns void language plpgsql as $$
+declare
+  relation text := coalesce(current_setting('meridian.global', true), '');
+  detail text := format(case code when 'RANGE_FROZEN' then 'The range of tenant %s is frozen.'
+    when 'NOT_LEADER' then 'This database does not own tenant %s.' else 'The lease for tenant %s has ended.' end, tenant);
+  deleting constant text := ' To delete a global row, delete only that, and give the foreign keys to it an ON DELETE action (Django: with on_delete=DO_NOTHING).';
+begin
+  if has_written and code = 'NOT_LEADER' and relation <> '' then
+    raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = relation,
+      message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
+      hint = 'Write them in two transactions, or move the tenant to the home.' || deleting;
+  elsif code = 'NOT_LEADER' and relation = '' and current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then
+    raise exception using errcode = '${GLOBAL_WRITES.mixed}', hint = 'Write them in two transactions, or move the tenant to the home.',
+      message = 'meridian: this transaction has gone to the home for global rows, and writes a tenant that is not there';
+  elsif has_written and code = 'NOT_LEADER' and exists (select from meridian.listed_table where tenant_column = '') then
+    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail,
+      hint = 'Run the transaction again, in the region that owns the tenant.' || deleting;
+  elsif has_written then
+    perform meridian.refuse(code, detail);
+  elsif code = 'NOT_LEADER' and relation <> '' then
+    raise exception using errcode = '40001', message = 'meridian: NOT_HOME', column = tenant, table = relation,
+      detail = format('Only the home writes the global rows of %s.', relation),
+      hint = format('Run the transaction again. If the proxy cannot lead it to the home, begin it with: SET LOCAL meridian.key = %L', tenant);
+  end if;
+  raise exception using errcode = '40001', message = 'meridian: ' || code, column = tenant, table = relation, detail = detail,
+    hint = 'Run the transaction again, in the region that owns the tenant.';
+end $$;
+
+-- Returns whether it is the first global write of the transaction.
+create or replace function meridian.admit_global(relation regclass) returns boolean language plpgsql as $$
+declare
+  entry text := concat(' ', relation::oid, ';');
+begin
+  if strpos(current_setting('meridian.globals', true), entry) > 0 then return false; end if;
+  perform set_config('meridian.globals', concat(current_setting('meridian.globals', true), entry), true);
+  if current_setting('meridian.global', true) <> '' then return false; end if;
+  perform set_config('meridian.global', coalesce(pg_partition_root(relation), relation)::text, true);
+  perform meridian.admit(${quoteText(homeTenant(type))}::${type});
+  if current_setting('${GLOBAL_WRITES.watched}', true) = 'on' then
+    raise info using errcode = '${GLOBAL_WRITES.written}', message = 'meridian: this transaction writes global rows',
+      table = current_setting('meridian.global');
+  end if;
+  return true;
+end $$;
+
+-- Before and after the cascade of a deleted global row. It works wherever a tenant is, so the gates that it adds are not counted.
+create or replace function meridian.mark_cascade(begins boolean) returns text language sql volatile
+  return case when begins then set_config('meridian.cascade_at', length(concat(current_setting('meridian.gates', true)))::text, true)
+    else set_config('meridian.cascaded', concat(current_setting('meridian.cascaded', true),
+      substr(current_setting('meridian.gates', true), current_setting('meridian.cascade_at')::integer + 1)), true)
+      || set_config('meridian.cascade_at', length(concat(current_setting('meridian.gates', true)))::text, true) end;
+
+create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$
+declare
+  held text collate "C" := current_setting('meridian.gates', true);
+begin
+  -- One of the gates is that of the home. The check of the lease comes last.
+  if current_setting('meridian.globals', true) <> '' and held like '%; %' then
+    insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
+      coalesce(current_setting('meridian.cascaded', true), ''));
+  end if;
+  if current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then perform meridian.check_visit(); end if;
+  if held <> '' then perform meridian.check_gates(); end if;
+  return null;
+end $$;
+grant execute on function meridian.refuse_tenant, meridian.admit_global to public;
+`

@@ -1,0 +1,61 @@
+import type { Database } from '../../db/connection.ts'
+import { CALM_STEP_MS } from './admit-sql.ts'
+import { END_CALM, openingsSql, versionSql } from './change.ts'
+import type { Loss } from './change.ts'
+import { groupLeases } from './lease-groups.ts'
+import type { Leased } from './lease-groups.ts'
+import type { FenceMirror, ShardRow } from './mirror.ts'
+import { mayHaveWriters } from './writers.ts'
+
+/** A shard, and the lease that it is to have. */
+export interface Wanted extends Leased {
+  /** The rows that have its keys now, and are not closed. */
+  readonly from: readonly ShardRow[]
+}
+
+/** @param leftMs undefined leaves it as it is */
+export const wantedFor = (fence: FenceMirror, from: readonly ShardRow[], leftMs: number | undefined): Wanted => ({
+  from,
+  lease: from[0]?.lease,
+  untilMs:
+    leftMs === undefined ? (fence.leases[from[0]?.lease ?? 0] ?? 0) : fence.nowMs + Math.floor(Math.max(0, leftMs)),
+})
+
+/**
+ * Sets the leases of all shards that are not closed.
+ *
+ * @param moreSql changes rows in the same transaction, with the next version
+ */
+export async function writeLeases(
+  db: Database,
+  fence: FenceMirror,
+  wanted: readonly Wanted[],
+  moreSql?: (leaseOf: (shard: Wanted) => number) => string,
+): Promise<void> {
+  const { ends, moved } = groupLeases(wanted, fence.nowMs)
+  const setSql = (which: (lease: number, untilMs: number) => boolean): string =>
+    [...ends]
+      .map(([lease, ms]) => (which(lease, ms) ? `select setval('meridian.lease_${lease}', ${ms});` : ''))
+      .join('')
+  if (moved.size === 0 && moreSql === undefined) {
+    const calm = Math.min(fence.nowMs + CALM_STEP_MS / 10, ...ends.values()) - fence.version * CALM_STEP_MS
+    await db.query((fence.isCompiled ? `select setval('meridian.calm', ${calm});` : END_CALM) + setSql(() => true))
+    return
+  }
+  const version = fence.version + 1
+  const leaseOf = (shard: Wanted): number => moved.get(shard) ?? shard.lease ?? 0
+  const leaving = wanted.flatMap((shard) =>
+    shard.from.filter(({ lease }) => lease !== leaseOf(shard)).map((row) => ({ ...row, to: leaseOf(shard) })),
+  )
+  const losses: Loss[] = leaving.length === 0 ? [] : ['narrowed']
+  if (await mayHaveWriters(db, fence, leaving)) losses.push('revoked')
+  const moves = [...Map.groupBy(leaving, ({ to }) => to)].map(
+    ([to, rows]) =>
+      `update meridian.shard set lease = ${to}, version = ${version} where opening = any(${openingsSql(rows)});`,
+  )
+  // A sequence changes at once, so a group is extended only after the commit that takes members from it.
+  const left = new Set(leaving.map(({ lease }) => lease))
+  const isEarly = (lease: number, untilMs: number): boolean => !left.has(lease) || untilMs <= (fence.leases[lease] ?? 0)
+  await db.query(versionSql(version, losses) + setSql(isEarly) + moves.join('') + (moreSql?.(leaseOf) ?? ''))
+  if (left.size > 0) await db.query(setSql(() => true))
+}

@@ -1,0 +1,99 @@
+import { keyOfHex, token } from '@meridian/topology'
+import type { KeyRange, ShardId, Token } from '@meridian/topology'
+import { byStart } from '../../db/key-sets.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { LEASES } from './lease-groups.ts'
+
+/** A mirror that is further behind reads all rows again. */
+export const VERSIONS_KEPT = 1_000
+
+export type ShardState = 'open' | 'frozen' | 'closed'
+
+/** A row of `meridian.shard`. */
+export interface ShardRow extends KeyRange {
+  readonly id: ShardId
+  readonly token: Token
+  readonly opening: number
+  readonly state: ShardState
+  readonly lease: number
+  /** The version from which it has not been open. */
+  readonly shut: number | null
+}
+
+interface Head {
+  readonly version: number
+  readonly keyType: KeyType
+  readonly layout: number
+  readonly isOld: boolean
+  readonly isCompiled: boolean
+  readonly isPaused: boolean
+  /** See `Tables.setting`. */
+  readonly setting?: string | null
+  /** These three are by the database's clock. A lease is 0 if it was given up, and null after a crash. */
+  readonly nowMs: number
+  readonly changedMs: number
+  readonly leases: Readonly<Record<number, number | null>>
+}
+
+interface Changes extends Head {
+  readonly isWhole: boolean
+  readonly removed: readonly number[]
+  readonly rows: readonly [ShardId, string, string, string, number, ShardState, number, number | null][]
+}
+
+export const ROW_FIELDS = `id, encode(start_key, 'hex'), encode(end_key, 'hex'), token, opening`
+const ENDS = `array[${Array.from({ length: LEASES }, (_, at) => `pg_sequence_last_value('meridian.lease_${at + 1}')`).join(',\n    ')}]`
+
+/** Leases are read before and after the rows, because a shard may change its group in between. */
+export const CHANGES_SQL = `
+create or replace function meridian.lease_ends() returns bigint[] language plpgsql as $$
+begin
+  return ${ENDS};
+end $$;
+grant execute on function meridian.lease_ends to public;
+
+create or replace function meridian.fence_changes(seen integer) returns jsonb language plpgsql
+set plan_cache_mode = force_generic_plan set jit = off as $$
+declare
+  ends bigint[] := meridian.lease_ends();
+begin
+  return (select jsonb_build_object('version', f.version, 'keyType', key_type, 'layout', i.layout, 'isOld', is_old,
+      'isCompiled', is_compiled, 'changedMs', changed_ms, 'isWhole', since = 0, 'setting', (select name from meridian.tenant_setting),
+      'removed', array(select unnest(openings) from meridian.removed_shards where since > 0 and version > since and version <= f.version),
+      'rows', array(select jsonb_build_array(${ROW_FIELDS}, case when ends[lease] is null then 'closed' else state end, lease, shut)
+                    from meridian.shard where since < f.version and version > since and version <= f.version),
+      'leases', (select jsonb_object_agg(n, least(a, b)) from unnest(ends, meridian.lease_ends()) with ordinality as u (a, b, n)),
+      'isPaused', (pg_sequence_last_value('meridian.paused_until') > meridian.now_ms()) is true, 'nowMs', meridian.now_ms())
+    from meridian.fence f, meridian.installation i,
+      lateral (select case when f.version - seen between 0 and ${VERSIONS_KEPT} then seen else 0 end as since) known);
+end $$;`
+
+/** The fence as one connection has read it last. */
+export interface FenceMirror extends Head {
+  /** By key. It is the same array until a row changes. */
+  readonly shards: readonly ShardRow[]
+}
+
+/** @param json from `meridian.fence_changes`, for the version of `before` */
+export function mirrorFence(before: FenceMirror | undefined, json: string): FenceMirror {
+  const { isWhole, removed, rows, ...head } = JSON.parse(json) as Changes
+  const known = isWhole ? [] : (before?.shards ?? [])
+  if (rows.length + removed.length === 0) return { ...head, shards: known }
+  const changed = rows.map(([id, start, end, text, opening, state, lease, shut]): ShardRow => ({
+    id,
+    start: keyOfHex(start),
+    end: keyOfHex(end),
+    token: parseToken(text),
+    opening,
+    state,
+    lease,
+    shut,
+  }))
+  const gone = new Set([...removed, ...changed.map(({ opening }) => opening)])
+  return { ...head, shards: [...known.filter(({ opening }) => !gone.has(opening)), ...changed].toSorted(byStart) }
+}
+
+export function parseToken(text: string): Token {
+  const [generation = '', epoch = ''] = text.slice(1).split('.e')
+  return token(BigInt(generation), BigInt(epoch))
+}

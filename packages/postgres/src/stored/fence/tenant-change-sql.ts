@@ -1,0 +1,177 @@
+import { homeTenant } from '../../db/keys.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
+import type { ShardedTable } from '../../db/tables-file.ts'
+import { recordedColumn } from '../sql/child-sql.ts'
+import { exactly, tagSql } from './admit-sql.ts'
+import { GLOBAL_WRITES } from './global-sql.ts'
+import { FENCE_LOCKS } from './locks.ts'
+import { IS_MIGRATING } from './migrating.ts'
+
+const AS_AGENT = 'security definer set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off'
+const rootOf = (part: string): string => `coalesce(pg_partition_root(${part}), ${part})`
+/** Without any, the objects of `CHILD_SQL` may be missing. */
+const HAS_CHILD_TABLES = `to_regproc('meridian.follow') is not null`
+
+/**
+ * A row that changes its tenant is a write to both, so one database must own them. NULL stands for the home.
+ *
+ * The setting `meridian.changed` names the last change that the transaction has been admitted to, and counted for.
+ */
+export const tenantChangeSql = (type: KeyType): string => {
+  const home = `${quoteText(homeTenant(type))}::${type}`
+  return `
+-- As mixed_write and mixed_count. The tenants are as in meridian.gates, and a count is kept under each of the two.
+create unlogged table if not exists meridian.tenant_change (xid xid8 not null, at_ms bigint not null, relation oid not null,
+  tags text not null) with (vacuum_truncate = false);
+grant insert on meridian.tenant_change to public;
+create unlogged table if not exists meridian.tenant_change_count (
+  tenant text collate "C",
+  other text collate "C",
+  relation oid,
+  transactions bigint not null,
+  first_ms bigint not null,
+  last_ms bigint not null,
+  primary key (tenant, other, relation)
+);
+-- The gates that admit_change takes are checked at the commit by this.
+do $$ begin
+  if not exists (select from pg_trigger where tgrelid = 'meridian.tenant_change'::regclass) then
+    create constraint trigger at_commit after insert on meridian.tenant_change initially deferred
+      for each row execute function meridian.at_global_commit();
+  end if;
+end $$;
+
+-- Whether this database owns every tenant. Then every freeze waits for the transaction, and it counts as a write
+-- of this table's global rows and of tenants without a name.
+create or replace function meridian.holds_all(part regclass) returns boolean language plpgsql as $$
+declare
+  entry text := concat(' ', part::oid, ';');
+  s record;
+begin
+  if strpos(current_setting('meridian.holds_all', true), entry) > 0 then return true; end if;
+  perform pg_advisory_xact_lock_shared(${FENCE_LOCKS}, version) from meridian.fence;
+  select bool_and(start_key = below) and bool_or(end_key = '') as is_whole, bool_and(opening is null or state = 'open') as is_open,
+      (select version from meridian.fence) as seen into s
+    from (select *, lag(end_key, 1, '') over (order by start_key) as below from meridian.shard) shards;
+  if s.is_whole is not true then return false; end if;
+  if not s.is_open or pg_sequence_last_value('meridian.narrowed') > s.seen then
+    perform meridian.refuse('RANGE_FROZEN', 'This write concerns all tenants, and a range is not open.');
+  end if;
+  insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), '/*;', entry, '');
+  perform set_config('meridian.holds_all', concat(current_setting('meridian.holds_all', true), entry), true);
+  return true;
+end $$;
+
+-- A foreign key by which any tenant can refer to a global row of the table. Children are left out: they follow their parent.
+create or replace function meridian.key_of_any_tenant(part regclass) returns name language plpgsql stable ${AS_AGENT} as $$
+declare
+  k record;
+begin
+  for k in select conname, conrelid, conkey from pg_trigger join pg_constraint c on c.oid = tgconstraint
+        join meridian.listed_table t on t.relation = ${rootOf('conrelid')} and t.tenant_column <> ''
+      where tgrelid in (part, pg_partition_root(part)) and confrelid = tgrelid and conparentid = 0
+        and not exists (select from pg_attribute where attrelid = conrelid and attnum = any(conkey) and attname = t.tenant_column) loop
+    if not ${HAS_CHILD_TABLES} then return k.conname; end if;
+    perform from meridian.child_table c, lateral ${recordedColumn('via')} v where relation = k.conrelid and attnum = any(k.conkey);
+    if not found then return k.conname; end if;
+  end loop;
+  return null;
+end $$;
+
+create or replace function meridian.admit_change(part regclass, was ${type}, becomes ${type}) returns void language plpgsql as $$
+declare
+  root regclass := ${rootOf('part')};
+  tenant ${type};
+  tags text collate "C" := '';
+  change text collate "C" := format('%s %L %L', root::oid, was, becomes);
+  owned ${type}[] := '{}';
+  reference name;
+begin
+  if current_setting('meridian.changed', true) = change then return; end if;
+  foreach tenant in array array[coalesce(was, ${home}), coalesce(becomes, ${home})] loop
+    tags := tags || ${tagSql(type)};
+    ${type === 'bigint' ? 'if tenant < 0 then perform meridian.admit(tenant); end if;' : ''}
+    if meridian.owns(tenant) then owned := owned || tenant; end if;
+  end loop;
+  if cardinality(owned) = 1 then
+    -- A database that has lost this one too knows nothing about the owners.
+    perform meridian.admit(owned[1]);
+    raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = root::text,
+      message = format('meridian: a row of %s cannot pass from %s to %s, because they have different owners', root,
+        coalesce('tenant ' || was, 'the global rows'), coalesce('tenant ' || becomes, 'the global rows')),
+      hint = case when was is null or becomes is null then 'Move the tenant to the home.' else 'Move both tenants to one region.' end
+        || ' Or insert a new row and delete the old one, in two transactions.';
+  end if;
+  foreach tenant in array array[becomes, was] loop
+    if tenant is null then perform meridian.admit_global(part); else perform meridian.admit(tenant); end if;
+  end loop;
+  if was is null then reference := meridian.key_of_any_tenant(part); end if;
+  if reference is not null and not meridian.holds_all(part) then
+    raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = root::text, constraint = reference,
+      message = format('meridian: a global row of %s cannot pass to a tenant, because tenants of other regions can refer to it by %I', root, reference),
+      hint = 'Insert a new row, and delete the old one.';
+  end if;
+  insert into meridian.tenant_change values (pg_current_xact_id(), meridian.now_ms(), root, tags);
+  perform set_config('meridian.changed', change, true);
+end $$;
+
+-- Sends a signal right before the row is written, and one right after it: see changedTenantSql. Returns whether the table has children.
+create or replace function meridian.tell_change(moment text, part regclass, place tid, was ${type}, becomes ${type})
+  returns boolean language plpgsql ${AS_AGENT} as $$
+declare
+  root regclass := ${rootOf('part')};
+  has_children boolean := false;
+  sent tid;
+begin
+  if ${HAS_CHILD_TABLES} then has_children := exists (select from meridian.child_table where parent = root); end if;
+  -- As for a change of its key. So whoever adds a child has committed, or waits and then reads the new tenant.
+  if has_children and moment = 'before' then execute format('select from only %s where ctid = $1 for update', part) using place; end if;
+  if ${IS_MIGRATING} then return has_children; end if;
+  insert into meridian.signal values ('{}', jsonb_build_object('change', moment, 'table', root::text, 'was', was::text, 'becomes', becomes::text))
+    returning ctid into sent;
+  delete from meridian.signal where ctid = sent;
+  return has_children;
+end $$;
+
+-- The condition of both triggers. A row that goes to another partition meets only the first, and one that a later trigger changes only the second.
+create or replace function meridian.changes_tenant(moment text, part regclass, place tid, was ${type}, becomes ${type})
+  returns boolean language plpgsql as $$
+begin
+  if (${IS_MIGRATING}) is not true then perform meridian.admit_change(part, was, becomes); end if;
+  return meridian.tell_change(moment, part, place, was, becomes) or moment = 'before';
+end $$;
+
+-- A row filter turns the update into an insert, in which a large value that has not changed would arrive as NULL. A copy of the row has them all anew.
+create or replace function meridian.write_whole() returns trigger language plpgsql as $$
+begin
+  execute 'select ($1).*' into new using new;
+  return new;
+end $$;
+
+create or replace function meridian.lead_children() returns trigger language plpgsql ${AS_AGENT} as $$
+begin
+  perform meridian.follow(relation, new, 'parent') from meridian.child_table where parent = ${rootOf('tg_relid')};
+  return null;
+end $$;
+grant execute on function meridian.holds_all, meridian.key_of_any_tenant, meridian.admit_change, meridian.tell_change,
+  meridian.changes_tenant to public;
+`
+}
+
+/** A global table has none. Triggers run in the order of their names, and the second must see what all others have set. */
+export const TENANT_TRIGGERS = ['meridian_tenant', 'zz_meridian_whole'] as const
+
+/** Not `update of`: that misses a change by another trigger. */
+export function tenantTriggerSql(type: KeyType, table: ShardedTable): Record<(typeof TENANT_TRIGGERS)[number], string> {
+  const [was, becomes] = ['old', 'new'].map((row) => `${row}.${quoteName(table.column)}`)
+  const trigger = (name: string, moment: 'before' | 'after', action: string): string =>
+    `create trigger ${name} ${moment} update on ${quoteTable(table)} for each row
+       when (${was}${exactly(type)} is distinct from ${becomes}
+         and meridian.changes_tenant('${moment}', old.tableoid, old.ctid, ${was}::${type}, ${becomes}::${type}))
+       execute function meridian.${action}()`
+  return {
+    meridian_tenant: trigger('meridian_tenant', 'after', 'lead_children'),
+    zz_meridian_whole: trigger('zz_meridian_whole', 'before', 'write_whole'),
+  }
+}

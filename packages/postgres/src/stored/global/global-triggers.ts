@@ -1,0 +1,63 @@
+import { rows, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { NO_TENANT } from '../../db/keys.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { quoteName, quoteTable } from '../../db/quoting.ts'
+import type { ShardedTable, Tables } from '../../db/tables-file.ts'
+import { cascadeSql } from './cascade-sql.ts'
+import { skipSql } from './skip-sql.ts'
+import { TOMBSTONE_SQL } from './tombstone-sql.ts'
+
+/** The tables and functions for deletes of global rows, and for `meridian.rows`. It can be applied again. */
+export const deletesSql = (type: KeyType): string => `${skipSql(type)}${TOMBSTONE_SQL}${cascadeSql(type)}`
+
+/** Whether some table can have global rows. Only then are tombstones streamed. */
+export async function hasGlobalRows(db: Database, { tables, global = [] }: Tables): Promise<boolean> {
+  const nullable = `select true from unnest($1::text[], $2::name[]) t (relation, name)
+    join pg_attribute on attrelid = to_regclass(relation) and attname = name where not attnotnull limit 1`
+  // `install` fills the column of a child, and then forbids NULL.
+  const given = tables.filter(({ via }) => via === undefined)
+  return (
+    global.length > 0 ||
+    (await value(db, nullable, [given.map(quoteTable), given.map(({ column }) => column)])) === true
+  )
+}
+
+/**
+ * The statements for those triggers of {@link deletesSql} that a table lacks. Triggers fire in the order of their names. So
+ * a row is passed over before the application's triggers see it, and only `RI_ConstraintTrigger_...` lies between our two.
+ */
+export async function deleteTriggerSql(
+  db: Database,
+  type: KeyType,
+  table: ShardedTable,
+  present: readonly string[],
+): Promise<string[]> {
+  if (table.schema === 'meridian') return []
+  const [{ isNullable = false, isPartitioned = false } = {}] = await rows<Record<string, boolean>>(
+    db,
+    `select relkind = 'p' as "isPartitioned", not attnotnull as "isNullable"
+     from pg_class c left join pg_attribute on attrelid = c.oid and attname = $2 where c.oid = $1::regclass`,
+    [quoteTable(table), table.column],
+  )
+  const isGlobal = table.column === NO_TENANT
+  const tenant = (row: string): string => (isGlobal ? 'null' : `${row}.${quoteName(table.column)}`)
+  const trigger = (name: string, events: string, condition: string, action: string): string[] =>
+    present.includes(name)
+      ? []
+      : [
+          `create trigger ${quoteName(name)} ${events} on ${quoteTable(table)} for each row
+       when (${condition}) execute function meridian.${action}()`,
+        ]
+  const skips = `current_setting('meridian.rows', true) <> '' and meridian.passes_over(${tenant('old')}::${type})`
+  const skip = trigger('Meridian_skip', 'before update or delete', skips, 'skip')
+  if (!isGlobal && (!isNullable || table.via !== undefined)) return skip
+  return [
+    ...skip,
+    ...trigger('RI_Begin_meridian', 'after delete', `${tenant('old')} is null`, 'begin_cascade'),
+    ...trigger('RI_End_meridian', 'after delete', `${tenant('old')} is null`, 'end_cascade'),
+    ...trigger('meridian_key', 'after insert or update', `${tenant('new')} is null`, 'guard_keys'),
+    // A row that moves to another partition looks like a deleted one afterwards.
+    ...(isPartitioned ? trigger('meridian_move', 'before update', `${tenant('old')} is null`, 'guard_keys') : []),
+  ]
+}

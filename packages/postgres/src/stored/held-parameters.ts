@@ -1,0 +1,58 @@
+import type { Version } from '@meridian/topology'
+import { value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { durably } from '../streams/steps/context.ts'
+
+/** The first version makes it. Physical standbys get this table, but not what `ALTER SYSTEM` writes. */
+export const PARAMETERS_SQL = `
+create table if not exists meridian.parameters (
+  single boolean primary key default true check (single),
+  document json not null
+);`
+
+/** A parameter that the agent has set at some time. */
+export interface Touched {
+  readonly name: string
+  /** The file of `Held.server` may have a value of ours. */
+  readonly isOurs: boolean
+  /** What `ALTER SYSTEM` had set before. It returns when the key is removed. */
+  readonly before: string | null
+  /** Our latest values, as `valueSql` gives them. A standby that was cloned meanwhile has one in its file. */
+  readonly written: readonly string[]
+}
+
+/** What the agent remembers of its parameter set. */
+export interface Held {
+  /** The last that it has reached. */
+  readonly version: Version
+  /** Of that version, in this region. */
+  readonly values: readonly (readonly [name: string, value: string])[]
+  readonly touched: readonly Touched[]
+  /** The server and timeline that `touched` is about. */
+  readonly server: string
+  /** False while its file may have other values than `values`. */
+  readonly isSettled: boolean
+}
+
+/** Another one after a promotion or a restore. */
+export const serverOf = async (db: Database): Promise<string> =>
+  (await value<string>(db, `select system_identifier || '/' || meridian.timeline() from pg_control_system()`)) ?? ''
+
+/** Whether this server has been given the held version. */
+export const isApplied = async (db: Database, held: Held): Promise<boolean> =>
+  held.isSettled && held.server === (await serverOf(db))
+
+export async function readHeld(db: Database): Promise<Held | undefined> {
+  if ((await value(db, `select to_regclass('meridian.parameters')`)) === undefined) return undefined
+  return value<Held>(db, 'select document from meridian.parameters')
+}
+
+export async function storeHeld(db: Database, held: Held): Promise<void> {
+  await durably(db, async () => {
+    await db.query(PARAMETERS_SQL)
+    await db.query(
+      'insert into meridian.parameters (document) values ($1) on conflict (single) do update set document = $1',
+      [JSON.stringify(held)],
+    )
+  })
+}

@@ -1,0 +1,98 @@
+import { MeridianError } from '@meridian/topology'
+import type { KeyspaceName } from '@meridian/topology'
+import { rows, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { NO_TENANT } from '../db/keys.ts'
+import type { KeyType } from '../db/keys.ts'
+import type { QualifiedName } from '../db/quoting.ts'
+import { TOMBSTONES } from '../db/tables-file.ts'
+import type { Tables } from '../db/tables-file.ts'
+
+/** Version of the schema `meridian`. `install` upgrades earlier ones. */
+export const SCHEMA_VERSION = 4
+/** The first with local tables, the setting of the tenant, and streams that ranges share. */
+const SHARED_STREAMS_SCHEMA = 3
+
+export const OUTDATED =
+  'has the fence of an earlier Meridian. Run `meridian postgres install` for the databases of all regions'
+
+/** What `install` has recorded in a database. Tables have their present names, and are sorted by them. */
+export interface Installation extends Tables {
+  readonly keyType: KeyType
+  /** False while `install` or `uninstall` runs, or if one was interrupted: a table may lack its fence. */
+  readonly complete: boolean
+  /** An earlier release has made it. */
+  readonly isOutdated: boolean
+  /** 0.4.0 has made it. */
+  readonly isFirstRelease?: true
+}
+
+const isOurs = ({ schema, name }: QualifiedName): boolean => schema === TOMBSTONES.schema && name === TOMBSTONES.name
+
+/** Undefined if nothing is installed. @throws MeridianError VERSION_MISMATCH if a later version has installed it. */
+export async function findInstallation(db: Database): Promise<Installation | undefined> {
+  if ((await value(db, `select to_regclass('meridian.installation')`)) === undefined) return undefined
+  const [head] = await rows<{ version: number; keyspace: KeyspaceName; key_type: KeyType; complete: boolean }>(
+    db,
+    'select version, keyspace, key_type, complete from meridian.installation',
+  )
+  if (head === undefined) return undefined
+  if (head.version > SCHEMA_VERSION) {
+    throw new MeridianError(
+      'VERSION_MISMATCH',
+      `the schema meridian has version ${head.version}, and this program knows ${SCHEMA_VERSION}. Use a later Meridian`,
+    )
+  }
+  const listed = await rows<{ schema: string; name: string; column: string | null }>(
+    db,
+    `select n.nspname as schema, c.relname as name, t.tenant_column as column
+     from meridian.listed_table t join pg_class c on c.oid = t.relation join pg_namespace n on n.oid = c.relnamespace
+     order by 1, 2`,
+  )
+  const isOutdated = head.version < SCHEMA_VERSION
+  const isFirstRelease = head.version < SHARED_STREAMS_SCHEMA
+  const [more] = isFirstRelease
+    ? []
+    : await rows<{ local: QualifiedName[]; setting: string | null }>(
+        db,
+        `select (select name from meridian.tenant_setting) as setting,
+           coalesce(json_agg(json_build_object('schema', nspname, 'name', relname) order by nspname, relname), '[]') as local
+         from meridian.local_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = c.relnamespace`,
+      )
+  return {
+    keyspace: head.keyspace,
+    keyType: head.key_type,
+    complete: head.complete,
+    isOutdated,
+    ...(isFirstRelease && { isFirstRelease }),
+    tables: listed.flatMap(({ column, ...table }) =>
+      column === null || column === NO_TENANT ? [] : [{ ...table, column }],
+    ),
+    shared: listed.flatMap(({ column, ...table }) => (column === null ? [table] : [])),
+    global: listed.flatMap(({ column, ...table }) => (column === NO_TENANT && !isOurs(table) ? [table] : [])),
+    ...(listed.some(isOurs) && { hasTombstones: true }),
+    local: more?.local ?? [],
+    ...(more?.setting && { setting: more.setting }),
+  }
+}
+
+/** @throws MeridianError CONFIG_INVALID unless the fence of this release is installed on all tables. */
+export async function readInstallation(db: Database): Promise<Installation> {
+  const found = await findInstallation(db)
+  if (found?.isOutdated === true) throw new MeridianError('CONFIG_INVALID', `this database ${OUTDATED}`)
+  if (found?.complete === true) return found
+  const what = found === undefined ? 'is not installed' : 'is installed only in part'
+  throw new MeridianError('CONFIG_INVALID', `the fence ${what} in this database. Run \`meridian postgres install\``)
+}
+
+/** Slots for standbys, and subscriptions to owners. */
+export async function countStreams(db: Database): Promise<number> {
+  return Number(
+    await value(
+      db,
+      `select (select count(*) from pg_replication_slots where database = current_database() and slot_name ~ '^meridian_[0-9a-f]{12}_')
+            + (select count(*) from pg_subscription where subname ~ '^meridian_[0-9a-f]{12}_'
+                 and subdbid = (select oid from pg_database where datname = current_database()))`,
+    ),
+  )
+}

@@ -1,0 +1,161 @@
+import { keyOfHex, MeridianError } from '@meridian/topology'
+import type { KeyRange } from '@meridian/topology'
+import type { Database } from '../db/connection.ts'
+import { byStart, minus } from '../db/key-sets.ts'
+import { memo } from '../db/memo.ts'
+import { TRUNCATE_TRIGGER } from './fence/fence-sql.ts'
+import { readGates } from './fence/fence.ts'
+import type { Gate } from './fence/fence.ts'
+import { SPARE_SQL } from './names.ts'
+import { errorCountSql } from './sql/error-count.ts'
+import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
+import { MIGRATION_PAUSES } from './sql/migration-sql.ts'
+import { BOOT_ID_SQL } from './sql/proof-sql.ts'
+import { OLDEST_WRITERS_SQL } from './sql/writer-sql.ts'
+import { UNFENCED } from './state.ts'
+import type { Copy, DatabaseState, Filter, Overview } from './state.ts'
+import { OLD_PUBLICATIONS } from './upgrade/old-sql.ts'
+import { assertConverted } from './upgrade/old-state.ts'
+
+const all = (select: string): string => `(select coalesce(json_agg(each), '[]') from (${select}) each)`
+
+/** One statement, so that the tables of the agent and of the catalog come from one snapshot. $1 is the version that is known; an upper bound makes PostgreSQL use its index. */
+const STATE = `
+with recursive listed as (
+  select c.oid, format('%I.%I', n.nspname, c.relname) collate "C" as name, t.tenant_column
+  from meridian.listed_table t join pg_class c on c.oid = t.relation join pg_namespace n on n.oid = c.relnamespace
+  where t.tenant_column is not null
+), parts as (
+  select oid from listed union all select inhrelid from parts join pg_inherits on inhparent = parts.oid
+), streamed as (
+  select oid from listed union all select 'meridian.signal'::regclass
+), slots as (
+  select slot_name::text as name, active, wal_status is not distinct from 'lost' as lost,
+         confirmed_flush_lsn - '0/0' as confirmed, coalesce(pg_current_wal_lsn() - restart_lsn, 0) as "retainedBytes"
+  from pg_replication_slots where database = current_database() and not temporary
+)
+select json_build_object(
+  'node', (select node from meridian.agent),
+  'keyspace', keyspace,
+  'keyType', key_type,
+  'hasGlobalRows', exists (select from listed left join pg_attribute on attrelid = listed.oid and attname = tenant_column where attnotnull is not true),
+  'installed', complete,
+  'major', current_setting('server_version_num')::int / 10000,
+  'system', (select system_identifier::text from pg_control_system()),
+  'timeline', meridian.timeline(),
+  'nowMs', meridian.now_ms(),
+  'lsn', pg_current_wal_flush_lsn() - '0/0',
+  'tables', (select left(encode(sha256(convert_to(string_agg(name || ' ' || tenant_column, ',' order by name), 'UTF8')), 'hex'), 16) from listed),
+  'columns', case when exists (select from meridian.listed_table where tenant_column is not null and relation not in (select oid from listed))
+                or exists (select from parts where not exists (select from pg_trigger where tgrelid = parts.oid and tgname = '${TRUNCATE_TRIGGER}'))
+                or exists (select from parts join pg_trigger on tgrelid = parts.oid where tgname = any('{${GUARD_TRIGGERS.join()}}') and tgenabled <> 'R')
+              then '${UNFENCED}' else (select left(encode(sha256(convert_to(string_agg(format('%s %I %s', name, attname, format_type(atttypid, atttypmod)), ',' order by name, attname), 'UTF8')), 'hex'), 16)
+              from listed join pg_attribute on attrelid = listed.oid and attnum > 0 and not attisdropped
+              where (attrelid, attnum) not in (select relation::oid, number from meridian.hidden)) end,
+  'schema', (select json_build_object('version', expanded, 'digest', coalesce(digest, ''), 'level', expanded + completed, 'freezes', freezes,
+               'isPaused', coalesce(pg_sequence_last_value('meridian.paused_until'), 0) > meridian.now_ms() or ${MIGRATION_PAUSES})
+             from meridian.schema left join meridian.schema_version on version = expanded),
+  'failoverSlots', coalesce(current_setting('synchronized_standby_slots', true), '') <> '',
+  'synchronousNames', current_setting('synchronous_standby_names'),
+  'maySynchronize', has_parameter_privilege('synchronous_standby_names', 'alter system')
+                    and has_function_privilege('pg_reload_conf()', 'execute')
+                    and current_setting('allow_alter_system', true) is distinct from 'off',
+  'standing', coalesce((select standing from meridian.boot where id = ${BOOT_ID_SQL}), 'unrecorded'),
+  'boots', ${all('select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn" from meridian.boot')},
+  'saved', ${all('select distinct shard, saved_at as at from meridian.lost where saved_at is not null')},
+  'changes', ${all(`
+    select encode(start_key, 'hex') as start, document, version,
+      coalesce((select encode(n.start_key, 'hex') from meridian.copy n where n.start_key > c.start_key order by n.start_key limit 1), '') as end
+    from meridian.copy c where version > $1 and version <= $1 + ${Number.MAX_SAFE_INTEGER}`)},
+  'filters', ${all(`
+    select name, version, case when version > $1 then json_build_object('name', name, 'reader', reader, 'keys', keys, 'settled', settled) end as filter
+    from meridian.filter order by name`)},
+  'streams', (select coalesce(json_agg(document order by name), '[]') from meridian.stream),
+  'marks', ${all(`
+    select term as id, n, wall_ms as "wallMs", boot, lsn, barrier, tables, columns, synchronous, level, freezes,
+      frozen_at as "frozenAt", handover, has_hole as "hasHole", compared,
+      case when shard <> '' then json_build_object('epoch', epoch, 'ended', ended) end as "oldTerm"
+    from meridian.mark left join meridian.proof on id = term`)},
+  'slots', ${all(`select * from slots where name <> ${SPARE_SQL}`)},
+  'spare', (select to_json(slots) from slots where name = ${SPARE_SQL}),
+  'writers', ${all(OLDEST_WRITERS_SQL)},
+  'subscriptions', ${all(`
+    select subname as name, s.oid::bigint, subenabled as enabled, subsynccommit <> 'off' as flushes,
+      w.pid is not null as running, w.pid as worker, w.received_lsn - '0/0' as "receivedLsn", w.latest_end_lsn - '0/0' as "passedLsn",
+      (select count(*) from streamed where oid not in (select srrelid from pg_subscription_rel where srsubid = s.oid)) as missing,
+      (select count(*) from pg_subscription_rel where srsubid = s.oid and srsubstate <> 'r') as unready,
+      ${errorCountSql('s.oid')} as errors,
+      (select json_object_agg(w.relid, p.bytes_processed)
+       from pg_stat_get_subscription(null) w join pg_stat_progress_copy p using (pid)
+       where w.subid = s.oid and w.relid is not null) as copying
+    from pg_subscription s left join lateral (
+      select * from pg_stat_get_subscription(null) where subid = s.oid and relid is null order by pid limit 1) w on true
+    where subdbid = (select oid from pg_database where datname = current_database())`)},
+  'publications', ${all(`
+    select pubname as name, case own when found then other else found end as version,
+      array(select prrelid from pg_publication_rel where prpubid = p.oid order by 1) = array(select oid from listed order by 1) as current
+    from pg_publication p left join meridian.stamp on name = pubname, meridian.stamp_of(pubname) found
+    where pubname ~ '^meridian_([0-9a-f]{12}|all)$' and p.oid not in (select prpubid from ${OLD_PUBLICATIONS})`)},
+  'unclaimed', ${all(`select encode(start_key, 'hex') as start, encode(end_key, 'hex') as end from meridian.shard where id is null order by start_key`)}
+) as state from meridian.installation`
+
+const rangeOfHex = ({ start, end }: KeyRange): KeyRange => ({ start: keyOfHex(start), end: keyOfHex(end) })
+
+interface Reading extends Overview {
+  /** Documents have no keys. */
+  readonly changes: readonly (KeyRange & { readonly document: Copy | null; readonly version: number })[]
+  /** `filter` is null if it is known. */
+  readonly filters: readonly { readonly name: string; readonly version: number; readonly filter: Filter | null }[]
+}
+
+type Known = Pick<DatabaseState, 'version' | 'copies' | 'filters' | 'writers' | 'nowMs'>
+
+/** By connection, because none outlives a crash or a restore, which take versions back. */
+const known = new WeakMap<Database, Known>()
+
+async function read(db: Database, version: number): Promise<Reading> {
+  const { rows } = await db.query<{ state: Reading }>({ name: 'meridian state', text: STATE, values: [version] })
+  const state = rows[0]?.state
+  if (state === undefined) throw new MeridianError('CONFIG_INVALID', 'the fence is not installed in this database')
+  return { ...state, unclaimed: state.unclaimed.map(rangeOfHex) }
+}
+
+export const readOverview = (db: Database): Promise<Overview> => read(db, Number.MAX_SAFE_INTEGER)
+
+function updated(before: Known, { changes, filters, writers, nowMs }: Reading): Known {
+  const changed = changes.map((each) => ({ ...rangeOfHex(each), document: each.document })).toSorted(byStart)
+  const added = changed.flatMap(({ document, ...keys }) => (document === null ? [] : [{ ...document, ...keys }]))
+  const hasSameFilters = filters.length === before.filters.length && filters.every(({ filter }) => filter === null)
+  const agedMs = (xid: string): number =>
+    (before.writers.find((each) => each.xid === xid)?.ageMs ?? -Infinity) + nowMs - before.nowMs
+  return {
+    nowMs,
+    writers: writers.map((each) => ({ ...each, ageMs: each.ageMs || Math.max(0, agedMs(each.xid)) })),
+    version: [...changes, ...filters].reduce((most, { version }) => Math.max(most, version), before.version),
+    copies: changed.length === 0 ? before.copies : [...minus(before.copies, changed), ...added].toSorted(byStart),
+    filters: hasSameFilters
+      ? before.filters
+      : filters.flatMap(({ name, filter }) => filter ?? before.filters.filter((each) => each.name === name)),
+  }
+}
+
+/** Reads the state without the fence. After the first time, a connection reads only the copies that have changed. */
+export async function observe(db: Database): Promise<DatabaseState> {
+  if (!known.has(db)) await assertConverted(db)
+  const before = known.get(db) ?? { version: 0, copies: [], filters: [], writers: [], nowMs: 0 }
+  const reading = await read(db, before.version)
+  const after = updated(before, reading)
+  known.set(db, after)
+  const { changes: _changes, ...overview } = reading
+  return { ...overview, ...after, gates: [], open: {} }
+}
+
+const openOf = memo((gates: readonly Gate[]): DatabaseState['open'] =>
+  Object.fromEntries(gates.filter(({ isOpen }) => isOpen).map(({ shard, token }) => [shard, token])),
+)
+
+/** Reads all that the agent decides by. It fails on a physical standby. */
+export async function observeOwn(db: Database): Promise<DatabaseState> {
+  const gates = await readGates(db)
+  return { ...(await observe(db)), gates, open: openOf(gates) }
+}

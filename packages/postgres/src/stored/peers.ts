@@ -1,0 +1,98 @@
+import { InterruptibleSleep } from '@meridian/loop'
+import type { Clock, Logger } from '@meridian/loop'
+import { MeridianError, messageOf } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
+import type { DatabaseAddress } from '../db/address.ts'
+import { Connections, connectUntil } from '../db/connections.ts'
+import { observe } from './observe.ts'
+import type { DatabaseState } from './state.ts'
+
+const READ_EVERY_MS = 1_000
+const HURRIED_MS = 200
+const ANSWER_MS_MAX = 5_000
+
+export interface PeerOptions {
+  readonly node: NodeId
+  readonly address: DatabaseAddress
+  readonly clock: Clock
+  readonly log: Logger
+  /** Whether the plan waits for something to change. */
+  readonly isAwaited: () => boolean
+  readonly onRead: () => void
+}
+
+/** Keeps reading the state of another region's database. Agents know each other only in this way. */
+export class Peer {
+  /** As in `Facts.peers`. */
+  state: DatabaseState | string | undefined
+  /** The system identifier of its server, when it last answered. */
+  system: string | undefined
+  readonly #options: PeerOptions
+  readonly #sleep: InterruptibleSleep
+  #readings = 0
+  #primary = ''
+  /** Aborts when the database stops answering. */
+  #answers = new AbortController()
+
+  constructor(options: PeerOptions) {
+    this.#options = options
+    this.#sleep = new InterruptibleSleep(options.clock)
+  }
+
+  /** The member that answered last comes first. libpq tries no other host after one that accepts and then closes. */
+  get address(): DatabaseAddress {
+    const { address } = this.#options
+    const isPrimary = ({ host, port }: DatabaseAddress['hosts'][number]): number =>
+      Number(`${host}:${port}` === this.#primary)
+    return { ...address, hosts: address.hosts.toSorted((a, b) => isPrimary(b) - isPrimary(a)) }
+  }
+
+  /** Aborts when the next reading fails. */
+  get silence(): AbortSignal {
+    return this.#answers.signal
+  }
+
+  /** What was read so far is too old to decide by. */
+  forget(): void {
+    this.#readings += 1
+    if (typeof this.state === 'object') this.state = undefined
+    this.wake()
+  }
+
+  /** Reads again now. */
+  wake(): void {
+    this.#sleep.interrupt()
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { node, log, isAwaited, onRead } = this.#options
+    const options = {
+      applicationName: 'meridian peer',
+      connectTimeoutMs: ANSWER_MS_MAX,
+      statementTimeoutMs: ANSWER_MS_MAX,
+    }
+    const connections = new Connections(async () => {
+      const client = await connectUntil(this.address, options, signal)
+      this.#primary = `${client.host}:${client.port}`
+      return client
+    })
+    for (;;) {
+      const reading = this.#readings
+      try {
+        const state = await connections.use(observe)
+        if (state.node !== null && state.node !== node)
+          throw new MeridianError('CONFIG_INVALID', `its URL leads to the database of ${state.node}`)
+        this.system = state.system
+        if (reading === this.#readings) this.state = state
+      } catch (error) {
+        signal.throwIfAborted()
+        if (typeof this.state !== 'string') log.warn({ err: error, peer: node }, 'another database does not answer')
+        this.state = messageOf(error)
+        this.#answers.abort(error)
+        this.#answers = new AbortController()
+      }
+      onRead()
+      await this.#sleep.wait(typeof this.state === 'object' && isAwaited() ? HURRIED_MS : READ_EVERY_MS, signal)
+    }
+  }
+}

@@ -1,0 +1,203 @@
+import { quoteText } from '../../db/quoting.ts'
+import {
+  breachSql,
+  CHANGES,
+  DATABASE_ASSUMPTIONS,
+  IS_OUR_TRIGGER,
+  PARTS,
+  shownName,
+  TABLE_ASSUMPTIONS,
+} from '../assumptions.ts'
+import type { TableAssumption } from '../assumptions.ts'
+import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
+import { SCHEMA_VERSION } from '../installation.ts'
+
+/** A migration runs this last. What it has done to the tables, it has done in every region, so no copy is doubted for it. */
+export const ACCEPT_CHANGES = 'insert into meridian.seen (relation, state) select * from meridian.table_states()'
+
+/** It fails while a stream could write rows that are not its own. */
+export const ASSERT_GUARDED = 'select meridian.assert_guarded()'
+
+/** After VACUUM FULL, one of so many rows is older than the last look, unless all change many times a second. */
+const ROWS_READ = 10_000
+/** Transactions that began after ours have a negative age. One below this is that of a row that was frozen long ago. */
+const AGE_MIN = -100_000_000
+
+const SETTINGS = 'set search_path = pg_catalog, pg_temp set enable_seqscan = on set jit = off'
+
+const breach = ({ says }: TableAssumption): string =>
+  `case when c.oid is null then 'a listed table ' else format('the table %s ', ${shownName('c')}) end
+     || format(${quoteText(says)}, c.oid::regclass)`
+
+const ENDANGERING = Object.values<TableAssumption>(TABLE_ASSUMPTIONS).filter((each) => each.endangersCopies)
+
+/** It changes with any row that a look reads, and costs a small part of one. Temporary tables do not count. */
+const CATALOG = `(select coalesce(sum(hashtext(xmin::text)), 0) from (${[
+  `pg_class where oid > 16383 and relkind in ('r', 'p', 'f') and relpersistence <> 't'`,
+  'pg_attribute where attnum > 0 and attrelid in (select relation::oid from meridian.listed_table)',
+  'pg_trigger where not tgisinternal',
+  ...['inherits', 'enum', 'publication', 'publication_rel'].map((name) => `pg_${name}`),
+  ...['listed_table', 'stamp', 'seen'].map((name) => `meridian.${name}`),
+]
+  .map((from) => `select xmin from ${from}`)
+  .join(' union all ')}) versions) + (select count(*) from pg_subscription where subskiplsn <> '0/0')`
+
+const change = (kind: keyof typeof CHANGES, name = 'title'): string => `format(${quoteText(CHANGES[kind])}, ${name})`
+
+/**
+ * Finds changes that no stream carries, and puts the copies in doubt: those of this database, and with the same mark those
+ * that follow it. See `unproven` in `state.ts`. It can be applied again.
+ */
+export const CHANGES_SQL = `
+-- How each table was when it was last looked at, or as a migration has left it.
+-- meridian.stamp stands for the publications, and meridian.seen for the breach that lasts.
+create table if not exists meridian.seen (n bigint generated always as identity primary key, relation regclass not null, state jsonb not null);
+-- All transactions before this one had ended at the last look that found nothing new.
+create unlogged sequence if not exists meridian.seen_before minvalue 0;
+-- A digest of the catalog at that look, if no breach lasted.
+create unlogged sequence if not exists meridian.seen_catalog minvalue ${-(2n ** 63n)};
+
+-- The course of each sequence: it draws values with this remainder, and none below reached. Up to strayed, it may have drawn
+-- values that belong to other databases.
+create table if not exists meridian.course (
+  sequence regclass primary key,
+  step bigint not null,
+  remainder bigint not null,
+  reached numeric not null,
+  strayed numeric
+) with (fillfactor = 30);
+
+-- Each change of a trigger gives its row another xmin. The two that are left out come and go with partitions and migrations.
+create or replace function meridian.table_states() returns table (relation regclass, state jsonb) language plpgsql stable ${SETTINGS} as $$
+#variable_conflict use_column
+begin
+  return query select root, jsonb_build_object('parts', parts,
+    'columns', (select sum(hashtext(concat(attnum, ' ', atttypid, ' ', attname))) from pg_attribute where attrelid = root and attnum > 0 and not attisdropped),
+    'labels', (select coalesce(jsonb_object_agg(e.oid, enumlabel), '{}') from pg_enum e
+               where enumtypid = any(array(select atttypid from pg_attribute where attrelid = root and atttypid > 16383))))
+  from (select root, jsonb_object_agg(c.oid, jsonb_build_object('file', c.relfilenode, 'place', c.reltablespace, 'triggers', (
+      select sum(hashtext(concat(oid, ' ', xmin))) from pg_trigger where tgrelid = c.oid and ${IS_OUR_TRIGGER}
+        and tgname <> '${TRUNCATE_TRIGGER}' and tgfoid <> 'meridian.too_early'::regproc))) as parts
+    from ${PARTS} where c.oid is not null group by root) tables
+  union all select 'meridian.stamp'::regclass, coalesce(jsonb_object_agg(name, case own when found_as then other else coalesce(found_as, '') end), '{}')
+  from meridian.stamp, meridian.stamp_of(name) found_as;
+end $$;
+
+-- What has happened to a table between two states, if that can make copies differ. It fails while the table is locked.
+create or replace function meridian.change_of(root regclass, old jsonb, new jsonb) returns text language plpgsql
+  ${SETTINGS} set synchronize_seqscans = off as $$
+declare
+  title text := (select ${shownName('c')} from pg_class c where oid = root);
+  horizon integer := age((pg_sequence_last_value('meridian.seen_before') % ${2 ** 32})::text::xid);
+  part record;
+  found_rows record;
+begin
+  if root = 'meridian.seen'::regclass then
+    return case when old <> 'null' then 'a table or a stream was not as Meridian needs it' end;
+  elsif root = 'meridian.stamp'::regclass then
+    return (select min(${change('publication', 'key')}) from jsonb_each(old) where value <> new -> key);
+  end if;
+  if old -> 'columns' <> new -> 'columns' then return ${change('columns')}; end if;
+  if not new -> 'labels' @> (old -> 'labels') then return ${change('labels')}; end if;
+  for part in select key::oid::regclass as name, was.value as was, now.value as now, (select reltuples from pg_class where oid = key::oid)
+      from jsonb_each(old -> 'parts') was full join jsonb_each(new -> 'parts') now using (key) where was.value is distinct from now.value loop
+    if part.now is null then return ${change('partitions')}; end if;
+    if part.was -> 'triggers' <> part.now -> 'triggers' then return ${change('triggers')}; end if;
+    -- ATTACH changes each column. CREATE TABLE ... PARTITION OF does not, and the rows of that one are all streamed.
+    continue when part.was is null and exists (select from pg_attribute a join pg_attribute made using (attrelid)
+      where attrelid = part.name and a.attnum > 0 and made.attnum = -1 and a.xmin = made.xmin and a.cmin = made.cmin and not a.attisdropped);
+    execute format('lock table only %s in access share mode nowait', part.name);
+    execute format('select count(*) > 0 as has_any, bool_or(age(xmin) not between ${AGE_MIN} and $1) as has_old
+      from (select xmin from only %s limit ${ROWS_READ}) first', part.name) into found_rows using horizon;
+    if part.was is null then
+      if found_rows.has_any then return ${change('partitions')}; end if;
+    -- VACUUM FULL, CLUSTER and SET TABLESPACE keep the rows as they are, and the first two count them. A rewrite makes all anew.
+    elsif found_rows.has_old is not true and (found_rows.has_any or part.reltuples < 0 and part.was -> 'place' = part.now -> 'place') then
+      return ${change('rows')};
+    end if;
+  end loop;
+  return null;
+exception when insufficient_privilege or undefined_table or syntax_error then
+  return ${change('rows')};
+end $$;
+
+-- Of a stream, or without one, of all copies that this database does not write. A doubt that lasts concerns only streamed
+-- ones, and another replaces it when its cause has gone.
+create or replace function meridian.doubt(own text, doubt jsonb) returns void language plpgsql ${SETTINGS} as $$
+declare
+  source jsonb := (select document -> 'source' from meridian.stream where name = own);
+  lasts boolean := doubt ? 'lasts';
+  next bigint;
+begin
+  if lasts and not exists (select from meridian.copy where stream = coalesce(own, stream) and document #> '{unproven,lasts}' is null) then return; end if;
+  next := meridian.next_version();
+  update meridian.copy set version = next,
+    document = (document::jsonb || jsonb_build_object('unproven', doubt || jsonb_build_object('since', next)))::json
+  where stream = coalesce(own, stream) or not lasts and case document ->> 'state'
+    when 'sealed' then own is null or (document #> '{position,node}')::jsonb = source
+    when 'leading' then own is null and document #> '{position,barrier}' is not null end;
+end $$;
+
+-- Returns what the mark of this transaction has to tell. The lock on that mark keeps two calls apart.
+create or replace function meridian.look_for_changes() returns jsonb language plpgsql ${SETTINGS} as $$
+declare
+  horizon bigint := pg_snapshot_xmin(pg_current_snapshot())::text::bigint;
+  digest bigint := ${CATALOG};
+  is_calm boolean := true;
+  changed record;
+  what text;
+  lasting text;
+  place text;
+  doubt jsonb;
+begin
+  -- An upgrade and uninstall change the triggers.
+  if not exists (select from meridian.installation where complete and version >= ${SCHEMA_VERSION}) then
+    delete from meridian.seen;
+    return '{}';
+  end if;
+  if digest = pg_sequence_last_value('meridian.seen_catalog') then
+    perform setval('meridian.seen_before', horizon);
+    return '{}';
+  end if;
+  place := (select 'in the database of ' || node || ', ' from meridian.agent);
+  lasting := coalesce((
+    select min(case ${ENDANGERING.map((each) => `when ${each.isBroken} then ${breach(each)}`).join('\n      ')} end) from ${PARTS}),
+    ${DATABASE_ASSUMPTIONS.filter((each) => each.endangersCopies)
+      .map(breachSql)
+      .join(', ')});
+  for changed in select relation, now.state, states, last
+      from (select * from meridian.table_states() union all select 'meridian.seen', coalesce(to_jsonb(lasting), 'null')) now
+      full join (select relation, array_agg(state order by n desc) as states, max(n) as last from meridian.seen group by 1) was using (relation)
+      where states is distinct from array[now.state] loop
+    is_calm := false;
+    if what is null and changed.state <> all(changed.states) then
+      begin
+        what := meridian.change_of(changed.relation, changed.states[1], changed.state);
+      exception when lock_not_available then continue;
+      end;
+    end if;
+    delete from meridian.seen where relation = changed.relation and n <= changed.last;
+    insert into meridian.seen (relation, state) select changed.relation, changed.state where changed.state is not null;
+  end loop;
+  if what is not null then raise log 'meridian: the copies are in doubt, because %', what; end if;
+  -- A rollback would not take this back.
+  if is_calm then perform setval('meridian.seen_before', horizon); end if;
+  if is_calm and lasting is null then perform setval('meridian.seen_catalog', digest); end if;
+  if lasting is not null then
+    doubt := jsonb_build_object('difference', concat(place, lasting, '. Until then, this copy cannot take over'), 'lasts', true);
+  elsif what is not null then
+    doubt := jsonb_build_object('difference', concat(place, what, '. This copy cannot take over until it has been compared'));
+  else
+    return '{}';
+  end if;
+  perform meridian.doubt(null, doubt);
+  return jsonb_build_object('doubt', doubt);
+end $$;
+
+create or replace function meridian.assert_guarded() returns void language plpgsql ${SETTINGS} as $$
+declare
+  what text := (select min(${breach(TABLE_ASSUMPTIONS.guarded)}) from ${PARTS} where ${TABLE_ASSUMPTIONS.guarded.isBroken});
+begin
+  if what is not null then raise exception 'meridian: %', what; end if;
+end $$;
+`

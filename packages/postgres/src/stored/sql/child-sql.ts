@@ -1,0 +1,165 @@
+import { quoteTable, quoteText } from '../../db/quoting.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
+
+/** The comment of a column that `install` has added. It marks the column as ours, also in a dump. */
+export const OUR_COLUMN = 'Meridian fills this column with the tenant of the parent row.'
+/** Proves NOT NULL while `install` runs. */
+export const HAS_TENANT = 'meridian_has_tenant'
+
+/** Triggers run in the order of their names, and the application's may still set the foreign key. */
+export const CHILD_TRIGGERS = ['zz_meridian_via', 'meridian_via'] as const
+
+export const childTriggerSql = (table: QualifiedName): Record<(typeof CHILD_TRIGGERS)[number], string> => ({
+  zz_meridian_via: `create trigger zz_meridian_via before insert or update on ${quoteTable(table)}
+    for each row execute function meridian.follow_parent()`,
+  meridian_via: `create constraint trigger meridian_via after insert or update on ${quoteTable(table)} initially deferred
+    for each row when (current_setting('meridian.parent_due', true) = 'on') execute function meridian.follow_parent()`,
+})
+
+/** SQL for a column of the child `c`. Its number outlasts a renaming, and its name a dump. */
+export const recordedColumn = (role: 'tenant' | 'via'): string => `(
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = c.relation and not attisdropped and (attname = c.${role}_column or attnum = c.${role}_number)
+  order by attname = c.${role}_column desc limit 1)`
+
+const operatorOf = (oid: string): string =>
+  `(select format('operator(%s.%s)', oprnamespace::regnamespace, oprname) from pg_operator where oid = ${oid})`
+
+/** Whether `install` has added the tenant column of `child`. Then the application does not know it. */
+const IS_OURS = `col_description(child.relation, child.place) is not distinct from ${quoteText(OUR_COLUMN)}`
+
+/** Whether every database that reads from this one may hold every tenant. */
+const ALL_READ_ALL = `not exists (select from meridian.filter group by reader
+  having not bool_or(json_array_length(keys) = 1 and keys::text !~ '"(start|end)": *"[^"]'))`
+
+/**
+ * Gives the rows of child tables the tenant of their parents. It can be applied again.
+ *
+ * The function finds the foreign key in the catalog for each row. So nothing of ours depends on the key or the parent, and
+ * migrations can rename or drop them. It has its owner's rights, as the check of a foreign key has: the writer may not see
+ * the parent. It therefore acts only for the tables that are recorded.
+ */
+export const CHILD_SQL = `
+create table if not exists meridian.child_table (
+  relation regclass primary key,
+  tenant_column name not null,
+  tenant_number smallint not null,
+  via_column name not null,
+  via_number smallint not null,
+  parent regclass not null,
+  parent_column name not null,
+  -- The foreign key has more columns than via.
+  is_composite boolean not null
+);
+delete from meridian.child_table where not exists (select from pg_class where oid = relation);
+
+-- The foreign key of a child, with SQL about the parent p. "matches" compares p with the child row that is named, and "is_given" with a parent $1.
+create or replace function meridian.parent_link(child record, via smallint, child_row text)
+  returns table (name name, parent regclass, tenant name, own_key text, matches text, is_given text) language plpgsql stable as $$
+begin
+  return query select conname, confrelid::regclass, p.attname, key.*
+    from pg_constraint k
+      cross join lateral coalesce(pg_partition_root(confrelid), confrelid) root
+      join pg_attribute p on p.attrelid = confrelid and p.attname = coalesce(
+        (select tenant_column from meridian.listed_table where relation = root), case root when child.parent then child.parent_column end)
+      cross join lateral (
+        select string_agg(format('%s.%I', child_row, mine), ', '), string_agg(format('p.%I %s %s.%I', theirs, equals, child_row, mine), ' and '),
+               string_agg(format('p.%1$I %2$s ($1).%1$I', theirs, same), ' and ') filter (where root = child.parent)
+        from generate_subscripts(conkey, 1) n,
+          lateral (select (select attname from pg_attribute where attrelid = conrelid and attnum = conkey[n]) as mine,
+                          (select attname from pg_attribute where attrelid = confrelid and attnum = confkey[n]) as theirs,
+                          ${operatorOf('conpfeqop[n]')} as equals, ${operatorOf('conppeqop[n]')} as same) pair) key
+    where conrelid = child.relation and contype = 'f' and conparentid = 0 and via = any(conkey)
+    order by root = child.parent desc, cardinality(conkey), conname limit 1;
+end $$;
+
+-- Gives the children of one parent its present tenant, as ON UPDATE CASCADE would. Returns whether one had another.
+-- The image is of that parent, or of a child.
+create or replace function meridian.follow(target regclass, image anyelement, whose text) returns boolean language plpgsql
+  set search_path = pg_catalog, pg_temp as $$
+declare
+  statement text;
+  changed bigint;
+begin
+  select format('update %1$s c set %2$I = p.%3$I from %4$s p where %5$s and %6$s and c.%2$I::text is distinct from p.%3$I::text collate "C"%7$s',
+      target, t.attname, link.tenant, link.parent, link.matches, given, case when t.attnotnull or whose = 'child' then format(' and p.%I is not null', link.tenant) end)
+    into statement from meridian.child_table c, lateral ${recordedColumn('tenant')} t, lateral ${recordedColumn('via')} v,
+      meridian.parent_link(c, v.attnum, 'c') link,
+      lateral (select case whose when 'parent' then is_given else matches end from meridian.parent_link(c, v.attnum, '($1)')) one (given)
+    where c.relation = target and given is not null;
+  if statement is null then return false; end if;
+  -- The application's triggers run. The statement has only qualified names.
+  perform set_config('search_path', meridian.application_path(), true);
+  execute statement using image;
+  get diagnostics changed = row_count;
+  return changed > 0;
+end $$;
+revoke all on function meridian.follow from public;
+
+create or replace function meridian.follow_parent() returns trigger language plpgsql
+  security definer set search_path = pg_catalog, pg_temp set plan_cache_mode = force_generic_plan set enable_seqscan = off set jit = off as $$
+declare
+  child record;
+  link record;
+  is_kept boolean;
+  own text;
+  was text;
+  wanted text;
+  is_loose boolean;
+  has_parent boolean;
+begin
+  select c.*, t.attname as tenant, t.attnum as place, t.attnotnull as is_required, v.attname as via, v.attnum into child
+  from meridian.child_table c cross join lateral ${recordedColumn('tenant')} t left join lateral ${recordedColumn('via')} v on true
+  where c.relation = coalesce(pg_partition_root(tg_relid), tg_relid);
+  if not found then return new; end if;
+  if tg_op = 'UPDATE' and child.via is not null and not child.is_composite then
+    execute format('select ($1).%1$I = ($2).%1$I and ($1).%2$I::text = ($2).%2$I::text collate "C"', child.tenant, child.via)
+      into is_kept using new, old;
+    if is_kept then return new; end if;
+  end if;
+
+  -- The lock is that of the foreign key. It waits for a parent that is changing its tenant.
+  select name, format('(select num_nulls(%s) > 0) loose left join (select true, p.%I::text from %s p where %s for key share) parent on true',
+      own_key, tenant, parent, matches) as lookup into link
+    from meridian.parent_link(child, child.attnum, '($1)');
+  execute format('select ($1).%1$I::text, ($2).%1$I::text, * from %2$s', child.tenant, coalesce(link.lookup, '(select true, false, null) loose'))
+    into own, was, is_loose, has_parent, wanted using new, case tg_op when 'UPDATE' then old else new end;
+
+  if wanted is not null and own is distinct from wanted then
+    if tg_when = 'AFTER' then
+      -- Both may have changed since. A new row has been written under another tenant, and the streams of that one carry it.
+      if not meridian.follow(child.relation, new, 'child') or ${IS_OURS} and (tg_op = 'UPDATE' or ${ALL_READ_ALL}) then return null; end if;
+    elsif own is null or tg_op = 'UPDATE' and (own = was or ${IS_OURS}) then
+      return jsonb_populate_record(new, jsonb_build_object(child.tenant, wanted));
+    elsif tg_op = 'UPDATE' then
+      -- The application may give the parent this tenant next.
+      perform set_config('meridian.parent_due', 'on', true);
+      return new;
+    end if;
+    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = link.name,
+      message = format('meridian: a row of %I and its parent belong to different tenants', tg_table_name),
+      hint = case when tg_op = 'UPDATE' then 'Change the tenant of the parent: its children follow.'
+        when tg_when = 'AFTER' then 'Insert the parent first, or name its tenant with meridian.key.'
+        else format('List the columns of the INSERT, and leave out %I.', child.tenant) end;
+  end if;
+  if tg_when = 'AFTER' or has_parent then return new; end if;
+
+  -- The key may be deferred. The commit then compares the tenants.
+  if not is_loose then perform set_config('meridian.parent_due', 'on', true); end if;
+  if own is not null or tg_op = 'UPDATE' then return new; end if;
+  wanted := coalesce(nullif(current_setting('meridian.key', true), ''),
+    (select nullif(current_setting(name, true), '') from meridian.tenant_setting));
+  -- Until then, the home has the row.
+  if wanted is null and child.is_required and not is_loose and ${IS_OURS} then
+    select low into wanted from meridian.shard where start_key = '';
+  end if;
+  if wanted is null and child.is_required then
+    raise exception using errcode = case when is_loose then '23502' else '23503' end,
+      schema = tg_table_schema, table = tg_table_name, constraint = coalesce(link.name, ''),
+      message = format('meridian: a row of %I has no parent by %I, so its tenant is unknown', tg_table_name, coalesce(child.via, child.via_column)),
+      hint = 'Insert the parent first, or name its tenant with meridian.key.';
+  end if;
+  if wanted is null then return new; end if;
+  return jsonb_populate_record(new, jsonb_build_object(child.tenant, wanted));
+end $$;
+`

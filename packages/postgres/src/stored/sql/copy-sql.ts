@@ -1,0 +1,70 @@
+import { KEY_BYTES_MAX } from '@meridian/topology'
+import { GATE_LOCKS } from '../fence/fence-sql.ts'
+
+const COPY_LOCK = GATE_LOCKS + 20
+
+/** The SQLSTATE of a change that was planned by a state that is out of date. */
+export const OUTDATED_PLAN = 'MD001'
+
+/** A function keeps its plans while a table grows from one row to thousands. */
+export const BY_INDEX = 'set enable_seqscan = off set enable_bitmapscan = off set jit = off'
+
+/**
+ * The copies. A row holds from its key to that of the next; one without a document says that there is no copy. The agent
+ * and the workers of its streams both change them. Each change gets the next version, under a lock that it keeps until its
+ * commit. So a reader asks only for later versions, and a writer can tell whether it has seen the last.
+ */
+export const COPY_SQL = `
+create table if not exists meridian.copy (start_key bytea primary key, document json);
+alter table meridian.copy alter document drop not null, add if not exists stream text, add if not exists version bigint;
+create index if not exists copy_version on meridian.copy (version);
+create sequence if not exists meridian.versions;
+
+create or replace function meridian.next_version() returns bigint language plpgsql as $$
+begin
+  perform pg_advisory_xact_lock(${COPY_LOCK}, 0);
+  return nextval('meridian.versions');
+end $$;
+
+-- An end as a key that compares: the empty one is above all.
+create or replace function meridian.bound(end_key bytea) returns bytea language sql immutable
+  return coalesce(nullif(end_key, ''), decode(repeat('ff', ${KEY_BYTES_MAX + 1}), 'hex'));
+
+-- The parts of the copies between two keys.
+create or replace function meridian.copies_in(a bytea, b bytea)
+  returns table (start_key bytea, end_key bytea, document jsonb, version bigint) language sql stable as $$
+  select greatest(c.start_key, a), lead(c.start_key, 1, b) over (order by c.start_key), c.document::jsonb, c.version
+  from meridian.copy c where c.start_key < meridian.bound(b)
+    and c.start_key >= coalesce((select x.start_key from meridian.copy x where x.start_key <= a order by 1 desc limit 1), a) $$;
+
+-- Equal neighbours become one row.
+create or replace function meridian.put_copy(a bytea, b bytea, copy jsonb, next bigint) returns void language plpgsql as $$
+declare
+  below meridian.copy;
+  above meridian.copy;
+begin
+  select * into below from meridian.copy where start_key < a order by start_key desc limit 1;
+  if found and below.document::text is not distinct from copy::text then a := below.start_key; end if;
+  if b <> '' then
+    select * into above from meridian.copy where start_key <= b order by start_key desc limit 1;
+    if above.document::text is not distinct from copy::text then
+      delete from meridian.copy where start_key = b;
+    elsif above.start_key is distinct from b then
+      insert into meridian.copy values (b, above.document, above.stream, coalesce(above.version, 0));
+    end if;
+  end if;
+  delete from meridian.copy where start_key >= a and start_key < meridian.bound(b);
+  insert into meridian.copy values (a, copy, copy ->> 'stream', next);
+end $$;
+
+create or replace function meridian.put_copies(starts bytea[], ends bytea[], copies jsonb[], seen bigint)
+  returns void language plpgsql ${BY_INDEX} as $$
+declare
+  next bigint := meridian.next_version();
+begin
+  if exists (select from unnest(starts, ends) keys (a, b), meridian.copies_in(a, b) where version > seen) then
+    raise exception using errcode = '${OUTDATED_PLAN}', message = 'meridian: the copies have changed since they were read';
+  end if;
+  perform meridian.put_copy(a, b, copy, next) from unnest(starts, ends, copies) given (a, b, copy);
+end $$;
+`

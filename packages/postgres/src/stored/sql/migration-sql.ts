@@ -1,0 +1,65 @@
+import { OUTDATED_PLAN } from './copy-sql.ts'
+import { AGENT_WAIT_MS } from './receiver-sql.ts'
+
+/** Whether a transaction of the migration login keeps the writes of this database paused. */
+export const MIGRATION_PAUSES = `exists (select from meridian.migration where state in ('open', 'prepared') and until_ms is not null)`
+
+/** A condition: the subscription with this name lacks a table that the login has filled in every database. */
+export const lacksFilledSql = (stream: string): string => `exists (
+  select from meridian.filled_table, pg_catalog.pg_subscription s
+  where subname = ${stream} and subdbid = (select oid from pg_catalog.pg_database where datname = current_database())
+    and relation in (select relation from meridian.listed_table where tenant_column is not null)
+    and relation not in (select srrelid from pg_catalog.pg_subscription_rel where srsubid = s.oid))`
+
+/** What a database keeps for the migration login. It can be applied again. `record.ts` describes the states. */
+export const MIGRATION_SQL = `
+create table if not exists meridian.migration (
+  single boolean primary key default true check (single),
+  id text not null,
+  state text not null,
+  -- After this time the agent sends the login away. NULL: writes go on.
+  until_ms bigint,
+  journal json
+);
+-- Has the completed version, if the login has changed something since then.
+create table if not exists meridian.unrecorded (completed integer primary key);
+-- New tables that have their rows in every database, so no stream may copy them.
+create table if not exists meridian.filled_table (relation regclass primary key);
+
+create or replace function meridian.next_of(sequence regclass) returns numeric language plpgsql as $$
+declare
+  result numeric;
+begin
+  execute format('select last_value::numeric + is_called::int * seqincrement from %s, pg_catalog.pg_sequence where seqrelid = $1', sequence)
+    into result using sequence;
+  return result;
+end $$;
+
+-- A step that was planned before the pause began must not end it.
+create or replace function meridian.keep_barrier() returns trigger language plpgsql as $$
+begin
+  if ${MIGRATION_PAUSES} then
+    raise exception using errcode = '${OUTDATED_PLAN}', message = 'meridian: a migration keeps the writes paused';
+  end if;
+  return new;
+end $$;
+create or replace trigger keep_barrier before update on meridian.mark for each row
+  when (old.term = '' and old.barrier is not null and new.barrier is distinct from old.barrier) execute function meridian.keep_barrier();
+
+-- A subscription skips the rows of a table that it does not know. So it passes no barrier until the agent has refreshed it.
+create or replace function meridian.await_tables() returns trigger language plpgsql as $$
+declare
+  begun bigint := meridian.now_ms();
+begin
+  while ${lacksFilledSql('meridian.own_stream()')} loop
+    if meridian.now_ms() >= begun + ${AGENT_WAIT_MS} then
+      raise exception 'meridian: the stream waits until the agent of this database has given it the new tables';
+    end if;
+    perform pg_sleep(0.01);
+  end loop;
+  return new;
+end $$;
+create or replace trigger await_tables before update on meridian.mark for each row
+  when (old.barrier is not null and new.barrier is distinct from old.barrier) execute function meridian.await_tables();
+alter table meridian.mark enable replica trigger await_tables;
+`

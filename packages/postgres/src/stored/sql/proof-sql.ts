@@ -1,0 +1,39 @@
+import { CHANGES_SQL } from './changes-sql.ts'
+
+/** What shows that a stream has a hole, or that a database went back in time. It can be applied again. */
+export const PROOF_SQL = `
+-- A row for each start of the server: see Boot in state.ts. The one without an id is the time before the first.
+create table if not exists meridian.boot (
+  id text primary key,
+  standing text not null,
+  system text,
+  timeline text,
+  rejoins boolean not null default false,
+  ended_ms bigint,
+  ended_lsn numeric
+);
+insert into meridian.boot (id, standing) values ('', 'resumed') on conflict do nothing;
+-- What a receiver has found out about a stream: see Mark in state.ts.
+create table if not exists meridian.proof (
+  id text primary key,
+  has_hole boolean not null default false,
+  compared text
+);
+alter table meridian.lost add if not exists saved_at text;
+create index if not exists lost_saved on meridian.lost (shard) where saved_at is not null;
+
+-- Each mark follows from the one before. One that does not is refused, so no barrier arrives over a hole.
+-- Triggers run in the order of their names, and this one must be the first.
+create or replace function meridian.after_hole() returns trigger language plpgsql as $$
+begin
+  insert into meridian.proof (id, has_hole) values (old.term, true) on conflict (id) do update set has_hole = true;
+  perform meridian.end_stream(old.term);
+  return null;
+end $$;
+create or replace trigger after_hole before update on meridian.mark
+  for each row when (new.shard = '' and (new.n <> old.n + 1 or new.prior_boot <> old.boot)) execute function meridian.after_hole();
+alter table meridian.mark enable replica trigger after_hole;
+${CHANGES_SQL}`
+
+/** Stands for this start of the server. A dump that is loaded into a running server changes it too. */
+export const BOOT_ID_SQL = `(extract(epoch from pg_postmaster_start_time()) || ' ' || 'meridian.boot'::regclass::oid)`

@@ -1,0 +1,71 @@
+import { GLOBAL_WRITES } from '../fence/global-sql.ts'
+import { GATE_LOCKS, TENANT_LOCKS } from '../fence/locks.ts'
+
+/** How long a global write waits for a region that answers, ms. */
+const AWAIT_MS = 3_000
+/** A region whose last mark is older is not reachable, ms. */
+const SILENT_MS = 2_000
+const OUR_LOCKS = `classid::int8 between ${GATE_LOCKS - 64} and ${GATE_LOCKS + 64} or classid::int8 - ${TENANT_LOCKS.first} between 0 and ${TENANT_LOCKS.mask}`
+const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
+
+/** What a proxy calls around a global write, with the rights of an application. */
+export const PROXY_SQL = `
+-- A signal without a mark makes each reader flush, and confirm at once.
+create or replace function meridian.ask_readers() returns void ${AS_AGENT} as $$
+declare
+  sent tid;
+begin
+  perform meridian.durable(), set_config('meridian.asked', pg_current_wal_insert_lsn()::text, false);
+  insert into meridian.signal values ('{}', null) returning ctid into sent;
+  delete from meridian.signal where ctid = sent;
+end $$;
+
+-- After the commit of ask_readers. Returns whether the reachable readers, or one of them, have what was committed before that.
+create or replace function meridian.await_readers(node text = '') returns boolean ${AS_AGENT} as $$
+declare
+  end_ms bigint := meridian.now_ms() + ${AWAIT_MS};
+begin
+  while exists (
+    select from pg_replication_slots slot join meridian.filter f on f.name = 'meridian_' || split_part(slot_name, '_', 3)
+    where database = current_database() and active and node in ('', f.reader)
+      and confirmed_flush_lsn < current_setting('meridian.asked')::pg_lsn
+      and not exists (select from meridian.filter where name = 'meridian_' || split_part(slot_name, '_', 2))
+      and not exists (select from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
+        where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader and m.wall_ms < meridian.now_ms() - ${SILENT_MS}))
+  loop
+    if meridian.now_ms() > end_ms then return false; end if;
+    perform pg_sleep(0.002);
+  end loop;
+  return true;
+end $$;
+
+-- A transaction that was led to the home has used a copy of its tenant at best. Its owner knows nothing of its reads and locks.
+create or replace function meridian.check_visit() returns void ${AS_AGENT} as $$
+declare
+  copy jsonb := (select document from meridian.copy
+    where start_key <= decode(substr(current_setting('${GLOBAL_WRITES.visitor}'), 2), 'hex') order by start_key desc limit 1);
+  written text := current_setting('meridian.globals');
+  why text;
+begin
+  if copy ->> 'state' = 'leading' then return; end if;
+  select min(case
+      when locktype = 'advisory' then case when objsubid = 1 or not (${OUR_LOCKS}) then 'takes an advisory lock' end
+      when t.relation is null or mode = 'RowExclusiveLock' then null
+      when mode = 'AccessShareLock' then case
+        when (copy ->> 'state' in ('following', 'retired', 'sealed') and copy -> 'refusal' is null) is not true
+          then format('reads %s, but the home has no copy of its tenant', t.relation)
+        when current_setting('transaction_isolation') = 'serializable' then format('reads %s as serializable', t.relation) end
+      -- The checks of foreign keys take this lock too.
+      when mode = 'RowShareLock' and exists (select from pg_constraint where contype = 'f' and (
+        confrelid = t.relation and strpos(written, concat(' ', conrelid, ';')) > 0
+        or conrelid = t.relation and strpos(written, concat(' ', 'meridian.tombstone'::regclass::oid, ';')) > 0)) then null
+      else format('locks rows of %s', t.relation) end) into why
+    from pg_locks l left join meridian.listed_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation) and tenant_column <> ''
+    where pid = pg_backend_pid();
+  if why is null then return; end if;
+  raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = current_setting('meridian.global'),
+    message = format('meridian: this transaction writes global rows of %s and %s', current_setting('meridian.global'), why),
+    hint = 'Its tenant is not at the home. Write the global rows in a transaction of their own.';
+end $$;
+grant execute on function meridian.ask_readers, meridian.await_readers, meridian.check_visit to public;
+`

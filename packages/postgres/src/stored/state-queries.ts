@@ -1,0 +1,136 @@
+import type { KeyRange, NodeId } from '@meridian/topology'
+import { within } from '../db/key-sets.ts'
+import { idOfStream, steadyPublication } from './names.ts'
+import type {
+  Copy,
+  DatabaseState,
+  FilledCopy,
+  Filter,
+  Mark,
+  Overview,
+  Position,
+  Slot,
+  StillCopy,
+  Stream,
+  StreamCopy,
+  Subscription,
+  Term,
+} from './state.ts'
+import { oldPosition } from './upgrade/old-position.ts'
+
+export const hasStream = (copy: Copy): copy is StreamCopy => 'stream' in copy
+
+export const isTerm = (copy: Copy): copy is Term => copy.state === 'leading' || copy.state === 'retired'
+
+/** Whether it is complete, and nothing changes it. */
+export const standsStill = (copy: Copy): boolean =>
+  copy.state === 'sealed' || copy.state === 'retired' || copy.state === 'kept'
+
+/** Whether a term can go on from it as it is. */
+export const isAtRest = (copy: Copy): copy is StillCopy | Term => copy.state !== 'void' && !hasStream(copy)
+
+/** Whether its rows stay until a person drops the quarantine. */
+export const isKept = (copy: Copy): boolean => copy.state === 'kept' || (copy.state === 'void' && copy.isKept === true)
+
+/** Whether it gets or sends changes, or may do so again without a new copy. */
+export const isLive = (copy: Copy): boolean =>
+  hasStream(copy) || isTerm(copy) || (copy.state === 'sealed' && copy.position.barrier !== undefined)
+
+/** The parts of the running terms inside these keys. */
+export const ledIn = ({ copies }: DatabaseState, keys: KeyRange): Term[] =>
+  within(copies, keys).filter((copy): copy is Term => copy.state === 'leading')
+
+/** The last mark that a stream has brought. */
+export const markOf = (state: Overview, stream: string | undefined): Mark | undefined =>
+  stream === undefined ? undefined : state.marks.find(({ id }) => id === idOfStream(stream))
+
+export const ownMark = (state: Overview): Mark | undefined => state.marks.find(({ id }) => id === '')
+
+/** An agent sends several marks a second, ms. */
+const SILENT_MS = 5_000
+
+export const hasAgent = (state: Overview): boolean => state.nowMs - (ownMark(state)?.wallMs ?? 0) < SILENT_MS
+
+export const streamOf = (state: Overview, name: string): Stream | undefined =>
+  state.streams.find((stream) => stream.name === name)
+
+export const steadyFrom = (state: Overview, node: NodeId): Stream | undefined =>
+  state.streams.find(({ kind, source }) => kind === 'steady' && source === node)
+
+export const subscriptionOf = (state: Overview, stream: string): Subscription | undefined =>
+  state.subscriptions.find(({ name }) => name === stream)
+
+export const filterOf = (state: DatabaseState, publication: string): Filter | undefined =>
+  state.filters.find(({ name }) => name === publication)
+
+export const filterFor = (state: DatabaseState, reader: NodeId): Filter | undefined =>
+  filterOf(state, steadyPublication(reader))
+
+export const isPublished = ({ publications }: Overview, publication: string): boolean =>
+  publications.some(({ name, current }) => name === publication && current)
+
+export const usableSlot = (state: Overview, name: string | undefined): Slot | undefined =>
+  state.slots.find((slot) => slot.name === name && !slot.lost)
+
+/** A slot that has every commit after this position of the database's own writes. */
+export function slotReaching(state: Overview, { lsn = 0, boot }: Position): Slot | undefined {
+  if ((state.boots.find(({ id }) => id === boot)?.system ?? state.system) !== state.system) return undefined
+  const own = [...(state.spare ? [state.spare] : []), ...state.slots.filter(({ name }) => name.startsWith('meridian_'))]
+  return own.find(({ lost, confirmed }) => !lost && confirmed !== null && confirmed <= lsn)
+}
+
+export function positionOf(state: Overview, copy: FilledCopy): Position {
+  if (standsStill(copy) || copy.state === 'fetching' || copy.position.barrier !== undefined) return copy.position
+  const mark = hasStream(copy) ? markOf(state, copy.stream) : ownMark(state)
+  if (mark === undefined) return copy.position
+  if (mark.oldTerm && hasStream(copy)) return oldPosition(state, copy, mark)
+  const { n, wallMs, boot, lsn } = mark
+  return { ...copy.position, n, wallMs, boot, lsn }
+}
+
+/** Whether a position is in the past of the database that wrote it. False after a restore. Undefined: this state cannot tell. */
+export function stillKnows(
+  writer: Overview,
+  { boot, wallMs, lsn = 0 }: Pick<Position, 'boot' | 'wallMs' | 'lsn'>,
+): boolean | undefined {
+  if (!boot) return true
+  const known = writer.boots.find(({ id }) => id === boot)
+  if (writer.standing === 'unrecorded' || (known === undefined && writer.nowMs < wallMs)) return undefined
+  return known !== undefined && wallMs <= (known.endedMs ?? Infinity) && lsn <= (known.endedLsn ?? Infinity)
+}
+
+/** Whether the owner stays closed after a restore, and this copy has writes that it has lost. */
+export const isAheadOf = (local: DatabaseState, copy: StreamCopy, owner: DatabaseState | string | undefined): boolean =>
+  typeof owner === 'object' && owner.standing === 'behind' && stillKnows(owner, positionOf(local, copy)) === false
+
+/** Of the source, as far as the stream has come. */
+export const freezesOf = (state: Overview, stream: Stream): number =>
+  markOf(state, stream.name)?.freezes ?? stream.freezes
+
+/**
+ * Whether a stream has left nothing out. A promoted database may lack commits that the old primary has confirmed, and
+ * PostgreSQL does not send them again. It also skips tables that the subscription does not know. And rows from before a
+ * freeze fit no table that has changed since. `meridian.is_sound` decides the same at a mark.
+ */
+export function isSound(state: Overview, name: string): boolean {
+  const [stream, mark] = [streamOf(state, name), markOf(state, name)]
+  if (stream === undefined || mark === undefined || mark.hasHole || mark.tables !== stream.tables) return false
+  if (mark.freezes < state.schema.freezes && mark.barrier === null) return false
+  return stream.timeline === state.timeline && subscriptionOf(state, name)?.unready === 0
+}
+
+export const isDoubted = (state: Overview, copy: FilledCopy): boolean =>
+  hasStream(copy)
+    ? copy.unproven?.difference !== undefined || !isSound(state, copy.stream)
+    : copy.position.doubted === true
+
+/** Whether copies at these positions have the same rows. */
+export function isSamePosition(a: Position | undefined, b: Position | undefined): boolean {
+  if (a === undefined || b === undefined || a.term !== b.term || a.doubted || b.doubted) return false
+  return (a.barrier !== undefined && a.barrier === b.barrier) || (a.lsn !== undefined && a.lsn === b.lsn)
+}
+
+export function isBefore(a: Position, b: Position): boolean {
+  if (a.generation !== b.generation) return a.generation < b.generation
+  return a.n === b.n ? (a.lsn ?? Infinity) < (b.lsn ?? 0) : a.n < b.n
+}

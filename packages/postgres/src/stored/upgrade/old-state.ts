@@ -1,0 +1,96 @@
+import { MeridianError } from '@meridian/topology'
+import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
+import { value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { keysOf } from '../../db/key-sets.ts'
+import { digestOf } from '../names.ts'
+import type { Copy, FilledCopy, History, Mark, Position, Stream, StreamCopy, Term, VoidCopy } from '../state.ts'
+
+// What an agent of 0.4.0 has stored, and what that is today. It had a term for each shard. Each term had its own mark and
+// publication, and a stream to each standby, named after the term.
+
+interface OldTerm extends KeyRange {
+  readonly id: string
+  readonly node: NodeId
+  readonly generation: number
+  /** After a split, a position in another term of the same database. */
+  readonly base?: Position
+  readonly history: History
+  readonly lsn: number
+  readonly beganMs: number
+}
+
+interface OldRows extends KeyRange, Pick<FilledCopy, 'position' | 'history' | 'tables'> {
+  readonly shard: ShardId
+  readonly timeline: string
+}
+
+interface OldStreamCopy extends OldRows, Pick<StreamCopy, 'state' | 'stream' | 'source'> {
+  readonly failover: boolean
+  readonly freezes?: number
+}
+
+type OldCopy = VoidCopy | OldStreamCopy | (OldRows & { readonly state: Term['state'] | 'sealed' | 'kept' })
+
+interface OldState {
+  readonly copies: readonly OldCopy[]
+  readonly terms: readonly OldTerm[]
+  readonly marks: readonly (Pick<Mark, 'n' | 'wallMs' | 'barrier'> & Pick<Position, 'term' | 'epoch'>)[]
+}
+
+const OLD_STATE = `select json_build_object(
+  'copies', array(select document from meridian.copy order by start_key),
+  'terms', array(select document from meridian.term),
+  'marks', array(select json_build_object('term', term, 'epoch', epoch, 'n', n, 'wallMs', wall_ms, 'barrier', barrier) from meridian.mark))`
+
+export const UNCONVERTED = 'the database is still kept by an agent of 0.4.0. Start its agent with the new version'
+
+export const isUnconverted = async (db: Database): Promise<boolean> =>
+  (await value(db, `select to_regclass('meridian.term')`)) !== undefined
+
+/** Such a database would seem to have no copies. @throws MeridianError UNAVAILABLE */
+export async function assertConverted(db: Database): Promise<void> {
+  if (await isUnconverted(db)) throw new MeridianError('UNAVAILABLE', UNCONVERTED)
+}
+
+export interface Converted {
+  readonly copies: readonly Copy[]
+  readonly streams: readonly Stream[]
+  readonly terms: readonly (KeyRange & { readonly id: string })[]
+}
+
+/** The state of 0.4.0 in the present form. Undefined: the database has none. */
+export async function readOldState(db: Database): Promise<Converted | undefined> {
+  const old = (await isUnconverted(db)) ? await value<OldState>(db, OLD_STATE) : undefined
+  if (old === undefined) return undefined
+  const streams = old.copies.filter((copy) => 'stream' in copy).map(streamOf)
+  return { copies: old.copies.map((copy) => copyOf(old, copy)), streams, terms: old.terms }
+}
+
+function streamOf(copy: OldStreamCopy): Stream {
+  const { stream: name, source, tables, timeline, failover, freezes = 0 } = copy
+  const kind = copy.state === 'fetching' ? 'fetch' : 'temporary'
+  const oldPublication = `meridian_${digestOf(copy.shard, copy.start, copy.end)}`
+  return { name, source, kind, tables, timeline, freezes, failover, madeMs: 0, oldPublication }
+}
+
+function copyOf(old: OldState, copy: OldCopy): Copy {
+  if (copy.state === 'void') return copy
+  const { shard, position, history, tables } = copy
+  const filled = { ...keysOf(copy), shard, position, history, tables }
+  if ('stream' in copy) return { ...filled, state: copy.state, stream: copy.stream, source: copy.source }
+  const { state } = copy
+  if (state === 'sealed' || state === 'kept') return { ...filled, state }
+  const mark = state === 'leading' ? old.marks.find(({ term }) => term === position.term) : undefined
+  const last = mark && { ...mark, barrier: mark.barrier ?? undefined }
+  return { ...filled, state, position: { ...position, ...last }, since: position, ...startOf(old, position.term) }
+}
+
+/** A split began new terms. Today's term reaches back to the first one. */
+function startOf(old: OldState, id: string | undefined): Pick<Term, 'since' | 'base' | 'history'> | undefined {
+  const term = old.terms.find((each) => each.id === id)
+  if (term === undefined) return undefined
+  const { node, generation, base, history, lsn, beganMs } = term
+  const since = { node, term: term.id, generation, epoch: 0, n: base?.n ?? 0, wallMs: beganMs, lsn }
+  return startOf(old, base?.term) ?? { since, base, history }
+}

@@ -1,0 +1,123 @@
+import { MeridianError } from '@meridian/topology'
+import type { KeyRange } from '@meridian/topology'
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { rangesCondition } from '../../db/keys.ts'
+import { formatTable, quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
+import { readRelations } from '../../setup/catalog.ts'
+import type { Relation } from '../../setup/catalog.ts'
+import { tablesWith } from '../../stored/home-keys.ts'
+import { readInstallation } from '../../stored/installation.ts'
+import type { Position } from '../../stored/state.ts'
+import { pendingRows } from '../stall/pending.ts'
+import { statementsOf } from '../stall/statements.ts'
+import { errorOf } from '../stall/trial.ts'
+import type { Sides } from '../stall/trial.ts'
+
+// PostgreSQL's own first copy needs empty tables, and commits each by itself. Tenants read the global rows all the time.
+// So the agent brings them into temporary tables, and then changes the rows that differ in one transaction.
+
+/** The state of a database at the start of a slot. */
+export interface Snapshot {
+  /** For `set transaction snapshot`. */
+  readonly name: string
+  /** The last mark before it, with the LSN of the slot. */
+  readonly at: Pick<Position, 'n' | 'wallMs' | 'boot' | 'lsn'>
+  readonly nowMs: number
+}
+
+/** @param sender a replication connection to `source`. The snapshot lasts until its next command */
+export async function createSlotWithSnapshot(sender: Database, source: Database, slot: string): Promise<Snapshot> {
+  const [made] = await rows<{ consistent_point: string; snapshot_name: string }>(
+    sender,
+    `CREATE_REPLICATION_SLOT ${slot} LOGICAL pgoutput (SNAPSHOT 'export')`,
+  )
+  if (made === undefined) throw new Error('assertion: a slot was made without an answer')
+  const name = made.snapshot_name
+  await source.query(`begin isolation level repeatable read; set transaction snapshot ${quoteText(name)}`)
+  const [mark] = await rows<Snapshot['at'] & { nowMs: number }>(
+    source,
+    `select n::float8, wall_ms::float8 as "wallMs", boot, ($1::pg_lsn - '0/0')::float8 as lsn, meridian.now_ms()::float8 as "nowMs"
+     from meridian.mark where shard = '' and term = ''`,
+    [made.consistent_point],
+  )
+  await source.query('rollback')
+  if (mark === undefined) throw new Error('assertion: a mark has no row')
+  const { nowMs, ...at } = mark
+  return { name, at, nowMs }
+}
+
+/** The rows of one table, in a temporary table. */
+export interface Staged {
+  readonly table: Relation
+  readonly temporary: string
+  /** Finds the rows that they replace. */
+  readonly condition: string
+  /** Those that travel. None, if there are no rows. */
+  readonly columns: readonly string[]
+}
+
+/** Brings what the publication has. It locks no row. The tables last until {@link replaceRows}, or as long as the connection. */
+export async function stageRows(
+  { db, owner }: Sides,
+  publication: string,
+  keys: readonly KeyRange[],
+  snapshot: Snapshot,
+): Promise<Staged[]> {
+  const installation = await readInstallation(db)
+  const staged: Staged[] = []
+  for (const listed of tablesWith(installation, keys)) {
+    const table = (await readRelations(db, [listed])).find(({ root }) => root === null)
+    if (table === undefined) throw new MeridianError('UNAVAILABLE', `the table ${formatTable(listed)} is gone`)
+    const into = { ...table, schema: 'pg_temp', name: `meridian_staged_${staged.length}` }
+    await db.query(`create table ${quoteTable(into)} as select * from ${quoteTable(table)} with no data`)
+    let columns: string[] = []
+    for await (const batch of pendingRows(owner, publication, table, 'true', snapshot.name)) {
+      if (batch[0] !== undefined) columns = [...batch[0].row.keys()]
+      for (const statement of statementsOf(batch.map((each) => ({ ...each, table: into })))) await db.query(statement)
+    }
+    await db.query(`analyze ${quoteTable(into)}`)
+    const condition = rangesCondition(installation.keyType, listed.column, keys)
+    staged.push({ table, temporary: quoteTable(into), condition, columns })
+  }
+  return staged
+}
+
+/**
+ * Call it in a transaction, as a replica. Rows are updated in place: the check of a foreign key that waits for a deleted row
+ * fails, although the row comes back in the same commit.
+ */
+export async function replaceRows(db: Database, staged: readonly Staged[]): Promise<void> {
+  for (const { table, temporary, condition, columns } of staged) {
+    const name = quoteTable(table)
+    const textOf = (row: string, some: readonly string[]): string =>
+      `row(${some.map((column) => `${row}.${quoteName(column)}`).join()})::text collate "C"`
+    const same = (some: readonly string[]): string => `${textOf('t', some)} = ${textOf('s', some)}`
+    const key = keyOf(table, columns)
+    const deleteUnless = (match: string): Promise<unknown> =>
+      db.query(`delete from ${name} t where ${condition} and not exists (select from ${temporary} s where ${match})`)
+    const present = key === undefined ? 'false' : same(key)
+    await deleteUnless(present)
+    if (key !== undefined) {
+      const settable = columns.filter((column) => table.columns.some((it) => it.name === column && !it.isFixed))
+      const sets = settable.map((column) => `${quoteName(column)} = s.${quoteName(column)}`)
+      const text = `update ${name} t set ${sets.join()} from ${temporary} s where ${present} and not ${same(settable)}
+        and (t.tableoid, t.ctid) in (select tableoid, ctid from ${name} where ${condition})`
+      // It fails if two rows have swapped a unique value. Such rows are then deleted and inserted.
+      if (sets.length > 0) await errorOf(db, [{ text }])
+      await deleteUnless(same(columns))
+    }
+    const list = columns.map(quoteName).join()
+    if (columns.length > 0)
+      await db.query(`insert into ${name} (${list}) overriding system value select ${list} from ${temporary} s
+        where not exists (select from ${name} t where ${condition} and ${present})`)
+    await db.query(`drop table ${temporary}`)
+  }
+}
+
+/** The primary key comes first, because rows are most likely referred to by it. */
+function keyOf({ indexes, columns }: Relation, sent: readonly string[]): readonly string[] | undefined {
+  const isSure = (name: string): boolean => sent.includes(name) && columns.some((it) => it.name === name && it.notNull)
+  const keys = indexes.filter((index) => (index.usable || index.primary) && index.columns.every(isSure))
+  return (keys.find(({ primary }) => primary) ?? keys[0])?.columns
+}

@@ -1,0 +1,90 @@
+import type { CountLostRequest, CountLostResponse } from '@meridian/protocol'
+import { isMeridianError, keyOfBytes, lastAtOrBelow, rangeContains } from '@meridian/topology'
+import type { Key } from '@meridian/topology'
+import { rows, transaction } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { overlapping } from '../../db/key-sets.ts'
+import { homeTenant, keyOfTenant } from '../../db/keys.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { KEPT_SINCE_MS, LOST_TENANTS } from '../../stored/sql/outage-sql.ts'
+import { stillKnows } from '../../stored/state-queries.ts'
+import type { DatabaseState } from '../../stored/state.ts'
+import { keysOf } from '../../tenants/measure-tenants.ts'
+import { ownTerms } from '../plan/copy-index.ts'
+import { UNLISTED } from './list-lost.ts'
+
+const COLUMNS = 'generation, superseded_by, id, committed_ms, tenant'
+const INCOMPLETE = 'its list is not complete: see meridian quarantine list'
+
+/** Call it before entries of the quarantine are deleted, so that a report still tells who lost how much. @param condition with $1 */
+export async function keepLostCounts(db: Database, condition: string, value: unknown): Promise<void> {
+  await db.query(`delete from meridian.lost_dropped where committed_ms < ${KEPT_SINCE_MS}`)
+  await db.query(
+    `insert into meridian.lost_dropped (${COLUMNS}) select distinct ${COLUMNS} from (${LOST_TENANTS}) lost where ${condition}`,
+    [value],
+  )
+}
+
+/** What the takeovers of these keys have lost. @param local read before the call, so that the tables have each list that it calls stored */
+export async function countLost(
+  db: Database,
+  local: DatabaseState,
+  request: CountLostRequest,
+): Promise<CountLostResponse> {
+  const none = { transactions: 0, ofHome: 0, tenants: [] }
+  const taken = request.taken.flatMap(({ keys, generation, boot, markWallMs: wallMs }) =>
+    keys ? [{ ...keysOf(keys), generation: Number(generation), boot, wallMs }] : [],
+  )
+  if (taken.some((mark) => stillKnows(local, mark) !== true))
+    return { ...none, unknown: 'its database may have been restored or replaced since' }
+  const terms = ownTerms(local.copies)
+  if (taken.some((keys) => overlapping(terms, keys).some(({ since }) => since.generation < keys.generation)))
+    return { ...none, unknown: 'it has not listed them yet' }
+
+  const found = await transaction(
+    db,
+    () =>
+      rows<{ before: number; after: number; tenant: string | null; ids: string[] }>(
+        db,
+        `select generation::float8 as before, superseded_by::float8 as after, tenant, array_agg(distinct id) as ids
+         from (select ${COLUMNS} from (${LOST_TENANTS}) lost union select ${COLUMNS} from meridian.lost_dropped) every
+         group by 1, 2, 3`,
+      ),
+    { statement_timeout: '5s' },
+  )
+  const all = new Set<string>()
+  const byKey = new Map<Key, { readonly tenant: string; readonly transactions: number }>()
+  for (const { before, after, tenant, ids } of found) {
+    const isOfIt = ({ generation }: { generation: number }): boolean => before < generation && generation <= after
+    // Without a successor, such an entry has the same generation twice.
+    if (ids.includes(UNLISTED) && taken.some(({ generation }) => before < generation && generation <= after + 1))
+      return { ...none, unknown: INCOMPLETE }
+    const key = keyOrNone(local.keyType, tenant)
+    if (tenant === null || key === undefined) {
+      if (taken.some(isOfIt))
+        return { ...none, unknown: 'it cannot tell the tenant of each: see meridian quarantine list' }
+      continue
+    }
+    const keys = taken[lastAtOrBelow(taken, key)]
+    if (keys === undefined || !rangeContains(keys, key) || !isOfIt(keys)) continue
+    for (const id of ids) all.add(id)
+    byKey.set(key, { tenant, transactions: (byKey.get(key)?.transactions ?? 0) + ids.length })
+  }
+  const from = keyOfBytes(request.from)
+  const page = [...byKey].filter(([key]) => key >= from).toSorted(([a], [b]) => (a < b ? -1 : 1))
+  return {
+    unknown: '',
+    transactions: all.size,
+    ofHome: byKey.get(keyOfTenant(local.keyType, homeTenant(local.keyType)))?.transactions ?? 0,
+    tenants: page.slice(0, request.limit).map(([, count]) => count),
+  }
+}
+
+function keyOrNone(type: KeyType, tenant: string | null): Key | undefined {
+  try {
+    return tenant === null ? undefined : keyOfTenant(type, tenant)
+  } catch (error) {
+    if (isMeridianError(error)) return undefined
+    throw error
+  }
+}

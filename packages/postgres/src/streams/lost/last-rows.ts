@@ -1,0 +1,133 @@
+import { lastAtOrBelow } from '@meridian/topology'
+import type { ShardId } from '@meridian/topology'
+import type { Database } from '../../db/connection.ts'
+import { byStart } from '../../db/key-sets.ts'
+import { homeTenant, keyOfTenant } from '../../db/keys.ts'
+import { readInstallation } from '../../stored/installation.ts'
+import type { Position, Term, VoidCopy } from '../../stored/state.ts'
+import type { ActionOf } from '../plan/step.ts'
+import { tablesOf } from '../proof/compare-copy.ts'
+import type { Batch } from '../schedule.ts'
+import { durably } from '../steps/context.ts'
+import type { StepContext } from '../steps/context.ts'
+import { storeCopies, voided } from '../steps/copies.ts'
+import { ownRows } from '../verify/compare.ts'
+import { UNLISTED, unlistedDocument, unlistedText } from './list-lost.ts'
+import { releaseIfListed } from './quarantine.ts'
+
+/** More rows than this stay in their tables instead, characters. */
+const SAVED_CHARS_MAX = 32 * 2 ** 20
+
+interface Kept {
+  readonly copy: VoidCopy
+  readonly successor: Term | undefined
+  readonly documents: readonly string[]
+  /** The rows stay in their tables. */
+  readonly keeps: boolean
+  readonly at?: Position | undefined
+}
+
+async function store({ db, local, log }: StepContext, { copy, successor, documents, keeps, at }: Kept): Promise<void> {
+  const { shard, was } = copy
+  const generation = was?.generation ?? 0
+  await durably(db, async () => {
+    await db.query(
+      `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, statements, saved_at, document)
+       select $1, $2, $3, $4, $5, '', $6, unnest($7::text[])`,
+      [
+        shard,
+        generation,
+        successor?.position.generation ?? generation,
+        UNLISTED,
+        local.nowMs,
+        JSON.stringify(at),
+        documents,
+      ],
+    )
+    await storeCopies(db, local, [keeps ? { ...voided(copy), isKept: true } : voided(copy, successor?.since)])
+  })
+  if (documents.length > 0) log.warn({ shard, keeps }, 'writes that the owner may lack put into quarantine')
+}
+
+/** Says in the quarantine that writes are lost which no database can list. */
+export async function noteUnlisted(context: StepContext, actions: readonly ActionOf<'unlisted'>[]): Promise<void> {
+  for (const action of actions) {
+    const where = action.keeps ? ` The database of ${context.self} keeps its rows, which have them.` : ''
+    await store(context, { ...action, documents: [unlistedDocument(unlistedText(action.why) + where, action.copy)] })
+  }
+}
+
+/** Puts the rows that the owner lacks, or has with other values, into the quarantine. Then the copy may be deleted. */
+export async function saveRows(context: StepContext, actions: Batch<ActionOf<'save'>>): Promise<void> {
+  const owner = await context.connectTo(actions[0].peer)
+  // Of thousands of copies, few have such rows.
+  const copies = actions.map(({ copy }) => copy).toSorted(byStart)
+  const differing = copies.length === 1 ? new Set(copies) : await withOwnRows(context.db, owner, copies)
+  const { saved = [], equal = [] } = Object.groupBy(actions, ({ copy }) => (differing.has(copy) ? 'saved' : 'equal'))
+  await durably(context.db, () =>
+    storeCopies(
+      context.db,
+      context.local,
+      equal.map(({ copy, term }) => voided(copy, term?.since)),
+    ),
+  )
+  for (const action of saved) await saveCopy(context, owner, action)
+}
+
+async function withOwnRows(
+  db: Database,
+  owner: Database,
+  copies: readonly VoidCopy[],
+): Promise<Set<VoidCopy | undefined>> {
+  const { keyType } = await readInstallation(db)
+  const differing = new Set<VoidCopy | undefined>()
+  for (const { column = '', rows } of await tablesOf(db, copies, false)) {
+    for await (const found of ownRows(rows, db, owner))
+      for (const row of found)
+        differing.add(copies[lastAtOrBelow(copies, keyOfTenant(keyType, row[column] ?? homeTenant(keyType)))])
+  }
+  return differing
+}
+
+async function saveCopy(context: StepContext, owner: Database, { copy, term, at }: ActionOf<'save'>): Promise<void> {
+  const { db, self, local } = context
+  const why = unlistedText(
+    at === undefined
+      ? `the copy of ${self} differed from the owner's`
+      : `${at.node} does not answer, and ${self} had more of its writes than the new owner`,
+  )
+  const collect = async (): Promise<string[] | undefined> => {
+    const documents: string[] = []
+    let chars = 0
+    for (const { table, column = '', rows } of await tablesOf(db, [copy], false)) {
+      for await (const found of ownRows(rows, db, owner)) {
+        const { schema, name } = table
+        const changes = found.map((row) => ({
+          operation: 'keep',
+          schema,
+          table: name,
+          tenant: row[column] ?? homeTenant(local.keyType),
+          new: row,
+        }))
+        const unlisted = `${why} These are its rows that the owner lacks, or has with other values.`
+        const document = unlistedDocument(unlisted, copy, changes)
+        documents.push(document)
+        chars += document.length
+        if (chars > SAVED_CHARS_MAX) return undefined
+      }
+    }
+    return documents
+  }
+  const saved = await collect()
+  const documents = saved ?? [unlistedDocument(`${why} It keeps its rows.`, copy)]
+  await store(context, { copy, successor: term, documents, keeps: saved === undefined, at })
+}
+
+/** Drops saved rows whose writer has them too. Others stay until a person drops them. */
+export function settleSaved(db: Database, shard: ShardId, at: string, isKnown: boolean): Promise<void> {
+  const change = isKnown ? 'delete from meridian.lost' : 'update meridian.lost set saved_at = null'
+  return durably(db, async () => {
+    await db.query(`${change} where shard = $1 and saved_at = $2`, [shard, at])
+    await releaseIfListed(db, [shard])
+  })
+}

@@ -1,0 +1,187 @@
+import { getOrInsert, isMeridianError, keyBytes, lastAtOrBelow, rangeContains } from '@meridian/topology'
+import type { KeyRange } from '@meridian/topology'
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { byStart, keysOf } from '../../db/key-sets.ts'
+import { keyOfTenant } from '../../db/keys.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { readInstallation } from '../../stored/installation.ts'
+import { ALL_ROWS, newId } from '../../stored/names.ts'
+import type { Copy } from '../../stored/state.ts'
+import type { ActionOf } from '../plan/step.ts'
+import { durably } from '../steps/context.ts'
+import type { StepContext } from '../steps/context.ts'
+import { storeCopies, voided } from '../steps/copies.ts'
+import { copySlot, dropSlot } from '../steps/slots.ts'
+import { changeOf, DROPPED, tableFacts } from './changes.ts'
+import type { Change } from './changes.ts'
+import { parseMessage } from './pgoutput.ts'
+import type { Relation } from './pgoutput.ts'
+import { scriptOf } from './script.ts'
+
+/** A transaction, or a part of a large one. */
+interface Entry {
+  readonly id: string
+  readonly committedMs: number
+  readonly document: string
+  readonly statements: string
+}
+
+/** The id of the entry that says that the list is not complete. */
+export const UNLISTED = 'unlisted'
+
+export const unlistedText = (why: string): string => `Transactions may be missing from this list: ${why}.`
+
+/** The document of such an entry. Its keys, in hex, tell whom it concerns after its shard is gone. */
+export function unlistedDocument(unlisted: string, { start, end }: KeyRange, changes?: readonly object[]): string {
+  const keys = [start, end].map((key) => Buffer.from(keyBytes(key)).toString('hex'))
+  return JSON.stringify({ unlisted, keys, changes })
+}
+
+/** An entry ends after this many characters. A character has up to three bytes. */
+const ENTRY_CHARS_MAX = 256 * 1024
+const MESSAGES_PER_FETCH = 500
+/** Every server reads values in these forms alike. `meridian.replay` sets the same. */
+export const OUTPUT = {
+  datestyle: 'ISO',
+  intervalstyle: 'iso_8601',
+  extra_float_digits: '3',
+  bytea_output: 'hex',
+  timezone: 'UTC',
+}
+
+type List = ActionOf<'list'>
+
+/** Stores the transactions that the successors lack, by one pass over the WAL. In the same commit, the terms stop owing them. */
+export async function listLost({ db, local, log }: StepContext, lists: readonly List[]): Promise<void> {
+  const parts = lists
+    .flatMap((list) => (list.from ? [{ ...keysOf(list.copy), ...list.from, list }] : []))
+    .toSorted(byStart)
+  const [earliest] = parts.toSorted((a, b) => a.lsn - b.lsn)
+  const slot = `meridian_list_${newId()}`
+  if (earliest !== undefined) await copySlot(db, slot, earliest)
+  const losing = new Set<List>()
+  let entries = 0
+  const store = async (list: List, { id, committedMs, document, statements }: Entry): Promise<void> => {
+    const { copy, successor } = list
+    await db.query(
+      `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, document, statements)
+       values ($1, $2, $3, $4, $5, $6, $7)`,
+      [successor.shard, copy.position.generation, successor.position.generation, id, committedMs, document, statements],
+    )
+    losing.add(list)
+    entries += 1
+  }
+  const storeAll = async (): Promise<void> => {
+    for await (const entry of earliest === undefined ? [] : decode(db, slot, parts)) await store(entry.part.list, entry)
+    for (const list of lists) {
+      if (list.gap === undefined) continue
+      const document = unlistedDocument(unlistedText(list.gap), list.copy)
+      await store(list, { id: UNLISTED, committedMs: local.nowMs, document, statements: '' })
+    }
+    await storeCopies(
+      db,
+      local,
+      lists.map((list) => listed(list, losing.has(list))),
+    )
+  }
+  await durably(db, storeAll, OUTPUT)
+  await dropSlot(db, slot)
+  const [first] = losing
+  if (first !== undefined)
+    log.warn(
+      { shard: first.successor.shard, ranges: losing.size, entries, gap: first.gap },
+      'lost transactions put into quarantine',
+    )
+}
+
+/** What the rows of a term are once it has its list. */
+export function listed({ copy, successor, unchanged, gap }: List, hasLost: boolean): Copy {
+  const { position, history, tables } = copy
+  const still = { ...keysOf(copy), shard: successor.shard, history, tables }
+  if (gap !== undefined) return { ...still, state: 'kept', position }
+  return hasLost || unchanged === undefined
+    ? voided(still, successor.since)
+    : { ...still, state: 'sealed', position: unchanged }
+}
+
+/** Keys whose transactions count from an LSN on. */
+interface Part extends KeyRange {
+  readonly lsn: number
+}
+
+/**
+ * The transactions that changed rows of these parts, in the order of their commits. It needs a transaction. A document has the LSN of
+ * its commit, and the place of each change in the transaction. With these, a reader puts the entries of several shards together.
+ */
+export async function* decode<P extends Part>(
+  db: Database,
+  slot: string,
+  parts: readonly P[],
+): AsyncGenerator<Entry & { readonly part: P }> {
+  const { keyType } = await readInstallation(db)
+  const tables = await tableFacts(db)
+  const relations = new Map<number, Relation>()
+  await db.query(
+    `declare messages no scroll cursor for select data
+     from pg_logical_slot_peek_binary_changes($1, null, null, 'proto_version', '1', 'publication_names', $2)`,
+    [slot, ALL_ROWS],
+  )
+  let head = { commitLsn: 0, committedMs: 0, xid: 0 }
+  const found = new Map<P, Map<number, Change>>()
+  let place = 0
+  let chars = 0
+  for (let isLast = false; !isLast;) {
+    const fetched = await rows<{ data: Buffer }>(db, `fetch ${MESSAGES_PER_FETCH} from messages`)
+    isLast = fetched.length < MESSAGES_PER_FETCH
+    for (const message of fetched.map(({ data }) => parseMessage(data))) {
+      if (message.kind === 'begin') [head, place] = [message, 0]
+      else if (message.kind === 'relation') relations.set(message.relation.oid, message.relation)
+      else if ('oid' in message) {
+        const [relation, table = DROPPED] = [relations.get(message.oid), tables.get(message.oid)]
+        if (relation === undefined) continue
+        for (const change of byPart(changeOf(message, relation, table, keyType), keyType, parts)) {
+          place += 1
+          for (const part of partsOf(change, keyType, parts)) {
+            if (head.commitLsn < part.lsn) continue
+            getOrInsert(found, part, () => new Map()).set(place, change)
+            // Its statement is about as long.
+            chars += 2 * JSON.stringify(change).length
+          }
+        }
+      }
+      if (message.kind !== 'commit' && chars < ENTRY_CHARS_MAX) continue
+      for (const [part, byPlace] of found) {
+        const changes = [...byPlace.values()]
+        const document = JSON.stringify({ changes, lsn: head.commitLsn, places: [...byPlace.keys()] })
+        const statements = scriptOf(changes, [...tables.values()])
+        yield { part, id: String(head.xid), committedMs: head.committedMs, document, statements }
+      }
+      found.clear()
+      chars = 0
+    }
+  }
+  await db.query('close messages')
+}
+
+/** A row that passes from one part to another is a delete and an insert: a takeover may have lost only one of them. */
+function byPart(change: Change, type: KeyType, parts: readonly Part[]): Change[] {
+  const { schema, table, newTenant: tenant, new: row, ...rest } = change
+  if (tenant === undefined) return [change]
+  const inserted: Change = { operation: 'insert', schema, table, tenant, new: { ...change.old, ...row } }
+  if (partsOf(inserted, type, parts)[0] === partsOf(change, type, parts)[0]) return [change]
+  return [{ ...rest, schema, table, operation: 'delete' }, inserted]
+}
+
+/** A row whose table was dropped since, or whose tenant column was renamed, is listed for all rather than left out. */
+function partsOf<P extends Part>({ tenant }: Change, type: KeyType, parts: readonly P[]): readonly P[] {
+  if (tenant === null) return parts
+  try {
+    const key = keyOfTenant(type, tenant)
+    const part = parts[lastAtOrBelow(parts, key)]
+    return part !== undefined && rangeContains(part, key) ? [part] : []
+  } catch (error) {
+    if (isMeridianError(error)) return parts
+    throw error
+  }
+}

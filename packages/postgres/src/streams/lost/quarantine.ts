@@ -1,0 +1,102 @@
+import type { ListQuarantineRequest, ListQuarantineResponse } from '@meridian/protocol'
+import { parseShardId } from '@meridian/topology'
+import type { ShardId } from '@meridian/topology'
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { isKept } from '../../stored/state-queries.ts'
+import { durably } from '../steps/context.ts'
+import { changeCopies, voided } from '../steps/copies.ts'
+import { tableFacts } from './changes.ts'
+import { keepLostCounts } from './count-lost.ts'
+import { UNLISTED } from './list-lost.ts'
+import { currentScript } from './script.ts'
+
+const ENTRIES_MAX = 1_000
+/** A page ends after so many bytes. An entry that is larger alone stays in the database, bytes. */
+const PAGE_BYTES_MAX = 1_500_000
+
+export async function countLost(db: Database): Promise<Map<ShardId, number>> {
+  const counts = await rows<{ shard: ShardId; count: number }>(
+    db,
+    'select shard, count(*)::int from meridian.lost group by 1',
+  )
+  return new Map(counts.map(({ shard, count }) => [shard, count]))
+}
+
+export async function listQuarantine(db: Database, request: ListQuarantineRequest): Promise<ListQuarantineResponse> {
+  const shard = parseShardId(request.shardId)
+  const limit = request.limit === 0 ? ENTRIES_MAX : Math.min(request.limit, ENTRIES_MAX)
+  const after = request.afterToken === undefined ? 0n : BigInt.asIntN(64, request.afterIndex)
+  type Row = Record<'n' | 'generation' | 'superseded_by' | 'id', string> & {
+    committed_ms: number
+    document: string | null
+    statements: string | null
+    more: boolean
+  }
+  const found = await rows<Row>(
+    db,
+    `with sized as (
+       select *, octet_length(document)::bigint + octet_length(statements) as bytes
+       from meridian.lost where shard = $1 and n > $2 order by n limit $3::int + 1
+     ), summed as (
+       select *, sum(bytes) over w - bytes as before, row_number() over w as place, lead(n) over w is not null as more
+       from sized window w as (order by n)
+     )
+     select n, generation, superseded_by, id, committed_ms, more,
+       case when bytes <= $4 then document end as document, case when bytes <= $4 then statements end as statements
+     from summed where before < $4 and place <= $3 order by n`,
+    [shard, after, limit, PAGE_BYTES_MAX],
+  )
+  const tables = [...(await tableFacts(db)).values()]
+  const entries = found.map(({ n, id, generation, document, statements, ...row }) => ({
+    entry: { index: BigInt(n), token: { generation: BigInt(generation), epoch: 0n }, session: '', items: [] },
+    committed: true,
+    supersededBy: BigInt(row.superseded_by),
+    remains: false,
+    transaction: {
+      id,
+      committedWallMs: row.committed_ms,
+      document:
+        document ?? JSON.stringify({ tooLarge: `Read it in the database: select * from meridian.lost where n = ${n}` }),
+      sql: currentScript(document ?? '', statements ?? '', tables),
+    },
+  }))
+  return { entries, more: found.at(-1)?.more ?? false }
+}
+
+/** Also gives up the rows that were kept because their list is not complete. */
+export function dropQuarantine(db: Database, shard: ShardId): Promise<number> {
+  return durably(db, async () => {
+    const dropped = await dropWhere(db, 'shard = $1', shard)
+    await releaseIfListed(db, [shard])
+    return dropped.length
+  })
+}
+
+/** Drops the entries with these indexes, all or none. Kept rows go with the last entry of their shard that tells of them. */
+export function dropEntries(db: Database, indexes: readonly bigint[]): Promise<number> {
+  return durably(db, async () => {
+    const dropped = await dropWhere(db, 'n = any($1::bigint[])', indexes.map(String))
+    await releaseIfListed(db, [...new Set(dropped.flatMap(({ shard, id }) => (id === UNLISTED ? shard : [])))])
+    return dropped.length
+  })
+}
+
+async function dropWhere(db: Database, condition: string, value: unknown): Promise<{ shard: ShardId; id: string }[]> {
+  await keepLostCounts(db, condition, value)
+  return rows(db, `delete from meridian.lost where ${condition} returning shard, id`, [value])
+}
+
+/** Gives up the kept rows of those shards that have no entry `unlisted` left. Call it last in a transaction. */
+export async function releaseIfListed(db: Database, shards: readonly ShardId[]): Promise<void> {
+  const free = await rows<{ shard: ShardId }>(
+    db,
+    'select unnest($1::text[]) as shard except select shard from meridian.lost where id = $2',
+    [shards, UNLISTED],
+  )
+  if (free.length === 0) return
+  const released = new Set(free.map(({ shard }) => shard))
+  await changeCopies(db, ({ copies }) =>
+    copies.filter((copy) => isKept(copy) && released.has(copy.shard)).map((copy) => voided(copy)),
+  )
+}

@@ -1,0 +1,107 @@
+import { quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
+import { isSame } from '../../setup/catalog.ts'
+import { DROPPED } from './changes.ts'
+import type { Change, TableFacts } from './changes.ts'
+
+const HEAD = '-- Triggers and cascades do not run again: their rows are among these.'
+
+/** A statement that makes a change again. It is one line, and has no character that a terminal would hide. */
+interface Redo {
+  readonly operations: readonly Change['operation'][]
+  readonly sql: string
+}
+
+/** The statements for the changes of a transaction, or of a part of one. They need a transaction block. It ends with one line for each change. */
+export function scriptOf(
+  changes: readonly Change[],
+  tables: readonly TableFacts[],
+  settings: readonly string[] = [],
+): string {
+  const facts = new Map<string, TableFacts>()
+  const tenants = new Map<string, Set<string>>()
+  const statements = changes.map((change) => {
+    const table = { schema: change.schema, name: change.table }
+    const id = quoteTable(table)
+    const known = facts.get(id) ?? tables.find((each) => isSame(each, table)) ?? DROPPED
+    facts.set(id, known)
+    const redos = redosOf(change, known)
+    for (const operation of redos.flatMap(({ operations }) => operations)) {
+      const call = `${constant(id)}, '${operation}'`
+      const own = (tenants.get(call) ?? new Set<string>()).add(constant(change.tenant))
+      tenants.set(call, change.newTenant === undefined ? own : own.add(constant(change.newTenant)))
+    }
+    return redos.map(({ sql }) => sql).join(' ')
+  })
+  const calls = [...tenants].map(([call, own]) => `SELECT meridian.replay(${call}, ARRAY[${[...own].join(', ')}]);`)
+  const encoding = statements.some((sql) => /\P{ASCII}/u.test(sql)) ? [`SET LOCAL client_encoding = 'UTF8';`] : []
+  return [HEAD, ...encoding, ...calls, ...settings, ...statements].join('\n')
+}
+
+/** Release 0.4.0 stored bare statements, and money as the database prints it. Such a script is made again from its changes. */
+export function currentScript(document: string, stored: string, tables: readonly TableFacts[]): string {
+  if (stored === '' || stored.startsWith(HEAD)) return stored
+  const { changes } = JSON.parse(document) as { changes?: Change[] }
+  return changes === undefined ? stored : scriptOf(changes, tables, ['SET LOCAL lc_monetary TO DEFAULT;'])
+}
+
+function redosOf(change: Change, facts: TableFacts): Redo[] {
+  const { operation, key = {}, old = key, new: row = {} } = change
+  const table = `${name(change.schema)}.${name(change.table)}`
+  const entries = Object.entries(row)
+  const values = Object.values(row).map(constant)
+  const into = (columns: readonly string[]): string =>
+    `INSERT INTO ${table} (${columns.map(name).join(', ')})${facts.fixed.length > 0 ? ' OVERRIDING SYSTEM VALUE' : ''}`
+  const plain = (sql: string): Redo => ({ operations: [operation], sql })
+  if (operation === 'insert') return [plain(`${into(Object.keys(row))} VALUES (${values.join(', ')});`)]
+  const where = whereOf(change, table, facts)
+  if (operation === 'delete') return [plain(`DELETE FROM ${table} WHERE ${where};`)]
+
+  // No UPDATE can give an identity column a certain value.
+  const replaced = (condition: string): Redo => {
+    const kept = facts.columns.filter((column) => !Object.hasOwn(row, column))
+    const insert = `${into([...Object.keys(row), ...kept])} SELECT ${[...values, ...kept.map(name)].join(', ')} FROM gone`
+    const sql = `WITH gone AS (DELETE FROM ${table} WHERE ${condition} RETURNING *) ${insert};`
+    return { operations: ['delete', 'insert'], sql }
+  }
+  // A partition with a narrower identity than its root sends an old row only for a new key, with NULL in the other columns.
+  const hasNewKey = facts.primaryKey.some((column) => old[column] !== row[column])
+  const mayDiffer = ([column, text]: [string, string | null]): boolean =>
+    old[column] !== text || (hasNewKey && text === null)
+  const drawn = entries.filter((entry) => facts.fixed.includes(entry[0]) && mayDiffer(entry))
+  const settable = entries.filter(([column]) => !facts.fixed.includes(column))
+  if (settable.length === 0 || drawn.some(([column]) => Object.hasOwn(old, column))) return [replaced(where)]
+  const sets = (settable.some(mayDiffer) ? settable.filter(mayDiffer) : settable).map(equation)
+  const update = plain(`UPDATE ${table} SET ${sets.join(', ')} WHERE ${where};`)
+  if (drawn.length === 0) return [update]
+  // The old value is not in the log.
+  return [replaced(`${where} AND NOT (${drawn.map(equation).join(' AND ')})`), update]
+}
+
+/** Finds one row. Values are compared as they are printed where `=` is missing, or takes 1.0 for 1.00. */
+function whereOf({ key = {}, old }: Change, table: string, { tenant, primaryKey, printed }: TableFacts): string {
+  const isKeyless = old !== undefined && primaryKey.length === 0
+  const { exact = [], texts = [] } = Object.groupBy(Object.entries(isKeyless ? old : key), ([column, text]) =>
+    text !== null && (column === tenant || !(isKeyless || printed.includes(column))) ? 'exact' : 'texts',
+  )
+  const sides = [texts.map(([column]) => name(column)), texts.map(([, text]) => constant(text))]
+  const same = texts.length === 0 ? [] : [sides.map((side) => `ROW(${side.join(', ')})::text`).join(' = ')]
+  const where = [...exact.map(equation), ...same].join(' AND ')
+  return isKeyless ? `(tableoid, ctid) = (SELECT tableoid, ctid FROM ${table} WHERE ${where} LIMIT 1)` : where
+}
+
+const equation = ([column, text]: [string, string | null]): string => `${name(column)} = ${constant(text)}`
+
+const HIDDEN = /[\p{C}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/gu
+
+const hexOf = (char: string, digits: number): string => (char.codePointAt(0) ?? 0).toString(16).padStart(digits, '0')
+
+function constant(text: string | null): string {
+  if (text === null) return 'NULL'
+  if (text.search(HIDDEN) < 0) return quoteText(text)
+  return `E'${text.replaceAll(/['\\]/g, '$&$&').replaceAll(HIDDEN, (char) => `\\U${hexOf(char, 8)}`)}'`
+}
+
+function name(text: string): string {
+  if (text.search(HIDDEN) < 0) return quoteName(text)
+  return `U&${quoteName(text.replaceAll('\\', '\\\\').replaceAll(HIDDEN, (char) => `\\+${hexOf(char, 6)}`))}`
+}

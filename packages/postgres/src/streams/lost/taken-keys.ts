@@ -1,0 +1,83 @@
+import type { ListTakenKeysRequest, ListTakenKeysResponse, TenantKeys } from '@meridian/protocol'
+import { keyBytes } from '@meridian/topology'
+import type { KeyRange } from '@meridian/topology'
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { union } from '../../db/key-sets.ts'
+import { KEPT_SINCE_MS, NOW_MS } from '../../stored/sql/outage-sql.ts'
+import { isTerm } from '../../stored/state-queries.ts'
+import { ownTerms, refusedCopies } from '../plan/copy-index.ts'
+import { isOpenEnded } from '../plan/last-copy.ts'
+import { isOpenFor } from '../plan/owner.ts'
+import type { ActionOf, Facts } from '../plan/step.ts'
+import { durably } from '../steps/context.ts'
+import type { StepContext } from '../steps/context.ts'
+
+/** An older term opens again, and not for the first time, ms. */
+const FIRST_OPENING_MS = 3_600_000
+
+const wireKeys = ({ start, end }: KeyRange): TenantKeys => ({
+  start: Buffer.from(keyBytes(start)),
+  end: Buffer.from(keyBytes(end)),
+})
+
+/** Call it when these steps have opened their shards. After a planned transfer, it sends nothing to the database. */
+export async function noteTaken(
+  { db, self, local }: StepContext,
+  steps: readonly ActionOf<'begin' | 'open'>[],
+): Promise<void> {
+  const taken = steps.flatMap(({ duty, parts, opens }) =>
+    parts.flatMap((part) => {
+      const [base, since] = isTerm(part) ? [part.base, part.since] : [part.position, { ...duty, wallMs: local.nowMs }]
+      if (!opens || base === undefined || base.node === self || !isOpenEnded(base)) return []
+      if (local.nowMs - since.wallMs > FIRST_OPENING_MS) return []
+      const { start, end } = wireKeys(part)
+      const [first, last] = [start, end].map((key) => Buffer.from(key).toString('hex'))
+      return [{ generation: since.generation, first, last, node: base.node, boot: base.boot ?? '', ms: base.wallMs }]
+    }),
+  )
+  if (taken.length === 0) return
+  await durably(db, async () => {
+    await db.query(`delete from meridian.taken where opened_ms < ${KEPT_SINCE_MS}`)
+    // A later cut leaves parts that begin inside the keys of a row.
+    await db.query(
+      `insert into meridian.taken
+       select t.generation, decode(first, 'hex'), decode(last, 'hex'), t.node, t.boot, ms, ${NOW_MS}
+       from json_to_recordset($1) t(generation bigint, first text, last text, node text, boot text, ms float8)
+       left join lateral (select end_key from meridian.taken
+         where generation = t.generation and start_key <= decode(first, 'hex') order by start_key desc limit 1) known on true
+       where end_key is null or (end_key <> '' and end_key <= decode(first, 'hex'))
+       on conflict do nothing`,
+      [JSON.stringify(taken)],
+    )
+  })
+}
+
+export async function listTakenKeys(
+  db: Database,
+  { local, duties }: Facts,
+  { fromWallMs, untilWallMs }: ListTakenKeysRequest,
+): Promise<ListTakenKeysResponse> {
+  type Row = Record<'generation' | 'node' | 'boot', string> &
+    Record<'start_key' | 'end_key', Buffer> &
+    Record<'mark_ms' | 'opened_ms', number>
+  const found = await rows<Row>(
+    db,
+    `select * from meridian.taken where opened_ms >= $1 and opened_ms < coalesce($2::float8, 'infinity')`,
+    [fromWallMs, untilWallMs ?? null],
+  )
+  const kept = ownTerms(local.copies).filter(({ state, since }) => state === 'leading' && since.wallMs < fromWallMs)
+  return {
+    taken: found.map((row) => ({
+      keys: { start: row.start_key, end: row.end_key },
+      generation: BigInt(row.generation),
+      node: row.node,
+      boot: row.boot,
+      markWallMs: row.mark_ms,
+      openedWallMs: row.opened_ms,
+    })),
+    open: union(duties.filter((duty) => isOpenFor(local, duty))).map(wireKeys),
+    kept: union(kept).map(wireKeys),
+    setAside: [...new Set(refusedCopies(local.copies).map(({ refusal }) => refusal.tenant))],
+  }
+}

@@ -1,0 +1,24 @@
+import type { KeyRange } from '@meridian/topology'
+import { union } from '../../db/key-sets.ts'
+import { memo } from '../../db/memo.ts'
+import { hasStream, isLive, isTerm } from '../../stored/state-queries.ts'
+import type { Copy, DatabaseState, RefusedCopy, StreamCopy, Term } from '../../stored/state.ts'
+
+// Views of thousands of copies. Each is computed once for a state, and not for each plan.
+
+const byStream = memo((copies: readonly Copy[]) => Map.groupBy(copies.filter(hasStream), ({ stream }) => stream))
+
+export const copiesOn = ({ copies }: DatabaseState, stream: string): StreamCopy[] => byStream(copies).get(stream) ?? []
+
+export const liveKeys = memo((copies: readonly Copy[]): KeyRange[] => union(copies.filter(isLive)))
+
+export const refusedCopies = memo((copies: readonly Copy[]) =>
+  copies.filter((copy): copy is RefusedCopy => copy.refusal !== undefined),
+)
+
+export const ownTerms = memo((copies: readonly Copy[]): Term[] => copies.filter(isTerm))
+
+/** Without copies that rest at a barrier: those of a removed standby rest there until they are deleted. */
+export const activeKeys = memo((copies: readonly Copy[]): KeyRange[] =>
+  union(copies.filter((copy) => hasStream(copy) || isTerm(copy))),
+)

@@ -1,0 +1,47 @@
+import { clip, holds, within } from '../../db/key-sets.ts'
+import { isAtRest, isBefore, isSamePosition, standsStill } from '../../stored/state-queries.ts'
+import type { DatabaseState, FilledCopy, Position, StreamCopy, VoidCopy } from '../../stored/state.ts'
+import { streamsFor } from '../home/home-copy.ts'
+import { isKnownToWriter } from './last-copy.ts'
+import { reachable, waitForPeers } from './step.ts'
+import type { Duty, Facts, Planned } from './step.ts'
+
+/** An owner without rows takes the latest that stand still in another database. It returns at least a wait. */
+export function planFetch(facts: Facts, duty: Duty, own: VoidCopy): Planned[] {
+  const { local } = facts
+  const held = reachable(facts).flatMap(({ node, copies, schema }) =>
+    within(copies, own).flatMap((copy) => (node === null ? [] : [{ node, copy, schema }])),
+  )
+  const [best] = held
+    .flatMap(({ copy, ...of }) => (isAtRest(copy) && standsStill(copy) ? [{ ...of, copy }] : []))
+    .toSorted(
+      (a, b) => Number(isBefore(a.copy.position, b.copy.position)) - Number(isBefore(b.copy.position, a.copy.position)),
+    )
+  const isMoving = held.some(
+    ({ copy }) =>
+      copy.state === 'leading' ||
+      (copy.state === 'following' && copy.position.generation >= (best?.copy.position.generation ?? 0)),
+  )
+  const isNewest =
+    best?.copy.position.generation === duty.generation - 1 || reachable(facts).length === facts.peers.size
+  if (best === undefined || !isNewest || isMoving || best.schema.freezes !== local.schema.freezes) {
+    const what = 'the range stays closed: this database has no complete copy, and waits for one that has'
+    return [{ obstacle: what, ...waitForPeers(facts, own, what) }]
+  }
+  const copy = { ...clip(own, best.copy), shard: duty.shard }
+  if (own.was && isKnownToWriter(facts, own.was) === undefined)
+    return [{ kind: 'save', on: copy, copy, term: undefined, peer: best.node, at: own.was }]
+  if (local.streams.some(({ kind, source }) => kind === 'fetch' && source === best.node))
+    return [{ kind: 'wait', on: own }]
+  const from = { ...best.copy, shard: duty.shard }
+  return streamsFor(local, copy).map((part) => ({ kind: 'fetch', ...part, peer: best.node, from: clip(from, part.on) }))
+}
+
+/** Whether the rows at the source are still those that are fetched. */
+export function stillHas(source: DatabaseState, copy: StreamCopy): boolean {
+  const sure = (each: FilledCopy): Position => ({ ...each.position, doubted: false })
+  const same = within(source.copies, copy).filter(
+    (each) => isAtRest(each) && standsStill(each) && isSamePosition(sure(each), sure(copy)),
+  )
+  return holds(same, copy)
+}

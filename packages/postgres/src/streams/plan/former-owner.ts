@@ -1,0 +1,67 @@
+import { clip, keysOf, overlapping } from '../../db/key-sets.ts'
+import { slotReaching, stillKnows } from '../../stored/state-queries.ts'
+import type { Position, Term } from '../../stored/state.ts'
+import { lostFromOldSlot } from '../upgrade/old-streams.ts'
+import { fallsShort, isKnownToWriter, isOpenEnded, RESTORED } from './last-copy.ts'
+import { termsIn, waitForPeers } from './step.ts'
+import type { ActionOf, Facts, Planned } from './step.ts'
+
+type Loss = Pick<ActionOf<'list'>, 'from' | 'unchanged' | 'gap'>
+
+const NO_SLOT =
+  'the replication slot that had them is gone, or has passed them: it reached the limit of WAL, or one of the databases was promoted or restored'
+const DOUBTED =
+  'the copy of the new owner may lack earlier transactions: its stream had a hole, it lacked a table, or its database was promoted'
+const MERGED = 'the copy of the new owner is older than a merge of these ranges'
+
+/** Compares a retired term with the terms that have its keys now. It does not matter whether this node follows them. */
+export function planList(facts: Facts, copy: Term): Planned[] {
+  const isNewest = (term: Term): boolean =>
+    term.position.generation > copy.position.generation &&
+    overlapping(facts.duties, term).every(({ generation }) => generation <= term.position.generation)
+  const successors = termsIn(facts, copy).filter(isNewest)
+  if (successors.length === 0) return [waitForPeers(facts, copy, 'the new owner has not begun')]
+  return successors.map((successor) => {
+    const part = clip(copy, successor)
+    const list = { kind: 'list', on: part, copy: part, successor } as const
+    const taken = successor.history[facts.self]
+    if (taken === undefined || stillKnows(facts.local, taken) !== false)
+      return { ...list, ...lossOf(facts, part, successor) }
+    // This is a backup. Unless it has taken writes since, the successor has all its rows.
+    const isOlder = copy.position.wallMs <= taken.wallMs && !taken.doubted
+    if (!isOlder || !isOpenEnded(taken))
+      return { ...list, from: undefined, unchanged: undefined, gap: isOlder ? undefined : RESTORED }
+    const voided = { ...keysOf(part), state: 'void', shard: successor.shard, was: taken } as const
+    return { kind: 'unlisted', on: part, copy: voided, successor, why: RESTORED, keeps: false }
+  })
+}
+
+const isInTerm = (at: Position, { since }: Term): boolean =>
+  at.node === since.node && at.generation >= since.generation && at.n >= since.n
+
+/** The list begins where the successor's history leaves this database, or else with the term. */
+function lossOf(facts: Facts, term: Term, successor: Term): Loss {
+  const after = (at: Position, unchanged: Position | undefined, gap: string | undefined): Loss => {
+    const slot = slotReaching(facts.local, at)
+    const from = slot && at.lsn !== undefined ? { slot: slot.name, lsn: at.lsn } : lostFromOldSlot(facts.local, at)
+    return from === undefined ? { from, unchanged: undefined, gap: NO_SLOT } : { from, unchanged, gap }
+  }
+  const taken = successor.history[facts.self]
+  const doubt = taken?.doubted ? DOUBTED : undefined
+  if (taken !== undefined && isInTerm(taken, term)) {
+    if (taken.barrier !== term.position.barrier) return after(taken, taken, doubt)
+    return { from: undefined, unchanged: term.position, gap: doubt }
+  }
+  if (term.isMerged) return after(term.since, undefined, MERGED)
+  const lacked = Object.values(term.history).find((had) => had !== undefined && lacks(facts, successor, had))
+  const gap = lacked && `the new owner also lacks transactions that this database had received from ${lacked.node}`
+  return after(term.since, term.base, doubt ?? gap)
+}
+
+function lacks(facts: Facts, successor: Term, had: Position): boolean {
+  if (isInTerm(had, successor)) return isKnownToWriter(facts, had) === false
+  const has = successor.history[had.node]
+  if (has === undefined || fallsShort(has, had)) return true
+  // A restored database counts its marks a second time.
+  return has.boot !== had.boot && isKnownToWriter(facts, had) === false
+}

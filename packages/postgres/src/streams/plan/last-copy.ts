@@ -1,0 +1,103 @@
+import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
+import { clip, overlapping, within } from '../../db/key-sets.ts'
+import { isBefore, isSamePosition, positionOf, stillKnows } from '../../stored/state-queries.ts'
+import type { Copy, Position, Term, VoidCopy } from '../../stored/state.ts'
+import { heldDuties } from './restored.ts'
+import { peerState, termsIn } from './step.ts'
+import type { Facts, Planned, Step } from './step.ts'
+
+export const RESTORED = 'the database that made them was restored to an earlier state, or lost commits in a promotion'
+
+/** Whether its owner may have written more under the same epoch. */
+export const isOpenEnded = ({ barrier }: Position): boolean => barrier === undefined
+
+/** Whether the database that wrote up to here still has these writes, or their list. Undefined: it does not tell. */
+export function isKnownToWriter(facts: Facts, position: Position): boolean | undefined {
+  const writer = position.node === facts.self ? facts.local : peerState(facts, position.node)
+  return writer && stillKnows(writer, position)
+}
+
+/** Whether a former owner has given its rows up for those of a database that was restored since. */
+function hasLeftToRestored(facts: Facts, node: NodeId, keys: KeyRange): boolean {
+  return overlapping(peerState(facts, node)?.copies ?? [], keys).some((copy) => {
+    if (copy.state === 'void') return copy.isKept ?? (copy.was && isKnownToWriter(facts, copy.was) === false)
+    return copy.state === 'copying' && isKnownToWriter(facts, copy.position) === false
+  })
+}
+
+/** After a hole, a copy has commits beyond its mark. So the LSNs count too. */
+export const fallsShort = (a: Position, b: Position): boolean =>
+  isBefore(a, b) || (a.term === b.term && !isSamePosition(a, b) && (a.lsn ?? Infinity) < (b.lsn ?? 0))
+
+/** Whether the term began with every write up to the position. */
+function includes({ history }: Term, position: Position): boolean {
+  const taken = history[position.node]
+  if (taken === undefined || taken.doubted) return false
+  return !fallsShort(taken, position) || isSamePosition(taken, { ...position, doubted: false })
+}
+
+/**
+ * What must happen before rows that were given up are deleted. Nothing, if another database is seen to have their writes.
+ *
+ * @param term that of the present owner, if it is known
+ */
+export function planLastCopy(facts: Facts, whole: VoidCopy, term: Term | undefined): Planned[] {
+  const copy = term === undefined ? whole : { ...clip(whole, term), shard: term.shard }
+  const { was } = copy
+  if (was === undefined) return []
+  const isKnown = isKnownToWriter(facts, was)
+  // A restored database counts its marks a second time, so only those of one boot can be compared.
+  const isIncluded = term !== undefined && includes(term, was) && (isKnown || term.history[was.node]?.boot === was.boot)
+  if (!isIncluded && (isKnown === false || hasLeftToRestored(facts, was.node, copy)))
+    return [{ kind: 'unlisted', on: copy, copy, successor: term, why: RESTORED, keeps: true }]
+  if (term === undefined) return []
+  // A list was made for an owner that had these writes. A later one may have gone back behind them.
+  const skipsOwnTerm =
+    was.node === term.position.node &&
+    was.generation < term.since.generation &&
+    (term.history[was.node]?.generation ?? 0) < was.generation
+  if (was.differs || skipsOwnTerm || (was.node === facts.self && !isIncluded))
+    return [{ kind: 'save', on: copy, copy, term, peer: term.position.node, at: undefined }]
+  if (isKnown === undefined && !isIncluded) {
+    if (typeof facts.peers.get(was.node) !== 'string' && facts.peers.has(was.node)) return [{ kind: 'wait', on: copy }]
+    return [{ kind: 'save', on: copy, copy, term, peer: term.position.node, at: was }]
+  }
+  // Its backup is from before a term of its own that ended in a takeover.
+  const taken = term.history[facts.self]
+  if (taken && taken.generation > was.generation && isOpenEnded(taken) && stillKnows(facts.local, taken) === false)
+    return [{ kind: 'unlisted', on: copy, copy, successor: term, why: RESTORED, keeps: false }]
+  return []
+}
+
+/** Rows that were saved while their writer was away are dropped when it is back with them: its list is exact. */
+export function planSaved(facts: Facts): Step[] {
+  return facts.local.saved.flatMap(({ shard, at }): Step[] => {
+    const isKnown = isKnownToWriter(facts, JSON.parse(at) as Position)
+    return isKnown === undefined ? [] : [{ kind: 'settle', on: `saved rows of ${shard}`, shard, at, isKnown }]
+  })
+}
+
+/** See `LossReport.debt`. */
+export function debtOf(facts: Facts, shard: ShardId, keys: KeyRange | undefined): string | undefined {
+  const { local, self } = facts
+  if (local.saved.some((each) => each.shard === shard)) return 'has saved rows until the former owner lists its writes'
+  if (keys === undefined) return undefined
+  const positionsOf = (copy: Copy): (Position | undefined)[] => {
+    if (copy.state === 'void') return [copy.was]
+    if (copy.state !== 'retired') return copy.state === 'kept' ? [] : [positionOf(local, copy)]
+    return termsIn(facts, copy).map(({ history }) => history[self])
+  }
+  const positions = within(local.copies, keys).flatMap(positionsOf)
+  const isUnsettled =
+    overlapping(heldDuties(facts), keys).length > 0 ||
+    positions.some((at) => at && isKnownToWriter(facts, at) === false)
+  return isUnsettled ? 'does not know yet what a restore has lost' : undefined
+}
+
+export const waitForPerson = (kept: Copy): Planned => ({
+  kind: 'wait',
+  on: kept,
+  obstacle:
+    'not all lost transactions can be listed, so the old rows are kept. Save what you need, ' +
+    `then run \`meridian quarantine drop ${kept.shard}\``,
+})

@@ -1,0 +1,200 @@
+import type { NodeId } from '@meridian/topology'
+import { overlapping, union } from '../../db/key-sets.ts'
+import { memo } from '../../db/memo.ts'
+import { homeKeys } from '../../stored/home-keys.ts'
+import { publicationOf, steadyPublication, temporaryPublication } from '../../stored/names.ts'
+import {
+  freezesOf,
+  hasAgent,
+  isPublished,
+  markOf,
+  ownMark,
+  steadyFrom,
+  stillKnows,
+  subscriptionOf,
+  usableSlot,
+} from '../../stored/state-queries.ts'
+import type { DatabaseState, Mark, Stream, Subscription } from '../../stored/state.ts'
+import { isOldStream, whyOldStreamEnds } from '../upgrade/old-streams.ts'
+import { copiesOn, liveKeys, ownTerms } from './copy-index.ts'
+import { stillHas } from './fetch.ts'
+import { peerState, waitForPeers } from './step.ts'
+import type { Facts, Planned, Step } from './step.ts'
+
+/** How long a subscription has no worker before it gets its connection string again, with the present password, ms. */
+const RESTART_AFTER_MS = 3_000
+const OTHER_SCHEMA = 'the owner has another version of the schema. See `meridian schema status`'
+const OTHER_TABLES = 'the owner has other tables. Run `meridian postgres install` with the same file in every region'
+
+/** Why no rows can be copied from the source now. */
+export function otherForm(local: DatabaseState, source: DatabaseState): string | undefined {
+  if (source.schema.freezes !== local.schema.freezes) return OTHER_SCHEMA
+  return source.tables === local.tables ? undefined : OTHER_TABLES
+}
+
+const assignedKeys = memo(union)
+
+/** Whether the other database owns keys of this one, or may come to. The stream must be there before it does. */
+const sharesKeys = ({ duties }: Facts, source: DatabaseState): boolean =>
+  assignedKeys(duties).some((keys) => overlapping(liveKeys(source.copies), keys).length > 0)
+
+/** A database that may be a backup decides nothing about the streams here. */
+function resumed(facts: Facts, node: NodeId): DatabaseState | undefined {
+  const state = peerState(facts, node)
+  return state?.standing === 'resumed' ? state : undefined
+}
+
+const end = (stream: Stream, why: string): Step => ({ kind: 'unsubscribe', on: stream.name, stream, why })
+
+/** Makes, tends and ends the streams that this database reads. */
+export function planStreams(facts: Facts): Planned[] {
+  const { local, self } = facts
+  const missing = [...facts.peers.keys()].flatMap((peer): Step[] => {
+    const source = resumed(facts, peer)
+    if (source === undefined || steadyFrom(local, peer) !== undefined || !sharesKeys(facts, source)) return []
+    // Without its agent a database takes no writes, and an upgrade of its server needs it free of slots.
+    if (!hasAgent(source) || otherForm(local, source) !== undefined || !isPublished(source, steadyPublication(self)))
+      return []
+    return [
+      { kind: 'subscribe', on: `the stream from ${peer}`, peer, failover: local.major >= 17 && source.failoverSlots },
+    ]
+  })
+  return [...missing, ...local.streams.flatMap((stream) => planStream(facts, stream))]
+}
+
+function planStream(facts: Facts, stream: Stream): Planned[] {
+  const { local, limits, self } = facts
+  const { name: on, kind } = stream
+  const [subscription, mark, source] = [subscriptionOf(local, on), markOf(local, on), resumed(facts, stream.source)]
+  const isEmpty = copiesOn(local, on).length === 0
+  // On these keys, it waits for the step that copies them. If that ends and this is still planned, the snapshot is gone.
+  if (stream.isFilling)
+    return [{ ...end(stream, 'the copy of the global rows was cut short'), on: homeKeys(local.keyType) }]
+  if (subscription === undefined) return [end(stream, 'its subscription is gone')]
+  if (isEmpty && (kind !== 'steady' || !facts.peers.has(stream.source))) return [end(stream, 'it has done its work')]
+  if (source !== undefined && hasLostPublication(stream, source))
+    return [{ ...end(stream, 'its publication at the source is gone'), afterMs: limits.idleMs }]
+  if (kind === 'fetch') return planFetching(facts, stream, subscription)
+  const damage = whyOldStreamEnds(local, stream, source) ?? (source && damageOf(local, stream, source))
+  if (damage !== undefined) return [end(stream, damage)]
+  if (mark?.hasHole)
+    return [
+      { kind: 'wait', on, obstacle: 'its stream has skipped transactions. It copies again when the owner answers' },
+    ]
+  const planned: Planned[] = []
+  if (isEmpty && (source === undefined ? facts.duties.length === 0 : !sharesKeys(facts, source)))
+    planned.push({ ...end(stream, 'the two databases share no range'), afterMs: limits.idleMs })
+  else if (source !== undefined && isStuck(local, mark, subscription, source, isEmpty))
+    planned.push({
+      ...end(stream, 'it has a row that the present schema refuses'),
+      afterMs: limits.idleMs,
+      progress: mark?.n ?? 0,
+    })
+  if (!subscription.enabled)
+    return [...planned, mayStart(facts, stream, mark) ? { kind: 'start', on, stream } : { kind: 'wait', on }]
+  if (source !== undefined) planned.push(...planTables(facts, stream, subscription, source))
+  // A standby confirms only what is on its disk, and the owner's commits wait for that.
+  const flushes = mark?.synchronous === self
+  if (flushes !== subscription.flushes) planned.push({ kind: 'flush', on, stream, flushes })
+  if (!subscription.running) planned.push({ kind: 'start', on, stream, afterMs: RESTART_AFTER_MS })
+  return planned
+}
+
+const hasLostSlot = ({ name, madeMs }: Stream, source: DatabaseState): boolean =>
+  source.nowMs > madeMs && usableSlot(source, name) === undefined
+
+/** The source drops the publication of a first copy whose slot comes late. */
+function hasLostPublication(stream: Stream, { nowMs, publications }: DatabaseState): boolean {
+  if (stream.kind === 'steady' || isOldStream(stream) || nowMs <= stream.madeMs) return false
+  return !publications.some(({ name }) => name === temporaryPublication(stream.name))
+}
+
+/** Why the stream can never be trusted again. */
+function damageOf(local: DatabaseState, stream: Stream, source: DatabaseState): string | undefined {
+  const mark = markOf(local, stream.name)
+  if (mark?.hasHole) return 'it has a hole'
+  if (hasLostSlot(stream, source)) return 'its slot at the owner is gone'
+  if (mark !== undefined && stillKnows(source, mark) === false) return 'the owner was restored'
+  if (stream.timeline !== local.timeline) return 'this database was promoted, and may lack changes'
+  return hasMissedFreeze(local, stream, source) ? 'it has missed a change of the schema' : undefined
+}
+
+/** Whether this database changed its tables at another place of the stream than the source did. */
+function hasMissedFreeze(local: DatabaseState, stream: Stream, source: DatabaseState): boolean {
+  const { freezes } = local.schema
+  if (subscriptionOf(local, stream.name)?.unready !== 0) return stream.freezes < freezes
+  if (freezesOf(local, stream) >= freezes || source.schema.freezes < freezes) return false
+  const barrier = markOf(local, stream.name)?.barrier
+  if (source.schema.freezes > freezes) return !barrier
+  return freezesOf(local, stream) < freezes - 1 || !barrier || barrier !== ownMark(source)?.frozenAt
+}
+
+/** Whether the stream fails at a row that no copy needs, or that the source wrote under an earlier version. */
+function isStuck(
+  local: DatabaseState,
+  mark: Mark | undefined,
+  { errors }: Subscription,
+  source: DatabaseState,
+  isEmpty: boolean,
+): boolean {
+  const { level, freezes } = local.schema
+  const isSameForm =
+    level % 2 === 0 &&
+    source.schema.level >= level &&
+    source.schema.freezes === freezes &&
+    source.columns === local.columns
+  // A source without an agent sends no marks.
+  const isBehind = (ownMark(source)?.n ?? 0) > (mark?.n ?? 0)
+  const owesList = ownTerms(local.copies).some(({ state }) => state === 'retired')
+  return errors > 0 && isSameForm && isBehind && !owesList && (isEmpty || (mark !== undefined && mark.level < level))
+}
+
+function mayStart(facts: Facts, stream: Stream, mark: Mark | undefined): boolean {
+  const { local, duties } = facts
+  if (mark === undefined) return true
+  if (mark.handover?.stream === stream.name) {
+    const steady = steadyFrom(local, stream.source)
+    if (steady !== undefined && (markOf(local, steady.name)?.n ?? 0) < mark.handover.n) return false
+  }
+  const source = peerState(facts, stream.source)
+  if (source === undefined) return false
+  if (!source.synchronousNames.includes(stream.name)) return true
+  // Commits of keys that were taken over may still wait there. The stream would skip their rows, and confirm them.
+  return !ownTerms(source.copies).some(
+    (term) =>
+      term.state === 'leading' &&
+      overlapping(duties, term).some(({ generation }) => generation > term.position.generation),
+  )
+}
+
+function planTables(
+  { local, limits, self }: Facts,
+  stream: Stream,
+  { missing }: Subscription,
+  source: DatabaseState,
+): Planned[] {
+  const on = stream.name
+  if ([source.schema.freezes, freezesOf(local, stream)].some((freezes) => freezes !== local.schema.freezes)) {
+    const isStalled = local.nowMs - (markOf(local, on)?.wallMs ?? local.nowMs) > limits.idleMs
+    return [{ kind: 'wait', on, ...(isStalled && { obstacle: OTHER_SCHEMA }) }]
+  }
+  if (source.tables !== local.tables) return [{ kind: 'wait', on, obstacle: OTHER_TABLES }]
+  const isDue = (stream.tables !== local.tables || missing > 0) && isPublished(source, publicationOf(stream, self))
+  return isDue ? [{ kind: 'refresh', on, stream }] : []
+}
+
+function planFetching(facts: Facts, stream: Stream, subscription: Subscription): Planned[] {
+  const { local } = facts
+  const { name: on, source: peer } = stream
+  const source = peerState(facts, peer)
+  const isUseless =
+    subscription.missing > 0 ||
+    stream.timeline !== local.timeline ||
+    [local, source ?? local].some(({ schema }) => schema.freezes !== stream.freezes) ||
+    (source !== undefined &&
+      (hasLostSlot(stream, source) || !copiesOn(local, on).some((copy) => stillHas(source, copy))))
+  if (isUseless) return [end(stream, 'its source has changed')]
+  if (!subscription.enabled) return [{ kind: 'start', on, stream }]
+  if (subscription.unready > 0) return [waitForPeers(facts, on, 'the range stays closed until its rows are copied')]
+  return [{ kind: 'fetched', on, stream, peer }]
+}

@@ -1,0 +1,84 @@
+import { rows, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { SPARE_SQL } from '../../stored/names.ts'
+import { BOOT_ID_SQL } from '../../stored/sql/proof-sql.ts'
+import type { Standing } from '../../stored/state.ts'
+import { durably } from '../steps/context.ts'
+
+/** What a database shows of the time since its last boot. */
+interface Signs {
+  readonly standing: Standing
+  readonly lastMs: string
+  /** An agent of 0.4.0, which records no boots, served it a moment ago. */
+  readonly isUpgraded: boolean
+  /** Backups, dumps and promotions leave the slots behind. */
+  readonly lostSlots: boolean
+  readonly isOtherSystem: boolean
+  /** The server was a running standby when the last mark was written. */
+  readonly isPromoted: boolean
+}
+
+const SYSTEM = '(select system_identifier::text from pg_control_system())'
+const SIGNS = `
+  select standing, last_ms as "lastMs",
+    id = '' and exists (select from meridian.shard where gate is not null and meridian.gauge('meridian.until_', gate) > meridian.now_ms()) as "isUpgraded",
+    exists (select from meridian.copy where document is not null) and not exists (select from pg_replication_slots where slot_name = ${SPARE_SQL}) as "lostSlots",
+    (system <> ${SYSTEM}) is true as "isOtherSystem",
+    (timeline <> meridian.timeline() and last_ms > extract(epoch from pg_postmaster_start_time()) * 1000) is true as "isPromoted"
+  from meridian.boot, greatest(
+    (select (extract(epoch from probed_at) * 1000)::bigint from meridian.agent),
+    (select wall_ms from meridian.mark where term = ''), 0) last_ms
+  where ended_ms is null and id <> ${BOOT_ID_SQL}`
+
+function standingOf({ standing, isUpgraded, lostSlots, isOtherSystem, isPromoted }: Signs): Standing {
+  if (standing === 'behind' || standing === 'restored') return standing
+  // What a failover inside the region may lose is the choice of whoever runs it.
+  if (isPromoted && !isOtherSystem) return standing
+  if (lostSlots) return 'restored'
+  return isUpgraded ? 'resumed' : 'started'
+}
+
+/** Records where the last boot ended, unless this start of the server has its row. Call it before any mark is written. */
+export function recordBoot(db: Database): Promise<void> {
+  return durably(db, async () => {
+    await db.query('lock table meridian.boot in exclusive mode')
+    const [signs] = await rows<Signs>(db, SIGNS)
+    if (signs === undefined) return
+    await db.query(
+      `update meridian.boot set ended_ms = $1, ended_lsn = case when $2 then pg_last_wal_replay_lsn() - '0/0' end
+       where ended_ms is null`,
+      [signs.lastMs, signs.lostSlots && !signs.isOtherSystem],
+    )
+    await db.query(`insert into meridian.boot values (${BOOT_ID_SQL}, $1, ${SYSTEM}, meridian.timeline())`, [
+      standingOf(signs),
+    ])
+    // After a dump or `pg_upgrade`, subscriptions may not know how far they were.
+    if (signs.isOtherSystem) {
+      await db.query(`delete from meridian.proof;
+        insert into meridian.proof (id, has_hole) select term, true from meridian.mark where term <> ''`)
+    }
+  })
+}
+
+/** A boot that was resumed stays so. */
+export async function setStanding(db: Database, standing: Standing): Promise<void> {
+  const sql = `update meridian.boot set standing = $1 where ended_ms is null and standing <> 'resumed'`
+  await durably(db, () => db.query(sql, [standing]))
+}
+
+/**
+ * Lets the agent of a restored database register, although the region has seen a later state of it.
+ *
+ * @param acceptsLoss its ranges open with the rows that it has, even if a standby has later ones or does not answer
+ */
+export async function rejoin(db: Database, acceptsLoss: boolean): Promise<void> {
+  await recordBoot(db)
+  await durably(db, () => db.query('update meridian.boot set rejoins = true where ended_ms is null'))
+  if (acceptsLoss) await setStanding(db, 'resumed')
+}
+
+/** Whether {@link rejoin} has run since the server started. It is true once, so two copies cannot take turns. */
+export async function takeRejoin(db: Database): Promise<boolean> {
+  const sql = 'update meridian.boot set rejoins = false where ended_ms is null and rejoins returning true'
+  return (await value(db, sql)) === true
+}

@@ -1,0 +1,27 @@
+import { expect, it } from 'vitest'
+import { steadyPublication } from '../../stored/names.ts'
+import { sourceOf } from './comparer.ts'
+
+const stream = { name: 'meridian_a_eu', kind: 'steady', tables: 't', timeline: '1' }
+const form = { tables: 't', columns: 'c', schema: { freezes: 0 }, timeline: '1', nowMs: 9_000 }
+const standby = {
+  ...form,
+  node: 'eu-pg',
+  streams: [stream],
+  marks: [{ id: 'a', boot: 'first', wallMs: 5_000, lsn: 50, tables: 't', freezes: 0 }],
+  subscriptions: [{ name: stream.name, oid: 1, worker: 2, running: true, unready: 0 }],
+}
+const publications = [{ name: steadyPublication('eu-pg'), current: true, version: 3 }]
+
+it.each([
+  ['runs', 'resumed', null, true],
+  ['has restarted, and has all its writes', 'started', 5_000, true],
+  ['has restarted, and its agent has not looked yet', 'unrecorded', null, false],
+  ['came from a copy of its disk, and has not noticed', 'started', 4_000, false],
+  ['came from a backup', 'restored', 4_000, false],
+  ['knows that it lacks writes', 'behind', 4_000, false],
+  ['lacks only writes that this standby never got', 'behind', 5_000, true],
+])('an owner that %s (%s, last mark %s) is compared with: %s', (_, standing, endedMs, isCompared) => {
+  const owner = { ...form, standing, publications, boots: [{ id: 'first', endedMs, endedLsn: null }] }
+  expect(sourceOf(standby, stream, owner) !== undefined).toBe(isCompared)
+})

@@ -1,0 +1,49 @@
+import type { ShardId } from '@meridian/topology'
+import type { Database } from '../../db/connection.ts'
+import { readInstallation } from '../../stored/installation.ts'
+import { observe } from '../../stored/observe.ts'
+import { hasStream } from '../../stored/state-queries.ts'
+import type { Copy } from '../../stored/state.ts'
+import { durably } from '../steps/context.ts'
+import { storeCopies } from '../steps/copies.ts'
+import { detach, detached } from '../steps/detach.ts'
+
+/** A standby's copy of a shard. */
+export interface StandbyCopy {
+  readonly shard: ShardId
+  /** Its agent has found that it differs from the owner's. If no copy does: it has a tenant that is set aside. */
+  readonly differs: boolean
+}
+
+const isRefused = ({ refusal }: Copy): boolean => refusal !== undefined
+const isStandby = (copy: Copy): boolean => hasStream(copy) || isRefused(copy)
+const differs = (copy: Copy): boolean =>
+  copy.refusal?.differs ?? (hasStream(copy) && copy.unproven?.difference !== undefined)
+
+/** A new copy of a tenant that is set aside may fail, and then it has none. So it is not replaced along with those that differ. */
+const faultyOf = (copies: readonly Copy[]): Copy[] => copies.filter(copies.some(differs) ? differs : isRefused)
+
+export async function standbyCopies(db: Database): Promise<StandbyCopy[]> {
+  await readInstallation(db)
+  const { copies } = await observe(db)
+  const faulty = new Set(faultyOf(copies).map(({ shard }) => shard))
+  return [...new Set(copies.filter(isStandby).map(({ shard }) => shard))].map((shard) => ({
+    shard,
+    differs: faulty.has(shard),
+  }))
+}
+
+/**
+ * Makes the agent replace the copy, as after a hole in its stream. It deletes nothing while the owner is away.
+ *
+ * @param isWhole false keeps the parts that are not known to differ
+ */
+export async function recopy(db: Database, { shard }: StandbyCopy, isWhole = true): Promise<void> {
+  const state = await observe(db)
+  const parts = (isWhole ? state.copies : faultyOf(state.copies)).filter((copy) => copy.shard === shard)
+  const cleared = parts.filter(isRefused).map((copy) => ({ ...copy, refusal: undefined }))
+  if (cleared.length > 0) await durably(db, () => storeCopies(db, state, cleared))
+  await detach(db, state, parts.filter(hasStream), (copy, at) =>
+    detached({ ...copy, unproven: undefined }, { ...at, doubted: true, differs: undefined }),
+  )
+}

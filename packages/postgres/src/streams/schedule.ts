@@ -1,0 +1,174 @@
+import { backoffMs } from '@meridian/loop'
+import { lastAtOrBelow } from '@meridian/topology'
+import type { KeyRange } from '@meridian/topology'
+import { overlapping, union } from '../db/key-sets.ts'
+import type { Step } from './plan/step.ts'
+
+const RETRY = { delayMsMin: 100, delayMsMax: 5_000 }
+/** These may take minutes. They have their own limit, so that a freeze never waits for them. */
+const LONG: ReadonlySet<Step['kind']> = new Set([
+  'claim',
+  'copy',
+  'replace',
+  'subscribe',
+  'narrow',
+  'fetch',
+  'fetched',
+  'refresh',
+  'unfollow',
+  'release',
+  'forget',
+  'list',
+  'save',
+  'create-spare',
+  'advance-spare',
+])
+/** A step is missing from the plan while another database is read again. Its failure is remembered for so long, ms. */
+const FAILURE_KEPT_MS = 2_000
+const RUNNING_MAX = { long: 6, short: 8 }
+const BATCH_MAX = 4_096
+/** No fence opens beside a pause, or while writes are stopped. The spare slot must not pass the start of a term that the plan does not know yet. */
+const WAITS_FOR: Partial<Record<Step['kind'], readonly Step['kind'][]>> = {
+  pause: ['begin', 'open'],
+  'stop-writes': ['begin', 'open'],
+  begin: ['pause', 'stop-writes'],
+  open: ['pause', 'stop-writes'],
+  'advance-spare': ['begin'],
+}
+
+interface Pending {
+  readonly step: Step
+  dueMs: number
+  plannedMs: number
+  failures: number
+  failure?: string
+}
+
+/** Steps of one kind that run together. */
+export type Batch<T = Step> = readonly [T, ...T[]]
+
+const idOf = ({ kind, on }: Step): string => JSON.stringify([kind, typeof on === 'string' ? on : [on.start, on.end]])
+
+/** Steps with the same result may share a batch. */
+function groupOf(step: Step): string {
+  if (step.kind === 'narrow') return `narrow ${step.reader}`
+  return typeof step.on === 'string' || 'isHome' in step
+    ? idOf(step)
+    : `${step.kind} ${'peer' in step ? step.peer : ''}`
+}
+
+/** One range can fail a whole batch. So batches shrink with each failure, unless another database is the likely cause. */
+const sizeMax = (step: Step, failures: number): number =>
+  'peer' in step ? BATCH_MAX : Math.ceil(BATCH_MAX / 16 ** failures)
+
+/** What running steps work on. */
+class Claims {
+  readonly #names = new Set<string>()
+  readonly #kinds = new Set<Step['kind']>()
+  readonly #keys: KeyRange[]
+
+  constructor(steps: readonly Step[]) {
+    this.#keys = union(steps.flatMap(({ on }) => (typeof on === 'string' ? [] : [on])))
+    for (const { kind, on } of steps) {
+      this.#kinds.add(kind)
+      if (typeof on === 'string') this.#names.add(on)
+    }
+  }
+
+  blocks({ kind, on }: Step): boolean {
+    if (WAITS_FOR[kind]?.some((other) => this.#kinds.has(other))) return true
+    return typeof on === 'string' ? this.#names.has(on) : overlapping(this.#keys, on).length > 0
+  }
+
+  add({ kind, on }: Step): void {
+    this.#kinds.add(kind)
+    if (typeof on === 'string') this.#names.add(on)
+    else this.#keys.splice(lastAtOrBelow(this.#keys, on.start) + 1, 0, on)
+  }
+}
+
+/** Decides when planned steps start: after their delay, after a pause if they failed, and never two on the same thing. */
+export class Schedule {
+  readonly #random: () => number
+  readonly #running = new Set<Batch>()
+  #pending = new Map<string, Pending>()
+
+  constructor(random: () => number) {
+    this.#random = random
+  }
+
+  get running(): Batch[] {
+    return [...this.#running]
+  }
+
+  /** Of the steps that are still planned, those that failed last time. */
+  get failures(): { readonly on: KeyRange | string; readonly obstacle: string }[] {
+    return [...this.#pending.values()].flatMap(({ step, failure }) =>
+      failure === undefined ? [] : [{ on: step.on, obstacle: `the step "${step.kind}" fails: ${failure}` }],
+    )
+  }
+
+  /**
+   * The steps to start now. They count as running until {@link ended}.
+   *
+   * @param busy what ran when the reading of the state began. The plan may not know what these steps have done.
+   */
+  take(planned: readonly Step[], busy: readonly Batch[], nowMs: number): Batch[] {
+    const before = this.#pending
+    this.#pending = new Map(
+      [...before].filter(([, each]) => each.failures > 0 && nowMs - each.plannedMs < FAILURE_KEPT_MS),
+    )
+    const claims = new Claims(busy.flat())
+    const taken: Batch[] = []
+    const filling = new Map<string, [Step, ...Step[]]>()
+    for (const step of planned) {
+      const id = idOf(step)
+      const known = before.get(id)
+      const isSame = known !== undefined && known.step.progress === step.progress && known.step.afterMs === step.afterMs
+      const pending = {
+        ...(isSame ? known : { dueMs: nowMs + (step.afterMs ?? 0), failures: 0 }),
+        step,
+        plannedMs: nowMs,
+      }
+      this.#pending.set(id, pending)
+      const savedMs = step.soonerMs === undefined || pending.failures > 0 ? 0 : (step.afterMs ?? 0) - step.soonerMs
+      if (pending.dueMs - savedMs > nowMs || claims.blocks(step)) continue
+      const size = sizeMax(step, pending.failures)
+      const group = `${groupOf(step)} ${size}`
+      const batch = filling.get(group)
+      if (batch !== undefined && batch.length < size) batch.push(step)
+      else if (this.#hasRoom(step, [...busy, ...taken])) {
+        const begun: [Step] = [step]
+        filling.set(group, begun)
+        this.#running.add(begun)
+        taken.push(begun)
+      } else continue
+      claims.add(step)
+    }
+    return taken
+  }
+
+  /** Long steps wait for the batch of their group, so that they gather in the next. Two seals would both stop one stream. */
+  #hasRoom(step: Step, others: readonly Batch[]): boolean {
+    const isLong = LONG.has(step.kind)
+    if (
+      (isLong || step.kind === 'seal') &&
+      others.some(([first]) => first.kind === step.kind && groupOf(first) === groupOf(step))
+    )
+      return false
+    return (
+      this.running.filter(([{ kind }]) => LONG.has(kind) === isLong).length < RUNNING_MAX[isLong ? 'long' : 'short']
+    )
+  }
+
+  ended(batch: Batch, nowMs: number, failure?: string): void {
+    this.#running.delete(batch)
+    // All try again at the same time.
+    const chance = this.#random()
+    for (const id of batch.map(idOf)) {
+      const pending = this.#pending.get(id)
+      if (failure === undefined || pending === undefined) this.#pending.delete(id)
+      else Object.assign(pending, { failure, dueMs: nowMs + backoffMs(RETRY, pending.failures++, () => chance) })
+    }
+  }
+}

@@ -1,0 +1,137 @@
+import type { NodeIdentity } from '@meridian/agent'
+import type { Clock } from '@meridian/loop'
+import { MeridianError, nodeEpoch } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
+import type { Client } from 'pg'
+import type { DatabaseAddress } from '../db/address.ts'
+import { rows, value } from '../db/connection.ts'
+import { Connections, connectUntil, shared } from '../db/connections.ts'
+import { REPAIR_SEQUENCES } from '../stored/agent-sql.ts'
+import { GATE_LOCKS } from '../stored/fence/fence-sql.ts'
+import { readInstallation } from '../stored/installation.ts'
+import { digestOf } from '../stored/names.ts'
+import { observeOwn } from '../stored/observe.ts'
+import { resumePauseSql } from '../stored/pause.ts'
+import { OWN_MARK } from '../stored/sql/mark-sql.ts'
+import { COPIES_CHANNEL } from '../stored/sql/receiver-sql.ts'
+import type { DatabaseState } from '../stored/state.ts'
+import { recordBoot } from './proof/boots.ts'
+import { durably } from './steps/context.ts'
+import { convert } from './upgrade/convert.ts'
+
+/** The advisory lock that a running agent holds. */
+export const AGENT_LOCK = GATE_LOCKS + 2
+const APPLICATION = 'meridian agent'
+const ANSWER_MS_MAX = 5_000
+const RESUMED_PAUSE_MS = 5_000
+const PING_EVERY_MS = 500
+/** An agent that is paused or cut off loses its lock after this time. */
+const SILENCE_MAX = '15s'
+
+type Stored = Readonly<Record<'node' | 'node_epoch' | 'attempt' | 'boot', string>> & { readonly pid: number }
+
+/**
+ * The time in which this agent is the only one of a primary. It ends with the connection that has the lock, and no
+ * other connection outlives it.
+ */
+export class Session {
+  readonly connections: Connections
+  /** Steps have their own, so that leases and marks go on when the server accepts no more. */
+  readonly forSteps: Connections
+  readonly observe: () => Promise<DatabaseState>
+  /** The last that was read. */
+  state: DatabaseState
+  identity: NodeIdentity
+  /** Stands for this start of the server, and this table of the identity. No restored copy has the same. */
+  readonly boot: string
+  /** A connection for one long piece of work. It is cut when the signal aborts. */
+  readonly connect: (signal: AbortSignal) => Promise<Client>
+  readonly #control: Client
+
+  private constructor(
+    control: Client,
+    open: (signal?: AbortSignal) => Promise<Client>,
+    state: DatabaseState,
+    stored: Stored,
+  ) {
+    this.#control = control
+    this.connect = open
+    this.connections = new Connections(open)
+    this.forSteps = new Connections(open)
+    this.state = state
+    this.identity = { nodeEpoch: nodeEpoch(BigInt(stored.node_epoch)), attempt: stored.attempt }
+    this.boot = digestOf(stored.boot)
+    // Always the same connection, which reads only what has changed.
+    const reader = new Connections(open)
+    this.observe = shared(async () => (this.state = await reader.use(observeOwn)))
+  }
+
+  /** @param signal ends all its connections. @throws MeridianError UNAVAILABLE, FORBIDDEN, CONFIG_INVALID */
+  static async open(address: DatabaseAddress, node: NodeId, signal: AbortSignal): Promise<Session> {
+    const options = { applicationName: APPLICATION, connectTimeoutMs: ANSWER_MS_MAX }
+    const control = await connectUntil(address, { ...options, statementTimeoutMs: ANSWER_MS_MAX }, signal)
+    if (await value<boolean>(control, 'select pg_is_in_recovery()'))
+      throw new MeridianError('UNAVAILABLE', 'the database is a standby. Name all members of its cluster in the URL')
+    await readInstallation(control)
+    await control.query(`set idle_session_timeout = '${SILENCE_MAX}'`)
+    if (!(await value<boolean>(control, `select pg_try_advisory_lock(${AGENT_LOCK}, 0)`)))
+      throw new MeridianError('UNAVAILABLE', 'another agent runs for this database')
+    const [stored] = await rows<Stored>(
+      control,
+      `update meridian.agent set node = coalesce(node, $1) returning node, node_epoch, attempt, pg_backend_pid() as pid,
+         extract(epoch from pg_postmaster_start_time()) || pg_relation_filepath('meridian.agent') as boot`,
+      [node],
+    )
+    if (stored?.node !== node)
+      throw new MeridianError('CONFIG_INVALID', `this database belongs to the agent ${stored?.node}, not to ${node}`)
+    // Statements of an earlier agent may still run.
+    const earlier = `select count(pg_terminate_backend(pid))::int from pg_stat_activity
+      where application_name = $1 and datname = current_database() and pid <> pg_backend_pid()`
+    while ((await value(control, earlier, [APPLICATION])) !== 0) await control.query('select pg_sleep(0.01)')
+    await control.query(REPAIR_SEQUENCES)
+    await control.query(OWN_MARK)
+    await convert(control, node)
+    await recordBoot(control)
+    await control.query(`listen ${COPIES_CHANNEL}`)
+    await control.query(resumePauseSql(RESUMED_PAUSE_MS))
+    const open = async (until?: AbortSignal): Promise<Client> => {
+      const client = await connectUntil(address, options, until ? AbortSignal.any([signal, until]) : signal)
+      const holds = `select true from pg_locks where locktype = 'advisory' and classid = $1 and pid = $2 and granted`
+      if (await value(client, holds, [AGENT_LOCK, stored.pid])) return client
+      await client.end()
+      throw new MeridianError('UNAVAILABLE', 'the agent has lost its lock in the database')
+    }
+    return new Session(control, open, await observeOwn(control), stored)
+  }
+
+  /** `host:port` of the member that is the primary. */
+  get primary(): string {
+    const { host, port } = this.#control
+    return `${host.includes(':') ? `[${host}]` : host}:${port}`
+  }
+
+  /** `listener` is called when a stream has changed a copy. */
+  onNews(listener: () => void): void {
+    this.#control.on('notification', listener)
+  }
+
+  /** Rejects when the database stops answering. */
+  async watch(clock: Clock, signal: AbortSignal): Promise<void> {
+    for (;;) {
+      await clock.sleep(PING_EVERY_MS, signal)
+      await this.#control.query('select')
+    }
+  }
+
+  async storeIdentity(identity: NodeIdentity): Promise<void> {
+    const values = [identity.nodeEpoch, identity.attempt]
+    await this.connections.use((db) =>
+      durably(db, () => db.query('update meridian.agent set node_epoch = $1, attempt = $2', values)),
+    )
+    this.identity = identity
+  }
+
+  async probe(): Promise<void> {
+    await this.connections.use((db) => db.query('update meridian.agent set probed_at = now()'))
+  }
+}

@@ -1,0 +1,91 @@
+import { spanOfTenant } from '@meridian/topology'
+import type { Database } from '../../db/connection.ts'
+import { minus, union, within } from '../../db/key-sets.ts'
+import { formatTable } from '../../db/quoting.ts'
+import { readJournal } from '../../schema/apply/target/journal.ts'
+import { observe } from '../../stored/observe.ts'
+import type { DatabaseState, Stream, StreamCopy } from '../../stored/state.ts'
+import { copiesOn, refusedCopies } from '../plan/copy-index.ts'
+import { detach, detached } from '../steps/detach.ts'
+import { findBadRows } from './diagnose.ts'
+import { explain, placeOf, refusalOf } from './remedy.ts'
+import { ASIDE_MAX } from './trial.ts'
+import type { BadRow, Sides } from './trial.ts'
+
+/** Why a stream stands still for all its tenants, for people. */
+export interface Stop {
+  readonly reason: string
+  readonly remedy?: string
+}
+
+/** The class of SQLSTATE for a column or a right that is missing. */
+const OF_THE_TABLE = /^42/
+
+/** Such a version can still be taken back. Then the stream goes on, and nothing has to be copied. */
+async function isBeforeGate(db: Database): Promise<boolean> {
+  const { pending, active } = await readJournal(db)
+  return pending.some(({ version }) => version > active)
+}
+
+/** What is to leave a stream. */
+interface Aside {
+  readonly badRows: readonly BadRow[]
+  readonly seen: DatabaseState
+  readonly copies: readonly StreamCopy[]
+}
+
+export const setAside = (db: Database, { seen, copies }: Aside): Promise<void> =>
+  detach(db, seen, copies, (copy, at) => ({ ...detached(copy, at), refusal: copy.refusal }))
+
+/** Finds the tenants at whose rows a stream fails, and whether it can go on without them. Undefined: no row fails. */
+export async function judgeStream(
+  sides: Sides,
+  stream: Stream,
+  subscription: number,
+): Promise<Aside | Stop | undefined> {
+  const { db } = sides
+  const [local, wasBeforeGate] = [await observe(db), await isBeforeGate(db)]
+  const found = await findBadRows(sides, subscription)
+  if (typeof found === 'string') return { reason: found }
+  if (found[0] === undefined) return undefined
+  const stop = async (bad: BadRow, more = ''): Promise<Stop> => {
+    const { cause, remedy } = await explain(sides, local, bad)
+    const what = stream.kind === 'steady' ? 'stream' : 'first copy'
+    return {
+      reason: `all tenants from ${stream.source} wait: the ${what} stands still at ${placeOf(bad)}: ${cause}${more}`,
+      remedy,
+    }
+  }
+  if (wasBeforeGate || (await isBeforeGate(db)))
+    return {
+      ...(await stop(found[0])),
+      remedy: 'Take the new version of the schema back: see `meridian schema status`',
+    }
+  const blocking = found.find((bad) => !canLeaveOut(stream, bad))
+  if (blocking !== undefined) return stop(blocking)
+  const surplus = beyondLimit(local, found)
+  if (surplus !== undefined)
+    return stop(surplus, `. This table refuses rows of more than ${ASIDE_MAX} tenants, so no more are set aside`)
+
+  const copies = copiesOn(local, stream.name)
+  const refused: StreamCopy[] = []
+  for (const bad of found) {
+    const refusal = refusalOf(bad, await explain(sides, local, bad))
+    refused.push(...within(copies, spanOfTenant(local.keyType, bad.tenant)).map((copy) => ({ ...copy, refusal })))
+  }
+  // The others begin again, on a stream that does not send these tenants.
+  const others = found.every(({ isSkippable }) => isSkippable) ? [] : minus(copies, union(refused))
+  return { badRows: found, seen: local, copies: [...refused, ...others] }
+}
+
+function canLeaveOut({ kind, oldPublication }: Stream, { isSkippable, error }: BadRow): boolean {
+  // An owner that fetches its rows needs them all. A stream of 0.4.0 is handed over whole.
+  if (kind === 'fetch' || oldPublication !== undefined) return false
+  return isSkippable || (kind === 'temporary' && !OF_THE_TABLE.test(error.code ?? ''))
+}
+
+function beyondLimit({ copies }: DatabaseState, found: readonly BadRow[]): BadRow | undefined {
+  const tableOf = ({ change }: BadRow): string => formatTable(change.table)
+  const tables = [...refusedCopies(copies).map(({ refusal }) => refusal.table), ...found.map(tableOf)]
+  return found.find((bad) => tables.filter((each) => each === tableOf(bad)).length > ASIDE_MAX)
+}

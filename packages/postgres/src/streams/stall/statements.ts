@@ -1,0 +1,56 @@
+import { quoteName, quoteTable } from '../../db/quoting.ts'
+import type { Column, Relation } from '../../setup/catalog.ts'
+import type { Pending } from './pending.ts'
+
+const PARAMETERS_MAX = 30_000
+
+/** Makes a value a parameter. So it stays out of the log, where PostgreSQL writes each statement that fails. */
+type Bind = (text: string | null) => string
+
+export interface Change extends Pending {
+  readonly table: Relation
+}
+
+/** SQL that does what a worker does with these changes. Inserts into one table are much faster together. */
+export function statementsOf(changes: readonly Change[]): { text: string; values: (string | null)[] }[] {
+  const runs: [Change, ...Change[]][] = []
+  for (const change of changes) {
+    const run = runs.at(-1)
+    if (run && areAlike(run[0], change) && run.length * change.row.size < PARAMETERS_MAX) run.push(change)
+    else runs.push([change])
+  }
+  return runs.map((run) => {
+    const values: (string | null)[] = []
+    const bind: Bind = (text) => `$${values.push(text)}`
+    return { text: run[0].kind === 'insert' ? insertOf(run[0], run, bind) : updateOrDeleteOf(run[0], bind), values }
+  })
+}
+
+const areAlike = (a: Change, b: Change): boolean =>
+  a.kind === 'insert' && b.kind === 'insert' && a.table === b.table && a.row.size === b.row.size
+
+function insertOf({ table, row }: Pending, all: readonly Pending[], bind: Bind): string {
+  const tuples = all.map((each) => `(${[...each.row.values()].map(bind).join()})`)
+  return `insert into ${quoteTable(table)} (${[...row.keys()].map(quoteName).join()}) overriding system value values ${tuples.join()}`
+}
+
+function updateOrDeleteOf(change: Change, bind: Bind): string {
+  const { table } = change
+  const columnOf = (name: string): Column | undefined => table.columns.find((each) => each.name === name)
+  const settable = [...change.row].filter(([name]) => columnOf(name)?.isFixed !== true)
+  if (change.kind === 'update' && settable.length === 0) return 'select'
+  const index = table.indexes.find(({ identity }) => identity) ?? table.indexes.find(({ primary }) => primary)
+  const conditions = [...change.key]
+    .filter(([name]) => index?.columns.includes(name) ?? true)
+    .map(([name, text]) => {
+      const column = columnOf(name)
+      if (text === null) return `${quoteName(name)} is null`
+      // The operators of other types are not on the search path.
+      if (column?.base === null) return `${quoteName(name)}::text = ${bind(text)}::${column.type}::text`
+      return `${quoteName(name)} = ${bind(text)}`
+    })
+  const [name, found] = [quoteTable(table), conditions.join(' and ') || 'false']
+  const one = `${found} and (tableoid, ctid) = (select tableoid, ctid from ${name} where ${found} limit 1)`
+  if (change.kind === 'delete') return `delete from ${name} where ${one}`
+  return `update ${name} set ${settable.map(([column, text]) => `${quoteName(column)} = ${bind(text)}`).join()} where ${one}`
+}

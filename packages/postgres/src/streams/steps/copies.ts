@@ -1,0 +1,45 @@
+import { codeOf, keyBytes } from '@meridian/topology'
+import type { KeyRange } from '@meridian/topology'
+import type { Database } from '../../db/connection.ts'
+import { keysOf } from '../../db/key-sets.ts'
+import { observe } from '../../stored/observe.ts'
+import { OUTDATED_PLAN } from '../../stored/sql/copy-sql.ts'
+import type { Copy, DatabaseState, Position, VoidCopy } from '../../stored/state.ts'
+
+/** Whether a step has failed only because the state has changed since its plan. */
+export const isOutdatedPlan = (error: unknown): boolean => codeOf(error) === OUTDATED_PLAN
+
+/**
+ * Stores copies, and leaves the rest of those that they overlap. A bare range gets no copy. It locks all copies until
+ * the commit, so call it last.
+ *
+ * @throws if one of these keys has changed since `seen` was read: see {@link isOutdatedPlan}
+ */
+export async function storeCopies(
+  db: Database,
+  seen: Pick<DatabaseState, 'version'>,
+  copies: readonly (Copy | KeyRange)[],
+): Promise<void> {
+  await db.query('select meridian.put_copies($1, $2, $3, $4)', [
+    copies.map(({ start }) => keyBytes(start)),
+    copies.map(({ end }) => keyBytes(end)),
+    copies.map(({ start: _start, end: _end, ...document }) => ('state' in document ? JSON.stringify(document) : null)),
+    seen.version,
+  ])
+}
+
+/** As {@link storeCopies}, for a change that is decided by the present state. It needs a transaction. */
+export async function changeCopies(db: Database, change: (state: DatabaseState) => readonly Copy[]): Promise<void> {
+  // The first reading of a connection is long, and needs no lock.
+  await observe(db)
+  await db.query('select meridian.next_version()')
+  const state = await observe(db)
+  await storeCopies(db, state, change(state))
+}
+
+export const voided = (copy: Pick<Copy, 'start' | 'end' | 'shard'>, was?: Position): VoidCopy => ({
+  ...keysOf(copy),
+  state: 'void',
+  shard: copy.shard,
+  was,
+})

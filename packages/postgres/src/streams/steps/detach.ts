@@ -1,0 +1,88 @@
+import { isLockTimeout, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { readOverview } from '../../stored/observe.ts'
+import { streamLock } from '../../stored/sql/guard-sql.ts'
+import { hasStream, isDoubted, positionOf, streamOf } from '../../stored/state-queries.ts'
+import type { Copy, DatabaseState, Overview, Position, StillCopy, StreamCopy } from '../../stored/state.ts'
+import { durably } from './context.ts'
+import { storeCopies, voided } from './copies.ts'
+import { originProgressSql, stopSubscription } from './subscriptions.ts'
+
+// Takes copies off their streams, while those go on for the others.
+
+/** A worker that stays in one transaction for longer is stopped. */
+const LOCK_TIMEOUT = '1s'
+
+/** The LSN of the source up to which the stream has applied. The first copy of a table may have gone further than the worker. */
+export async function appliedLsn(db: Database, stream: string): Promise<number | undefined> {
+  return value<number>(
+    db,
+    `select (greatest(${await originProgressSql(db, 's.oid')}, (select max(srsublsn) from pg_subscription_rel where srsubid = s.oid)) - '0/0')::float8
+     from pg_subscription s where subname = $1 and subdbid = (select oid from pg_database where datname = current_database())`,
+    [stream],
+  )
+}
+
+/** The exact position of a copy whose stream stands at `lsn`. */
+export const reachedBy = (state: Overview, copy: StreamCopy, lsn: number | undefined): Position => ({
+  ...positionOf(state, copy),
+  ...(lsn !== undefined && { lsn }),
+  ...((lsn === undefined || isDoubted(state, copy)) && { doubted: true }),
+  ...(copy.unproven?.difference !== undefined && { differs: true }),
+})
+
+export function sealed({ stream: _stream, source: _source, ...copy }: StreamCopy, position: Position): StillCopy {
+  return { ...copy, state: 'sealed', position }
+}
+
+/** Even unfinished rows may be the last copy, if their source is restored. Fetched ones have the position at which that stood. */
+export const givenUp = (copy: StreamCopy, at: Position): Copy =>
+  voided(copy, copy.state === 'fetching' ? copy.position : at)
+
+/** What a copy is without its stream. */
+export const detached = (copy: StreamCopy, at: Position): Copy =>
+  copy.state === 'following' ? sealed(copy, at) : givenUp(copy, at)
+
+/** Replaces copies between two transactions of their streams. The commit also flushes what those have applied. */
+export async function detach(
+  db: Database,
+  seen: DatabaseState,
+  copies: readonly StreamCopy[],
+  next: (copy: StreamCopy, at: Position) => Copy = detached,
+): Promise<void> {
+  for (const [stream, some] of Map.groupBy(copies, (copy) => copy.stream)) {
+    const replace = async (): Promise<void> => {
+      await db.query(`select pg_advisory_xact_lock(${streamLock('$1')}), set_config('lock_timeout', '0', true)`, [
+        stream,
+      ])
+      const [state, lsn] = [await readOverview(db), await appliedLsn(db, stream)]
+      const tables = streamOf(state, stream)?.tables ?? ''
+      await storeCopies(
+        db,
+        seen,
+        some.map((copy) => next({ ...copy, tables }, reachedBy(state, copy, lsn))),
+      )
+    }
+    try {
+      await durably(db, replace, { lock_timeout: LOCK_TIMEOUT })
+    } catch (error) {
+      if (!isLockTimeout(error)) throw error
+      await stopSubscription(db, stream)
+      await durably(db, replace)
+    }
+  }
+}
+
+/** For a takeover. The streams stay stopped until it is safe that they confirm more. */
+export async function seal(db: Database, seen: DatabaseState, copies: readonly StreamCopy[]): Promise<void> {
+  for (const stream of new Set(copies.map((copy) => copy.stream))) await stopSubscription(db, stream)
+  await detach(db, seen, copies)
+}
+
+export async function abandon(db: Database, seen: DatabaseState, copies: readonly Copy[]): Promise<void> {
+  await detach(db, seen, copies.filter(hasStream), givenUp)
+  const still = copies.flatMap((copy) =>
+    copy.state === 'void' || hasStream(copy) ? [] : [voided(copy, copy.position)],
+  )
+  if (still.length > 0) await durably(db, () => storeCopies(db, seen, still))
+}

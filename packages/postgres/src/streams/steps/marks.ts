@@ -1,0 +1,41 @@
+import { keyBytes } from '@meridian/topology'
+import type { Key, NodeId } from '@meridian/topology'
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import type { Moment, News } from '../news.ts'
+
+/** What a mark has otherwise than the one before it, by column. */
+export interface MarkChanges {
+  readonly tables?: string
+  readonly columns?: string
+  readonly level?: number
+  readonly synchronous?: NodeId | null
+  readonly barrier?: string | null
+  readonly frozen_at?: string | null
+  readonly handover?: { readonly stream: string }
+}
+
+/** Begins a mark in this transaction. No other is written until its commit. Call it before any copy is stored. */
+export async function nextMark(db: Database, changes: MarkChanges = {}): Promise<Omit<Moment, 'node' | 'id'>> {
+  const sql = 'select n::float8, wall_ms::float8 as "wallMs", boot, lsn::float8, tables from meridian.next_mark($1)'
+  const [mark] = await rows<Omit<Moment, 'node' | 'id'>>(db, sql, [changes])
+  if (mark === undefined) throw new Error('assertion: a mark has no row')
+  return mark
+}
+
+const hexOf = (key: Key): string => Buffer.from(keyBytes(key)).toString('hex')
+
+/** Sends the mark that {@link nextMark} has begun. */
+export async function sendMark(db: Database, news?: News): Promise<void> {
+  const items = news?.items.map((item) => ({ ...item, start: hexOf(item.start), end: hexOf(item.end) }))
+  await db.query('select meridian.send_mark($1)', [news && { ...news, items }])
+}
+
+/** Sends a mark without news, in one statement. */
+export async function beat(db: Database, changes: MarkChanges = {}): Promise<void> {
+  await db.query({
+    name: 'meridian beat',
+    text: 'select meridian.send_mark(null) from meridian.next_mark($1)',
+    values: [changes],
+  })
+}

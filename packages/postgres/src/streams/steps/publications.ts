@@ -1,0 +1,120 @@
+import type { KeyRange, NodeId } from '@meridian/topology'
+import { rows, transaction } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { common, minus, union } from '../../db/key-sets.ts'
+import { rangesCondition } from '../../db/keys.ts'
+import { quoteName } from '../../db/quoting.ts'
+import { copiedTables } from '../../db/tables-file.ts'
+import { readInstallation } from '../../stored/installation.ts'
+import type { Installation } from '../../stored/installation.ts'
+import { ALL_ROWS } from '../../stored/names.ts'
+import { LOCK_PUBLICATIONS } from '../../stored/sql/filter-sql.ts'
+import { filterOf } from '../../stored/state-queries.ts'
+import type { Filter } from '../../stored/state.ts'
+import type { ActionOf } from '../plan/step.ts'
+import { durably } from './context.ts'
+import type { StepContext } from './context.ts'
+import { nextMark, sendMark } from './marks.ts'
+import { outlast } from './outlast.ts'
+
+export async function lockPublications(db: Database): Promise<void> {
+  await db.query(`select ${LOCK_PUBLICATIONS}`)
+}
+
+/** The row filter for each name of a tenant column. */
+export function conditionsOf(own: Installation, keys: readonly KeyRange[]): Record<string, string> {
+  const columns = new Set(copiedTables(own).map(({ column }) => column))
+  return Object.fromEntries([...columns].map((column) => [column, rangesCondition(own.keyType, column, keys)]))
+}
+
+/** Creates a publication, or gives it the present tables. Without keys it has all rows. */
+export async function publish(db: Database, name: string, keys?: readonly KeyRange[]): Promise<void> {
+  await db.query('select meridian.publish($1, $2)', [name, keys && conditionsOf(await readInstallation(db), keys)])
+}
+
+/** Creates the publication of a temporary stream in another database. With a reader, the agent there keeps its filter. */
+export async function publishAt(
+  source: Database,
+  own: Installation,
+  name: string,
+  keys: readonly KeyRange[],
+  reader?: NodeId,
+): Promise<void> {
+  await source.query(
+    `with published as materialized (select meridian.publish($1, $2)), recorded as (
+       insert into meridian.filter select $1, $3, $4, '[]', meridian.next_version() from published where $3::text is not null)
+     select from published`,
+    [name, conditionsOf(own, keys), reader, JSON.stringify(keys)],
+  )
+}
+
+/** Runs `change` while no publication changes otherwise. */
+function withFilters(db: Database, change: (filters: readonly Filter[]) => Promise<void>): Promise<void> {
+  return durably(db, async () => {
+    await lockPublications(db)
+    await change(await rows<Filter>(db, 'select name, reader, keys, settled from meridian.filter'))
+  })
+}
+
+/** It locks all copies: call it last. */
+async function storeFilter(db: Database, { name, reader, keys, settled }: Filter, isNarrowed = false): Promise<void> {
+  await db.query(
+    `insert into meridian.filter values ($1, $2, $3, $4, meridian.next_version()) on conflict (name) do update
+     set keys = $3, settled = $4, version = excluded.version, narrowed = case when $5 then excluded.version else filter.narrowed end`,
+    [name, reader, JSON.stringify(keys), JSON.stringify(settled), isNarrowed],
+  )
+}
+
+/** Gives a publication the present tables, and more keys. Those count only after {@link outwait}. */
+export function widen(db: Database, { name, reader, added }: ActionOf<'publish'>): Promise<void> {
+  if (name === ALL_ROWS) return publish(db, name)
+  return withFilters(db, async (filters) => {
+    const before = filters.find((each) => each.name === name) ?? (reader && { name, reader, keys: [], settled: [] })
+    if (!before) return
+    const keys = union([...before.keys, ...added])
+    await publish(db, name, keys)
+    await storeFilter(db, { ...before, keys })
+  })
+}
+
+/**
+ * Waits for this database's transactions that are older than a filter. PostgreSQL may decode them with the old one, and some versions
+ * then keep that until the publication changes again.
+ */
+export async function outwait(context: StepContext, name: string): Promise<void> {
+  const { db, local } = context
+  await outlast(context, db, 'database')
+  await withFilters(db, async (filters) => {
+    const [filter, planned] = [filters.find((each) => each.name === name), filterOf(local, name)]
+    if (filter === undefined || planned === undefined) return
+    await db.query('select meridian.assert_filters($2), meridian.announce($1, meridian.stamp_of($1))', [
+      name,
+      local.version,
+    ])
+    await storeFilter(db, { ...filter, settled: planned.keys })
+  })
+}
+
+/** Takes keys out of the publications of one reader, or of all. Its mark seals a copy that still follows. */
+export function narrow(db: Database, ranges: readonly KeyRange[], reader?: NodeId): Promise<void> {
+  const cuts = union(ranges)
+  return withFilters(db, async (filters) => {
+    const narrowed = filters
+      .filter((filter) => filter.reader === (reader ?? filter.reader) && common(filter.keys, cuts).length > 0)
+      .map((filter) => ({ ...filter, keys: minus(filter.keys, cuts), settled: minus(filter.settled, cuts) }))
+    if (narrowed.length === 0) return
+    for (const { name, keys } of narrowed) await publish(db, name, keys)
+    await nextMark(db)
+    const to = narrowed.map((filter) => filter.reader)
+    await sendMark(db, { kind: 'leave', items: cuts.map((keys) => ({ ...keys, to })) })
+    for (const filter of narrowed) await storeFilter(db, filter, true)
+  })
+}
+
+export async function unpublish(db: Database, name: string): Promise<void> {
+  await transaction(db, async () => {
+    await lockPublications(db)
+    await db.query(`drop publication if exists ${quoteName(name)}`)
+    for (const table of ['filter', 'stamp']) await db.query(`delete from meridian.${table} where name = $1`, [name])
+  })
+}

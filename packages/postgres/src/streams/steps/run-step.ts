@@ -1,0 +1,94 @@
+import { quoteName } from '../../db/quoting.ts'
+import { closeShards, removeShards } from '../../stored/fence/fence.ts'
+import { noteUnlisted, saveRows, settleSaved } from '../lost/last-rows.ts'
+import { listLost } from '../lost/list-lost.ts'
+import type { Action, ActionOf } from '../plan/step.ts'
+import { setStanding } from '../proof/boots.ts'
+import type { Batch } from '../schedule.ts'
+import type { StepContext } from './context.ts'
+import { abandon, detach, seal } from './detach.ts'
+import { beat } from './marks.ts'
+import { awaitCopyStart } from './outlast.ts'
+import { narrow, outwait, unpublish, widen } from './publications.ts'
+import { claim, forget, released } from './rows.ts'
+import { advanceSpare, createSpare, dropSlot } from './slots.ts'
+import { fetched, makeStream, refresh, start, unsubscribe } from './streams.ts'
+import { recordInStep, stopWaitingWrites, synchronize } from './synchronize.ts'
+import { freeze, handOver, lead, merge, pause, retire } from './terms.ts'
+
+type Runner<Kind extends Action['kind']> = (context: StepContext, steps: Batch<ActionOf<Kind>>) => Promise<unknown>
+
+const each = <T, Field extends keyof T>(steps: readonly T[], field: Field): T[Field][] =>
+  steps.map((step) => step[field])
+
+/** Steps on keys come in batches. The others come alone. */
+const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
+  begin: lead,
+  open: lead,
+  freeze,
+  merge,
+  retire: (context, steps) => retire(context, each(steps, 'copy')),
+  close: ({ db }, steps) => closeShards(db, each(steps, 'shard')),
+  'remove-gate': ({ db }, steps) => removeShards(db, each(steps, 'shard')),
+  fetch: (context, steps) =>
+    makeStream(
+      context,
+      { kind: 'fetch', source: steps[0].peer, failover: false },
+      each(steps, 'from'),
+      steps[0].isHome,
+    ),
+  'hand-over': (context, [step]) => handOver(context, step),
+
+  claim,
+  copy: (context, steps) =>
+    makeStream(
+      context,
+      { kind: 'temporary', source: steps[0].peer, failover: false },
+      each(steps, 'term'),
+      steps[0].isHome,
+    ),
+  async replace(context, steps) {
+    await awaitCopyStart(context, await context.connectTo(steps[0].peer))
+    await abandon(context.db, context.local, each(steps, 'copy'))
+  },
+  seal: ({ db, local }, steps) => seal(db, local, each(steps, 'copy')),
+  abandon: ({ db, local }, steps) => abandon(db, local, each(steps, 'copy')),
+  unfollow: async (context, steps) => detach(context.db, context.local, await released(context, each(steps, 'copy'))),
+  release: async (context, steps) => abandon(context.db, context.local, await released(context, each(steps, 'copy'))),
+  forget: (context, steps) => forget(context, each(steps, 'copy')),
+
+  subscribe: (context, [{ peer, failover }]) => makeStream(context, { kind: 'steady', source: peer, failover }),
+  start: (context, [{ stream }]) => start(context, stream),
+  refresh: (context, [{ stream }]) => refresh(context, stream),
+  flush: ({ db }, [{ stream, flushes }]) =>
+    db.query(`alter subscription ${quoteName(stream.name)} set (synchronous_commit = ${flushes ? 'local' : 'off'})`),
+  fetched: (context, [{ stream }]) => fetched(context, stream),
+  unsubscribe: ({ db }, [{ stream }]) => unsubscribe(db, stream),
+
+  list: listLost,
+  unlisted: noteUnlisted,
+  save: saveRows,
+  settle: ({ db }, [{ shard, at, isKnown }]) => settleSaved(db, shard, at, isKnown),
+
+  stand: ({ db }, [{ standing }]) => setStanding(db, standing),
+  pause,
+  resume: ({ db }) => beat(db, { barrier: null }),
+  publish: ({ db }, [step]) => widen(db, step),
+  narrow: ({ db }, steps) => narrow(db, each(steps, 'keys'), steps[0].reader),
+  outwait: (context, [{ name }]) => outwait(context, name),
+  unpublish: ({ db }, [{ name }]) => unpublish(db, name),
+  'create-spare': ({ db }) => createSpare(db),
+  'advance-spare': ({ db }, [{ lsn }]) => advanceSpare(db, lsn),
+  'drop-slot': ({ db }, [{ name }]) => dropSlot(db, name),
+
+  synchronize: ({ db }, [{ names }]) => synchronize(db, names),
+  'stop-writes': stopWaitingWrites,
+  'read-record': async ({ record, signal }) => await record?.read(signal),
+  'record-alone': async ({ record, signal }, [{ standby }]) =>
+    await record?.write(standby === undefined ? 'none' : 'alone', standby, signal),
+  'record-in-step': (context, [step]) => recordInStep(context, step),
+}
+
+/** @param steps of one kind */
+export const runSteps = (context: StepContext, steps: Batch<Action>): Promise<unknown> =>
+  (RUNNERS[steps[0].kind] as Runner<Action['kind']>)(context, steps)

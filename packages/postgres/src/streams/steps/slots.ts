@@ -1,0 +1,52 @@
+import { codeOf, MeridianError } from '@meridian/topology'
+import { value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { SPARE_SQL } from '../../stored/names.ts'
+import type { LostFrom } from '../plan/step.ts'
+
+const IN_USE = '55006'
+const TRIES_MAX = 500
+const lsnOf = (parameter: string): string => `'0/0'::pg_lsn + ${parameter}::numeric`
+
+/** It waits for every write transaction that is open in the server. @returns the time of that server afterwards, ms */
+export async function createSlot(db: Database, name: string): Promise<number> {
+  return Number(
+    await value(db, `select meridian.now_ms() from pg_create_logical_replication_slot($1, 'pgoutput')`, [name]),
+  )
+}
+
+export async function createSpare(db: Database): Promise<void> {
+  await db.query(`select pg_create_logical_replication_slot(${SPARE_SQL}, 'pgoutput')`)
+}
+
+export async function advanceSpare(db: Database, lsn: number): Promise<void> {
+  await db.query(`select pg_replication_slot_advance(${SPARE_SQL}, ${lsnOf('$1')})`, [lsn])
+}
+
+/** Makes a temporary slot that begins at `lsn`. @throws MeridianError UNAVAILABLE if `slot` has passed it. */
+export async function copySlot(db: Database, name: string, { slot, lsn }: LostFrom): Promise<void> {
+  await db.query('select pg_copy_logical_replication_slot($2, $1, true)', [name, slot])
+  const advanced = await value(
+    db,
+    `select pg_replication_slot_advance(slot_name, ${lsnOf('$2')}) from pg_replication_slots
+     where slot_name = $1 and confirmed_flush_lsn <= ${lsnOf('$2')}`,
+    [name, lsn],
+  )
+  if (advanced !== undefined) return
+  await dropSlot(db, name)
+  throw new MeridianError('UNAVAILABLE', `the slot ${slot} has passed the start of the list`)
+}
+
+/** Drops the slot if it exists, and ends the process that reads it. */
+export async function dropSlot(db: Database, name: string): Promise<void> {
+  const slot = 'from pg_replication_slots where slot_name = $1'
+  for (let tries = 1; ; tries++) {
+    try {
+      await db.query(`select pg_drop_replication_slot(slot_name) ${slot}`, [name])
+      return
+    } catch (error) {
+      if (codeOf(error) !== IN_USE || tries === TRIES_MAX) throw error
+    }
+    await db.query(`select pg_terminate_backend(active_pid), pg_sleep(0.01) ${slot}`, [name])
+  }
+}

@@ -1,0 +1,152 @@
+import type { NodeId } from '@meridian/topology'
+import { value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { keysOf, union } from '../../db/key-sets.ts'
+import { quoteName } from '../../db/quoting.ts'
+import { readInstallation } from '../../stored/installation.ts'
+import { idOfStream, newId, publicationOf, streamName, temporaryPublication } from '../../stored/names.ts'
+import { observe } from '../../stored/observe.ts'
+import { ASSERT_GUARDED } from '../../stored/sql/changes-sql.ts'
+import { lacksFilledSql } from '../../stored/sql/migration-sql.ts'
+import { subscriptionOf } from '../../stored/state-queries.ts'
+import type { Copy, FilledCopy, Position, Stream, StreamCopy } from '../../stored/state.ts'
+import { pinStreamSettings } from '../../stored/stream-settings.ts'
+import { createSlotWithSnapshot, replaceRows, stageRows } from '../home/copy-home.ts'
+import { copiesOn } from '../plan/copy-index.ts'
+import { stillHas } from '../plan/fetch.ts'
+import { durably } from './context.ts'
+import type { StepContext } from './context.ts'
+import { changeCopies, storeCopies } from './copies.ts'
+import { appliedLsn, detached, givenUp, reachedBy, sealed } from './detach.ts'
+import { awaitCopyStart } from './outlast.ts'
+import { narrow, publishAt } from './publications.ts'
+import { purge, tableWithRows } from './purge.ts'
+import { createSlot, dropSlot } from './slots.ts'
+import { dropSubscription, reconnect, stopSubscription, subscribe } from './subscriptions.ts'
+import type { Source } from './subscriptions.ts'
+
+const sourceOf = ({ addressOf, local }: StepContext, node: NodeId): Source => ({
+  address: addressOf(node),
+  major: local.major,
+})
+
+export async function storeStream(db: Database, stream: Stream): Promise<void> {
+  await db.query('insert into meridian.stream values ($1, $2) on conflict (name) do update set document = $2', [
+    stream.name,
+    stream,
+  ])
+}
+
+/**
+ * Makes a stream, stopped. All but a steady one begin with a first copy.
+ *
+ * @param originals the source's copies of the keys to bring
+ * @param isHome these are the global rows. The old ones stay until the new ones replace them
+ */
+export async function makeStream(
+  context: StepContext,
+  wanted: Pick<Stream, 'kind' | 'source' | 'failover'>,
+  originals: readonly FilledCopy[] = [],
+  isHome = false,
+): Promise<void> {
+  const { db, self, local, twin } = context
+  const { kind, source } = wanted
+  const { tables, timeline, schema } = local
+  const [name, keys, copies] = [streamName(newId(), self), union(originals), kind !== 'steady']
+  const other = await context.connectTo(source)
+  if (copies && !isHome && (await tableWithRows(db, keys)) !== undefined) await awaitCopyStart(context, other)
+  if (copies) await (isHome ? narrow : purge)(db, keys)
+  for (const end of [db, other]) await pinStreamSettings(end)
+  if (copies)
+    await publishAt(
+      other,
+      await readInstallation(db),
+      temporaryPublication(name),
+      keys,
+      kind === 'fetch' ? undefined : self,
+    )
+  const snapshot = isHome
+    ? await createSlotWithSnapshot(await context.connectTo(source, { replication: true }), other, name)
+    : undefined
+  const madeMs = snapshot?.nowMs ?? (await createSlot(other, name))
+  const stream = { ...wanted, name, tables, timeline, freezes: schema.freezes, madeMs }
+  const publication = publicationOf(stream, self)
+  const copyOf = ({ shard, history, position, ...range }: FilledCopy): StreamCopy => ({
+    ...keysOf(range),
+    ...(kind === 'fetch'
+      ? { state: 'fetching', position }
+      : { state: 'copying', position: { ...position, ...snapshot?.at, barrier: undefined } }),
+    shard,
+    history,
+    tables,
+    stream: name,
+    source,
+  })
+  try {
+    // The source keeps a slot only for a stream that it sees.
+    if (snapshot) await storeStream(db, { ...stream, isFilling: true })
+    const staged = snapshot ? await stageRows({ db, owner: other }, publication, keys, snapshot) : []
+    const begin = async (): Promise<void> => {
+      await subscribe(db, name, sourceOf(context, source), { publication, copies: copies && !isHome, twin })
+      await replaceRows(db, staged)
+      await storeStream(db, stream)
+      await storeCopies(db, local, originals.map(copyOf))
+    }
+    await durably(db, begin, isHome ? { session_replication_role: 'replica' } : {})
+  } catch (error) {
+    // The source would drop it only after a while, and the next attempt makes another.
+    await dropSlot(other, name).catch(() => {})
+    throw error
+  }
+}
+
+export async function start(context: StepContext, { name, source, failover }: Stream): Promise<void> {
+  const { db, local } = context
+  await reconnect(db, name, sourceOf(context, source))
+  if (subscriptionOf(local, name)?.enabled === true) return
+  await db.query(ASSERT_GUARDED)
+  // This marks the slot at the owner.
+  if (failover) await db.query(`alter subscription ${quoteName(name)} set (failover = true)`)
+  await db.query(`alter subscription ${quoteName(name)} enable`)
+}
+
+/** Copies the tables that were added. Until they are there, no copy of the stream is complete, and none joins it. */
+export async function refresh(context: StepContext, stream: Stream): Promise<void> {
+  const { db, local } = context
+  const learning = { ...stream, tables: '', freezes: local.schema.freezes }
+  await reconnect(db, stream.name, sourceOf(context, stream.source))
+  await durably(db, async () => {
+    // A worker that is at a mark has read the old tables.
+    await db.query('select meridian.next_version()')
+    await storeStream(db, learning)
+  })
+  const isFilled = await value<boolean>(db, `select ${lacksFilledSql('$1')}`, [stream.name])
+  await db.query(`alter subscription ${quoteName(stream.name)} refresh publication with (copy_data = ${!isFilled})`)
+  await durably(db, () => storeStream(db, { ...learning, tables: local.tables }))
+}
+
+/** Drops a stream, and commits how far its copies have come. The source drops its slot. */
+export async function unsubscribe(
+  db: Database,
+  { name }: Stream,
+  next: (copy: StreamCopy, at: Position) => Copy = detached,
+): Promise<void> {
+  const oid = await stopSubscription(db, name)
+  const lsn = await appliedLsn(db, name)
+  await durably(db, async () => {
+    await changeCopies(db, (state) => copiesOn(state, name).map((copy) => next(copy, reachedBy(state, copy, lsn))))
+    if (oid !== undefined) await dropSubscription(db, name)
+    await db.query(
+      `with marks as (delete from meridian.mark where term = $2), proofs as (delete from meridian.proof where id = $2)
+       delete from meridian.stream where name = $1`,
+      [name, idOfStream(name)],
+    )
+  })
+}
+
+export async function fetched(context: StepContext, stream: Stream): Promise<void> {
+  const source = await observe(await context.connectTo(stream.source))
+  await unsubscribe(context.db, stream, (copy, at) =>
+    stillHas(source, copy) ? sealed(copy, copy.position) : givenUp(copy, at),
+  )
+}

@@ -1,0 +1,91 @@
+import type { Clock } from '@meridian/loop'
+import { isMeridianError, messageOf } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
+import type { DatabaseAddress } from '../db/address.ts'
+import { passwordOf, transaction } from '../db/connection.ts'
+import { connectUntil } from '../db/connections.ts'
+import type { Connections } from '../db/connections.ts'
+import type { DatabaseState } from '../stored/state.ts'
+import { pinStreamSettings } from '../stored/stream-settings.ts'
+import { reconnect } from './steps/subscriptions.ts'
+import { isOldStream } from './upgrade/old-streams.ts'
+
+const PASSWORD_EVERY_MS = 1_000
+const SETTINGS_EVERY_MS = 5_000
+
+interface UpkeepOptions {
+  readonly connections: Connections
+  readonly observe: () => Promise<DatabaseState>
+  readonly peers: ReadonlyMap<NodeId, DatabaseAddress>
+  readonly clock: Clock
+}
+
+/** Keeps current what PostgreSQL has stored for the streams: the settings of their role, and their URLs and passwords. */
+export class StreamUpkeep {
+  readonly #options: UpkeepOptions
+  readonly #failures = new Map<string, string>()
+  /** What the subscriptions to each peer have. The agent's role may not read it there. */
+  readonly #passwords = new Map<NodeId, string>()
+
+  constructor(options: UpkeepOptions) {
+    this.#options = options
+  }
+
+  get obstacles(): { readonly on: string; readonly obstacle: string }[] {
+    return [...this.#failures].map(([on, obstacle]) => ({ on, obstacle }))
+  }
+
+  /** Returns after the first attempt at the settings, and goes on until the signal aborts. Failures are obstacles. */
+  async start(signal: AbortSignal): Promise<void> {
+    const { connections, peers } = this.#options
+    await this.#repeat('the settings of streams', SETTINGS_EVERY_MS, signal, () =>
+      connections.use(pinStreamSettings, signal),
+    )
+    for (const [node, address] of peers)
+      void this.#repeat(`the login of streams from ${node}`, PASSWORD_EVERY_MS, signal, () =>
+        this.#passLoginOn(node, address, signal),
+      )
+  }
+
+  async #repeat(what: string, everyMs: number, signal: AbortSignal, work: () => Promise<void>): Promise<void> {
+    try {
+      await work()
+      this.#failures.delete(what)
+    } catch (error) {
+      this.#failures.set(what, messageOf(error))
+    }
+    this.#options.clock.sleep(everyMs, signal).then(
+      () => void this.#repeat(what, everyMs, signal, work),
+      () => {},
+    )
+  }
+
+  async #passLoginOn(node: NodeId, address: DatabaseAddress, signal: AbortSignal): Promise<void> {
+    const { connections, observe } = this.#options
+    const password = (await passwordOf(address)) ?? ''
+    if (this.#passwords.get(node) === password) return
+    this.#passwords.delete(node)
+    const { streams: all, major } = await observe()
+    // A new login restarts the worker. A stream of 0.4.0 gets it only when it has none.
+    const streams = all.filter((stream) => stream.source === node && !isOldStream(stream))
+    // A file that changes before the role does must not end a stream that runs.
+    if (streams.length > 0 && !(await logsIn(address, signal))) return
+    for (const { name } of streams)
+      await connections.use(
+        (db) => transaction(db, () => reconnect(db, name, { address, major }), { lock_timeout: '1s' }),
+        signal,
+      )
+    this.#passwords.set(node, password)
+  }
+}
+
+/** False if the database does not answer. @throws if it refuses the login */
+async function logsIn(address: DatabaseAddress, signal: AbortSignal): Promise<boolean> {
+  try {
+    await (await connectUntil(address, { applicationName: 'meridian peer' }, signal)).end()
+    return true
+  } catch (error) {
+    if (isMeridianError(error, 'UNAVAILABLE')) return false
+    throw error
+  }
+}

@@ -1,0 +1,88 @@
+import { aborted } from '@meridian/loop'
+import type { Clock, Logger } from '@meridian/loop'
+import { isMeridianError, keyBytes, messageOf } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
+import { transaction, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import type { Connections } from '../../db/connections.ts'
+import { signatureOf } from '../../stored/names.ts'
+import { DROP_OLD, MIRROR_SQL } from '../../stored/upgrade/old-sql.ts'
+import { readOldState } from '../../stored/upgrade/old-state.ts'
+import type { Converted } from '../../stored/upgrade/old-state.ts'
+import type { Facts } from '../plan/step.ts'
+import { durably } from '../steps/context.ts'
+import { storeCopies } from '../steps/copies.ts'
+import { lockPublications } from '../steps/publications.ts'
+import { storeStream } from '../steps/streams.ts'
+import { synchronize } from '../steps/synchronize.ts'
+import { isUpgrading } from './old-streams.ts'
+
+const LOOK_EVERY_MS = 1_000
+
+/** The database's marks go on from those of all its terms. */
+const CONTINUE_MARKS = `
+update meridian.mark set (n, wall_ms, level, synchronous) = (
+  select greatest(max(n), $1) + 1, coalesce(max(wall_ms), 0), coalesce(max(level), 0), max(synchronous) filter (where not ended)
+  from meridian.mark where term in (select id from meridian.old_term)),
+  (tables, columns) = (select tables, columns from meridian.mark
+    where term = '' or term in (select id from meridian.old_term) order by wall_ms desc limit 1)
+where term = ''`
+
+/**
+ * Takes a database over from an agent of 0.4.0, in one commit. Its streams go on as temporary ones, until their owner hands
+ * them over. Agents of 0.4.0 cannot read it any more, and treat it as one that does not answer.
+ */
+export async function convert(db: Database, self: NodeId): Promise<void> {
+  const old = await readOldState(db)
+  if (old === undefined) return
+  await signSynchronousNames(db, self, old)
+  await durably(db, async () => {
+    await db.query(`${MIRROR_SQL} delete from meridian.copy`)
+    await storeCopies(db, { version: 0 }, old.copies)
+    for (const stream of old.streams) await storeStream(db, stream)
+    for (const { id, start, end } of old.terms)
+      await db.query('insert into meridian.old_term values ($1, $2, $3)', [id, keyBytes(start), keyBytes(end)])
+    const counts = old.copies.map((copy) => (copy.state === 'void' ? 0 : copy.position.n))
+    await db.query(CONTINUE_MARKS, [Math.max(0, ...counts)])
+    await db.query('drop table meridian.term, meridian.publication')
+  })
+}
+
+/** 0.4.0 knew its own setting by the terms in it. Commits wait for the same streams afterwards. */
+async function signSynchronousNames(db: Database, self: NodeId, { terms }: Converted): Promise<void> {
+  const names = (await value<string>(db, 'show synchronous_standby_names')) ?? ''
+  if (names.includes(signatureOf(self)) || !terms.some(({ id }) => names.includes(id))) return
+  try {
+    await synchronize(db, names.replace(/\)$/, `, ${signatureOf(self)})`))
+  } catch (error) {
+    // The agent's health tells that it may not set it.
+    if (!isMeridianError(error, 'FORBIDDEN')) throw error
+  }
+}
+
+interface FinishOptions {
+  readonly connections: Connections
+  readonly facts: () => Facts
+  readonly clock: Clock
+  readonly log: Logger
+}
+
+/** Removes what the streams of 0.4.0 have needed, after the last one. It returns when the signal aborts. */
+export async function finishUpgrade(options: FinishOptions, signal: AbortSignal): Promise<void> {
+  const { connections, facts, clock, log } = options
+  const drop = async (db: Database): Promise<void> => {
+    await lockPublications(db)
+    await db.query(DROP_OLD)
+  }
+  while (await connections.use((db) => value(db, `select to_regclass('meridian.old_term')`))) {
+    do await clock.sleep(LOOK_EVERY_MS, signal)
+    while (isUpgrading(facts()))
+    await connections
+      .use((db) => transaction(db, () => drop(db), { lock_timeout: '100ms' }))
+      .then(
+        () => log.info({}, 'the streams of 0.4.0 are replaced'),
+        (error: unknown) => log.warn({ reason: messageOf(error) }, 'what 0.4.0 has left is not removed yet'),
+      )
+  }
+  await aborted(signal)
+}

@@ -1,0 +1,231 @@
+import { isLockTimeout } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { BUCKETS } from './table-rows.ts'
+import type { Checksums, Digest, RowValues, TableRows } from './table-rows.ts'
+
+export interface DifferentRow {
+  /** `missing` and `extra` are said of the standby. `unsettled`: a transaction kept the row locked, so it is not known. */
+  readonly kind: 'changed' | 'missing' | 'extra' | 'unsettled'
+  /** The text of a JSON object: the row's key, or in a table without a key the whole row. */
+  readonly key: string
+  /** Those that differ, in a changed row. */
+  readonly columns: readonly string[]
+}
+
+export interface Compared {
+  /** At the owner. */
+  readonly rows: number
+  readonly different: readonly DifferentRow[]
+  /** It stopped at the limit of the table, and more rows look different. */
+  readonly hasMore: boolean
+}
+
+export interface Pair {
+  readonly owner: Database
+  readonly standby: Database
+  /** Resolves when the standby has all that the owner has committed before the call. */
+  readonly caughtUp: () => Promise<void>
+  /** A value that the owner changes meanwhile counts as equal, because the stream brings it. So no busy row is locked. */
+  readonly trustsUpdates?: boolean
+}
+
+const BATCH_KEYS = 1_000
+/** So many rows that look different are gathered, to take those of many parts together. */
+const GATHERED_KEYS = 100_000
+const ROUNDS = 3
+/** Reading such a table twice is faster than waiting for a distant standby. */
+const SMALL_ROWS = 10_000
+
+/**
+ * Compares a table while the owner takes writes. A row is equal if the standby has a state that the owner had. A row that
+ * looks different is read again; at last it is locked at the owner until the standby has caught up, which decides it.
+ *
+ * @returns what it has found in a part of the table
+ */
+export async function compare(table: TableRows, pair: Pair, differentMax: number): Promise<(part: number) => Compared> {
+  const { ours, theirs, buckets } = await unequalBuckets(table, pair, SMALL_ROWS)
+  const found: [number, DifferentRow][] = []
+  /** The part of the first row beyond the limit. */
+  let beyond: number | undefined
+  for await (const each of differences(table, pair, buckets)) {
+    if (found.length === differentMax) {
+      beyond = each[0]
+      break
+    }
+    found.push(each)
+  }
+  const byPart = Map.groupBy(found, ([part]) => part)
+  return (part) => ({
+    rows: ours.parts.get(part)?.count ?? 0,
+    different: byPart.get(part)?.map(([, row]) => row) ?? [],
+    hasMore:
+      beyond !== undefined && (part === beyond || ours.parts.get(part)?.digest !== theirs.parts.get(part)?.digest),
+  })
+}
+
+/** As {@link compare}, but it finds one row of each part that differs. The parts share their waits for the standby. */
+export async function differingParts(
+  table: TableRows,
+  pair: Pair,
+  partsMax: number,
+): Promise<Map<number, DifferentRow['kind']>> {
+  const found = new Map<number, DifferentRow['kind']>()
+  const isOpen = ({ part }: Digest): boolean => !found.has(part)
+  const { buckets } = await unequalBuckets(table, pair)
+  for await (const gathered of suspects(table, pair, buckets, partsMax > 1 ? GATHERED_KEYS : BATCH_KEYS)) {
+    for (let waiting = inTurns(gathered).filter(isOpen); waiting.length > 0; waiting = waiting.filter(isOpen)) {
+      let left = await lasting(table, pair, waiting.splice(0, BATCH_KEYS))
+      while (left.length > 0) {
+        const oneEach = new Set(new Map(left.map((row) => [row.part, row])).values())
+        for (const [{ part }, kind] of await decideAll(table, pair, [...oneEach])) found.set(part, kind)
+        left = left.filter((row) => isOpen(row) && !oneEach.has(row))
+      }
+    }
+    if (found.size >= partsMax) break
+  }
+  return found
+}
+
+/** The first of each part, then the second of each, and so on. */
+const inTurns = (all: readonly Digest[]): Digest[] =>
+  [...Map.groupBy(all, ({ part }) => part).values()]
+    .flatMap((some) => [...some.entries()])
+    .toSorted(([a], [b]) => a - b)
+    .map(([, row]) => row)
+
+const keysOf = (all: readonly Digest[]): string[] => all.map(({ key }) => key)
+
+/** The rows of a database that stands still which the owner lacks, or has with other values. In batches. */
+export async function* ownRows(table: TableRows, standby: Database, owner: Database): AsyncGenerator<RowValues[]> {
+  const pair = { owner, standby, caughtUp: () => Promise.resolve() }
+  for await (const batch of suspects(table, pair, (await unequalBuckets(table, pair)).buckets)) {
+    const found = await table.valuesOf(standby, keysOf(batch))
+    if (found.length > 0) yield found
+  }
+}
+
+/** @param smallRows the standby is awaited only if a table of fewer rows looks different without that */
+async function unequalBuckets(
+  table: TableRows,
+  pair: Pair,
+  smallRows = 0,
+): Promise<{ ours: Checksums; theirs: Checksums; buckets: number[] }> {
+  const ours = await table.checksums(pair.owner)
+  const read = async (): ReturnType<typeof unequalBuckets> => {
+    const theirs = await table.checksums(pair.standby)
+    const buckets = Array.from({ length: BUCKETS }, (_, bucket) => bucket).filter(
+      (bucket) => ours.buckets.get(bucket)?.digest !== theirs.buckets.get(bucket)?.digest,
+    )
+    return { ours, theirs, buckets }
+  }
+  const early = ours.parts.values().reduce((sum, { count }) => sum + count, 0) < smallRows ? await read() : undefined
+  if (early?.buckets.length === 0) return early
+  await pair.caughtUp()
+  return read()
+}
+
+/** Each with its part. */
+async function* differences(
+  table: TableRows,
+  pair: Pair,
+  buckets: readonly number[],
+): AsyncGenerator<[number, DifferentRow]> {
+  for await (const batch of suspects(table, pair, buckets)) {
+    for (const suspect of await lasting(table, pair, batch)) {
+      const row = await decide(table, pair, suspect)
+      if (row !== undefined) yield [suspect.part, row]
+    }
+  }
+}
+
+/** The rows of these buckets whose digests differ, in batches. */
+async function* suspects(
+  table: TableRows,
+  { owner, standby }: Pair,
+  buckets: readonly number[],
+  size = BATCH_KEYS,
+): AsyncGenerator<Digest[]> {
+  if (buckets.length === 0) return
+  const [ours, theirs] = [table.digests(owner, buckets), table.digests(standby, buckets)]
+  try {
+    let [a, b] = [(await ours.next()).value, (await theirs.next()).value]
+    let batch: Digest[] = []
+    while (a !== undefined || b !== undefined) {
+      const order =
+        a === undefined
+          ? 1
+          : b === undefined
+            ? -1
+            : a.key === b.key
+              ? a.part - b.part
+              : Buffer.from(a.key).compare(Buffer.from(b.key))
+      const first = order <= 0 ? a : b
+      if (first !== undefined && (order !== 0 || a?.digest !== b?.digest)) batch.push(first)
+      if (order <= 0) a = (await ours.next()).value
+      if (order >= 0) b = (await theirs.next()).value
+      if (batch.length < size) continue
+      yield batch
+      batch = []
+    }
+    yield batch
+  } finally {
+    await ours.return(undefined)
+    await theirs.return(undefined)
+  }
+}
+
+/** Those that look different in each of some more readings. */
+async function lasting(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<readonly Digest[]> {
+  let left = all
+  for (let round = 0; round < ROUNDS && left.length > 0; round++)
+    left = (await stillDifferent(table, pair, left)).map(([row]) => row)
+  return left
+}
+
+type Verdict = readonly [Digest, DifferentRow['kind']]
+
+async function stillDifferent(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<Verdict[]> {
+  const { owner, standby, caughtUp, trustsUpdates = false } = pair
+  const keys = keysOf(all)
+  const before = await table.digestsOf(owner, keys)
+  await caughtUp()
+  const theirs = await table.digestsOf(standby, keys)
+  const after = await table.digestsOf(owner, keys)
+  return all.flatMap((row): Verdict[] => {
+    const [first, held, last] = [before, theirs, after].map((digests) => digests.get(row.key))
+    if (String(held) === String(first) || String(held) === String(last)) return []
+    if (!held || !last) return [[row, held ? 'extra' : 'missing']]
+    const isTrusted =
+      trustsUpdates && first && held.every((digest, at) => digest === first[at] || first[at] !== last[at])
+    return isTrusted ? [] : [[row, 'changed']]
+  })
+}
+
+async function decideAll(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<Verdict[]> {
+  try {
+    return await table.whileLocked(pair.owner, keysOf(all), () => stillDifferent(table, pair, all))
+  } catch (error) {
+    if (!isLockTimeout(error)) throw error
+    if (all.length === 1) return all.map((row) => [row, 'unsettled'])
+    const half = Math.ceil(all.length / 2)
+    return [...(await decideAll(table, pair, all.slice(0, half))), ...(await decideAll(table, pair, all.slice(half)))]
+  }
+}
+
+async function decide(table: TableRows, pair: Pair, suspect: Digest): Promise<DifferentRow | undefined> {
+  const { key } = suspect
+  const described = async (): Promise<DifferentRow | undefined> => {
+    if ((await stillDifferent(table, pair, [suspect])).length === 0) return undefined
+    const [ours, theirs] = [await table.rowOf(pair.owner, key), await table.rowOf(pair.standby, key)]
+    const shown = table.hasKey ? key : ((ours ?? theirs)?.text ?? key)
+    if (ours === undefined || theirs === undefined) return { kind: ours ? 'missing' : 'extra', key: shown, columns: [] }
+    const columns = Object.keys(ours.values).filter((name) => ours.values[name] !== theirs.values[name])
+    return { kind: 'changed', key: shown, columns }
+  }
+  try {
+    return await table.whileLocked(pair.owner, [key], described)
+  } catch (error) {
+    if (isLockTimeout(error)) return { kind: 'unsettled', key, columns: [] }
+    throw error
+  }
+}

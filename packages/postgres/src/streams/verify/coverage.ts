@@ -1,0 +1,69 @@
+import { getOrInsert } from '@meridian/topology'
+import type { KeyRange, ShardId } from '@meridian/topology'
+import { holds, keysOf, overlapping, within } from '../../db/key-sets.ts'
+import { steadyPublication } from '../../stored/names.ts'
+import { hasStream } from '../../stored/state-queries.ts'
+import type { Copy, DatabaseState } from '../../stored/state.ts'
+
+export type Holdings = Pick<DatabaseState, 'node' | 'copies' | 'filters'>
+
+export interface OwnedShard extends KeyRange {
+  readonly id: ShardId
+}
+
+/** The parts of a shard that follow one stream. */
+export interface Followed extends OwnedShard {
+  readonly parts: readonly KeyRange[]
+  /** Other parts follow no stream. */
+  readonly isPartial: boolean
+}
+
+/** What a standby has of the shards of one owner. */
+export interface Coverage {
+  /** Shards of which it gets any rows, also by a first copy, or has set a tenant aside. */
+  readonly streamed: ShardId[]
+  /** By stream. Two databases have one, unless 0.4.0 has made them. */
+  readonly followed: Map<string, Followed[]>
+  /** Shards with rows that cannot be compared, by the reason. */
+  readonly gaps: Map<string, ShardId[]>
+}
+
+const NAMED_MAX = 3
+
+/** Short, also for thousands. */
+export function shardsText(ids: readonly ShardId[]): string {
+  const more = ids.length > NAMED_MAX ? ` and ${ids.length - NAMED_MAX} more` : ''
+  return `shard${ids.length > 1 ? 's' : ''} ${ids.slice(0, NAMED_MAX).join(', ')}${more}`
+}
+
+export function coverageOf(shards: readonly OwnedShard[], owner: Holdings, standby: Holdings): Coverage {
+  const coverage: Coverage = { streamed: [], followed: new Map(), gaps: new Map() }
+  const sent = owner.filters.find(({ name }) => standby.node && name === steadyPublication(standby.node))?.keys ?? []
+  const follows = (copy: Copy): boolean => copy.state === 'following' && copy.source === owner.node
+  for (const shard of shards) {
+    const copies = within(standby.copies, shard)
+    if (copies.some((copy) => hasStream(copy) || copy.refusal !== undefined)) coverage.streamed.push(shard.id)
+    // A former standby keeps its rows for a while.
+    else if (!copies.some((copy) => overlapping(sent, copy).length > 0)) continue
+    const following = copies.filter(hasStream).filter(follows)
+    const reasons = new Set(copies.filter((copy) => !follows(copy)).map(reasonOf))
+    if (!holds(copies, shard)) reasons.add(INCOMPLETE)
+    for (const reason of reasons) getOrInsert(coverage.gaps, reason, () => []).push(shard.id)
+    for (const [stream, parts] of Map.groupBy(following, (copy) => copy.stream))
+      getOrInsert(coverage.followed, stream, () => []).push({
+        ...shard,
+        parts: parts.map(keysOf),
+        isPartial: reasons.size > 0,
+      })
+  }
+  return coverage
+}
+
+const INCOMPLETE = 'the first copy has not ended'
+
+function reasonOf({ refusal, state }: Copy): string {
+  if (refusal !== undefined) return refusal.text
+  return state === 'void' || state === 'copying'
+    ? INCOMPLETE
+    : 'the copy does not follow its owner now. See: meridian replication list'
+}

@@ -1,0 +1,129 @@
+import { EMPTY_KEY, parseShardId, token } from '@meridian/topology'
+import type { Client } from 'pg'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { rows, transaction, value } from '../../db/connection.ts'
+import { keyOfTenant } from '../../db/keys.ts'
+import { tablesFile } from '../../db/tables-file.ts'
+import { check } from '../../setup/check/check.ts'
+import { install } from '../../setup/install/install.ts'
+import { uninstall } from '../../setup/install/uninstall.ts'
+import { openShard } from '../../stored/fence/fence.ts'
+import { measureTenants } from '../../tenants/measure-tenants.ts'
+import { startPostgres } from '../../testing/index.ts'
+import type { PostgresServer, TestDatabase } from '../../testing/index.ts'
+import { ODD_SCHEMA } from '../../testing/odd-schema.ts'
+import { replaceRows, stageRows } from '../home/copy-home.ts'
+import { tablesOf } from '../proof/compare-copy.ts'
+import { findOpenCascades } from './cascades.ts'
+import { compare } from './compare.ts'
+
+const { schema, rows: fill, ...listed } = ODD_SCHEMA
+const FILE = tablesFile.parse({ keyspace: 'shop', ...listed })
+const TEN = keyOfTenant('bigint', '10')
+const ALL = [{ start: EMPTY_KEY, end: EMPTY_KEY }]
+const HOUR = (): number => 3_600_000
+
+let server: PostgresServer
+let database: TestDatabase
+let owner: Client
+let standby: Client
+
+beforeAll(async () => {
+  server = await startPostgres()
+  database = await server.createDatabase('owner', `${schema}; ${fill}`)
+  owner = await database.connect()
+  standby = await (await server.createDatabase('standby', schema)).connect()
+  for (const db of [owner, standby]) await install(db, FILE, { keyType: 'bigint' })
+  await openShard(owner, { id: parseShardId('1.0'), range: { start: EMPTY_KEY, end: TEN }, token: token(1, 1) }, HOUR)
+})
+afterAll(() => server[Symbol.asyncDispose]())
+
+/** As the first copy of the home does. */
+async function copy(): Promise<void> {
+  const exporter = await database.connect()
+  await exporter.query('begin isolation level repeatable read')
+  const name = (await value<string>(exporter, 'select pg_export_snapshot()')) ?? ''
+  const staged = await stageRows({ db: standby, owner }, 'p', ALL, { name, at: { n: 0, wallMs: 0 }, nowMs: 0 })
+  await transaction(standby, () => replaceRows(standby, staged), { session_replication_role: 'replica' })
+  await exporter.end()
+}
+
+async function differences(): Promise<string[]> {
+  const found: string[] = []
+  for (const { table, rows: read } of await tablesOf(owner, ALL, false)) {
+    const { different } = (await compare(read, { owner, standby, caughtUp: () => Promise.resolve() }, 9))(0)
+    found.push(...different.map(({ kind, key, columns }) => [table.name, kind, key, ...columns].join(' ')))
+  }
+  return found
+}
+
+it('copies the rows, and names those that differ', async () => {
+  await owner.query('create publication p for table public.t, public.c, public."P $$ %s", meridian.tombstone')
+  await copy()
+  expect(await differences()).toEqual([])
+  await standby.query(`begin; set local session_replication_role = replica;
+    update public."P $$ %s" set at = '(0,0)' where mail = 'Ann';
+    update public.t set j = '{"a":"\\u0000"}' where "$t %" = 1 and path::text = 'b';
+    delete from public.c where "$t %" = 20 and mail = 'BO'; commit`)
+  expect((await differences()).toSorted()).toEqual([
+    'P $$ %s changed {"mail": "Ann"} at',
+    String.raw`c missing {"id": "\"x\"=>\"2\"", "$t %": 20}`,
+    't changed {"ids": "[2:3]={1,2}", "$t %": 1, "mood": "sad", "path": "b"} j',
+  ])
+  await copy()
+  expect(await differences()).toEqual([])
+})
+
+it('takes writes, and cascades a delete whatever the session has set', async () => {
+  const app = await database.session()
+  await app.query(`set datestyle = 'SQL, DMY'; update "P $$ %s" set n = 1; update t set n = 1 where "$t %" = 1`)
+  await app.query(
+    `update "P $$ %s" set mail = 'ANN' where path::text = 'a.b'; delete from "P $$ %s" where path::text = 'a.b'`,
+  )
+  await expect(app.query(`insert into "P $$ %s" (mail) values ('aNN')`)).rejects.toMatchObject({ code: '55000' })
+  await openShard(owner, { id: parseShardId('2.0'), range: { start: TEN, end: EMPTY_KEY }, token: token(1, 1) }, HOUR)
+  expect(await findOpenCascades(owner, 0)).toHaveLength(4)
+  await owner.query('select meridian.sweep((select jsonb_agg(t) from meridian.tombstone t), 20)')
+  expect(await rows(app, `select "$t %" as tenant, path::text from t order by 1`)).toEqual([
+    { tenant: 1, path: 'b' },
+    { tenant: 20, path: 'b' },
+  ])
+  expect(await value(app, 'select array_agg(num_nulls(mail, tags, days) order by "$t %", id::text) from c')).toEqual([
+    3, 0, 3, 0,
+  ])
+})
+
+it('counts the rows of a tenant in a large table', async () => {
+  const large = await server.createDatabase(
+    'large',
+    `create table t (tenant int, id int, asked int default 2, filler text, primary key (tenant, id)) with (fillfactor = 10);
+     insert into t select case when n > 3 then 2 else 1 end, n, 2, repeat('x', 700) from generate_series(1, 2200) n`,
+  )
+  const db = await large.connect()
+  await install(db, tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['t'] }), { keyType: 'bigint' })
+  const spans = [{ start: Buffer.alloc(0), end: Buffer.alloc(0) }]
+  const measured = await measureTenants(db, { keyspace: 'shop', spans, limit: 2, largest: false, namesOnly: false })
+  expect(measured.map(({ size }) => size?.rows)).toEqual([3, 2197])
+})
+
+it('finds a reference to another tenant by the operator of its key', async () => {
+  const linked = await server.createDatabase(
+    'linked',
+    `create extension citext; create extension ltree;
+     create table people (mail citext primary key, path ltree unique, t int not null);
+     create table invites (t int primary key, mail citext references people, path ltree references people (path));
+     insert into people values ('ann', 'a', 1); insert into invites values (2, 'Ann', null)`,
+  )
+  const file = tablesFile.parse({ keyspace: 'shop', column: 't', tables: ['people', 'invites'] })
+  const findings = (await check([await linked.connect()], file)).databases[0]?.findings ?? []
+  expect(findings.filter(({ code }) => code === 'foreign-key').map(({ message }) => message)).toEqual([
+    expect.stringContaining('invites_mail_fkey links a row of tenant 2 to another tenant'),
+    expect.stringContaining('invites_path_fkey lacks t'),
+  ])
+})
+
+it('is removed again', async () => {
+  await owner.query('drop publication p')
+  await uninstall(owner)
+  expect(await value(owner, `select to_regnamespace('meridian')`)).toBeUndefined()
+})

@@ -1,0 +1,81 @@
+import type { KeyRange } from '@meridian/topology'
+import { rows, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { NO_TENANT, rangesCondition } from '../../db/keys.ts'
+import { formatTable, quoteTable } from '../../db/quoting.ts'
+import { isSame } from '../../setup/catalog.ts'
+import type { Relation } from '../../setup/catalog.ts'
+import { formatRow, namingColumns, textsSql } from '../../setup/check/unique-rules.ts'
+import { hasPeriodSql, keyJsonSql } from '../../stored/global/key-sql.ts'
+import type { Installation } from '../../stored/installation.ts'
+
+/** A tenant's row that refers to a global row which its database lacks. */
+export interface Orphan {
+  readonly table: string
+  readonly constraint: string
+  /** Such as `(tenant, id)=(7, 12)`. */
+  readonly key: string
+  /** The table that lacks the row. */
+  readonly parent: string
+}
+
+interface Reference {
+  readonly name: string
+  readonly schema: string
+  readonly parent: string
+  /** SQL about the referring row `c`, and the row `p` of the parent. */
+  readonly columns: string
+  readonly joined: string
+  /** Finds the tombstone of the parent's row, if that makes the owner delete or change the referring one. */
+  readonly buried: string | null
+}
+
+/** The foreign keys of the table `$1` to tables that can have global rows. Old rows may break one that is not validated. */
+const REFERENCES = `
+select conname as name, nspname as schema, relname as parent, string_agg(format('c.%I', c.attname), ', ') as columns,
+  concat(string_agg(format('p.%I operator(%s.%s) c.%I', p.attname, oprnamespace::regnamespace, oprname, c.attname), ' and '),
+    min(format(' having range_agg(p.%I) @> c.%I', p.attname, c.attname)) filter (where place = cardinality(conkey) and ${hasPeriodSql('k')})) as joined,
+  case when confdeltype not in ('a', 'r') then format('g.relation = %L and g.key = jsonb_build_object(%s)',
+    confrelid::regclass, string_agg(format('%L, %s', p.attname, ${keyJsonSql('p.atttypid', `format('c.%I', c.attname)`)}), ', ')) end as buried
+from pg_constraint k join pg_class r on r.oid = confrelid join pg_namespace n on n.oid = relnamespace
+  join meridian.listed_table on relation = coalesce(pg_partition_root(confrelid), confrelid) and tenant_column is not null
+  cross join unnest(conkey, confkey, conpfeqop) with ordinality u (own, other, equals, place) join pg_operator o on o.oid = equals
+  join pg_attribute c on c.attrelid = conrelid and c.attnum = own join pg_attribute p on p.attrelid = confrelid and p.attnum = other
+where conrelid = $1::regclass and contype = 'f' and conparentid = 0 and convalidated
+  and (tenant_column = '${NO_TENANT}' or exists (select from pg_attribute where attrelid = confrelid and attname = tenant_column and not attnotnull))
+group by conname, nspname, relname, confrelid, confdeltype order by 1`
+
+/** Among the rows of these keys. Those that a cascade has yet to reach do not count: see `findOpenCascades`. @param limit for each constraint */
+export async function findOrphans(
+  db: Database,
+  { tables, keyType }: Installation,
+  relations: readonly Relation[],
+  keys: readonly KeyRange[],
+  limit: number,
+): Promise<Orphan[]> {
+  const hasTombstones = (await value(db, `select to_regclass('meridian.tombstone')`)) !== undefined
+  const found: Orphan[] = []
+  for (const listed of tables) {
+    const table = relations.find((each) => isSame(each, listed))
+    if (table === undefined) continue
+    const naming = namingColumns(table, listed.column)
+    for (const { name, schema, columns, joined, buried, ...reference } of await rows<Reference>(db, REFERENCES, [
+      quoteTable(table),
+    ])) {
+      const parent = { schema, name: reference.parent }
+      const sql = `select ${textsSql(naming)} as texts from ${quoteTable(table)} c
+        where ${rangesCondition(keyType, listed.column, keys)} and num_nulls(${columns}) = 0
+          and not exists (select from ${quoteTable(parent)} p where ${joined})
+          ${hasTombstones && buried !== null ? `and not exists (select from meridian.tombstone g where ${buried})` : ''}
+        order by 1 limit ${limit}`
+      for (const { texts } of await rows<{ texts: (string | null)[] }>(db, sql))
+        found.push({
+          table: formatTable(table),
+          constraint: name,
+          key: formatRow(naming, texts),
+          parent: formatTable(parent),
+        })
+    }
+  }
+  return found
+}

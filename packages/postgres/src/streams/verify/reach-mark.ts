@@ -1,0 +1,20 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import { value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { idOfStream } from '../../stored/names.ts'
+
+const POLL_MS = 25
+
+/** Waits until the stream has brought a mark that the owner writes after this call. False if it is too late. */
+export async function reachMark(owner: Database, standby: Database, stream: string, msMax: number): Promise<boolean> {
+  const deadline = performance.now() + msMax
+  // An agent of 0.4.0 has a mark for each stream instead.
+  const last = await value<string>(owner, `select max(n) from meridian.mark where term in ('', $1)`, [
+    idOfStream(stream),
+  ])
+  while (!(await value(standby, 'select n > $2 from meridian.mark where term = $1', [idOfStream(stream), last]))) {
+    if (performance.now() >= deadline) return false
+    await delay(POLL_MS)
+  }
+  return true
+}

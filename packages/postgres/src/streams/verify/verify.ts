@@ -1,0 +1,243 @@
+import { isMeridianError, MeridianError } from '@meridian/topology'
+import type { ShardId } from '@meridian/topology'
+import { value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { holds, union } from '../../db/key-sets.ts'
+import { rangeIndexSql, rangesCondition } from '../../db/keys.ts'
+import { formatTable } from '../../db/quoting.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
+import { copiedTables, TOMBSTONES } from '../../db/tables-file.ts'
+import { isSame, readRelations } from '../../setup/catalog.ts'
+import type { Relation } from '../../setup/catalog.ts'
+import { findDuplicates } from '../../setup/check/duplicates.ts'
+import type { Duplicate } from '../../setup/check/duplicates.ts'
+import { unlistedTables } from '../../setup/install/unlisted.ts'
+import { fencedShards } from '../../stored/fence/fence.ts'
+import { tablesWith } from '../../stored/home-keys.ts'
+import { readInstallation } from '../../stored/installation.ts'
+import { observe } from '../../stored/observe.ts'
+import { hasStream } from '../../stored/state-queries.ts'
+import { readOldState } from '../../stored/upgrade/old-state.ts'
+import { atHome } from '../home/home-copy.ts'
+import { findOpenCascades } from './cascades.ts'
+import type { OpenCascade } from './cascades.ts'
+import { compare } from './compare.ts'
+import type { Compared } from './compare.ts'
+import { coverageOf, shardsText } from './coverage.ts'
+import type { Followed, Holdings, OwnedShard } from './coverage.ts'
+import { findOrphans } from './orphans.ts'
+import type { Orphan } from './orphans.ts'
+import { reachMark } from './reach-mark.ts'
+import { SAME_TEXT, TableRows } from './table-rows.ts'
+
+export interface VerifyOptions {
+  /** How long a standby may need to reach a mark. Default 30 s. */
+  readonly lagMsMax?: number
+  /** Rows to name for each table and pair of databases. Default 10. */
+  readonly differentMax?: number
+  readonly onProgress?: (text: string) => void
+}
+
+/** The rows of one shard and table in two databases. */
+export interface Comparison extends Compared {
+  /** Undefined for a shared table: all its rows are compared with those of the first database. */
+  readonly shard: ShardId | undefined
+  readonly table: string
+  readonly owner: string
+  readonly standby: string
+  /** Some tenants of the shard were left out. `unchecked` says why. */
+  readonly isPartial?: true
+}
+
+export interface Verified {
+  readonly comparisons: readonly Comparison[]
+  /** Owned by one of the databases, and followed by none of the others. */
+  readonly withoutStandby: readonly ShardId[]
+  /** What should have been compared and was not, with the reason. */
+  readonly unchecked: readonly string[]
+  /** Rows of one database that break a deferrable constraint. All databases may have them, and so be equal. */
+  readonly duplicates: readonly (Duplicate & { readonly database: string; readonly table: string })[]
+  /** Rows that refer to a global row which is gone, such as one that a takeover of the home has lost. Named by their owner. */
+  readonly orphans: readonly (Orphan & { readonly database: string })[]
+  /** Cascades of deleted global rows that do not end. */
+  readonly cascades: readonly (OpenCascade & { readonly database: string })[]
+  /** Tables of no kind. Their rows stay behind when a tenant moves. */
+  readonly unlisted: readonly { readonly database: string; readonly table: string }[]
+}
+
+interface Member {
+  readonly name: string
+  readonly db: Database
+  readonly relations: readonly Relation[]
+}
+
+/** Two databases, and where their results go. */
+interface Task extends Required<VerifyOptions> {
+  readonly owner: Member
+  readonly standby: Member
+  readonly comparisons: Comparison[]
+  readonly unchecked: string[]
+}
+
+async function holdingsOf({ db }: Member): Promise<Holdings> {
+  const old = await readOldState(db)
+  if (old === undefined) return observe(db)
+  return {
+    node: (await value<Holdings['node']>(db, 'select node from meridian.agent')) ?? null,
+    copies: old.copies,
+    filters: [],
+  }
+}
+
+/** Compares each shard's rows at its owner and its standbys, while they take writes. @param databases by a name for people */
+export async function verify(databases: ReadonlyMap<string, Database>, options: VerifyOptions = {}): Promise<Verified> {
+  const { lagMsMax = 30_000, differentMax = 10, onProgress = () => {} } = options
+  const members: Member[] = []
+  const unlisted: Verified['unlisted'][number][] = []
+  for (const [name, db] of databases) {
+    await db.query(SAME_TEXT)
+    const installation = await readInstallation(db)
+    members.push({
+      name,
+      db,
+      relations: await readRelations(db, [...copiedTables(installation), ...installation.shared]),
+    })
+    for (const table of await unlistedTables(db, installation))
+      unlisted.push({ database: name, table: formatTable(table) })
+  }
+  const [comparisons, unchecked, owned]: [Comparison[], string[], OwnedShard[]] = [[], [], []]
+  const followed = new Set<ShardId>()
+  const orphans: Verified['orphans'][number][] = []
+  const cascades: Verified['cascades'][number][] = []
+  for (const owner of members) {
+    const shards = (await fencedShards(owner.db)).flatMap(({ id, range, state, leaseLeftMs }) =>
+      state === 'closed' || leaseLeftMs === 0 ? [] : [{ id, ...range }],
+    )
+    owned.push(...shards)
+    orphans.push(...(await orphansIn(owner, members, shards, { lagMsMax, differentMax })))
+    for (const each of await findOpenCascades(owner.db, lagMsMax)) cascades.push({ database: owner.name, ...each })
+    for (const standby of members.filter((each) => each !== owner)) {
+      const task = { owner, standby, comparisons, unchecked, lagMsMax, differentMax, onProgress }
+      const coverage = coverageOf(shards, await holdingsOf(owner), await holdingsOf(standby))
+      for (const id of coverage.streamed) followed.add(id)
+      for (const [reason, ids] of coverage.gaps) unchecked.push(`${standby.name}, ${shardsText(ids)}: ${reason}`)
+      for (const [stream, some] of coverage.followed) await compareShards(task, stream, some)
+      if (owner === members[0]) await compareShared(task)
+    }
+  }
+  const written = union(owned)
+  const duplicates = []
+  for (const member of members) {
+    const idle = (await holdingsOf(member)).copies.filter(
+      (copy) => ['following', 'leading'].includes(copy.state) && !holds(written, copy),
+    )
+    const ids = [...new Set(idle.map(({ shard }) => shard))]
+    if (ids.length > 0)
+      unchecked.push(`${member.name} has ${shardsText(ids)}, whose writes none of these databases takes now`)
+    duplicates.push(...(await duplicatesIn(member, differentMax)))
+  }
+  const withoutStandby = owned.map(({ id }) => id).filter((id) => !followed.has(id))
+  // Users count their own tables. Ours is named only if it differs.
+  const shown = comparisons.filter(
+    ({ table, different, hasMore }) => table !== formatTable(TOMBSTONES) || different.length > 0 || hasMore,
+  )
+  return { comparisons: shown, withoutStandby, unchecked, duplicates, orphans, cascades, unlisted }
+}
+
+/** After a takeover, a global row may still be on its way from the home. So they count only when that stream has caught up. */
+async function orphansIn(
+  { name, db, relations }: Member,
+  members: readonly Member[],
+  shards: readonly OwnedShard[],
+  { lagMsMax, differentMax }: Pick<Task, 'lagMsMax' | 'differentMax'>,
+): Promise<Verified['orphans']> {
+  const installation = await readInstallation(db)
+  const find = (): Promise<Orphan[]> => findOrphans(db, installation, relations, shards, Math.max(1, differentMax))
+  if ((await find()).length === 0) return []
+  const state = await observe(db)
+  const copy = atHome(state, state.copies)
+  for (const home of members)
+    if (copy && hasStream(copy) && copy.source === (await holdingsOf(home)).node)
+      await reachMark(home.db, db, copy.stream, lagMsMax)
+  return (await find()).map((orphan) => ({ database: name, ...orphan }))
+}
+
+/** All shards of a stream share one pass over each table. */
+async function compareShards(task: Task, stream: string, shards: readonly Followed[]): Promise<void> {
+  const { owner, standby, comparisons, unchecked, lagMsMax, differentMax } = task
+  const installation = await readInstallation(owner.db)
+  const { keyType } = installation
+  const caughtUp = async (): Promise<void> => {
+    if (await reachMark(owner.db, standby.db, stream, lagMsMax)) return
+    const what = `${standby.name} did not reach the mark of ${shardsText(shards.map(({ id }) => id))} in ${lagMsMax} ms`
+    throw new MeridianError('TOO_STALE', `${what}. See: meridian replication show`)
+  }
+  const keys = shards.flatMap(({ parts }) => parts)
+  const results: [QualifiedName, (part: number) => Compared][] = []
+  try {
+    // Also if all tables are equal: a stream that stands still is not fine.
+    await caughtUp()
+    for (const table of tablesWith(installation, keys)) {
+      const relation = begin(task, table)
+      if (relation === undefined) continue
+      const rows = new TableRows(
+        relation,
+        rangesCondition(keyType, table.column, keys),
+        rangeIndexSql(keyType, table.column, shards),
+      )
+      results.push([table, await compare(rows, { owner: owner.db, standby: standby.db, caughtUp }, differentMax)])
+    }
+  } catch (error) {
+    if (!isMeridianError(error, 'TOO_STALE')) throw error
+    unchecked.push(error.message)
+  }
+  // The stream goes on without a tenant that moves or is set aside. Its rows may then differ.
+  const still = (await holdingsOf(standby)).copies.filter(
+    (copy) => copy.state === 'following' && copy.stream === stream,
+  )
+  const gone: ShardId[] = []
+  for (const [at, { id, parts, isPartial }] of shards.entries()) {
+    const present = tablesWith(installation, parts)
+    if (!parts.every((part) => holds(still, part))) gone.push(id)
+    else
+      for (const [table, resultOf] of results.filter(([each]) => present.some((one) => isSame(one, each))))
+        comparisons.push({ shard: id, ...placeOf(task, table), ...resultOf(at), ...(isPartial && { isPartial }) })
+  }
+  if (gone.length > 0)
+    unchecked.push(`${standby.name}, ${shardsText(gone)}: the copy left its stream during the comparison. Try again`)
+}
+
+async function compareShared(task: Task): Promise<void> {
+  const pair = { owner: task.owner.db, standby: task.standby.db, caughtUp: () => Promise.resolve() }
+  for (const table of (await readInstallation(pair.owner)).shared) {
+    const relation = begin(task, table)
+    const resultOf = relation && (await compare(new TableRows(relation, 'true'), pair, task.differentMax))
+    if (resultOf) task.comparisons.push({ shard: undefined, ...placeOf(task, table), ...resultOf(0) })
+  }
+}
+
+const placeOf = ({ owner, standby }: Task, table: QualifiedName): Pick<Comparison, 'table' | 'owner' | 'standby'> => ({
+  table: formatTable(table),
+  owner: owner.name,
+  standby: standby.name,
+})
+
+/** Tells that a table is next. @returns undefined if it cannot be compared */
+function begin({ owner, standby, unchecked, onProgress }: Task, table: QualifiedName): Relation | undefined {
+  onProgress(`${formatTable(table)} of ${owner.name} in ${standby.name}`)
+  const [ours, theirs] = [owner, standby].map(({ relations }) => relations.find((each) => isSame(each, table)))
+  const shape = (relation?: Relation): string => JSON.stringify(relation?.columns.map(({ name, type }) => [name, type]))
+  if (ours !== undefined && shape(ours) === shape(theirs)) return ours
+  unchecked.push(`${formatTable(table)} has other columns in ${standby.name} than in ${owner.name}`)
+  return undefined
+}
+
+async function duplicatesIn({ name, db, relations }: Member, limit: number): Promise<Verified['duplicates']> {
+  const found = []
+  for (const listed of copiedTables(await readInstallation(db))) {
+    const table = relations.find((each) => isSame(each, listed))
+    for (const each of table ? await findDuplicates(db, table, listed.column, Math.max(1, limit)) : [])
+      found.push({ database: name, table: formatTable(listed), ...each })
+  }
+  return found
+}
