@@ -1,11 +1,9 @@
-import type { Clock, Logger } from '@meridian/loop'
 import type { Authorize, Dialling, Service, Transport } from '@meridian/rpc'
 import type { NodeId, PoolName, ZoneId } from '@meridian/topology'
-import type { DatabaseAddress } from '../db/address.ts'
+import type { PoolMember } from '../stored/peers.ts'
 import type { AgentLimits } from '../streams/plan/step.ts'
 
-export interface PostgresAgentConfig {
-  readonly nodeId: NodeId
+export interface PostgresAgentConfig extends PoolMember {
   readonly zone: ZoneId
   readonly pool: PoolName
   /** `host:port` of the agent's own gRPC listener, and how others reach it. */
@@ -13,17 +11,12 @@ export interface PostgresAgentConfig {
   readonly advertise?: string
   /** `host:port` of the database, for proxies. If `database` has several hosts, they are told the primary. */
   readonly clientAddress: string
-  readonly database: DatabaseAddress
-  /** The databases of the pool in all other regions. The agent and its database both connect to them. */
-  readonly peers: ReadonlyMap<NodeId, DatabaseAddress>
   /** One of the peers. Every commit of the server waits for it. */
   readonly synchronousStandby?: NodeId | undefined
   /** Without that peer, the database takes no writes. */
   readonly isStrict?: boolean | undefined
   readonly limits?: Partial<AgentLimits>
   readonly regionServers: readonly string[]
-  readonly clock: Clock
-  readonly log: Logger
   readonly maxClockOffsetMs?: number
   readonly dial?: Dialling
   readonly transport?: Transport

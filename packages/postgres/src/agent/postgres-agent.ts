@@ -10,14 +10,13 @@ import { formatAddress } from '../db/address.ts'
 import { newId } from '../stored/names.ts'
 import { AGENT_LIMITS } from '../streams/plan/step.ts'
 import { Session } from '../streams/session.ts'
-import { keepCounting } from '../tenants/mixed-writes.ts'
 import type { PostgresAgentConfig } from './agent-config.ts'
 import { AgentRun } from './agent-run.ts'
 import { disconnectedStatus, statusOf } from './agent-status.ts'
 import type { AgentStatus } from './agent-status.ts'
 import { takeoverRecordService } from './record-service.ts'
 import { shardService } from './shard-service.ts'
-import { tenantService } from './tenant-service.ts'
+import { keepCounting, tenantService } from './tenant-service.ts'
 
 const RECONNECT = { delayMsMin: 50, delayMsMax: 1_000 }
 const LAG_SAMPLE_MS = 100

@@ -1,12 +1,22 @@
+import type { Clock, Logger } from '@meridian/loop'
+import {
+  EMPTY_KEY,
+  invalidField,
+  isMeridianError,
+  MeridianError,
+  messageOf,
+  TENANT_ORDERS_MAX,
+} from '@meridian/topology'
 import { TenantRowsServiceDefinition } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
-import { invalidField, isMeridianError, MeridianError, messageOf, TENANT_ORDERS_MAX } from '@meridian/topology'
+import type { Database } from '../db/connection.ts'
+import { keysOfSpan } from '../db/keys.ts'
 import { stuckLines } from '../stored/global/stuck-cascades.ts'
 import { describeTables } from '../tenants/describe-tables.ts'
 import { measureDisk } from '../tenants/measure-disk.ts'
-import { keysOf, measureTenants } from '../tenants/measure-tenants.ts'
-import { foldMixedWrites, isHome, readMixedWrites } from '../tenants/mixed-writes.ts'
+import { measureTenants } from '../tenants/measure-tenants.ts'
+import { foldMixedWrites, KEPT_MS, readMixedWrites } from '../tenants/mixed-writes.ts'
 import type { AgentRun } from './agent-run.ts'
 
 export function failed(error: unknown): never {
@@ -19,7 +29,7 @@ export function tenantService(current: () => AgentRun): Service {
   return implement(TenantRowsServiceDefinition, {
     expediteDeletion: async ({ keyspace, spans }) => {
       const { session, reconciler } = current()
-      if (keyspace === session.state.keyspace) reconciler.forbid(spans.map(keysOf))
+      if (keyspace === session.state.keyspace) reconciler.forbid(spans.map(keysOfSpan))
       return {}
     },
     measureTenants: async (request, { signal }) => {
@@ -53,4 +63,27 @@ export function tenantService(current: () => AgentRun): Service {
         .catch(failed)
     },
   })
+}
+
+const isHome = ({ duties }: AgentRun): boolean | undefined =>
+  duties?.some(({ start, role }) => start === EMPTY_KEY && role === 'leader')
+
+const FOLD_EVERY_MS = 5_000
+const EXPIRE_EVERY_FOLDS = 720
+
+/** Keeps the fence's notes few. Without an agent the lease ends, and so do the notes. */
+export async function keepCounting(run: AgentRun, clock: Clock, log: Logger, signal: AbortSignal): Promise<void> {
+  const { session } = run
+  for (let folds = 1; ; folds++) {
+    await clock.sleep(FOLD_EVERY_MS, signal)
+    const fold = async (db: Database): Promise<void> => {
+      await foldMixedWrites(db, session.state.keyType, isHome(run))
+      for (const table of folds % EXPIRE_EVERY_FOLDS === 1 ? ['mixed_count', 'tenant_change_count'] : [])
+        await db.query(`delete from meridian.${table} where last_ms < meridian.now_ms() - ${KEPT_MS}`)
+    }
+    await session.forSteps.use(fold).catch((error: unknown) => {
+      signal.throwIfAborted()
+      log.warn({ reason: messageOf(error) }, 'cannot count the transactions that write global rows and a tenant')
+    })
+  }
 }

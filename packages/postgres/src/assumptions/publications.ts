@@ -3,7 +3,8 @@ import type { Database } from '../db/connection.ts'
 import { PUBLISHES_WRONGLY } from '../stored/assumptions.ts'
 import { ALL_ROWS } from '../stored/names.ts'
 import type { Filter } from '../stored/state.ts'
-import { lockPublications, publish } from '../streams/steps/publications.ts'
+import { lockPublications } from '../stored/table-locks.ts'
+import { publish } from '../streams/steps/publications.ts'
 
 /** Others than these serve one first copy, which is compared anyway. */
 const CHANGED = `select name, keys from meridian.stamp join pg_publication on pubname = name left join meridian.filter using (name)

@@ -7,10 +7,10 @@ import type { Database } from '../db/connection.ts'
 import { connectUntil } from '../db/connections.ts'
 import { SEQUENCE_STEP } from '../setup/check/sequence-findings.ts'
 import { SEQUENCE_ASSUMPTIONS, shownName } from '../stored/assumptions.ts'
+import { durably } from '../stored/durably.ts'
 import type { Peer } from '../stored/peers.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../stored/table-locks.ts'
 import type { Session } from '../streams/session.ts'
-import { durably } from '../streams/steps/context.ts'
 import { paced } from './pace.ts'
 
 /** How often the offsets of another database are read, ms. */

@@ -12,9 +12,9 @@ import {
   shownName,
   TABLE_ASSUMPTIONS,
 } from '../stored/assumptions.ts'
+import { stopSubscription } from '../stored/remove-streams.ts'
 import { isLockFailure } from '../stored/table-locks.ts'
 import type { Session } from '../streams/session.ts'
-import { stopSubscription } from '../streams/steps/subscriptions.ts'
 import { buildIdentity, mendIdentity } from './identity.ts'
 import { paced } from './pace.ts'
 import { mendPublications } from './publications.ts'

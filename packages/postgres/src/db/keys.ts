@@ -1,4 +1,4 @@
-import { EMPTY_KEY, homeTenant, tenantAtOrAbove } from '@meridian/topology'
+import { EMPTY_KEY, homeTenant, keyOfBytes, tenantAtOrAbove } from '@meridian/topology'
 import type { KeyRange, KeyType } from '@meridian/topology'
 import { union } from './key-sets.ts'
 import { quoteName, quoteText } from './quoting.ts'
@@ -85,3 +85,8 @@ function boundsReachedSql(type: KeyType, column: string, bounds: readonly string
 /** SQL for {@link keyOfTenant}, as `bytea`. @param tenant an expression that gives the value as PostgreSQL prints it */
 export const keySql = (type: KeyType, tenant: string): string =>
   `convert_to(${type === 'bigint' ? `lpad(${tenant}, 19, '0')` : tenant}, 'UTF8')`
+
+export const keysOfSpan = ({ start, end }: Readonly<Record<'start' | 'end', Uint8Array>>): KeyRange => ({
+  start: keyOfBytes(start),
+  end: keyOfBytes(end),
+})

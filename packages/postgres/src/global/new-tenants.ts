@@ -6,10 +6,10 @@ import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { tenantAtOrAbove } from '../db/keys.ts'
 import { quoteText } from '../db/quoting.ts'
+import { durably } from '../stored/durably.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../stored/table-locks.ts'
 import type { Duty } from '../streams/plan/step.ts'
 import type { Session } from '../streams/session.ts'
-import { durably } from '../streams/steps/context.ts'
 
 const LOOK_EVERY_MS = 250
 /** While the ranges stay, only a new table or a `setval` changes anything. */

@@ -1,7 +1,7 @@
 import type { Version } from '@meridian/topology'
 import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { durably } from '../streams/steps/context.ts'
+import { durably } from './durably.ts'
 
 /** The first version makes it. Physical standbys get this table, but not what `ALTER SYSTEM` writes. */
 export const PARAMETERS_SQL = `

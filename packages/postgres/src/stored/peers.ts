@@ -96,3 +96,13 @@ export class Peer {
     }
   }
 }
+
+/** One database of a node pool, and how it reaches the others. */
+export interface PoolMember {
+  readonly nodeId: NodeId
+  readonly database: DatabaseAddress
+  /** The databases of the pool in all other regions. The agent and its database both connect to them. */
+  readonly peers: ReadonlyMap<NodeId, DatabaseAddress>
+  readonly clock: Clock
+  readonly log: Logger
+}

@@ -1,12 +1,15 @@
+import { codeOf } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import { rows, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { quoteName } from '../db/quoting.ts'
-import { dropSlot } from '../streams/steps/slots.ts'
-import { dropSubscription, stopSubscription } from '../streams/steps/subscriptions.ts'
 import { signatureOf } from './names.ts'
 import { unpinStreamSettings } from './stream-settings.ts'
 
+const IN_USE = '55006'
+const TRIES_MAX = 500
+export const OWN_SUBSCRIPTION =
+  'from pg_subscription where subname = $1 and subdbid = (select oid from pg_database where datname = current_database())'
 const STREAM = '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$'
 
 /**
@@ -37,4 +40,36 @@ export async function removeStreams(db: Database): Promise<void> {
   ))
     await db.query(`drop publication ${quoteName(name)}`)
   await unpinStreamSettings(db)
+}
+
+/** Drops the slot if it exists, and ends the process that reads it. */
+export async function dropSlot(db: Database, name: string): Promise<void> {
+  const slot = 'from pg_replication_slots where slot_name = $1'
+  for (let tries = 1; ; tries++) {
+    try {
+      await db.query(`select pg_drop_replication_slot(slot_name) ${slot}`, [name])
+      return
+    } catch (error) {
+      if (codeOf(error) !== IN_USE || tries === TRIES_MAX) throw error
+    }
+    await db.query(`select pg_terminate_backend(active_pid), pg_sleep(0.01) ${slot}`, [name])
+  }
+}
+
+/** When it returns, the subscription applies nothing any more. @returns its oid; undefined if there is none. */
+export async function stopSubscription(db: Database, name: string): Promise<number | undefined> {
+  const oid = await value<number>(db, `select oid ${OWN_SUBSCRIPTION}`, [name])
+  if (oid === undefined) return undefined
+  if (await value(db, `select subenabled ${OWN_SUBSCRIPTION}`, [name]))
+    await db.query(`alter subscription ${quoteName(name)} disable`)
+  // A worker that is just starting has no role yet, and only a superuser may end it.
+  const workers = `select count(case when usesysid is null then false else pg_terminate_backend(pid) end)::int
+    from pg_stat_get_subscription(null) left join pg_stat_activity using (pid) where subid = $1`
+  while ((await value<number>(db, workers, [oid])) !== 0) await db.query('select pg_sleep(0.002)')
+  return oid
+}
+
+/** Drops a stopped subscription. Its slot stays: the owner may need it, or be gone. It may run in a transaction. */
+export async function dropSubscription(db: Database, name: string): Promise<void> {
+  await db.query(`alter subscription ${quoteName(name)} set (slot_name = none); drop subscription ${quoteName(name)}`)
 }

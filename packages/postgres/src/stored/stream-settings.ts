@@ -1,6 +1,7 @@
+import type { DatabaseAddress } from '../db/address.ts'
 import { rows, transaction } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { SESSION_SETTINGS } from '../db/session-settings.ts'
+import { SESSION_SETTINGS, startupOptions } from '../db/session-settings.ts'
 
 /**
  * What can end a stream, hide rows from it, or change a value on its way. PostgreSQL itself sends dates and numbers
@@ -71,4 +72,32 @@ export async function unpinStreamSettings(db: Database): Promise<void> {
     [ENTRIES, RAISED],
   )
   await db.query(resets.map(({ sql }) => sql).join(';'))
+}
+
+/** PostgreSQL ignores `connect_timeout` in a subscription. This ends a connection whose packets are dropped, ms. */
+const SILENCE_MS_MAX = 10_000
+
+/** The connection string of libpq. Its files are read by the server of the standby. */
+export function conninfoOf(address: DatabaseAddress, password: string | undefined, major: number): string {
+  const { hosts, user, database } = address
+  const { sslmode, sslrootcert, sslcert, sslkey } = address.stream ?? address
+  const fields = {
+    host: hosts.map(({ host }) => host).join(','),
+    port: hosts.map(({ port }) => port).join(','),
+    user,
+    password,
+    dbname: database,
+    sslmode,
+    sslrootcert: sslrootcert ?? (sslmode === 'verify-full' && major >= 16 ? 'system' : undefined),
+    sslcert,
+    sslkey,
+    options: startupOptions(STREAM_SETTINGS),
+    target_session_attrs: 'primary',
+    keepalives_idle: '5',
+    keepalives_interval: '1',
+    tcp_user_timeout: String(SILENCE_MS_MAX),
+  }
+  return Object.entries(fields)
+    .flatMap(([name, text]) => (text === undefined ? [] : [`${name}='${text.replaceAll(/['\\]/g, '\\$&')}'`]))
+    .join(' ')
 }

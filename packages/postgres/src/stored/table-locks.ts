@@ -3,15 +3,12 @@ import { isLockTimeout, rows, transaction } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { formatTable, quoteTable } from '../db/quoting.ts'
 import type { QualifiedName } from '../db/quoting.ts'
-import type { SchemaContext } from '../schema/apply/target/context.ts'
-import { processText } from '../schema/apply/target/progress.ts'
-import { lockPublications } from '../streams/steps/publications.ts'
+import { LOCK_PUBLICATIONS } from './sql/filter-sql.ts'
 
 /** Transactions queue behind a lock that we wait for, so this is their longest delay. */
 export const LOCK_TIMEOUT = '50ms'
 /** Longer than `deadlock_timeout`, after which autovacuum gives way. */
 const VACUUM_TIMEOUT = '3s'
-const LOOK_EVERY_MS = 100
 const DEADLOCK = '40P01'
 
 export const isLockFailure = (error: unknown): boolean => isLockTimeout(error) || codeOf(error) === DEADLOCK
@@ -72,31 +69,9 @@ export function briefly<T>(db: Database, tables: readonly QualifiedName[], work:
   return transaction(db, locked, { lock_timeout: VACUUM_TIMEOUT })
 }
 
-/**
- * Repeats `attempt` while it fails for a lock. While one transaction keeps the lock it is not tried, so a long
- * transaction delays the application once.
- *
- * @throws MeridianError UNAVAILABLE after `lockWaitMs`
- */
-export async function patiently<T>(
-  { db, clock, signal, limits, note }: SchemaContext,
-  tables: readonly QualifiedName[],
-  attempt: () => Promise<T>,
-): Promise<T> {
-  const endMs = clock.nowMs() + limits.lockWaitMs
-  for (;;) {
-    try {
-      return await attempt()
-    } catch (error) {
-      if (!isLockFailure(error)) throw error
-    }
-    const holders = new Holders(tables)
-    let who = await holders.look(db)
-    do {
-      await clock.sleep(LOOK_EVERY_MS, signal)
-      who = await holders.look(db)
-      if (clock.nowMs() >= endMs) throw stillLocked(who ?? 'another transaction holds a lock', limits.lockWaitMs)
-      if (who !== undefined) note(`waits: ${who}`)
-    } while (who !== undefined)
-  }
+/** @param pid null or 0 if the transaction has no process */
+export const processText = (pid: number | null): string => (pid ? `process ${pid}` : 'a prepared transaction')
+
+export async function lockPublications(db: Database): Promise<void> {
+  await db.query(`select ${LOCK_PUBLICATIONS}`)
 }

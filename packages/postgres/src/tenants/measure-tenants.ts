@@ -1,9 +1,9 @@
-import type { MeasuredTenant, MeasureTenantsRequest, TenantKeys } from '@meridian/protocol'
-import { codeOf, keyOfBytes, MeridianError, soleTenantOf } from '@meridian/topology'
-import type { KeyRange, KeyType } from '@meridian/topology'
+import type { MeasuredTenant, MeasureTenantsRequest } from '@meridian/protocol'
+import { codeOf, MeridianError, soleTenantOf } from '@meridian/topology'
+import type { KeyType } from '@meridian/topology'
 import { rows, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { tenantsIn } from '../db/keys.ts'
+import { keysOfSpan, tenantsIn } from '../db/keys.ts'
 import { readInstallation } from '../stored/installation.ts'
 import { firstTenants, largestTenants } from './find-tenants.ts'
 import { inKeyOrder, sampleOf, tenantTables } from './tenant-tables.ts'
@@ -15,13 +15,11 @@ const QUERY_CANCELED = '57014'
 // A row policy must fail the search, and not hide rows from it.
 const SETTINGS = { row_security: 'off', jit: 'off', statement_timeout: '5s', max_parallel_workers_per_gather: '0' }
 
-export const keysOf = ({ start, end }: TenantKeys): KeyRange => ({ start: keyOfBytes(start), end: keyOfBytes(end) })
-
 /** Tenants with rows, and their sizes. @throws MeridianError UNAVAILABLE if that takes too long */
 export async function measureTenants(db: Database, request: MeasureTenantsRequest): Promise<MeasuredTenant[]> {
   const { keyspace, keyType: type } = await readInstallation(db)
   if (keyspace !== request.keyspace) throw new MeridianError('KEYSPACE_UNKNOWN', `its database serves ${keyspace}`)
-  const keys = request.spans.map(keysOf)
+  const keys = request.spans.map(keysOfSpan)
   const spans = keys.flatMap((each) => tenantsIn(type, each) ?? [])
   const sole = keys.length === 1 && keys[0] ? soleTenantOf(type, keys[0]) : undefined
   let tables: TenantTable[] = []

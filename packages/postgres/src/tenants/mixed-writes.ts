@@ -1,18 +1,14 @@
-import type { Clock, Logger } from '@meridian/loop'
 import type { CountMixedWritesRequest, CountMixedWritesResponse } from '@meridian/protocol'
-import { EMPTY_KEY, invalidField, keyOfTenant, messageOf, tenantAtOrAbove } from '@meridian/topology'
+import { invalidField, keyOfTenant, tenantAtOrAbove } from '@meridian/topology'
 import type { KeyType } from '@meridian/topology'
-import type { AgentRun } from '../agent/agent-run.ts'
 import { rows, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { homeTenant } from '../db/keys.ts'
 import { formatTable } from '../db/quoting.ts'
 import type { QualifiedName } from '../db/quoting.ts'
 
-const FOLD_EVERY_MS = 5_000
 /** A count ends so long after its last transaction, so deleted tenants leave nothing behind. */
-const KEPT_MS = 30 * 24 * 3_600_000
-const EXPIRE_EVERY_FOLDS = 720
+export const KEPT_MS = 30 * 24 * 3_600_000
 const PAGE_MAX = 3_000
 /** In `meridian.gates`, for tenants beyond those that it names. */
 const UNNAMED = '*'
@@ -99,25 +95,5 @@ export async function readMixedWrites(
       `select greatest(since_ms, meridian.now_ms() - ${KEPT_MS})::float8 from meridian.mixed_since`,
     ),
     nextPageToken: last === undefined ? '' : `${last.tenant} ${last.id} ${last.other}`,
-  }
-}
-
-export const isHome = ({ duties }: AgentRun): boolean | undefined =>
-  duties?.some(({ start, role }) => start === EMPTY_KEY && role === 'leader')
-
-/** Keeps the fence's notes few. Without an agent the lease ends, and so do the notes. */
-export async function keepCounting(run: AgentRun, clock: Clock, log: Logger, signal: AbortSignal): Promise<void> {
-  const { session } = run
-  for (let folds = 1; ; folds++) {
-    await clock.sleep(FOLD_EVERY_MS, signal)
-    const fold = async (db: Database): Promise<void> => {
-      await foldMixedWrites(db, session.state.keyType, isHome(run))
-      for (const table of folds % EXPIRE_EVERY_FOLDS === 1 ? ['mixed_count', 'tenant_change_count'] : [])
-        await db.query(`delete from meridian.${table} where last_ms < meridian.now_ms() - ${KEPT_MS}`)
-    }
-    await session.forSteps.use(fold).catch((error: unknown) => {
-      signal.throwIfAborted()
-      log.warn({ reason: messageOf(error) }, 'cannot count the transactions that write global rows and a tenant')
-    })
   }
 }

@@ -1,10 +1,10 @@
 import { InterruptibleSleep, LinkedAbort } from '@meridian/loop'
 import { MeridianError, messageOf } from '@meridian/topology'
-import type { PostgresAgentConfig } from '../../agent/agent-config.ts'
 import type { DatabaseAddress } from '../../db/address.ts'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { connectUntil } from '../../db/connections.ts'
+import type { PoolMember } from '../../stored/peers.ts'
 import type { Session } from '../../streams/session.ts'
 import { ENTER } from './enter.ts'
 import type { Before } from './enter.ts'
@@ -30,19 +30,17 @@ const UNDECIDED_MS = 200
 const GRACE_MS = 2_000
 const PEER_ANSWER_MS_MAX = 3_000
 
-type Config = Pick<PostgresAgentConfig, 'database' | 'peers' | 'clock' | 'log'>
-
 /** Finishes or undoes the transaction that a migration login has left in this database. */
 export class MigrationRecovery {
   /** Why the writes are still paused. */
   note: string | undefined
-  readonly #config: Config
+  readonly #config: PoolMember
   readonly #session: Session
   readonly #changed: () => void
   readonly #sleep: InterruptibleSleep
 
   /** @param changed called when a transaction has ended here, so the other databases have changed too */
-  constructor(config: Config, session: Session, changed: () => void) {
+  constructor(config: PoolMember, session: Session, changed: () => void) {
     this.#config = config
     this.#session = session
     this.#changed = changed

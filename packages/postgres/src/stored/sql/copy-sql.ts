@@ -68,3 +68,9 @@ begin
   perform meridian.put_copy(a, b, copy, next) from unnest(starts, ends, copies) given (a, b, copy);
 end $$;
 `
+
+/** SQL for the column list of a table in a publication. Empty unless a column is hidden. */
+export const columnListSql = (relation: string): string => `(
+  select coalesce('(' || string_agg(quote_ident(attname), ', ' order by attnum) filter (where h.number is null) || ')', '')
+  from pg_attribute left join meridian.hidden h on h.relation = attrelid and h.number = attnum
+  where attrelid = ${relation} and attnum > 0 and not attisdropped and attgenerated = '' having count(h.number) > 0)`

@@ -1,7 +1,6 @@
-import { columnListSql } from '../../schema/apply/target/hidden.ts'
 import { GATE_LOCKS } from '../fence/fence-sql.ts'
 import { MARKS } from '../names.ts'
-import { OUTDATED_PLAN } from './copy-sql.ts'
+import { columnListSql, OUTDATED_PLAN } from './copy-sql.ts'
 
 /** While one transaction has it, no other changes a publication or what is hidden from it. Take it before any table. */
 export const LOCK_PUBLICATIONS = `pg_advisory_xact_lock(${GATE_LOCKS + 3}, 0)`

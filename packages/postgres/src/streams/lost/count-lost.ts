@@ -4,12 +4,11 @@ import type { Key } from '@meridian/topology'
 import { rows, transaction } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { overlapping } from '../../db/key-sets.ts'
-import { homeTenant, keyOfTenant } from '../../db/keys.ts'
+import { homeTenant, keyOfTenant, keysOfSpan } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { KEPT_SINCE_MS, LOST_TENANTS } from '../../stored/sql/outage-sql.ts'
 import { stillKnows } from '../../stored/state-queries.ts'
 import type { DatabaseState } from '../../stored/state.ts'
-import { keysOf } from '../../tenants/measure-tenants.ts'
 import { ownTerms } from '../plan/copy-index.ts'
 import { UNLISTED } from './list-lost.ts'
 
@@ -33,7 +32,7 @@ export async function countLost(
 ): Promise<CountLostResponse> {
   const none = { transactions: 0, ofHome: 0, tenants: [] }
   const taken = request.taken.flatMap(({ keys, generation, boot, markWallMs: wallMs }) =>
-    keys ? [{ ...keysOf(keys), generation: Number(generation), boot, wallMs }] : [],
+    keys ? [{ ...keysOfSpan(keys), generation: Number(generation), boot, wallMs }] : [],
   )
   if (taken.some((mark) => stillKnows(local, mark) !== true))
     return { ...none, unknown: 'its database may have been restored or replaced since' }

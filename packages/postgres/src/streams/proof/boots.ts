@@ -1,9 +1,9 @@
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
+import { durably } from '../../stored/durably.ts'
 import { SPARE_SQL } from '../../stored/names.ts'
 import { BOOT_ID_SQL } from '../../stored/sql/proof-sql.ts'
 import type { Standing } from '../../stored/state.ts'
-import { durably } from '../steps/context.ts'
 
 /** What a database shows of the time since its last boot. */
 interface Signs {

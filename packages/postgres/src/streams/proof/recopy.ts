@@ -1,10 +1,10 @@
 import type { ShardId } from '@meridian/topology'
 import type { Database } from '../../db/connection.ts'
+import { durably } from '../../stored/durably.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import { observe } from '../../stored/observe.ts'
 import { hasStream } from '../../stored/state-queries.ts'
 import type { Copy } from '../../stored/state.ts'
-import { durably } from '../steps/context.ts'
 import { storeCopies } from '../steps/copies.ts'
 import { detach, detached } from '../steps/detach.ts'
 

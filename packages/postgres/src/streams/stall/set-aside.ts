@@ -1,8 +1,8 @@
 import { spanOfTenant } from '@meridian/topology'
+import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { minus, union, within } from '../../db/key-sets.ts'
 import { formatTable } from '../../db/quoting.ts'
-import { readJournal } from '../../schema/apply/target/journal.ts'
 import { observe } from '../../stored/observe.ts'
 import type { DatabaseState, Stream, StreamCopy } from '../../stored/state.ts'
 import { copiesOn, refusedCopies } from '../plan/copy-index.ts'
@@ -23,8 +23,9 @@ const OF_THE_TABLE = /^42/
 
 /** Such a version can still be taken back. Then the stream goes on, and nothing has to be copied. */
 async function isBeforeGate(db: Database): Promise<boolean> {
-  const { pending, active } = await readJournal(db)
-  return pending.some(({ version }) => version > active)
+  const sql =
+    'select exists (select from meridian.schema, meridian.schema_version where version > greatest(active, completed))'
+  return (await value(db, sql)) === true
 }
 
 /** What is to leave a stream. */

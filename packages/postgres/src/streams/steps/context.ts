@@ -1,7 +1,6 @@
 import type { Clock, Logger } from '@meridian/loop'
 import type { NodeId } from '@meridian/topology'
 import type { DatabaseAddress } from '../../db/address.ts'
-import { transaction } from '../../db/connection.ts'
 import type { ConnectOptions, Database } from '../../db/connection.ts'
 import type { Copy, DatabaseState } from '../../stored/state.ts'
 import type { Duty } from '../plan/step.ts'
@@ -29,14 +28,4 @@ export interface StepContext {
   readonly isReleased: (copy: Copy) => Promise<boolean>
   /** Absent: no global tier records the synchronous standby. */
   readonly record?: StandbyRecord | undefined
-}
-
-/** A transaction that survives a crash, and a failover to a synchronous standby. */
-export function durably<T>(db: Database, work: () => Promise<T>, settings?: Record<string, string>): Promise<T> {
-  const durable = async (): Promise<T> => {
-    const result = await work()
-    await db.query('select meridian.durable()')
-    return result
-  }
-  return transaction(db, durable, settings)
 }

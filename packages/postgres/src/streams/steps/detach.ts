@@ -1,12 +1,13 @@
 import { isLockTimeout, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
+import { durably } from '../../stored/durably.ts'
 import { readOverview } from '../../stored/observe.ts'
+import { stopSubscription } from '../../stored/remove-streams.ts'
 import { streamLock } from '../../stored/sql/guard-sql.ts'
 import { hasStream, isDoubted, positionOf, streamOf } from '../../stored/state-queries.ts'
 import type { Copy, DatabaseState, Overview, Position, StillCopy, StreamCopy } from '../../stored/state.ts'
-import { durably } from './context.ts'
 import { storeCopies, voided } from './copies.ts'
-import { originProgressSql, stopSubscription } from './subscriptions.ts'
+import { originProgressSql } from './subscriptions.ts'
 
 // Takes copies off their streams, while those go on for the others.
 

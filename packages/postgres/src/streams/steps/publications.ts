@@ -5,21 +5,17 @@ import { common, minus, union } from '../../db/key-sets.ts'
 import { rangesCondition } from '../../db/keys.ts'
 import { quoteName } from '../../db/quoting.ts'
 import { copiedTables } from '../../db/tables-file.ts'
+import { durably } from '../../stored/durably.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import type { Installation } from '../../stored/installation.ts'
 import { ALL_ROWS } from '../../stored/names.ts'
-import { LOCK_PUBLICATIONS } from '../../stored/sql/filter-sql.ts'
 import { filterOf } from '../../stored/state-queries.ts'
 import type { Filter } from '../../stored/state.ts'
+import { lockPublications } from '../../stored/table-locks.ts'
 import type { ActionOf } from '../plan/step.ts'
-import { durably } from './context.ts'
 import type { StepContext } from './context.ts'
 import { nextMark, sendMark } from './marks.ts'
 import { outlast } from './outlast.ts'
-
-export async function lockPublications(db: Database): Promise<void> {
-  await db.query(`select ${LOCK_PUBLICATIONS}`)
-}
 
 /** The row filter for each name of a tenant column. */
 export function conditionsOf(own: Installation, keys: readonly KeyRange[]): Record<string, string> {

@@ -1,11 +1,10 @@
-import { codeOf, MeridianError } from '@meridian/topology'
+import { MeridianError } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { SPARE_SQL } from '../../stored/names.ts'
+import { dropSlot } from '../../stored/remove-streams.ts'
 import type { LostFrom } from '../plan/step.ts'
 
-const IN_USE = '55006'
-const TRIES_MAX = 500
 const lsnOf = (parameter: string): string => `'0/0'::pg_lsn + ${parameter}::numeric`
 
 /** It waits for every write transaction that is open in the server. @returns the time of that server afterwards, ms */
@@ -35,18 +34,4 @@ export async function copySlot(db: Database, name: string, { slot, lsn }: LostFr
   if (advanced !== undefined) return
   await dropSlot(db, name)
   throw new MeridianError('UNAVAILABLE', `the slot ${slot} has passed the start of the list`)
-}
-
-/** Drops the slot if it exists, and ends the process that reads it. */
-export async function dropSlot(db: Database, name: string): Promise<void> {
-  const slot = 'from pg_replication_slots where slot_name = $1'
-  for (let tries = 1; ; tries++) {
-    try {
-      await db.query(`select pg_drop_replication_slot(slot_name) ${slot}`, [name])
-      return
-    } catch (error) {
-      if (codeOf(error) !== IN_USE || tries === TRIES_MAX) throw error
-    }
-    await db.query(`select pg_terminate_backend(active_pid), pg_sleep(0.01) ${slot}`, [name])
-  }
 }

@@ -4,42 +4,13 @@ import { passwordOf, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { withoutPasswordLogs } from '../../db/password-logs.ts'
 import { quoteName, quoteText } from '../../db/quoting.ts'
-import { startupOptions } from '../../db/session-settings.ts'
 import { MAY_READ_ORIGIN } from '../../setup/install/agent-role.ts'
 import { MARKS } from '../../stored/names.ts'
-import { STREAM_SETTINGS } from '../../stored/stream-settings.ts'
+import { OWN_SUBSCRIPTION } from '../../stored/remove-streams.ts'
+import { conninfoOf } from '../../stored/stream-settings.ts'
 import type { StepContext } from './context.ts'
 
-/** PostgreSQL ignores `connect_timeout` in a subscription. This ends a connection whose packets are dropped, ms. */
-const SILENCE_MS_MAX = 10_000
 const OID_TRIES_MAX = 100
-const OWN =
-  'from pg_subscription where subname = $1 and subdbid = (select oid from pg_database where datname = current_database())'
-
-/** The connection string of libpq. Its files are read by the server of the standby. */
-export function conninfoOf(address: DatabaseAddress, password: string | undefined, major: number): string {
-  const { hosts, user, database } = address
-  const { sslmode, sslrootcert, sslcert, sslkey } = address.stream ?? address
-  const fields = {
-    host: hosts.map(({ host }) => host).join(','),
-    port: hosts.map(({ port }) => port).join(','),
-    user,
-    password,
-    dbname: database,
-    sslmode,
-    sslrootcert: sslrootcert ?? (sslmode === 'verify-full' && major >= 16 ? 'system' : undefined),
-    sslcert,
-    sslkey,
-    options: startupOptions(STREAM_SETTINGS),
-    target_session_attrs: 'primary',
-    keepalives_idle: '5',
-    keepalives_interval: '1',
-    tcp_user_timeout: String(SILENCE_MS_MAX),
-  }
-  return Object.entries(fields)
-    .flatMap(([name, text]) => (text === undefined ? [] : [`${name}='${text.replaceAll(/['\\]/g, '\\$&')}'`]))
-    .join(' ')
-}
 
 export interface Source {
   readonly address: DatabaseAddress
@@ -91,7 +62,7 @@ export async function subscribe(
     if (twin !== undefined && !isOwn(((await value<number>(db, drawOid)) ?? 0) + 1)) continue
     await withConninfo(db, source, create)
     // Another session may have drawn an oid in between.
-    if (isOwn(await value<number>(db, `select oid ${OWN}`, [name]))) {
+    if (isOwn(await value<number>(db, `select oid ${OWN_SUBSCRIPTION}`, [name]))) {
       // In the statement above, this option would cause a warning, which the server logs with the password.
       if (source.major >= 16) await db.query(`alter subscription ${quoteName(name)} set (origin = none)`)
       return
@@ -109,22 +80,4 @@ export async function originProgressSql(db: Database, oid: string): Promise<stri
   return (await value(db, `select ${MAY_READ_ORIGIN.progress}`))
     ? `pg_replication_origin_progress('pg_' || ${oid}, true)`
     : `(select nullif(remote_lsn, '0/0') from pg_show_replication_origin_status() where external_id = 'pg_' || ${oid})`
-}
-
-/** When it returns, the subscription applies nothing any more. @returns its oid; undefined if there is none. */
-export async function stopSubscription(db: Database, name: string): Promise<number | undefined> {
-  const oid = await value<number>(db, `select oid ${OWN}`, [name])
-  if (oid === undefined) return undefined
-  if (await value(db, `select subenabled ${OWN}`, [name]))
-    await db.query(`alter subscription ${quoteName(name)} disable`)
-  // A worker that is just starting has no role yet, and only a superuser may end it.
-  const workers = `select count(case when usesysid is null then false else pg_terminate_backend(pid) end)::int
-    from pg_stat_get_subscription(null) left join pg_stat_activity using (pid) where subid = $1`
-  while ((await value<number>(db, workers, [oid])) !== 0) await db.query('select pg_sleep(0.002)')
-  return oid
-}
-
-/** Drops a stopped subscription. Its slot stays: the owner may need it, or be gone. It may run in a transaction. */
-export async function dropSubscription(db: Database, name: string): Promise<void> {
-  await db.query(`alter subscription ${quoteName(name)} set (slot_name = none); drop subscription ${quoteName(name)}`)
 }

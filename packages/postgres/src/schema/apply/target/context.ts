@@ -2,9 +2,13 @@ import type { Clock, Logger } from '@meridian/loop'
 import type { NodeId } from '@meridian/topology'
 import type { Client } from 'pg'
 import type { Database } from '../../../db/connection.ts'
+import type { QualifiedName } from '../../../db/quoting.ts'
+import { Holders, isLockFailure, stillLocked } from '../../../stored/table-locks.ts'
 import type { AgentLimits } from '../../../streams/plan/step.ts'
 import type { PlannedVersion } from '../planned-version.ts'
 import type { TableDigests } from './drift.ts'
+
+const LOOK_EVERY_MS = 100
 
 export interface Version {
   readonly number: number
@@ -35,4 +39,33 @@ export interface SchemaContext {
   readonly note: (text: string) => void
   /** Who has last kept a statement of `db` waiting, since the last note. */
   readonly blocker: () => string | undefined
+}
+
+/**
+ * Repeats `attempt` while it fails for a lock. While one transaction keeps the lock it is not tried, so a long
+ * transaction delays the application once.
+ *
+ * @throws MeridianError UNAVAILABLE after `lockWaitMs`
+ */
+export async function patiently<T>(
+  { db, clock, signal, limits, note }: SchemaContext,
+  tables: readonly QualifiedName[],
+  attempt: () => Promise<T>,
+): Promise<T> {
+  const endMs = clock.nowMs() + limits.lockWaitMs
+  for (;;) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (!isLockFailure(error)) throw error
+    }
+    const holders = new Holders(tables)
+    let who = await holders.look(db)
+    do {
+      await clock.sleep(LOOK_EVERY_MS, signal)
+      who = await holders.look(db)
+      if (clock.nowMs() >= endMs) throw stillLocked(who ?? 'another transaction holds a lock', limits.lockWaitMs)
+      if (who !== undefined) note(`waits: ${who}`)
+    } while (who !== undefined)
+  }
 }

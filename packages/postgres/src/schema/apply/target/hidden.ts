@@ -2,6 +2,7 @@ import { rows } from '../../../db/connection.ts'
 import type { Database } from '../../../db/connection.ts'
 import { quoteName, quoteTable, quoteText } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
+import { columnListSql } from '../../../stored/sql/copy-sql.ts'
 import type { NewTable } from '../planned-version.ts'
 import type { ColumnShape, TableShape } from './shape.ts'
 
@@ -9,12 +10,6 @@ import type { ColumnShape, TableShape } from './shape.ts'
 // exchanges rows with one without, and taking the version back loses nothing.
 
 const guardName = (number: number): string => `meridian_hidden_${number}`
-
-/** SQL for the column list of a table in a publication. Empty unless a column is hidden. */
-export const columnListSql = (relation: string): string => `(
-  select coalesce('(' || string_agg(quote_ident(attname), ', ' order by attnum) filter (where h.number is null) || ')', '')
-  from pg_attribute left join meridian.hidden h on h.relation = attrelid and h.number = attnum
-  where attrelid = ${relation} and attnum > 0 and not attisdropped and attgenerated = '' having count(h.number) > 0)`
 
 /** Gives the table its present column list in all publications of the agent. It keeps their row filters. */
 export const republishSql = (oid: number): string => `

@@ -1,6 +1,7 @@
 import type { Clock } from '@meridian/loop'
 import { value } from '../../../db/connection.ts'
 import type { Connections } from '../../../db/connections.ts'
+import { processText } from '../../../stored/table-locks.ts'
 
 const LOOK_EVERY_MS = 250
 
@@ -35,6 +36,3 @@ export class Progress {
     }
   }
 }
-
-/** @param pid null or 0 if the transaction has no process */
-export const processText = (pid: number | null): string => (pid ? `process ${pid}` : 'a prepared transaction')

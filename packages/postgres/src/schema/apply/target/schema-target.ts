@@ -2,11 +2,11 @@ import type { Observation, Order, SubjectHandler } from '@meridian/agent'
 import { LinkedAbort } from '@meridian/loop'
 import { MeridianError, NO_VERSION, versionText } from '@meridian/topology'
 import type { StoredVersion } from '@meridian/topology'
-import type { PostgresAgentConfig } from '../../../agent/agent-config.ts'
 import { rows, value } from '../../../db/connection.ts'
 import { connectUntil } from '../../../db/connections.ts'
 import { GATE_LOCKS } from '../../../stored/fence/fence-sql.ts'
 import { END_PAUSE } from '../../../stored/pause.ts'
+import type { PoolMember } from '../../../stored/peers.ts'
 import type { AgentLimits } from '../../../streams/plan/step.ts'
 import type { Session } from '../../../streams/session.ts'
 import type { Stalls } from '../../../streams/stall/stalls.ts'
@@ -28,7 +28,7 @@ const LOOK_EVERY_MS = 200
 const LOOPBACK = /^(\/|127\.|::1$|localhost$)/
 
 export interface SchemaTargetOptions {
-  readonly config: Pick<PostgresAgentConfig, 'nodeId' | 'database' | 'peers' | 'clock' | 'log'>
+  readonly config: PoolMember
   readonly limits: AgentLimits
   readonly session: Session
   /** The database has changed. */
