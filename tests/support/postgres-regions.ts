@@ -205,9 +205,9 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
       regionServers: [control.addressOf(name)],
       clock: systemClock,
       log: logger(nodeOf(name), (fields, event) => {
-        if (event === 'step begun') site.onStep?.(String(Reflect.get(fields, 'step')))
-        if (event === 'step done') site.onStepDone?.(String(Reflect.get(fields, 'step')))
-        if (event === 'step done') site.steps.push(String(Reflect.get(fields, 'step')))
+        if (event === 'step begun') site.onStep?.(stepOf(fields))
+        if (event === 'step done') site.onStepDone?.(stepOf(fields))
+        if (event === 'step done') site.steps.push(stepOf(fields))
       }),
       onBroken: (error) => void broken.push(messageOf(error)),
       ...options.agent?.(name),
@@ -411,4 +411,10 @@ async function startControlPlane(
   for (const name of NAMES.toReversed()) await start(name)
   const isolate = (name: Name, isCut: boolean): void => stores.get(name)?.faults[isCut ? 'isolate' : 'heal']()
   return { addressOf, agentOf, isolate, bus }
+}
+
+function stepOf(fields: object): string {
+  const step = String(Reflect.get(fields, 'step'))
+  // As agents of earlier releases call them.
+  return { copy: 'copy-rows', freeze: 'freeze-fence' }[step] ?? step
 }

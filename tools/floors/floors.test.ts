@@ -120,3 +120,28 @@ describe('the layers of docs/internals/packages.md', () => {
     }
   })
 })
+
+describe('the floors of packages/postgres/README.md', () => {
+  const src = join(folder('postgres'), 'src')
+  const rows = readFileSync(join(src, '../README.md'), 'utf8').matchAll(/^\| (\d) +\| `([a-z]+)`/gm)
+  const floorOf = new Map([...rows].map(([, floor, name = '']) => [name, Number(floor)]))
+  const topOf = (file: string): string => file.split('/')[0] ?? ''
+
+  it('list every folder, and leave no file loose', () => {
+    expect([...floorOf.keys(), 'index.ts'].toSorted()).toEqual(readdirSync(src).toSorted())
+  })
+
+  it('have no import upwards, and none between two folders of one floor', () => {
+    const sources = readdirSync(src, { recursive: true, encoding: 'utf8' }).filter(
+      (file) => file.endsWith('.ts') && file !== 'index.ts' && !isForTests(file),
+    )
+    const crossing = sources.flatMap((file) =>
+      [...readFileSync(join(src, file), 'utf8').matchAll(/(?:from|import\() ?'(\.[^']*)'/g)]
+        .map(([, path = '']) => ({ file, from: join(file, '..', path) }))
+        .filter(({ from }) => topOf(from) !== topOf(file)),
+    )
+    const isDownwards = ({ file, from }) => (floorOf.get(topOf(from)) ?? Infinity) < (floorOf.get(topOf(file)) ?? 0)
+    expect(crossing.length).toBeGreaterThan(100)
+    expect(crossing.filter((each) => !isDownwards(each))).toEqual([])
+  })
+})

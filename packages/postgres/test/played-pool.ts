@@ -10,7 +10,7 @@ import { install } from '../src/setup/install/install.ts'
 import { removeStreams } from '../src/stored/remove-streams.ts'
 import { isReadyToLead } from '../src/streams/plan/readiness.ts'
 import { AGENT_LIMITS } from '../src/streams/plan/step.ts'
-import type { AgentLimits, Duty } from '../src/streams/plan/step.ts'
+import type { AgentLimits, Assignment } from '../src/streams/plan/step.ts'
 import { barriersOf, positionsOf } from '../src/streams/positions.ts'
 import { Reconciler } from '../src/streams/reconciler.ts'
 import { Session } from '../src/streams/session.ts'
@@ -72,13 +72,13 @@ export async function startPool(
     })
     const session = await Session.open(database.address(), self, signal)
     const note = (fields: object, event: string): void => void lines.push(`${self} ${event} ${JSON.stringify(fields)}`)
-    const told = { duties: [] as Duty[] }
+    const told = { assignments: [] as Assignment[] }
     const reconciler = new Reconciler({
       self,
       connections: session.forSteps,
       observe: session.observe,
       peers: new Map(await Promise.all(peers)),
-      duties: () => told.duties,
+      assignments: () => told.assignments,
       synchronousStandby: undefined,
       limits: { ...AGENT_LIMITS, idleMs: 2_000, settleMs: 60_000, ...limits },
       leaseLeft: () => 3_600_000,
@@ -93,7 +93,7 @@ export async function startPool(
       loop.catch((error: unknown) => broken.push(messageOf(error)))
     const app = await database.session()
     stack.defer(() => app.end())
-    const facts = () => reconciler.factsOf(session.state, told.duties)
+    const facts = () => reconciler.factsOf(session.state, told.assignments)
     return {
       self,
       told,
@@ -122,7 +122,7 @@ export async function startPool(
   /** These nodes hear of the ranges as they are now. */
   function tell(nodes = NODES): void {
     for (const { self, told, reconciler } of nodes.map(siteOf)) {
-      told.duties = ranges
+      told.assignments = ranges
         .filter(({ holders }) => holders.includes(self))
         .map((range) => ({
           ...range,
@@ -156,7 +156,9 @@ export async function startPool(
           isCurrent &&
           (nodes !== NODES ||
             (![...facts.peers.values()].includes(undefined) &&
-              facts.duties.every((duty) => duty.role === 'leader' || isReadyToLead(facts, duty))))
+              facts.assignments.every(
+                (assignment) => assignment.role === 'leader' || isReadyToLead(facts, assignment),
+              )))
         )
       }),
     )

@@ -39,7 +39,7 @@ describe('a copy that differs', () => {
     expect(await refusal()).toContain('the shared table people has other values')
     await eu.sql(`update people set name = 'us'; ${AS_REPLICA} insert into notes values (1, 7, 'only here')`)
     expect(await refusal()).toContain("the table notes has rows that the owner's lacks")
-    expect(us.count('freeze')).toBe(0)
+    expect(us.count('freeze-fence')).toBe(0)
 
     // A new copy for another reason saves the row first.
     await dropSlots(us, `slot_name !~ 'spare'`)

@@ -10,23 +10,23 @@ const IS_WHOLE = inject('isLong')
 /** The steps of each operation, with the region that runs them and about how many statements they have. */
 const STEPS = {
   copy: [
-    ['standby', 'unsubscribe', 9],
-    ['standby', 'subscribe', 9],
-    ['standby', 'replace', 4],
-    ['standby', 'copy', 22],
-    ['standby', 'start', 2],
-    ['owner', 'hand-over', 7],
+    ['standby', 'drop-stream', 9],
+    ['standby', 'create-stream', 9],
+    ['standby', 'replace-copy', 4],
+    ['standby', 'copy-rows', 22],
+    ['standby', 'start-stream', 2],
+    ['owner', 'hand-over-keys', 7],
   ],
   transfer: [
-    ['owner', 'freeze', 14],
-    ['standby', 'begin', 18],
+    ['owner', 'freeze-fence', 14],
+    ['standby', 'begin-ownership', 18],
   ],
-  split: [['owner', 'begin', 18]],
+  split: [['owner', 'begin-ownership', 18]],
   takeover: [
-    ['standby', 'seal', 10],
-    ['standby', 'begin', 18],
-    ['owner', 'retire', 18],
-    ['owner', 'list', 18],
+    ['standby', 'seal-copy', 10],
+    ['standby', 'begin-ownership', 18],
+    ['owner', 'retire-ownership', 18],
+    ['owner', 'list-lost', 18],
   ],
 } as const
 const VICTIMS = ['agent', 'database', 'other database'] as const

@@ -12,11 +12,11 @@ it('merges ranges and shards without a copy, and keeps the lists of lost transac
   await using bank = await startBank(regions, [1, 15, 25, 35])
   for (const tenant of [10, 20, 30]) await until('the split', () => command(`shard split shop/${tenant}`))
   await regions.settled()
-  const copies = eu.count('copy')
+  const copies = eu.count('copy-rows')
   expect(await until('the merge', () => command('shard merge shop/30'))).toMatch(/^shards \S+ and \S+ -> /)
   await regions.settled()
   await bank.wrote(us)
-  expect(eu.count('copy')).toBe(copies)
+  expect(eu.count('copy-rows')).toBe(copies)
 
   regions.cutStreams('us', true)
   await bank.wrote(us)

@@ -29,7 +29,7 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
     }
     await bank.wrote(us)
     expect(await bank.missing()).toEqual([])
-    expect(sites.map((site) => site.count('copy'))).toEqual([0, 1, 1])
+    expect(sites.map((site) => site.count('copy-rows'))).toEqual([0, 1, 1])
     expect(await regions.lost()).toEqual([])
   })
 
@@ -127,7 +127,7 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
     await ap.stopAgent()
     await regions.until('the transfer', () => regions.command('range transfer shop/ --to eu'))
     await regions.command('range standbys shop/ --set ap')
-    await regions.until('the rows are deleted', () => us.count('forget') === 1)
+    await regions.until('the rows are deleted', () => us.count('delete-rows') === 1)
     await regions.until('the old owner has no streams', () => us.agent.status().streams === 0)
     expect(await counts()).toEqual([0, 2, 2])
     await ap.startAgent()

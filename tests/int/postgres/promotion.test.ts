@@ -50,7 +50,7 @@ it.skipIf(findPostgres()[0].major < 17)(
       return (await run(standby, 'select from pg_replication_slots where synced and not temporary')).length === 1
     })
     let killed: Promise<void> | undefined
-    us.onStep = (step) => void (step === 'freeze' && (killed = primary.kill()))
+    us.onStep = (step) => void (step === 'freeze-fence' && (killed = primary.kill()))
     await regions.command('range transfer shop/ --to eu --no-wait')
     await regions.until('the source freezes', () => killed !== undefined)
     await killed
@@ -65,7 +65,7 @@ it.skipIf(findPostgres()[0].major < 17)(
     await regions.settled()
     expect(await bank.missing()).toEqual([])
     expect(await regions.lost()).toEqual([])
-    expect(eu.count('copy')).toBe(1)
+    expect(eu.count('copy-rows')).toBe(1)
   },
 )
 
@@ -88,10 +88,10 @@ it('without failover slots, standbys copy again after a promotion on either side
     [usFirst, usSecond],
     [euFirst, euSecond],
   ] as const) {
-    const copies = eu.count('copy')
+    const copies = eu.count('copy-rows')
     await old.kill()
     await run(next, 'select pg_promote()')
-    await regions.until('the standby copies again', () => eu.count('copy') > copies)
+    await regions.until('the standby copies again', () => eu.count('copy-rows') > copies)
     await bank.wrote(us)
     await regions.settled()
   }

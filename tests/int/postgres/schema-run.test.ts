@@ -7,7 +7,7 @@ describe('schema run', () => {
   const servers = sharedServers(2)
   let shop: Awaited<ReturnType<typeof startLoginRegions>>
   let copies: number[]
-  const copiesNow = (): number[] => shop.regions.sites.map((site) => site.count('copy'))
+  const copiesNow = (): number[] => shop.regions.sites.map((site) => site.count('copy-rows'))
   beforeAll(async () => {
     shop = await startLoginRegions({ servers })
     copies = copiesNow()

@@ -11,7 +11,7 @@ describe('a schema in three regions', () => {
   const servers = sharedServers(3, { settings: { wal_retrieve_retry_interval: '200ms' } })
   let shop: Awaited<ReturnType<typeof startSchemaRegions>>
   let copies: number[]
-  const copiesNow = (): number[] => shop.regions.sites.map((site) => site.count('copy'))
+  const copiesNow = (): number[] => shop.regions.sites.map((site) => site.count('copy-rows'))
   beforeAll(async () => {
     shop = await startSchemaRegions({ servers })
     copies = copiesNow()

@@ -48,7 +48,7 @@ describe('servers as operators set them up', () => {
     expect(await regions.differences()).toEqual([])
     for (const site of [us, eu])
       expect(await site.sql(`select count(*) from things group by to_jsonb(things) - 'id'`)).toEqual([{ count: '3' }])
-    expect([us.count('copy'), eu.count('copy')]).toEqual([0, 1])
+    expect([us.count('copy-rows'), eu.count('copy-rows')]).toEqual([0, 1])
 
     await us.sql(`alter role meridian in database ${us.database.name} reset all`)
     await regions.until('the agent has stored its settings again', async () => {

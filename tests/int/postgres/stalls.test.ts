@@ -89,7 +89,7 @@ describe('the agent', () => {
     await arrived(regions, eu, 'people where tenant = 3')
     expect(await eu.sql('select mail, age from people where tenant = 2')).toEqual([{ mail: null, age: null }])
     await regions.command(`${/`meridian (.*)`/.exec(obstacle)?.[1]?.replace('URL', eu.database.url())} --yes`)
-    await until('it copies again', () => eu.count('copy') === 3)
+    await until('it copies again', () => eu.count('copy-rows') === 3)
     await expectHealed(regions)
   })
 

@@ -37,7 +37,7 @@ describe('streams', () => {
     )
     await bank.wrote(us, 20)
     expect(eu.positions()).toMatchObject([{ installing: true, role: 'follower' }])
-    expect(us.count('freeze')).toBe(0)
+    expect(us.count('freeze-fence')).toBe(0)
     await eu.sql('select pg_advisory_unlock(1)')
     await bank.wrote(eu)
     expect(await bank.missing()).toEqual([])
@@ -89,7 +89,7 @@ describe('streams', () => {
     await regions.until('the standby does not count', () => eu.positions()[0]?.installing)
     await addNotes(eu)
     await regions.settled()
-    expect([await count(eu, 'notes'), eu.count('copy')]).toEqual([1, 1])
+    expect([await count(eu, 'notes'), eu.count('copy-rows')]).toEqual([1, 1])
 
     await eu.sql('alter table notes drop extra')
     await regions.noted(eu, /other columns than at the owner/)
@@ -143,7 +143,7 @@ describe('streams', () => {
     await regions.until('the slot is dropped', () => us.agent.status().streams === 0)
     await bank.wrote(us)
     regions.cutStreams('eu', false)
-    await regions.until('the standby copies again', () => eu.count('copy') === 2)
+    await regions.until('the standby copies again', () => eu.count('copy-rows') === 2)
     expect(await bank.missing()).toEqual([])
   })
 

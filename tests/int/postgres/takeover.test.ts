@@ -44,7 +44,7 @@ describe('a takeover', () => {
     regions.cutOff('us', true)
     // The control plane refuses such a standby once it knows. Here it learns it too late.
     let stopped: Promise<void> | undefined
-    eu.onStep = (step) => void (step === 'seal' && (stopped = eu.stopAgent()))
+    eu.onStep = (step) => void (step === 'seal-copy' && (stopped = eu.stopAgent()))
     await regions.failOver('us')
     await regions.until('the standby seals', () => stopped !== undefined)
     await stopped
@@ -58,7 +58,7 @@ describe('a takeover', () => {
     await regions.settled()
     expect(await bank.missing()).toEqual([])
     expect(await regions.lost()).toEqual([])
-    expect(us.count('copy')).toBe(0)
+    expect(us.count('copy-rows')).toBe(0)
   })
 
   it('keeps the old rows if the slot was dropped for its WAL, until a person drops the quarantine', async () => {

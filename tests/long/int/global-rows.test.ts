@@ -114,7 +114,7 @@ describe('the home', () => {
         if (seen?.orphans !== 0) throw new Error(`${site.name} serves members without their users`)
       })
     const writers = [...sites.map(signUp), ...sites.map(join)].map((each) => stack.use(each))
-    const copies = sites.map((site) => site.count('copy'))
+    const copies = sites.map((site) => site.count('copy-rows'))
     // The home is a third database, the target, and the source.
     for (const to of ['ap', 'us', 'eu'] as const) await move(regions, at(50), to)
     for (const to of ['ap', 'eu', 'us'] as const) {
@@ -128,7 +128,7 @@ describe('the home', () => {
     expect(await regions.differences()).toEqual([])
     const ids = acknowledged.map(([id]) => id)
     expect(await us.sql('select unnest($1::int[]) except select id from users', [ids])).toEqual([])
-    expect(sites.map((site) => site.count('copy'))).toEqual(copies)
+    expect(sites.map((site) => site.count('copy-rows'))).toEqual(copies)
   })
 
   it('holds a move back until its stream has brought the target what the source had', async () => {
@@ -145,8 +145,8 @@ describe('the home', () => {
     await until('a member', () => eu.sql('insert into members values (60, 2000)'))
     const moved = move(regions, at(50), 'ap')
     await until('the transfer has frozen and thawed', () => {
-      const frozenAt = eu.steps.indexOf('freeze')
-      return frozenAt >= 0 && eu.steps.includes('open', frozenAt)
+      const frozenAt = eu.steps.indexOf('freeze-fence')
+      return frozenAt >= 0 && eu.steps.includes('open-fence', frozenAt)
     })
     await expect(ap.sql('insert into members values (60, 1)')).rejects.toThrow('NOT_LEADER')
     for (const blocker of blockers) await blocker.query('rollback')

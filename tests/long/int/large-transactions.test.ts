@@ -57,7 +57,7 @@ describe('a move', () => {
     await brake.query('rollback')
     await moved
     await bank.wrote(eu, 3, [MOVER])
-    expect(eu.count('copy')).toBe(1)
+    expect(eu.count('copy-rows')).toBe(1)
   })
 
   it('waits for a long transaction in its own range, which commits', async () => {

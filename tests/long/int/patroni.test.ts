@@ -52,7 +52,7 @@ it(
       })
     }
     const epoch = us.positions()[0]?.promised?.epoch ?? 0n
-    us.onStep = (step) => (step === 'freeze' ? members[0]?.kill() : undefined)
+    us.onStep = (step) => (step === 'freeze-fence' ? members[0]?.kill() : undefined)
     await regions.command('range transfer shop/ --to eu --no-wait')
     await until('b is promoted', () => ask(b, 'select where not pg_is_in_recovery()'))
     // A promotion takes longer than a range stays frozen. So the transfer is aborted.
@@ -65,6 +65,6 @@ it(
     await regions.settled()
     expect(await bank.missing()).toEqual([])
     expect(await regions.lost()).toEqual([])
-    expect(eu.count('copy')).toBe(hasFailoverSlots ? 1 : 2)
+    expect(eu.count('copy-rows')).toBe(hasFailoverSlots ? 1 : 2)
   },
 )

@@ -114,7 +114,7 @@ describe('pg_upgrade', () => {
       await dropSlots(site, `starts_with(slot_name, 'meridian_')`)
       await Promise.all([upgrade(servers[place]), regions.write(other, 2 + place, [])])
       await site.startAgent()
-      await regions.until('it copies again', () => site.count('copy') > place)
+      await regions.until('it copies again', () => site.count('copy-rows') > place)
       await regions.settled()
       await regions.command(`region return ${site.name}`)
     }

@@ -69,7 +69,7 @@ describe('a change of the schema', () => {
     await shop.migrate('alter table accounts add a int')
     await shop.comesTo('done')
     let killed: Promise<void> | undefined
-    eu.onStepDone = (step) => void (step === 'pause' && (killed ??= eu.stopAgent()))
+    eu.onStepDone = (step) => void (step === 'pause-writes' && (killed ??= eu.stopAgent()))
     await shop.migrate('alter table accounts drop a')
     await regions.until('the agent is killed', () => killed !== undefined)
     await killed

@@ -117,7 +117,7 @@ describe.each([
       [us, 1],
       [eu, 11],
     ] as const
-    const copies = us.count('copy') + eu.count('copy')
+    const copies = us.count('copy-rows') + eu.count('copy-rows')
     const tryAll = async (): Promise<void> => {
       for (const text of [row('n', '1'), write, ...others])
         for (const [site, tenant] of owners)
@@ -128,7 +128,7 @@ describe.each([
     for (const [site, tenant] of owners) await until('the new version takes writes', () => site.sql(write, [tenant]))
     await tryAll()
     await shop.sound()
-    expect(us.count('copy') + eu.count('copy')).toBe(copies)
+    expect(us.count('copy-rows') + eu.count('copy-rows')).toBe(copies)
   })
 
   if (forms !== OBJECTS) return

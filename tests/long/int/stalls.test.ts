@@ -152,7 +152,7 @@ describe('the agent', () => {
     await until('a write', () => us.sql(`update people set age = -1 where tenant = '21'`))
     await eu.startAgent()
     expect(await told(regions, eu, 'all tenants from us-pg wait')).toContain('more than 20 tenants')
-    expect([eu.agent.status().badRows.length, eu.count('copy')]).toEqual([21, 1])
+    expect([eu.agent.status().badRows.length, eu.count('copy-rows')]).toEqual([21, 1])
     await eu.sql('alter table people drop constraint born')
     await expectHealed(regions)
   })

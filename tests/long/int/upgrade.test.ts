@@ -111,7 +111,7 @@ describe.skipIf(missing !== '')(`databases of 0.4.0${missing}`, () => {
     await command('region return us')
     await regions.until('the transfer', () => command(`range transfer ${at(42)} --to eu`))
     await regions.settled()
-    const copies = sites.map((site) => site.count('copy'))
+    const copies = sites.map((site) => site.count('copy-rows'))
     const replicates = async (): Promise<void> => {
       await bank.wrote(us, 3, [1])
       await bank.wrote(eu, 3, [42])
@@ -134,7 +134,7 @@ describe.skipIf(missing !== '')(`databases of 0.4.0${missing}`, () => {
     await regions.until('the transfer', () => command(`range transfer ${at(1)} --to eu`))
     await bank.wrote(eu)
     await expectExactList(regions)
-    expect(sites.map((site) => site.count('copy'))).toEqual(copies)
+    expect(sites.map((site) => site.count('copy-rows'))).toEqual(copies)
   })
 
   it.each([
@@ -153,7 +153,7 @@ describe.skipIf(missing !== '')(`databases of 0.4.0${missing}`, () => {
         (await command('ops show early')).includes(`upgrade the agent of ${late}-pg`),
       )
       await command('ops abort early')
-      expect(us.count('freeze')).toBe(0)
+      expect(us.count('freeze-fence')).toBe(0)
 
       await loseOwner(regions)
       await advanceSpare(us)
@@ -274,7 +274,7 @@ describe.skipIf(missing !== '')(`databases of the previous release${missing}`, (
     regions.cutOff('us', false)
     await regions.settled()
     await command('region return us')
-    const copies = sites.map((site) => site.count('copy'))
+    const copies = sites.map((site) => site.count('copy-rows'))
 
     await install(regions, sites)
     for (const site of sites) {
@@ -286,6 +286,6 @@ describe.skipIf(missing !== '')(`databases of the previous release${missing}`, (
     await bank.wrote(eu, 3, [42])
     await expectExactList(regions)
     expect(await regions.differences()).toEqual([])
-    expect(sites.map((site) => site.count('copy'))).toEqual(copies)
+    expect(sites.map((site) => site.count('copy-rows'))).toEqual(copies)
   })
 })

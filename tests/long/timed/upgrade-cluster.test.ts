@@ -58,7 +58,7 @@ it.skipIf(missing !== '')(
     await insist(`range transfer ${at(42)} --to ${eu.id}`)
     await hasCopies('leading following')
     const lost = ledgerIds(await lostIn(cluster))
-    const firstCopies = () => sites.map((site) => site.log('agent').split('"step":"copy"').length)
+    const firstCopies = () => sites.map((site) => site.log('agent').split('"step":"copy').length)
     const copies = firstCopies()
     const serves = async (): Promise<void> => {
       for (const site of [us, eu]) await bank.wrote(site)

@@ -21,12 +21,12 @@ import { renewLeases } from '../stored/fence/fence.ts'
 import { newId } from '../stored/names.ts'
 import type { Copy, DatabaseState } from '../stored/state.ts'
 import { ApplyLoad } from '../streams/apply-load.ts'
-import { Duties, ledPairs, pairOf } from '../streams/duties.ts'
-import { GateDuties } from '../streams/gate-duties.ts'
+import { AssignmentSet, ledPairs, pairOf } from '../streams/assignments.ts'
+import { FenceAssignments } from '../streams/fence-assignments.ts'
 import { countLost } from '../streams/lost/quarantine.ts'
 import { needsPeers } from '../streams/plan/owner.ts'
 import { AGENT_LIMITS } from '../streams/plan/step.ts'
-import type { Duty } from '../streams/plan/step.ts'
+import type { Assignment } from '../streams/plan/step.ts'
 import { forgottenWriter } from '../streams/plan/writers.ts'
 import type { Reported } from '../streams/positions.ts'
 import { takeRejoin } from '../streams/proof/boots.ts'
@@ -75,7 +75,7 @@ export class AgentRun {
   isRefused = false
   readonly nodeLease = new LeaseClock()
   readonly applyLoad = new ApplyLoad()
-  /** Emits `state` when the plan has read the database. Each change of a copy or a duty makes it do so. */
+  /** Emits `state` when the plan has read the database. Each change of a copy or an assignment makes it do so. */
   readonly readings: EventEmitter = new EventEmitter().setMaxListeners(0)
   readonly #parts: RunParts
   readonly #membership: Membership
@@ -89,8 +89,8 @@ export class AgentRun {
   /** One after the other, so that none overwrites a later one. */
   readonly #passLeasesOn: () => Promise<void>
   #lost: Reported['lost'] = new Map()
-  #duties: Duties | undefined
-  readonly #gateDuties = new GateDuties()
+  #assignments: AssignmentSet | undefined
+  readonly #fenceAssignments = new FenceAssignments()
   #toldSchema: string | undefined
   /** Until a lease is granted or dropped, the fence keeps that of an earlier run. */
   #hasLeases = false
@@ -115,14 +115,14 @@ export class AgentRun {
       connections: session.forSteps,
       observe: () => this.#observe(),
       peers: config.peers,
-      duties: () => this.duties,
+      assignments: () => this.assignments,
       synchronousStandby: config.synchronousStandby,
       isStrict: config.isStrict,
       record: new StandbyRecord(config.nodeId, parts.pool, config.regionServers),
       limits,
-      leaseLeft: (duty) => {
-        this.#gateDuties.opens(duty)
-        return this.#leaseLeft(duty)
+      leaseLeft: (assignment) => {
+        this.#fenceAssignments.opens(assignment)
+        return this.#leaseLeft(assignment)
       },
       isReleased: (copy) => this.#isReleased(copy, signal),
       clock,
@@ -132,7 +132,7 @@ export class AgentRun {
     })
     this.stalls = new Stalls({
       self: config.nodeId,
-      duties: () => this.duties,
+      assignments: () => this.assignments,
       connections: session.forSteps,
       peers: this.reconciler.peers,
       clock,
@@ -150,7 +150,7 @@ export class AgentRun {
     })
     this.comparer = new Comparer({ session, peers: this.reconciler.peers, idleMs: limits.idleMs, clock, log })
     this.sweeper = new Sweeper({ session, peers: this.reconciler.peers, clock, log })
-    this.newTenants = new NewTenants({ session, duties: () => this.duties, clock, log })
+    this.newTenants = new NewTenants({ session, assignments: () => this.assignments, clock, log })
     this.#assumptions = new AssumptionWatch({ session, clock, log })
     this.#sequences = new SequenceWatch({ session, peers: this.reconciler.peers, clock, log })
     const { pool, database } = config
@@ -167,15 +167,15 @@ export class AgentRun {
   }
 
   get life(): NodeEpoch | undefined {
-    return this.#duties?.life
+    return this.#assignments?.life
   }
 
-  get duties(): readonly Duty[] | undefined {
-    return this.#duties?.all
+  get assignments(): readonly Assignment[] | undefined {
+    return this.#assignments?.all
   }
 
   get foreignKeyspaces(): string[] {
-    return this.#duties?.foreign ?? []
+    return this.#assignments?.foreign ?? []
   }
 
   /** What Meridian assumes of the database, does not find, and cannot mend. */
@@ -243,7 +243,7 @@ export class AgentRun {
   reported(local = this.session.state): Reported {
     const sum = (bytes: Map<string, number>): number => bytes.values().reduce((a, b) => a + b, 0)
     return {
-      ...this.reconciler.factsOf(local, this.duties ?? []),
+      ...this.reconciler.factsOf(local, this.assignments ?? []),
       obstacles: this.stalls.among(this.reconciler.obstacles),
       lost: this.#lost,
       copiedBytes: new Map([...this.#copied].map(([stream, bytes]) => [stream, sum(bytes)])),
@@ -280,27 +280,27 @@ export class AgentRun {
   /** Copies the region leases into the fence, which ends by itself when nobody does. */
   async #renewLeases(): Promise<void> {
     const { session } = this
-    const duties = this.#gateDuties.of((await session.observe()).gates, this.duties)
+    const assignments = this.#fenceAssignments.of((await session.observe()).fenceRows, this.assignments)
     if (!this.#hasLeases) return
     await session.connections.use((db) =>
       renewLeases(db, (shard) => {
-        const duty = duties.get(shard)
-        return duty === null ? 0 : duty && this.#leaseLeft(duty)
+        const assignment = assignments.get(shard)
+        return assignment === null ? 0 : assignment && this.#leaseLeft(assignment)
       }),
     )
   }
 
-  #leaseLeft(duty: Duty): number {
+  #leaseLeft(assignment: Assignment): number {
     const { guard, config } = this.#parts
     guard.look()
-    if (!this.#leads(duty) || this.session.state.standing !== 'resumed') return 0
-    return Math.max(0, this.#leases.validUntil(pairOf(duty)) - config.clock.nowMs())
+    if (!this.#leads(assignment) || this.session.state.standing !== 'resumed') return 0
+    return Math.max(0, this.#leases.validUntil(pairOf(assignment)) - config.clock.nowMs())
   }
 
-  /** Until the region has told a new life its duties, the fence stays as it is. */
+  /** Until the region has told a new life its assignments, the fence stays as it is. */
   #leads(keys: KeyRange): boolean {
-    const { duties } = this
-    return duties === undefined || overlapping(duties, keys).some(({ role }) => role === 'leader')
+    const { assignments } = this
+    return assignments === undefined || overlapping(assignments, keys).some(({ role }) => role === 'leader')
   }
 
   #api(): RegionApi {
@@ -348,20 +348,20 @@ export class AgentRun {
       regionLeases: this.#leases,
       leasesFromMs: () => gate.leasesFromMs,
       guard,
-      ledPairs: () => ledPairs(this.duties ?? []),
+      ledPairs: () => ledPairs(this.assignments ?? []),
       schemas: () => new Map([[keyspaceName(session.state.keyspace), session.state.schema]]),
       onLife: (epoch) => {
         // A repeated registration keeps its first address. The next session makes a new one.
         if (hasMembers && attempt !== '' && !attempt.endsWith(session.boot))
           throw new MeridianError('UNAVAILABLE', 'its registration may name a former primary')
-        this.#duties = new Duties({
+        this.#assignments = new AssignmentSet({
           self: config.nodeId,
           life: epoch,
           keyspace: session.state.keyspace,
           isLeased: (pair) => this.#leases.check(pair, config.clock.nowMs()),
         })
       },
-      onLifeLost: () => void (this.#duties = undefined),
+      onLifeLost: () => void (this.#assignments = undefined),
       onOldDisk: async (nodeEpoch) => {
         this.isRefused = true
         if (!(await session.connections.use(takeRejoin))) return
@@ -374,19 +374,22 @@ export class AgentRun {
 
   /** Returns true if the node led a shard before and does not lead it now. Then its fence takes no writes (N9). */
   #assign(message: Assignments): boolean | Promise<boolean> {
-    const { ended = [], given = [] } = this.#duties?.apply(message) ?? {}
-    const idOf = ({ shard, generation, role }: Duty): string => `${shard} ${generation} ${role}`
+    const { ended = [], given = [] } = this.#assignments?.apply(message) ?? {}
+    const idOf = ({ shard, generation, role }: Assignment): string => `${shard} ${generation} ${role}`
     const [before, after] = [new Set(ended.map(idOf)), new Set(given.map(idOf))]
-    const added = given.filter((duty) => !before.has(idOf(duty)))
-    if (added.length > 0) this.reconciler.reassigned(added.some((duty) => needsPeers(this.session.state, duty)))
+    const added = given.filter((assignment) => !before.has(idOf(assignment)))
+    if (added.length > 0)
+      this.reconciler.reassigned(added.some((assignment) => needsPeers(this.session.state, assignment)))
     if (message.complete || ended.length + given.length > 0) this.reconciler.wake()
     const nowMs = this.#parts.config.clock.nowMs()
     if (
-      ledPairs(this.duties ?? []).some((pair) => !this.#leases.check(pair, nowMs, MEMBERSHIP_LIMITS.confirmReserveMs))
+      ledPairs(this.assignments ?? []).some(
+        (pair) => !this.#leases.check(pair, nowMs, MEMBERSHIP_LIMITS.confirmReserveMs),
+      )
     )
       this.#membership.confirmRegionLease()
-    const lost = ended.filter((duty) => duty.role === 'leader' && !after.has(idOf(duty)))
-    if (lost.every((duty) => this.#leads(duty))) return lost.length > 0
+    const lost = ended.filter((assignment) => assignment.role === 'leader' && !after.has(idOf(assignment)))
+    if (lost.every((assignment) => this.#leads(assignment))) return lost.length > 0
     this.#hasLeases = true
     return this.#passLeasesOn().then(() => true)
   }
@@ -403,7 +406,7 @@ export class AgentRun {
     const { shards } = await this.#api().ask((client) =>
       client.releaseShards(request, { timeoutMs: RELEASE_MS, signal }),
     )
-    const { duties } = this
-    return shards.length > 0 && duties !== undefined && overlapping(duties, copy).length === 0
+    const { assignments } = this
+    return shards.length > 0 && assignments !== undefined && overlapping(assignments, copy).length === 0
   }
 }

@@ -2,7 +2,7 @@ import type { ShardPosition } from '@meridian/protocol'
 import { counted, formatKeyRange } from '@meridian/topology'
 import { isStreamName } from '../stored/names.ts'
 import { whyNoStandbyOfHome } from '../streams/home/home-copy.ts'
-import { heldDuties } from '../streams/plan/restored.ts'
+import { heldAssignments } from '../streams/plan/restored.ts'
 import { canSynchronize, isSynchronous } from '../streams/plan/synchronous.ts'
 import { positionsOf } from '../streams/positions.ts'
 import type { Reported } from '../streams/positions.ts'
@@ -34,7 +34,7 @@ export function disconnectedStatus(why: string, slotBytesMax: number): AgentStat
 
 export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
   const reported = run.reported()
-  const { local, duties, limits, synchronousStandby, recorded } = reported
+  const { local, assignments, limits, synchronousStandby, recorded } = reported
   const positions = positionsOf(reported)
   const nodeLeaseMs = Math.max(0, run.nodeLease.validUntil - nowMs)
   const streams = local.slots.filter(({ name }) => isStreamName(name)).length
@@ -45,7 +45,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     replicas.some(({ nodeId, copied, state }) => nodeId === synchronousStandby && (copied === 1 || state === 'offline'))
   const asynchronous =
     synchronousStandby === undefined ? [] : positions.filter((each) => each.role === 'serving' && !isCovered(each))
-  const led = duties.filter(({ role }) => role === 'leader')
+  const led = assignments.filter(({ role }) => role === 'leader')
   const lacking = led.filter(({ leased }) => !leased).length
   const notes = [
     run.life === undefined &&
@@ -77,7 +77,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     isReady:
       run.life !== undefined &&
       nodeLeaseMs > 0 &&
-      heldDuties(reported).length === 0 &&
+      heldAssignments(reported).length === 0 &&
       (lacking === 0 || lacking < led.length),
     notes,
     badRows: run.stalls.badRows,

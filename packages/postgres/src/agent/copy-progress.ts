@@ -6,7 +6,7 @@ import type { Database } from '../db/connection.ts'
 import { connectUntil } from '../db/connections.ts'
 import { overlapping } from '../db/key-sets.ts'
 import { hasStream } from '../stored/state-queries.ts'
-import { dutiesByShard } from '../streams/duties.ts'
+import { assignmentsByShard } from '../streams/assignments.ts'
 import type { Facts } from '../streams/plan/step.ts'
 import type { AgentRun } from './agent-run.ts'
 
@@ -84,8 +84,8 @@ const progresses = new WeakMap<AgentRun, Map<string, Progress>>()
  */
 export function withTotalBytes(run: AgentRun, facts: Facts, position: ShardPosition, nowMs: number): ShardPosition {
   const { copiedBytes = 0n, shardId } = position
-  const duty = copiedBytes > 0n ? dutiesByShard(facts.duties).get(parseShardId(shardId)) : undefined
-  const copies = (duty ? overlapping(facts.local.copies, duty) : []).filter(hasStream)
+  const assignment = copiedBytes > 0n ? assignmentsByShard(facts.assignments).get(parseShardId(shardId)) : undefined
+  const copies = (assignment ? overlapping(facts.local.copies, assignment) : []).filter(hasStream)
   const copy = copies.find(({ state }) => state !== 'following')
   if (copy === undefined) return position
   const known = getOrInsert(progresses, run, () => new Map<string, Progress>())

@@ -22,7 +22,7 @@ const searches = new WeakMap<AgentRun, Promise<KeyRange[]>>()
 /** The keys of which this database has rows or lost transactions. Adopted rows count before their range is opened. */
 export async function holdingsOf(run: AgentRun): Promise<Holding[]> {
   const found = await searched(run)
-  const { local, duties } = await run.read(false)
+  const { local, assignments } = await run.read(false)
   const holding = (kind: string, { start, end }: KeyRange): Holding => ({
     keyspace: local.keyspace,
     start: Buffer.from(keyBytes(start)),
@@ -30,7 +30,7 @@ export async function holdingsOf(run: AgentRun): Promise<Holding[]> {
     kind,
   })
   const kept = [...local.copies, ...local.unclaimed].map((keys) =>
-    holding(overlapping(duties, keys).length > 0 ? 'replica' : 'leftover', keys),
+    holding(overlapping(assignments, keys).length > 0 ? 'replica' : 'leftover', keys),
   )
   const lost = await run.session.forSteps.use(quarantinedKeys)
   // A copy may have begun during the search.

@@ -10,7 +10,7 @@ import type { KeyRange, ShardId } from '@meridian/topology'
 import { overlapping } from '../db/key-sets.ts'
 import { writingMs } from '../stored/fence/fence.ts'
 import { hasAgent, hasStream } from '../stored/state-queries.ts'
-import { dutiesByShard } from '../streams/duties.ts'
+import { assignmentsByShard } from '../streams/assignments.ts'
 import { withHomeLsns } from '../streams/home/applied-lsn.ts'
 import { heldForHome } from '../streams/home/home-progress.ts'
 import { dropQuarantine, listQuarantine } from '../streams/lost/quarantine.ts'
@@ -73,18 +73,19 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
         const leads = compareFor && told.some(({ role }) => role === 'serving')
         const writing = leads ? await run.session.connections.use(writingMs) : undefined
         const forTransfer = (position: ShardPosition, operation: string): ShardPosition => {
-          const duty = dutiesByShard(state.duties).get(parseShardId(position.shardId))
-          if (duty?.role !== 'standby') return { ...position, writingMs: duty && writing?.get(duty.shard) }
+          const assignment = assignmentsByShard(state.assignments).get(parseShardId(position.shardId))
+          if (assignment?.role !== 'standby')
+            return { ...position, writingMs: assignment && writing?.get(assignment.shard) }
           // Without an obstacle, the transfer waits for a large transaction.
-          const isLarge = position.obstacle === SILENT && hasOwner(state, duty)
+          const isLarge = position.obstacle === SILENT && hasOwner(state, assignment)
           const patient = isLarge ? { ...position, obstacle: undefined } : position
-          return run.comparer.forTransfer(patient, duty, operation, () => isReadyToLead(state, duty))
+          return run.comparer.forTransfer(patient, assignment, operation, () => isReadyToLead(state, assignment))
         }
         const facts = compareFor || awaited ? await forHome(run) : undefined
         const positions = told.map((plain) => {
           const position = withTotalBytes(run, state, plain, clock.nowMs())
-          const duty = facts && dutiesByShard(facts.duties).get(parseShardId(position.shardId))
-          const waiting = facts && duty && heldForHome(facts, duty, position)
+          const assignment = facts && assignmentsByShard(facts.assignments).get(parseShardId(position.shardId))
+          const waiting = facts && assignment && heldForHome(facts, assignment, position)
           return waiting ?? (compareFor ? forTransfer(position, compareFor) : position)
         })
         return {

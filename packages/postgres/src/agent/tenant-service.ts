@@ -65,8 +65,8 @@ export function tenantService(current: () => AgentRun): Service {
   })
 }
 
-const isHome = ({ duties }: AgentRun): boolean | undefined =>
-  duties?.some(({ start, role }) => start === EMPTY_KEY && role === 'leader')
+const isHome = ({ assignments }: AgentRun): boolean | undefined =>
+  assignments?.some(({ start, role }) => start === EMPTY_KEY && role === 'leader')
 
 const FOLD_EVERY_MS = 5_000
 const EXPIRE_EVERY_FOLDS = 720

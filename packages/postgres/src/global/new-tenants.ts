@@ -8,7 +8,7 @@ import { tenantAtOrAbove } from '../db/keys.ts'
 import { quoteText } from '../db/quoting.ts'
 import { durably } from '../stored/durably.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../stored/table-locks.ts'
-import type { Duty } from '../streams/plan/step.ts'
+import type { Assignment } from '../streams/plan/step.ts'
 import type { Session } from '../streams/session.ts'
 
 const LOOK_EVERY_MS = 250
@@ -29,10 +29,14 @@ from feeds f join pg_sequence on seqrelid = sequence join pg_attribute on (attre
 where seqincrement > 0 group by seqrelid, seqincrement, seqmax having count(t.relation) > 0`
 
 /** Where the keys begin that are led here up to the end of the keyspace. */
-function ownTail(duties: readonly Duty[]): Key | undefined {
+function ownTail(assignments: readonly Assignment[]): Key | undefined {
   let start: Key | undefined
-  for (let at = duties.length - 1; duties[at]?.role === 'leader' && duties[at]?.end === (start ?? EMPTY_KEY); at--)
-    start = duties[at]?.start
+  for (
+    let at = assignments.length - 1;
+    assignments[at]?.role === 'leader' && assignments[at]?.end === (start ?? EMPTY_KEY);
+    at--
+  )
+    start = assignments[at]?.start
   return start
 }
 
@@ -61,7 +65,7 @@ export async function raiseSequences(db: Database, floor: bigint): Promise<strin
 
 export interface NewTenantsOptions {
   readonly session: Session
-  readonly duties: () => readonly Duty[] | undefined
+  readonly assignments: () => readonly Assignment[] | undefined
   readonly clock: Clock
   readonly log: Logger
 }
@@ -79,12 +83,12 @@ export class NewTenants {
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { session, duties, clock, log } = this.#options
+    const { session, assignments, clock, log } = this.#options
     let done: { readonly start: Key | undefined; readonly atMs: number } | undefined
-    let seen: { readonly duties: readonly Duty[]; readonly start: Key | undefined } | undefined
+    let seen: { readonly assignments: readonly Assignment[]; readonly start: Key | undefined } | undefined
     for (; session.state.keyType === 'bigint'; await clock.sleep(LOOK_EVERY_MS, signal)) {
-      const now = duties() ?? []
-      if (seen?.duties !== now) seen = { duties: now, start: ownTail(now) }
+      const now = assignments() ?? []
+      if (seen?.assignments !== now) seen = { assignments: now, start: ownTail(now) }
       const { start } = seen
       if (done !== undefined && done.start === start && clock.nowMs() < done.atMs + AGAIN_MS) continue
       const floor = start === undefined || start === EMPTY_KEY ? undefined : tenantAtOrAbove('bigint', start)

@@ -6,7 +6,7 @@ import type { Stream } from './state.ts'
 export const digestOf = (...parts: string[]): string =>
   createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 12)
 
-/** For a term, a barrier or a stream. */
+/** For an ownership, a barrier or a stream. */
 export const newId = (): string => randomBytes(6).toString('hex')
 
 const tags = new Map<NodeId, string>()

@@ -4,8 +4,8 @@ import type { Database } from '../db/connection.ts'
 import { byStart, minus } from '../db/key-sets.ts'
 import { memo } from '../db/memo.ts'
 import { TRUNCATE_TRIGGER } from './fence/fence-sql.ts'
-import { readGates } from './fence/fence.ts'
-import type { Gate } from './fence/fence.ts'
+import { readFenceRows } from './fence/fence.ts'
+import type { FenceRow } from './fence/fence.ts'
 import { SPARE_SQL } from './names.ts'
 import { errorCountSql } from './sql/error-count.ts'
 import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
@@ -147,15 +147,15 @@ export async function observe(db: Database): Promise<DatabaseState> {
   const after = updated(before, reading)
   known.set(db, after)
   const { changes: _changes, ...overview } = reading
-  return { ...overview, ...after, gates: [], open: {} }
+  return { ...overview, ...after, fenceRows: [], open: {} }
 }
 
-const openOf = memo((gates: readonly Gate[]): DatabaseState['open'] =>
-  Object.fromEntries(gates.filter(({ isOpen }) => isOpen).map(({ shard, token }) => [shard, token])),
+const openOf = memo((fenceRows: readonly FenceRow[]): DatabaseState['open'] =>
+  Object.fromEntries(fenceRows.filter(({ isOpen }) => isOpen).map(({ shard, token }) => [shard, token])),
 )
 
 /** Reads all that the agent decides by. It fails on a physical standby. */
 export async function observeOwn(db: Database): Promise<DatabaseState> {
-  const gates = await readGates(db)
-  return { ...(await observe(db)), gates, open: openOf(gates) }
+  const fenceRows = await readFenceRows(db)
+  return { ...(await observe(db)), fenceRows, open: openOf(fenceRows) }
 }

@@ -14,31 +14,31 @@ import type {
   Stream,
   StreamCopy,
   Subscription,
-  Term,
+  Ownership,
 } from './state.ts'
 import { oldPosition } from './upgrade/old-position.ts'
 
 export const hasStream = (copy: Copy): copy is StreamCopy => 'stream' in copy
 
-export const isTerm = (copy: Copy): copy is Term => copy.state === 'leading' || copy.state === 'retired'
+export const isOwnership = (copy: Copy): copy is Ownership => copy.state === 'leading' || copy.state === 'retired'
 
 /** Whether it is complete, and nothing changes it. */
 export const standsStill = (copy: Copy): boolean =>
   copy.state === 'sealed' || copy.state === 'retired' || copy.state === 'kept'
 
-/** Whether a term can go on from it as it is. */
-export const isAtRest = (copy: Copy): copy is StillCopy | Term => copy.state !== 'void' && !hasStream(copy)
+/** Whether an ownership can go on from it as it is. */
+export const isAtRest = (copy: Copy): copy is StillCopy | Ownership => copy.state !== 'void' && !hasStream(copy)
 
 /** Whether its rows stay until a person drops the quarantine. */
 export const isKept = (copy: Copy): boolean => copy.state === 'kept' || (copy.state === 'void' && copy.isKept === true)
 
 /** Whether it gets or sends changes, or may do so again without a new copy. */
 export const isLive = (copy: Copy): boolean =>
-  hasStream(copy) || isTerm(copy) || (copy.state === 'sealed' && copy.position.barrier !== undefined)
+  hasStream(copy) || isOwnership(copy) || (copy.state === 'sealed' && copy.position.barrier !== undefined)
 
-/** The parts of the running terms inside these keys. */
-export const ledIn = ({ copies }: DatabaseState, keys: KeyRange): Term[] =>
-  within(copies, keys).filter((copy): copy is Term => copy.state === 'leading')
+/** The parts of the running ownerships inside these keys. */
+export const ledIn = ({ copies }: DatabaseState, keys: KeyRange): Ownership[] =>
+  within(copies, keys).filter((copy): copy is Ownership => copy.state === 'leading')
 
 /** The last mark that a stream has brought. */
 export const markOf = (state: Overview, stream: string | undefined): Mark | undefined =>

@@ -1,13 +1,14 @@
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import type { KeyType } from '../db/keys.ts'
-import type { Gate } from './fence/fence.ts'
+import type { FenceRow } from './fence/fence.ts'
 
 // What a database knows about itself. LSNs are counts of bytes. They, generations and epochs stay far below 2^53.
 
-/** A place in the writes of a term: the time in which one database owns some keys without a break. */
+/** A place in the writes of an ownership: the time in which one database owns some keys without a break. */
 export interface Position {
   /** The owner. */
   readonly node: NodeId
+  /** The id of the ownership. Stored data and the SQL have this name for it. */
   readonly term: string
   readonly generation: number
   readonly epoch: number
@@ -47,7 +48,7 @@ export type History = Readonly<Partial<Record<NodeId, Position>>>
 /** What the rows of some keys are. Copies do not overlap. A shard may have several, and several shards one. */
 export type Copy = VoidCopy | FilledCopy
 
-export type FilledCopy = StreamCopy | StillCopy | Term
+export type FilledCopy = StreamCopy | StillCopy | Ownership
 
 interface Held extends KeyRange {
   readonly shard: ShardId
@@ -71,7 +72,7 @@ export type RefusedCopy = Copy & { readonly refusal: Refusal }
 export interface VoidCopy extends Held {
   readonly state: 'void'
   /**
-   * How far they had come, or the start of the term that they were given up for. They are deleted only when these writes
+   * How far they had come, or the start of the ownership that they were given up for. They are deleted only when these writes
    * are known to be elsewhere, or were saved.
    */
   readonly was?: Position | undefined
@@ -116,18 +117,18 @@ export interface StillCopy extends Filled {
 }
 
 /**
- * The rows of a term of this database.
+ * The rows of an ownership of this database.
  *
  * - `leading`: it runs.
  * - `retired`: it has ended. The next owner may lack some of its transactions.
  */
-export interface Term extends Filled {
+export interface Ownership extends Filled {
   readonly state: 'leading' | 'retired'
   /** Its commits come after this place, and all other changes of its keys before. */
   readonly since: Position
   /** What it continues. Absent for a new range. */
   readonly base?: Position | undefined
-  /** It has replaced several terms, so some of its keys have commits before `since`. */
+  /** It has replaced several ownerships, so some of its keys have commits before `since`. */
   readonly isMerged?: boolean | undefined
 }
 
@@ -156,7 +157,7 @@ export interface Stream {
   readonly isFilling?: true
 }
 
-/** What a database sends in all its streams, several times a second and with each change of a term. */
+/** What a database sends in all its streams, several times a second and with each change of an ownership. */
 export interface Mark {
   /** The id in the name of the stream that has brought it. Empty for the database's own. */
   readonly id: string
@@ -179,7 +180,7 @@ export interface Mark {
   readonly frozenAt: string | null
   /** The last handover: the temporary stream, and the `n` of its mark. */
   readonly handover: { readonly stream: string; readonly n: number } | null
-  /** Set at both ends of a stream of 0.4.0, whose marks are those of one term and name no boot. */
+  /** Set at both ends of a stream of 0.4.0, whose marks are those of one ownership and name no boot. */
   readonly oldTerm?: { readonly epoch: number; readonly ended: boolean } | null
   /** The next two are the receiver's own. Its stream has skipped something after this mark. */
   readonly hasHole?: boolean | null
@@ -331,7 +332,7 @@ export interface DatabaseState extends Overview {
   readonly copies: readonly Copy[]
   readonly filters: readonly Filter[]
   /** This and the next are read only from the agent's own database. */
-  readonly gates: readonly Gate[]
+  readonly fenceRows: readonly FenceRow[]
   /** Shards whose fence admits writes, with its token. */
   readonly open: Readonly<Partial<Record<ShardId, string>>>
 }

@@ -25,12 +25,12 @@ it('brings a row that changes its tenant to the standbys of the new one, whole, 
   await pool.settled()
   await a.sql(`insert into notes values (1, 1, ${LARGE}), (2, 2, ${LARGE}), (2, 3, null), (3, 4, ${LARGE})`)
   await has(pool, c, '1:1L 3:4L')
-  const copies = c.count('copy')
+  const copies = c.count('copy-rows')
   await a.sql('update notes set tenant = case tenant when 1 then 2 else 1 end')
   await has(pool, b, '1:2L 1:3 1:4L 2:1L')
   await has(pool, c, '1:2L 1:3 1:4L')
   await pool.settled()
-  expect(c.count('copy')).toBe(copies)
+  expect(c.count('copy-rows')).toBe(copies)
 })
 
 it.each([0, 1])('does so for tenant %i while the other tenant is in its first copy', async (tenant) => {
@@ -46,10 +46,10 @@ it.each([0, 1])('does so for tenant %i while the other tenant is in its first co
   late.holders = [A, B]
   pool.tell([A])
   await pool.until('the filter has it', () => a.facts().local.filters.some(({ settled }) => settled.at(-1)?.end === ''))
-  const copies = b.count('copy')
+  const copies = b.count('copy-rows')
   await a.sql('update notes set tenant = 5 where id = 1')
   await has(pool, b, '2:2')
-  expect(b.count('copy')).toBe(copies)
+  expect(b.count('copy-rows')).toBe(copies)
   const untouched = await b.sql('select xmin from notes where id = 2')
   await a.sql(`update notes set tenant = ${tenant} where id = 3`)
   await has(pool, b, `${tenant}:3L 2:2`)

@@ -1,16 +1,16 @@
 import type { KeyRange, NodeId } from '@meridian/topology'
 import { holds, keysOf, minus } from '../db/key-sets.ts'
 import { steadyPublication } from '../stored/names.ts'
-import { isTerm } from '../stored/state-queries.ts'
-import type { DatabaseState, History, HomeProgress, Mark, Position, StillCopy, Term } from '../stored/state.ts'
-import type { Duty } from './plan/step.ts'
+import { isOwnership } from '../stored/state-queries.ts'
+import type { DatabaseState, History, HomeProgress, Mark, Position, StillCopy, Ownership } from '../stored/state.ts'
+import type { Assignment } from './plan/step.ts'
 
-// How terms change at a mark, and what that mark tells the standbys. Pure.
+// How ownerships change at a mark, and what that mark tells the standbys. Pure.
 
 export interface News {
   /**
-   * - `terms`: these terms have begun, or have another shard, token or barrier.
-   * - `handover`: the steady stream takes the copies of these terms from a temporary one.
+   * - `terms`: these ownerships have begun, or have another shard, token or barrier.
+   * - `handover`: the steady stream takes the copies of these ownerships from a temporary one.
    * - `leave`: the stream stops sending these keys.
    */
   readonly kind: 'terms' | 'handover' | 'leave'
@@ -18,22 +18,22 @@ export interface News {
 }
 
 export interface NewsItem extends KeyRange {
-  readonly copy?: Pick<Term, 'shard' | 'position' | 'history'>
+  readonly copy?: Pick<Ownership, 'shard' | 'position' | 'history'>
   /** Where the rows stood still until now. */
   readonly from?: Position | undefined
   /** The databases that get all its changes from here on. For `leave`, those that do not. */
   readonly to: readonly NodeId[]
 }
 
-export interface TermChange {
-  readonly term: Term
+export interface OwnershipChange {
+  readonly ownership: Ownership
   readonly from?: Position | undefined
 }
 
-/** The mark at which terms change. */
+/** The mark at which ownerships change. */
 export interface Moment extends Pick<Mark, 'n' | 'wallMs' | 'boot' | 'lsn' | 'tables'> {
   readonly node: NodeId
-  /** For the terms and barriers that begin there. */
+  /** For the ownerships and barriers that begin there. */
   readonly id: string
 }
 
@@ -43,37 +43,53 @@ function positionAt({ node, n, wallMs, boot, lsn }: Moment, term: string, { gene
   return { node, term, generation, epoch, n, wallMs, boot, lsn }
 }
 
-const barrierOf = ({ position }: Term): Position | undefined => (position.barrier === undefined ? undefined : position)
+const barrierOf = ({ position }: Ownership): Position | undefined =>
+  position.barrier === undefined ? undefined : position
 
-/** Makes the parts the running terms of a duty. Keys without a part begin empty. */
-export function led(at: Moment, duty: Duty, parts: readonly (Term | StillCopy)[]): TermChange[] {
-  const label = { state: 'leading', shard: duty.shard, tables: at.tables } as const
-  const since = positionAt(at, at.id, duty)
-  const begun = (keys: KeyRange, history: History, base?: Position): TermChange => ({
-    term: { ...keysOf(keys), ...label, position: since, since, history, base },
+/** Makes the parts the running ownerships of an assignment. Keys without a part begin empty. */
+export function led(at: Moment, assignment: Assignment, parts: readonly (Ownership | StillCopy)[]): OwnershipChange[] {
+  const label = { state: 'leading', shard: assignment.shard, tables: at.tables } as const
+  const since = positionAt(at, at.id, assignment)
+  const begun = (keys: KeyRange, history: History, base?: Position): OwnershipChange => ({
+    ownership: { ...keysOf(keys), ...label, position: since, since, history, base },
     from: base,
   })
-  const continued = (part: Term | StillCopy): TermChange =>
-    isTerm(part)
-      ? { term: { ...part, ...label, position: positionAt(at, part.position.term, duty) }, from: barrierOf(part) }
+  const continued = (part: Ownership | StillCopy): OwnershipChange =>
+    isOwnership(part)
+      ? {
+          ownership: { ...part, ...label, position: positionAt(at, part.position.term, assignment) },
+          from: barrierOf(part),
+        }
       : begun(part, { ...part.history, [part.position.node]: part.position }, part.position)
-  return [...parts.map(continued), ...minus([keysOf(duty)], parts).map((keys) => begun(keys, {}))]
+  return [...parts.map(continued), ...minus([keysOf(assignment)], parts).map((keys) => begun(keys, {}))]
 }
 
-/** Gives a drained term a barrier. One that it has stays, because its rows have not changed. */
-export function barred(at: Moment, term: Term, state: Term['state'], token: Token = term.position): TermChange {
-  const position = { ...positionAt(at, term.position.term, token), barrier: term.position.barrier ?? at.id }
-  return { term: { ...term, state, position, tables: at.tables }, from: barrierOf(term) }
+/** Gives a drained ownership a barrier. One that it has stays, because its rows have not changed. */
+export function barred(
+  at: Moment,
+  ownership: Ownership,
+  state: Ownership['state'],
+  token: Token = ownership.position,
+): OwnershipChange {
+  const position = { ...positionAt(at, ownership.position.term, token), barrier: ownership.position.barrier ?? at.id }
+  return { ownership: { ...ownership, state, position, tables: at.tables }, from: barrierOf(ownership) }
 }
 
 /** The barrier of a transfer. */
-export function frozen(at: Moment, term: Term, duty: Duty, home: HomeProgress | undefined): TermChange {
-  const change = barred(at, term, 'leading', duty)
-  return home ? { ...change, term: { ...change.term, position: { ...change.term.position, home } } } : change
+export function frozen(
+  at: Moment,
+  ownership: Ownership,
+  assignment: Assignment,
+  home: HomeProgress | undefined,
+): OwnershipChange {
+  const change = barred(at, ownership, 'leading', assignment)
+  return home
+    ? { ...change, ownership: { ...change.ownership, position: { ...change.ownership.position, home } } }
+    : change
 }
 
-/** One term in place of those of a duty. No other database may need their histories any more. */
-export function merged(at: Moment, duty: Duty, parts: readonly Term[]): TermChange {
+/** One ownership in place of those of an assignment. No other database may need their histories any more. */
+export function merged(at: Moment, assignment: Assignment, parts: readonly Ownership[]): OwnershipChange {
   const latest = parts.map(({ since }) => since).reduce((a, b) => (a.n < b.n ? b : a))
   const generation = parts.reduce((least, { since }) => Math.min(least, since.generation), Infinity)
   const history: Partial<Record<NodeId, Position>> = {}
@@ -84,12 +100,12 @@ export function merged(at: Moment, duty: Duty, parts: readonly Term[]): TermChan
       generation: Math.max(known.generation, had.generation),
     }
   }
-  const [position, since] = [positionAt(at, at.id, duty), { ...latest, generation }]
+  const [position, since] = [positionAt(at, at.id, assignment), { ...latest, generation }]
   return {
-    term: {
-      ...keysOf(duty),
+    ownership: {
+      ...keysOf(assignment),
       state: 'leading',
-      shard: duty.shard,
+      shard: assignment.shard,
       tables: at.tables,
       position,
       since,
@@ -99,10 +115,10 @@ export function merged(at: Moment, duty: Duty, parts: readonly Term[]): TermChan
   }
 }
 
-export function itemOf({ filters }: DatabaseState, { term, from }: TermChange): NewsItem {
-  const { shard, position, history } = term
+export function itemOf({ filters }: DatabaseState, { ownership, from }: OwnershipChange): NewsItem {
+  const { shard, position, history } = ownership
   const sending = filters.filter(
-    ({ name, reader, settled }) => name === steadyPublication(reader) && holds(settled, term),
+    ({ name, reader, settled }) => name === steadyPublication(reader) && holds(settled, ownership),
   )
-  return { ...keysOf(term), copy: { shard, position, history }, from, to: sending.map(({ reader }) => reader) }
+  return { ...keysOf(ownership), copy: { shard, position, history }, from, to: sending.map(({ reader }) => reader) }
 }

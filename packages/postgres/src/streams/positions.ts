@@ -7,7 +7,7 @@ import {
   isAheadOf,
   isBefore,
   isDoubted,
-  isTerm,
+  isOwnership,
   markOf,
   ownMark,
   positionOf,
@@ -15,15 +15,15 @@ import {
 } from '../stored/state-queries.ts'
 import { UNFENCED } from '../stored/state.ts'
 import type { Copy, DatabaseState, FilledCopy, Mark, Position } from '../stored/state.ts'
-import { dutiesByShard } from './duties.ts'
+import { assignmentsByShard } from './assignments.ts'
 import { obstacleFinder, troubleOf } from './obstacles.ts'
 import type { Obstacle } from './obstacles.ts'
-import { copiesOn, ownTerms } from './plan/copy-index.ts'
+import { copiesOn, ownOwnerships } from './plan/copy-index.ts'
 import { debtOf } from './plan/last-copy.ts'
-import { isFrozenFor, isOpenFor, termsOf } from './plan/owner.ts'
+import { isFrozenFor, isOpenFor, ownershipsOf } from './plan/owner.ts'
 import { furthestAhead } from './plan/restored.ts'
 import { peerState } from './plan/step.ts'
-import type { Duty, Facts } from './plan/step.ts'
+import type { Assignment, Facts } from './plan/step.ts'
 import { upgradeObstacle } from './upgrade/old-streams.ts'
 
 const IN_SYNC_MS = 1_000
@@ -36,44 +36,50 @@ export interface Reported extends Facts {
   readonly copiedBytes: ReadonlyMap<string, number>
 }
 
-const dutiesAmong = ({ duties }: Facts, asked: ReadonlySet<ShardId> | undefined): readonly Duty[] =>
-  asked === undefined ? duties : [...asked].flatMap((shard) => dutiesByShard(duties).get(shard) ?? [])
+const assignmentsAmong = ({ assignments }: Facts, asked: ReadonlySet<ShardId> | undefined): readonly Assignment[] =>
+  asked === undefined ? assignments : [...asked].flatMap((shard) => assignmentsByShard(assignments).get(shard) ?? [])
 
 export function barriersOf(facts: Facts, operation: OperationId, asked?: ReadonlySet<ShardId>): Barrier[] {
   const { local } = facts
-  return dutiesAmong(facts, asked).flatMap((duty) => {
-    if (duty.freeze !== operation) return []
+  return assignmentsAmong(facts, asked).flatMap((assignment) => {
+    if (assignment.freeze !== operation) return []
     if (local.standing !== 'resumed') {
       // It takes no writes, and its last ones are at a standby.
-      const last = local.standing === 'behind' && furthestAhead(facts, duty)?.position
-      return last ? [{ shardId: duty.shard, token: tokenOf(last), index: BigInt(last.n) }] : []
+      const last = local.standing === 'behind' && furthestAhead(facts, assignment)?.position
+      return last ? [{ shardId: assignment.shard, token: tokenOf(last), index: BigInt(last.n) }] : []
     }
-    const terms = termsOf(local, duty)
-    if (duty.role !== 'leader' || terms === undefined || !isFrozenFor(terms, duty)) return []
-    const index = terms.reduce((most, { position }) => Math.max(most, position.n), 0)
-    return [{ shardId: duty.shard, token: tokenOf(duty), index: BigInt(index) }]
+    const ownerships = ownershipsOf(local, assignment)
+    if (assignment.role !== 'leader' || ownerships === undefined || !isFrozenFor(ownerships, assignment)) return []
+    const index = ownerships.reduce((most, { position }) => Math.max(most, position.n), 0)
+    return [{ shardId: assignment.shard, token: tokenOf(assignment), index: BigInt(index) }]
   })
 }
 
 /** One for each shard that the node is given, for each that it still owes a list of, and for each with a quarantine. */
 export function positionsOf(reported: Reported, asked?: ReadonlySet<ShardId>): ShardPosition[] {
-  const { local, duties, lost } = reported
+  const { local, assignments, lost } = reported
   const positions = new Map<ShardId, ShardPosition>()
-  for (const duty of dutiesAmong(reported, asked)) {
-    const position = assigned(reported, duty)
-    positions.set(duty.shard, { ...position, obstacle: position.obstacle ?? upgradeObstacle(reported, duty) })
+  for (const assignment of assignmentsAmong(reported, asked)) {
+    const position = assigned(reported, assignment)
+    positions.set(assignment.shard, {
+      ...position,
+      obstacle: position.obstacle ?? upgradeObstacle(reported, assignment),
+    })
   }
   if (positions.size === asked?.size) return [...positions.values()]
   const isMissing = (shard: ShardId): boolean => !positions.has(shard) && asked?.has(shard) !== false
-  for (const term of ownTerms(local.copies)) {
-    if (isMissing(term.shard) && !holds(duties, term))
-      positions.set(term.shard, { ...blank(reported, term.shard, term), ...reached(positionOf(local, term)) })
+  for (const ownership of ownOwnerships(local.copies)) {
+    if (isMissing(ownership.shard) && !holds(assignments, ownership))
+      positions.set(ownership.shard, {
+        ...blank(reported, ownership.shard, ownership),
+        ...reached(positionOf(local, ownership)),
+      })
   }
   for (const shard of lost.keys()) if (isMissing(shard)) positions.set(shard, blank(reported, shard))
   return [...positions.values()]
 }
 
-const tokenOf = (of: Pick<Duty, 'generation' | 'epoch'>): { generation: bigint; epoch: bigint } => ({
+const tokenOf = (of: Pick<Assignment, 'generation' | 'epoch'>): { generation: bigint; epoch: bigint } => ({
   generation: BigInt(of.generation),
   epoch: BigInt(of.epoch),
 })
@@ -95,7 +101,7 @@ function blank(reported: Reported, shardId: ShardId, keys?: KeyRange): ShardPosi
       keyspace: keys === undefined ? '' : local.keyspace,
       start: Buffer.from(keys === undefined ? [] : keyBytes(keys.start)),
       end: Buffer.from(keys === undefined ? [] : keyBytes(keys.end)),
-      compared: keys === undefined || !overlapping(local.copies, keys).some(isTerm),
+      compared: keys === undefined || !overlapping(local.copies, keys).some(isOwnership),
       unchecked: false,
       debt: debtOf(reported, shardId, keys),
     },
@@ -120,28 +126,29 @@ function leastOf(state: DatabaseState, keys: KeyRange): FilledCopy | undefined {
   return doubted ?? complete.reduce((a, b) => (isBefore(positionOf(state, b), positionOf(state, a)) ? b : a))
 }
 
-function assigned(reported: Reported, duty: Duty): ShardPosition {
+function assigned(reported: Reported, assignment: Assignment): ShardPosition {
   const { local } = reported
-  const role = duty.role === 'standby' ? 'follower' : duty.role === 'leader' ? 'sealing' : 'none'
-  const position = { ...blank(reported, duty.shard, duty), promised: tokenOf(duty), role }
-  const copy = leastOf(local, duty)
-  if (copy === undefined) return copying(reported, duty, position)
+  const role = assignment.role === 'standby' ? 'follower' : assignment.role === 'leader' ? 'sealing' : 'none'
+  const position = { ...blank(reported, assignment.shard, assignment), promised: tokenOf(assignment), role }
+  const copy = leastOf(local, assignment)
+  if (copy === undefined) return copying(reported, assignment, position)
   const at = positionOf(local, copy)
-  if (duty.role === 'standby') return following(reported, duty, copy, { ...position, ...reached(at) })
-  const terms = termsOf(local, duty)
-  if (terms === undefined) return { ...position, ...reached(at) }
+  if (assignment.role === 'standby') return following(reported, assignment, copy, { ...position, ...reached(at) })
+  const ownerships = ownershipsOf(local, assignment)
+  if (ownerships === undefined) return { ...position, ...reached(at) }
   const isPaused = local.schema.isPaused && typeof ownMark(local)?.barrier === 'string'
-  const serves = duty.freeze === undefined ? isOpenFor(local, duty) || isPaused : isFrozenFor(terms, duty)
+  const serves =
+    assignment.freeze === undefined ? isOpenFor(local, assignment) || isPaused : isFrozenFor(ownerships, assignment)
   return {
     ...position,
     ...reached(at),
-    ...(duty.role === 'leader' && serves && { role: 'serving' }),
-    replicas: duty.learners.map((node) => syncOf(reported, node, duty, at)),
+    ...(assignment.role === 'leader' && serves && { role: 'serving' }),
+    replicas: assignment.learners.map((node) => syncOf(reported, node, assignment, at)),
   }
 }
 
-function copying({ local, copiedBytes }: Reported, duty: Duty, position: ShardPosition): ShardPosition {
-  const copy = overlapping(local.copies, duty)
+function copying({ local, copiedBytes }: Reported, assignment: Assignment, position: ShardPosition): ShardPosition {
+  const copy = overlapping(local.copies, assignment)
     .filter(hasStream)
     .find(({ state }) => state !== 'following')
   if (copy === undefined) return { ...position, installing: true }
@@ -172,7 +179,12 @@ function otherColumns(
   return other === undefined ? text : `${text}. Also, ${other}`
 }
 
-function following(reported: Reported, duty: Duty, copy: FilledCopy, position: ShardPosition): ShardPosition {
+function following(
+  reported: Reported,
+  assignment: Assignment,
+  copy: FilledCopy,
+  position: ShardPosition,
+): ShardPosition {
   const { local, self, limits, peers } = reported
   const at = positionOf(local, copy)
   const behindMs = Math.max(0, local.nowMs - at.wallMs)
@@ -200,19 +212,19 @@ function following(reported: Reported, duty: Duty, copy: FilledCopy, position: S
     obstacle: position.obstacle ?? (hasStream(copy) ? troubleOf(local, stream) : undefined),
     // After that time, the owner may have stopped waiting. Sealed rows may have missed a thaw.
     synchronous: hasStream(copy) && mark.synchronous === self && behindMs < limits.synchronousWaitMs,
-    steady: overlapping(local.copies, duty).every((each) => isSteady(local, duty, each)),
+    steady: overlapping(local.copies, assignment).every((each) => isSteady(local, assignment, each)),
   }
 }
 
 /** The steady stream also confirms the rows that it skips. It skips none of a copy that follows it in the present generation. */
-const isSteady = (local: DatabaseState, { generation }: Duty, copy: Copy): boolean =>
+const isSteady = (local: DatabaseState, { generation }: Assignment, copy: Copy): boolean =>
   copy.state === 'following' &&
   copy.position.generation === generation &&
   copy.stream === steadyFrom(local, copy.source)?.name
 
-function syncOf(facts: Facts, nodeId: NodeId, duty: Duty, own: Position): ReplicaSync {
+function syncOf(facts: Facts, nodeId: NodeId, assignment: Assignment, own: Position): ReplicaSync {
   const state = peerState(facts, nodeId)
-  const copy = state && leastOf(state, duty)
+  const copy = state && leastOf(state, assignment)
   const theirs =
     state && copy?.position.node === facts.self && !isDoubted(state, copy) && !copy.refusal
       ? positionOf(state, copy)

@@ -11,7 +11,7 @@ import type { DatabaseState } from '../stored/state.ts'
 import type { Obstacle } from './obstacles.ts'
 import { isCalledOff, mayBeCalledOff } from './plan/call-off.ts'
 import { plan } from './plan/plan.ts'
-import type { AgentLimits, Duty, Facts, Step, Wait } from './plan/step.ts'
+import type { AgentLimits, Assignment, Facts, Step, Wait } from './plan/step.ts'
 import { Schedule } from './schedule.ts'
 import type { Batch } from './schedule.ts'
 import type { StepContext } from './steps/context.ts'
@@ -32,9 +32,9 @@ const FORBIDDEN_KEPT_MS = 15_000
 /** Steps that run all the time. */
 const ROUTINE: ReadonlySet<Step['kind']> = new Set([
   'advance-spare',
-  'remove-gate',
-  'unfollow',
-  'release',
+  'remove-fence-row',
+  'unfollow-owner',
+  'release-copy',
   'read-record',
 ])
 
@@ -43,7 +43,7 @@ export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft
   readonly observe: () => Promise<DatabaseState>
   readonly peers: ReadonlyMap<NodeId, DatabaseAddress>
   /** Undefined until the region has told them all. */
-  readonly duties: () => readonly Duty[] | undefined
+  readonly assignments: () => readonly Assignment[] | undefined
   readonly synchronousStandby: NodeId | undefined
   readonly isStrict?: boolean | undefined
   readonly limits: AgentLimits
@@ -106,34 +106,45 @@ export class Reconciler {
     this.wake()
   }
 
-  factsOf(observed: DatabaseState, duties: readonly Duty[]): Facts {
+  factsOf(observed: DatabaseState, assignments: readonly Assignment[]): Facts {
     const { self, synchronousStandby, isStrict, record, limits, clock } = this.#options
     const local = clock.nowMs() - this.#refusedMs < REFUSAL_KEPT_MS ? { ...observed, maySynchronize: false } : observed
     const peers = new Map([...this.peers].map(([node, { state }]) => [node, state]))
     this.#forbidden = this.#forbidden.filter(({ untilMs }) => untilMs > clock.nowMs())
     const forbidden = union(this.#forbidden.flatMap(({ keys }) => keys))
-    return { self, duties, local, peers, synchronousStandby, isStrict, recorded: record?.recorded, limits, forbidden }
+    return {
+      self,
+      assignments,
+      local,
+      peers,
+      synchronousStandby,
+      isStrict,
+      recorded: record?.recorded,
+      limits,
+      forbidden,
+    }
   }
 
   /** @throws what the reading of the own database throws */
   async run(signal: AbortSignal): Promise<void> {
-    const { observe, duties: dutiesNow, clock } = this.#options
+    const { observe, assignments: assignmentsNow, clock } = this.#options
     await this.#upkeep.start(signal)
     for (;;) {
       const busy = this.#schedule.running
       const local = await observe()
       this.#options.onState?.(local)
-      const duties = dutiesNow()
-      if (duties !== undefined) {
+      const assignments = assignmentsNow()
+      if (assignments !== undefined) {
         const begunMs = clock.nowMs()
-        this.#callOff(duties)
-        const planned = plan(this.factsOf(local, duties))
+        this.#callOff(assignments)
+        const planned = plan(this.factsOf(local, assignments))
         const steps = planned.filter((each) => each.kind !== 'wait')
         this.#waits = planned.filter((each) => each.kind === 'wait')
         // The end of a step wakes the loop. Only waits need polling.
         this.#isUnsettled = planned.some(
           (each) =>
-            each.kind === 'wait' || ((each.kind === 'begin' || each.kind === 'seal') && each.afterMs !== undefined),
+            each.kind === 'wait' ||
+            ((each.kind === 'begin-ownership' || each.kind === 'seal-copy') && each.afterMs !== undefined),
         )
         for (const batch of this.#schedule.take(steps, busy, clock.nowMs())) void this.#carryOut(batch, local, signal)
         if (planned.length > LARGE_PLAN.steps)
@@ -143,9 +154,9 @@ export class Reconciler {
     }
   }
 
-  #callOff(duties: readonly Duty[]): void {
+  #callOff(assignments: readonly Assignment[]): void {
     for (const [batch, callOff] of this.#callOffs)
-      if (batch.some((step) => isCalledOff(step, duties))) callOff.abort(new Error('it was called off'))
+      if (batch.some((step) => isCalledOff(step, assignments))) callOff.abort(new Error('it was called off'))
   }
 
   #peer(node: NodeId): Peer {
@@ -185,16 +196,16 @@ export class Reconciler {
       const isWarning =
         (step.kind === 'drop-slot' && step.overLimit) ||
         step.kind === 'stop-writes' ||
-        (step.kind === 'synchronize' && step.names === '')
+        (step.kind === 'set-synchronous' && step.names === '')
       const level = isWarning
         ? 'warn'
-        : ROUTINE.has(step.kind) || (step.kind === 'start' && step.afterMs !== undefined)
+        : ROUTINE.has(step.kind) || (step.kind === 'start-stream' && step.afterMs !== undefined)
           ? 'debug'
           : 'info'
       log[level]({ ...fields, tookMs: Math.round(clock.nowMs() - begunMs) }, 'step done')
     } catch (error) {
       failure = isOutdatedPlan(error) || calledOff?.aborted ? undefined : messageOf(error)
-      if (step.kind === 'synchronize' && isMeridianError(error, 'FORBIDDEN')) this.#refusedMs = clock.nowMs()
+      if (step.kind === 'set-synchronous' && isMeridianError(error, 'FORBIDDEN')) this.#refusedMs = clock.nowMs()
       // Only the message: the details of a database's error may hold the application's rows.
       if (!ended.aborted && failure !== undefined) log.warn({ ...fields, reason: failure }, 'step failed')
     }

@@ -6,7 +6,7 @@ import { Schedule } from './schedule.ts'
 
 const LOW = { start: EMPTY_KEY, end: keyOfText('m') }
 const HIGH = { start: keyOfText('m'), end: EMPTY_KEY }
-const claim = (keys: KeyRange): Step => ({ kind: 'claim', on: keys, keys, shard: parseShardId('1.0') })
+const claim = (keys: KeyRange): Step => ({ kind: 'claim-keys', on: keys, keys, shard: parseShardId('1.0') })
 const spare = (more: Partial<Step> = {}): Step => ({ ...more, kind: 'create-spare', on: 'spare' })
 
 it('starts no step on keys that another has changed since the state was read', () => {
@@ -45,7 +45,7 @@ it('tells a failure for as long as its step is planned, and pauses before the ne
 
 it('lets no long step hold a short one up', () => {
   const long = Array.from({ length: 7 }, (_, at): Step => ({ kind: 'create-spare', on: `spare ${at}` }))
-  const short: Step = { kind: 'synchronize', on: 'names', names: '' }
+  const short: Step = { kind: 'set-synchronous', on: 'names', names: '' }
   expect(new Schedule(() => 0).take([...long, short], [], 0).flat()).toEqual([...long.slice(0, 6), short])
 })
 
@@ -70,7 +70,7 @@ it('does not let one range fail the others for ever', () => {
 
 it('gathers the seals of a takeover while one batch of them runs', () => {
   const schedule = new Schedule(() => 0)
-  const [low, high] = [LOW, HIGH].map((on) => ({ kind: 'seal', on }) as Step)
+  const [low, high] = [LOW, HIGH].map((on) => ({ kind: 'seal-copy', on }) as Step)
   const [first] = schedule.take([low], [], 0)
   expect(schedule.take([low, high], schedule.running, 1)).toEqual([])
   schedule.ended(first, 2)

@@ -7,19 +7,19 @@ import type { Step } from './plan/step.ts'
 const RETRY = { delayMsMin: 100, delayMsMax: 5_000 }
 /** These may take minutes. They have their own limit, so that a freeze never waits for them. */
 const LONG: ReadonlySet<Step['kind']> = new Set([
-  'claim',
-  'copy',
-  'replace',
-  'subscribe',
-  'narrow',
-  'fetch',
-  'fetched',
-  'refresh',
-  'unfollow',
-  'release',
-  'forget',
-  'list',
-  'save',
+  'claim-keys',
+  'copy-rows',
+  'replace-copy',
+  'create-stream',
+  'narrow-filter',
+  'fetch-rows',
+  'finish-fetch',
+  'refresh-stream',
+  'unfollow-owner',
+  'release-copy',
+  'delete-rows',
+  'list-lost',
+  'save-rows',
   'create-spare',
   'advance-spare',
 ])
@@ -27,13 +27,13 @@ const LONG: ReadonlySet<Step['kind']> = new Set([
 const FAILURE_KEPT_MS = 2_000
 const RUNNING_MAX = { long: 6, short: 8 }
 const BATCH_MAX = 4_096
-/** No fence opens beside a pause, or while writes are stopped. The spare slot must not pass the start of a term that the plan does not know yet. */
+/** No fence opens beside a pause, or while writes are stopped. The spare slot must not pass the start of an ownership that the plan does not know yet. */
 const WAITS_FOR: Partial<Record<Step['kind'], readonly Step['kind'][]>> = {
-  pause: ['begin', 'open'],
-  'stop-writes': ['begin', 'open'],
-  begin: ['pause', 'stop-writes'],
-  open: ['pause', 'stop-writes'],
-  'advance-spare': ['begin'],
+  'pause-writes': ['begin-ownership', 'open-fence'],
+  'stop-writes': ['begin-ownership', 'open-fence'],
+  'begin-ownership': ['pause-writes', 'stop-writes'],
+  'open-fence': ['pause-writes', 'stop-writes'],
+  'advance-spare': ['begin-ownership'],
 }
 
 interface Pending {
@@ -51,7 +51,7 @@ const idOf = ({ kind, on }: Step): string => JSON.stringify([kind, typeof on ===
 
 /** Steps with the same result may share a batch. */
 function groupOf(step: Step): string {
-  if (step.kind === 'narrow') return `narrow ${step.reader}`
+  if (step.kind === 'narrow-filter') return `narrow ${step.reader}`
   return typeof step.on === 'string' || 'isHome' in step
     ? idOf(step)
     : `${step.kind} ${'peer' in step ? step.peer : ''}`
@@ -152,7 +152,7 @@ export class Schedule {
   #hasRoom(step: Step, others: readonly Batch[]): boolean {
     const isLong = LONG.has(step.kind)
     if (
-      (isLong || step.kind === 'seal') &&
+      (isLong || step.kind === 'seal-copy') &&
       others.some(([first]) => first.kind === step.kind && groupOf(first) === groupOf(step))
     )
       return false

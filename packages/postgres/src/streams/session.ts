@@ -8,7 +8,7 @@ import { rows, value } from '../db/connection.ts'
 import { Connections, connectUntil, shared } from '../db/connections.ts'
 import { REPAIR_SEQUENCES } from '../stored/agent-sql.ts'
 import { durably } from '../stored/durably.ts'
-import { GATE_LOCKS } from '../stored/fence/fence-sql.ts'
+import { BASE_LOCKS } from '../stored/fence/fence-sql.ts'
 import { readInstallation } from '../stored/installation.ts'
 import { digestOf } from '../stored/names.ts'
 import { observeOwn } from '../stored/observe.ts'
@@ -20,7 +20,7 @@ import { recordBoot } from './proof/boots.ts'
 import { convert } from './upgrade/convert.ts'
 
 /** The advisory lock that a running agent holds. */
-export const AGENT_LOCK = GATE_LOCKS + 2
+export const AGENT_LOCK = BASE_LOCKS + 2
 const APPLICATION = 'meridian agent'
 const ANSWER_MS_MAX = 5_000
 const RESUMED_PAUSE_MS = 5_000

@@ -26,7 +26,7 @@ const allHave = (pool: Pool, notes: string, sites = pool.sites) =>
   pool.until(`all have ${notes.slice(0, 80)}`, async () =>
     (await Promise.all(sites.map(notesOf))).every((each) => each === notes),
   )
-const copiesOf = (pool: Pool) => pool.sites.map((site) => site.count('copy'))
+const copiesOf = (pool: Pool) => pool.sites.map((site) => site.count('copy-rows'))
 const slotsOf = (pool: Pool) =>
   pool.sites.flatMap((site) => site.facts().local.slots.map(({ name }) => name)).toSorted()
 
@@ -58,9 +58,9 @@ it('cuts, moves, aborts and merges 300 ranges with the same six slots, also unde
   await pool.settled()
   pool.layOut([])
   pool.tell()
-  const terms = () =>
+  const ownerships = () =>
     pool.sites.flatMap((site) => site.facts().local.copies.map((copy) => copy.state !== 'void' && copy.position.term))
-  await pool.until('one term is left', () => new Set(terms()).size === 1)
+  await pool.until('one ownership is left', () => new Set(ownerships()).size === 1)
   await a.sql('delete from notes where tenant > 1')
   await allHave(pool, '0:1a 1:1b')
   expect([slotsOf(pool), copiesOf(pool)]).toEqual([slots, [0, 1, 1]])
@@ -133,7 +133,7 @@ it("gives a third region the new owner's rows only after the old owner's, and le
   await allHave(pool, '0:1a 1:1ab', [a, b])
   pool.tell()
   await allHave(pool, '0:1a 1:1ab')
-  expect(a.count('copy')).toBe(0)
+  expect(a.count('copy-rows')).toBe(0)
 
   await admin.query('set session_replication_role = replica; delete from public.notes')
   const sent = await value<number>(admin, `select n::int from meridian.mark where term = ''`)
@@ -216,7 +216,7 @@ it('keeps its standbys behind a forgotten transaction of another database, and n
 
   // One that must copy again keeps its rows, and takes over with them.
   for (const site of [b, c])
-    await recopy(await site.database.connect(), { shard: b.facts().duties[0].shard, differs: false })
+    await recopy(await site.database.connect(), { shard: b.facts().assignments[0].shard, differs: false })
   const admin = await a.database.connect('postgres')
   const waiting = `select count(*) = 2 from pg_stat_activity where application_name = 'meridian peer' and query ~ 'running::xid'`
   await pool.until('both wait for the transaction', () => value(admin, waiting))

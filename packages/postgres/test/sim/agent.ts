@@ -2,12 +2,12 @@ import type { ShardPosition } from '@meridian/protocol'
 import type { NodeId, ShardId } from '@meridian/topology'
 import { overlapping } from '../../src/db/key-sets.ts'
 import type { DatabaseState } from '../../src/stored/state.ts'
-import { GateDuties } from '../../src/streams/gate-duties.ts'
+import { FenceAssignments } from '../../src/streams/fence-assignments.ts'
 import { isCalledOff } from '../../src/streams/plan/call-off.ts'
 import { needsPeers } from '../../src/streams/plan/owner.ts'
 import { plan } from '../../src/streams/plan/plan.ts'
 import { AGENT_LIMITS } from '../../src/streams/plan/step.ts'
-import type { Duty, Facts, Planned, Step } from '../../src/streams/plan/step.ts'
+import type { Assignment, Facts, Planned, Step } from '../../src/streams/plan/step.ts'
 import { positionsOf } from '../../src/streams/positions.ts'
 import { Schedule } from '../../src/streams/schedule.ts'
 import type { Batch } from '../../src/streams/schedule.ts'
@@ -18,19 +18,19 @@ import type { Work } from './steps/context.ts'
 import { carryOut } from './steps/run-step.ts'
 import type { World } from './world.ts'
 
-/** A step takes a whole tick here, so a new term waits longer for its filters. */
+/** A step takes a whole tick here, so a new ownership waits longer for its filters. */
 const LIMITS = { ...AGENT_LIMITS, idleMs: 5_000, deleteAfterMs: 8_000, synchronousWaitMs: 6_000, settleMs: 6_000 }
 
 const SLOW_STEP_MS = 15_000
 
-const pairOf = ({ shard, generation }: Duty): string => `${shard} ${generation}`
+const pairOf = ({ shard, generation }: Assignment): string => `${shard} ${generation}`
 
 /** The spare slot moves on as often as under a heavy load. */
 const hurried = (step: Step): Step => (step.kind === 'advance-spare' ? { ...step, afterMs: 2_000 } : step)
 
 /** One life of an agent: what `AgentRun`, `Reconciler` and `Peer` do around the real plan and the real schedule. */
 export class Agent {
-  duties: readonly Duty[] | undefined
+  assignments: readonly Assignment[] | undefined
   planned: readonly Planned[] = []
   /** Some of its steps hang for seconds. */
   isSlow = false
@@ -48,7 +48,7 @@ export class Agent {
   readonly #peers = new Map<NodeId, DatabaseState | string | undefined>()
   readonly #running = new Map<Batch, Work>()
   readonly #leases = new Map<string, number>()
-  readonly #gateDuties = new GateDuties()
+  readonly #fenceAssignments = new FenceAssignments()
   readonly #record = new KnownRecord()
   #told = ''
   readonly #stuckUntilMs = new WeakMap<Batch, number>()
@@ -62,10 +62,10 @@ export class Agent {
   }
 
   facts(): Facts {
-    const [self, duties, local] = [this.#db.node, this.duties ?? [], this.#db.observe()]
+    const [self, assignments, local] = [this.#db.node, this.assignments ?? [], this.#db.observe()]
     const synchronousStandby = this.#world.synchronousStandbyOf(self)
     const mode = synchronousStandby && { isStrict: this.#world.isStrict, recorded: this.#record.recorded }
-    return { self, duties, local, peers: this.#peers, synchronousStandby, ...mode, limits: LIMITS }
+    return { self, assignments, local, peers: this.#peers, synchronousStandby, ...mode, limits: LIMITS }
   }
 
   position(shard: ShardId): ShardPosition | undefined {
@@ -76,41 +76,43 @@ export class Agent {
     return positionsOf({ ...this.facts(), obstacles, lost: new Map(), copiedBytes: new Map() }, new Set([shard]))[0]
   }
 
-  assign(duties: readonly Duty[]): void {
-    const told = JSON.stringify(duties)
+  assign(assignments: readonly Assignment[]): void {
+    const told = JSON.stringify(assignments)
     if (told === this.#told || this.#db.clock.nowMs < this.deafUntilMs) return
     this.#told = told
-    const added = duties.filter(
-      (duty) => !this.duties?.some((it) => pairOf(it) === pairOf(duty) && it.role === duty.role),
+    const added = assignments.filter(
+      (assignment) => !this.assignments?.some((it) => pairOf(it) === pairOf(assignment) && it.role === assignment.role),
     )
-    if (added.some((duty) => needsPeers(this.#db.observe(), duty)))
+    if (added.some((assignment) => needsPeers(this.#db.observe(), assignment)))
       for (const [node, state] of this.#peers) if (typeof state === 'object') this.#peers.set(node, undefined)
-    const isLeased = (duty: Duty) => (this.#leases.get(pairOf(duty)) ?? 0) > this.#db.clock.nowMs
-    this.duties = duties.map((duty) => Object.defineProperty({ ...duty }, 'leased', { get: () => isLeased(duty) }))
+    const isLeased = (assignment: Assignment) => (this.#leases.get(pairOf(assignment)) ?? 0) > this.#db.clock.nowMs
+    this.assignments = assignments.map((assignment) =>
+      Object.defineProperty({ ...assignment }, 'leased', { get: () => isLeased(assignment) }),
+    )
     this.renewLeases([], 0)
   }
 
-  renewLeases(granted: readonly Duty[], untilMs: number): void {
-    for (const duty of granted) this.#leases.set(pairOf(duty), untilMs)
-    for (const [shard, duty] of this.#gateDuties.of(this.#db.disk.gates, this.duties))
-      this.#db.leases.set(shard, duty ? this.#leaseEnd(duty) : 0)
+  renewLeases(granted: readonly Assignment[], untilMs: number): void {
+    for (const assignment of granted) this.#leases.set(pairOf(assignment), untilMs)
+    for (const [shard, assignment] of this.#fenceAssignments.of(this.#db.disk.fenceRows, this.assignments))
+      this.#db.leases.set(shard, assignment ? this.#leaseEnd(assignment) : 0)
   }
 
   read(peer: Database): void {
     if (this.#db.reaches(peer) && this.#db.clock.nowMs >= this.blindUntilMs)
-      return void this.#peers.set(peer.node, { ...peer.observe(), gates: [], open: {} })
+      return void this.#peers.set(peer.node, { ...peer.observe(), fenceRows: [], open: {} })
     this.#peers.set(peer.node, 'no answer')
     for (const batch of this.#running.keys())
       if ('peer' in batch[0] && batch[0].peer === peer.node) this.#end(batch, 'no answer')
   }
 
   reconcile(): void {
-    if (this.duties === undefined) return
+    if (this.assignments === undefined) return
     const [world, db, facts] = [this.#world, this.#db, this.facts()]
     this.planned = (world.mutant.plan ?? plan)(facts)
     const steps = this.planned.filter((each) => each.kind !== 'wait').map(hurried)
     world.ledger.checkPlan(db, facts, steps)
-    const leaseEnd = (duty: Duty) => this.#leaseEnd(duty)
+    const leaseEnd = (assignment: Assignment) => this.#leaseEnd(assignment)
     const context = { world, db, local: facts.local, leaseEnd, record: this.#record }
     for (const batch of this.#schedule.take(steps, this.#schedule.running, db.clock.nowMs))
       this.#running.set(batch, carryOut({ ...context, isCalledOff: () => this.#isCalledOff(batch) }, batch))
@@ -138,13 +140,13 @@ export class Agent {
   }
 
   #isCalledOff(batch: Batch): boolean {
-    return this.#world.mutant.flaw !== 'no call-off' && batch.some((step) => isCalledOff(step, this.duties ?? []))
+    return this.#world.mutant.flaw !== 'no call-off' && batch.some((step) => isCalledOff(step, this.assignments ?? []))
   }
 
-  #leaseEnd(duty: Duty): number {
+  #leaseEnd(assignment: Assignment): number {
     if (this.#world.mutant.flaw === 'endless leases') return Infinity
-    const leads = overlapping(this.duties ?? [], duty).some(({ role }) => role === 'leader')
-    return leads && this.#db.disk.boot.standing === 'resumed' ? (this.#leases.get(pairOf(duty)) ?? 0) : 0
+    const leads = overlapping(this.assignments ?? [], assignment).some(({ role }) => role === 'leader')
+    return leads && this.#db.disk.boot.standing === 'resumed' ? (this.#leases.get(pairOf(assignment)) ?? 0) : 0
   }
 
   #end(batch: Batch, failure?: string): void {

@@ -1,7 +1,7 @@
 import { keyOfText, rangeContains } from '@meridian/topology'
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import { memo } from '../../src/db/memo.ts'
-import type { Gate } from '../../src/stored/fence/fence.ts'
+import type { FenceRow } from '../../src/stored/fence/fence.ts'
 import { isKept } from '../../src/stored/state-queries.ts'
 import type { Boot, Copy, DatabaseState, Filter, Mark, Slot, Standing, Stream } from '../../src/stored/state.ts'
 import type { News } from '../../src/streams/news.ts'
@@ -85,7 +85,7 @@ const emptyDisk = () => ({
   filling: [] as Stream[],
   /** For `HomeLedger` alone. A restore takes it back with the rows. */
   isHomeWhole: false,
-  gates: [] as Gate[],
+  fenceRows: [] as FenceRow[],
   synchronousNames: '',
   boot: { id: '', standing: 'resumed' as Standing },
   ended: [] as Boot[],
@@ -95,8 +95,8 @@ const emptyDisk = () => ({
 export type Disk = ReturnType<typeof emptyDisk>
 
 const copiesIn = memo(copiesOf)
-const openOf = memo((gates: readonly Gate[]) =>
-  Object.fromEntries(gates.filter(({ isOpen }) => isOpen).map(({ shard, token }) => [shard, token])),
+const openOf = memo((fenceRows: readonly FenceRow[]) =>
+  Object.fromEntries(fenceRows.filter(({ isOpen }) => isOpen).map(({ shard, token }) => [shard, token])),
 )
 
 /** A PostgreSQL server with the schema `meridian`, in memory. Every commit is durable. */
@@ -117,7 +117,7 @@ export class Database {
   readonly transactions = new Set<Transaction>()
   /** Since when a transaction is open in another database of the server. */
   forgottenMs: number | undefined
-  /** Their ends, by gate. */
+  /** Their ends, by fence row. */
   readonly leases = new Map<ShardId, number>()
   #start = { id: 'first', replayed: 0, isPromoted: false }
 
@@ -144,8 +144,8 @@ export class Database {
   }
 
   admits(row: Row): boolean {
-    return this.disk.gates.some(
-      (gate) => gate.isOpen && (this.leases.get(gate.shard) ?? 0) > this.clock.nowMs && isIn(gate, row),
+    return this.disk.fenceRows.some(
+      (fenceRow) => fenceRow.isOpen && (this.leases.get(fenceRow.shard) ?? 0) > this.clock.nowMs && isIn(fenceRow, row),
     )
   }
 
@@ -179,9 +179,11 @@ export class Database {
     this.put(this.copies.filter((copy) => isKept(copy) && copy.shard === shard).map((copy) => voided(copy)))
   }
 
-  close(gates: readonly Pick<Gate, 'shard'>[]): void {
-    const isAmong = (gate: Gate) => gates.some(({ shard }) => shard === gate.shard)
-    this.disk.gates = this.disk.gates.map((gate) => (isAmong(gate) ? { ...gate, isOpen: false } : gate))
+  close(fenceRows: readonly Pick<FenceRow, 'shard'>[]): void {
+    const isAmong = (fenceRow: FenceRow) => fenceRows.some(({ shard }) => shard === fenceRow.shard)
+    this.disk.fenceRows = this.disk.fenceRows.map((fenceRow) =>
+      isAmong(fenceRow) ? { ...fenceRow, isOpen: false } : fenceRow,
+    )
   }
 
   enable(stream: string, enabled: boolean): void {
@@ -202,7 +204,7 @@ export class Database {
 
   start(isPromoted: boolean): void {
     this.isUp = true
-    this.close(this.disk.gates)
+    this.close(this.disk.fenceRows)
     this.#start = { id: `boot-${this.clock.nowMs}`, replayed: this.disk.wal.length, isPromoted }
   }
 
@@ -271,8 +273,8 @@ export class Database {
         copying: null,
       })),
       publications: Object.keys(disk.publications).map((name) => ({ name, current: true, version: '' })),
-      gates: disk.gates,
-      open: openOf(disk.gates),
+      fenceRows: disk.fenceRows,
+      open: openOf(disk.fenceRows),
       unclaimed: [],
     }
   }

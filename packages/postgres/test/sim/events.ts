@@ -123,7 +123,7 @@ const EVENTS = {
   /** For a moment, the range is missing from its assignments. */
   gap({ agents }, { node }, tenant) {
     const agent = agents.get(node)
-    if (agent?.duties) agent.assign(agent.duties.filter((duty) => !isIn(duty, tenant)))
+    if (agent?.assignments) agent.assign(agent.assignments.filter((assignment) => !isIn(assignment, tenant)))
   },
   start(world, db) {
     db.isCut = false

@@ -1,5 +1,5 @@
 import type { KeyRange, ShardId } from '@meridian/topology'
-import type { Duty } from '../../src/streams/plan/step.ts'
+import type { Assignment } from '../../src/streams/plan/step.ts'
 import { GLOBAL, isIn } from './database.ts'
 import type { Database, Row } from './database.ts'
 import { Violation } from './ledger.ts'
@@ -25,7 +25,7 @@ export class HomeLedger {
     if (tenant) throw new Violation('global rows are there', `${db.node} serves ${tenant} without them`)
   }
 
-  frozen(db: Database, { shard }: Duty): void {
+  frozen(db: Database, { shard }: Assignment): void {
     this.#atBarrier.set(
       shard,
       [...db.disk.rows].filter((row) => row.startsWith(GLOBAL)),

@@ -1,7 +1,7 @@
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import { within } from '../../src/db/key-sets.ts'
 import { hasStream, isKept } from '../../src/stored/state-queries.ts'
-import type { ActionOf, Duty, Facts, Step } from '../../src/streams/plan/step.ts'
+import type { ActionOf, Assignment, Facts, Step } from '../../src/streams/plan/step.ts'
 import { isIn } from './database.ts'
 import type { Database, Disk, Entry, Row } from './database.ts'
 
@@ -49,7 +49,8 @@ export class Ledger {
   readonly #databases: readonly Database[]
   readonly #dropped: Entry[] = []
   /** The rows with which each owner has begun a generation. */
-  readonly #beginnings: { readonly node: NodeId; readonly duty: Duty; readonly rows: ReadonlySet<Row> }[] = []
+  readonly #beginnings: { readonly node: NodeId; readonly assignment: Assignment; readonly rows: ReadonlySet<Row> }[] =
+    []
 
   constructor(databases: readonly Database[]) {
     this.#databases = databases
@@ -60,7 +61,7 @@ export class Ledger {
     for (const row of rows) {
       const copy = db.copyOf(row)
       if (copy?.state !== 'leading' || copy.position.barrier !== undefined)
-        throw new Violation('one fence', `${db.node} commits ${row} outside a running term`)
+        throw new Violation('one fence', `${db.node} commits ${row} outside a running ownership`)
       this.commits.set(row, { db, generation: copy.position.generation, atMs: db.clock.nowMs })
     }
   }
@@ -69,7 +70,7 @@ export class Ledger {
     for (const row of rows) {
       const { generation = 0, atMs = 0 } = this.commits.get(row) ?? {}
       const next = this.#beginnings.find(
-        ({ node, duty }) => node === standby && duty.generation > generation && isIn(duty, row),
+        ({ node, assignment }) => node === standby && assignment.generation > generation && isIn(assignment, row),
       )
       if (this.isIntact && next?.rows.has(row) === false)
         throw new Violation('synchronous', `${row} is acknowledged after ${standby} has taken over without it`)
@@ -77,14 +78,16 @@ export class Ledger {
     }
   }
 
-  begun(db: Database, duty: Duty): void {
-    this.#beginnings.push({ node: db.node, duty, rows: new Set(db.rowsOf(duty)) })
+  begun(db: Database, assignment: Assignment): void {
+    this.#beginnings.push({ node: db.node, assignment, rows: new Set(db.rowsOf(assignment)) })
   }
 
   /** Whether a later owner has begun without this row. */
   wasTakenOver(row: Row): boolean {
     const { generation = 0 } = this.commits.get(row) ?? {}
-    return this.#beginnings.some(({ duty, rows }) => duty.generation > generation && isIn(duty, row) && !rows.has(row))
+    return this.#beginnings.some(
+      ({ assignment, rows }) => assignment.generation > generation && isIn(assignment, row) && !rows.has(row),
+    )
   }
 
   /** @returns whether the rows are equal. Only damage from outside may make them differ. */
@@ -110,11 +113,13 @@ export class Ledger {
       throw new Violation('no copy goes early', `${db.node} lets its rows go, and ${source.node} can make no slot`)
   }
 
-  /** A list has the rows that the successor began without. Only those of an earlier term may be left to a gap. */
-  checkList(db: Database, { copy, successor, gap }: ActionOf<'list'>, listed: readonly Row[]): void {
+  /** A list has the rows that the successor began without. Only those of an earlier ownership may be left to a gap. */
+  checkList(db: Database, { copy, successor, gap }: ActionOf<'list-lost'>, listed: readonly Row[]): void {
     if (!this.isIntact) return
     const { generation, node } = successor.position
-    const begun = this.#beginnings.find(({ duty }) => duty.shard === successor.shard && duty.generation === generation)
+    const begun = this.#beginnings.find(
+      ({ assignment }) => assignment.shard === successor.shard && assignment.generation === generation,
+    )
     const lacked = db.rowsOf(copy).filter((row) => !begun?.rows.has(row))
     const isDue = (row: Row) => gap === undefined || (this.commits.get(row)?.atMs ?? 0) >= copy.since.wallMs
     const wrong = [
@@ -128,15 +133,17 @@ export class Ledger {
       )
   }
 
-  /** No term begins with a first copy, and no database resumes by itself while it sees a standby with rows that it lost. */
-  checkPlan(db: Database, { peers, duties }: Facts, steps: readonly Step[]): void {
-    if (steps.some((step) => step.kind === 'seal' && db.disk.subscriptions.get(step.copy.stream)?.isCopied === false))
+  /** No ownership begins with a first copy, and no database resumes by itself while it sees a standby with rows that it lost. */
+  checkPlan(db: Database, { peers, assignments }: Facts, steps: readonly Step[]): void {
+    if (
+      steps.some((step) => step.kind === 'seal-copy' && db.disk.subscriptions.get(step.copy.stream)?.isCopied === false)
+    )
       throw new Violation('complete copy', `${db.node} seals a first copy that has not ended`)
-    if (!steps.some((step) => step.kind === 'stand' && step.standing === 'resumed')) return
+    if (!steps.some((step) => step.kind === 'set-standing' && step.standing === 'resumed')) return
     for (const other of this.#databases.filter(({ node }) => typeof peers.get(node) === 'object'))
-      for (const duty of duties.filter(({ role }) => role === 'leader'))
-        for (const copy of within(other.copies, duty).filter(hasStream)) {
-          if (copy.position.generation !== duty.generation) continue
+      for (const assignment of assignments.filter(({ role }) => role === 'leader'))
+        for (const copy of within(other.copies, assignment).filter(hasStream)) {
+          if (copy.position.generation !== assignment.generation) continue
           // Writes after the standby's last mark are a limit in restore.md.
           const markedMs = other.disk.subscriptions.get(copy.stream)?.mark?.wallMs ?? 0
           const isLost = (row: Row) => this.takenBack.get(db)?.has(row) && (this.owed.get(row) ?? 0) < markedMs

@@ -44,7 +44,9 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
   [
     'opens before its own slow steps have set the filters',
     'no needless copy',
-    doing((step, { limits }) => (step.kind === 'begin' && step.afterMs ? { ...step, afterMs: limits.settleMs } : step)),
+    doing((step, { limits }) =>
+      step.kind === 'begin-ownership' && step.afterMs ? { ...step, afterMs: limits.settleMs } : step,
+    ),
   ],
   ['gives a copy up before the next can begin', 'no copy goes early', { flaw: 'no wait for the copy' }],
   ['lets a takeover wait for a copy that cannot begin', 'planning ends', { flaw: 'no call-off' }],
@@ -56,14 +58,14 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
     'synchronous',
     doing((step, { local }) => {
       const stream = local.streams.find(({ name, kind }) => name === step.on && kind === 'steady')
-      return stream && step.kind === 'wait' ? { kind: 'start', on: step.on, stream } : step
+      return stream && step.kind === 'wait' ? { kind: 'start-stream', on: step.on, stream } : step
     }),
   ],
   [
     'lets commits go before it has recorded that',
     'in step',
     doing((step) =>
-      step.kind === 'record-alone' && step.afterMs ? { ...step, kind: 'synchronize', names: '' } : step,
+      step.kind === 'record-alone' && step.afterMs ? { ...step, kind: 'set-synchronous', names: '' } : step,
     ),
   ],
   ['records a standby as in step before that has caught up', 'in step', { flaw: 'no trial commit' }],
@@ -73,7 +75,7 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
   [
     'acknowledges the commits that wait for a lost slot',
     'strict',
-    doing((step) => (step.kind === 'stop-writes' ? { ...step, kind: 'synchronize', names: '' } : step)),
+    doing((step) => (step.kind === 'stop-writes' ? { ...step, kind: 'set-synchronous', names: '' } : step)),
   ],
   [
     'confirms lost transactions away',
@@ -84,16 +86,20 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
     'lists all that its slot has',
     'exact list',
     doing((step, { local: { spare } }) =>
-      step.kind === 'list' && spare ? { ...step, from: { slot: spare.name, lsn: spare.confirmed ?? 0 } } : step,
+      step.kind === 'list-lost' && spare ? { ...step, from: { slot: spare.name, lsn: spare.confirmed ?? 0 } } : step,
     ),
   ],
-  ['sends all keys', 'residency', doing((step) => (step.kind === 'publish' ? { ...step, added: [EVERY_KEY] } : step))],
+  [
+    'sends all keys',
+    'residency',
+    doing((step) => (step.kind === 'widen-filter' ? { ...step, added: [EVERY_KEY] } : step)),
+  ],
   ['moves a tenant ahead of the global rows', 'home before tenant', { flaw: 'no home at the barrier' }],
   [
     'deletes the global rows before it copies them again',
     'global rows are there',
     doing((step) => {
-      if (step.kind !== 'copy') return step
+      if (step.kind !== 'copy-rows') return step
       const { isHome: _isHome, ...plain } = step
       return plain
     }),
@@ -103,7 +109,9 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
     'global rows are there',
     {
       plan: (facts) => [
-        ...plan({ ...facts, local: { ...facts.local, hasGlobalRows: false } }).filter(({ kind }) => kind === 'begin'),
+        ...plan({ ...facts, local: { ...facts.local, hasGlobalRows: false } }).filter(
+          ({ kind }) => kind === 'begin-ownership',
+        ),
         ...plan(facts),
       ],
     },
@@ -113,7 +121,9 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
     'global rows are there',
     {
       plan: (facts) => [
-        ...plan({ ...facts, local: { ...facts.local, hasGlobalRows: false } }).filter(({ kind }) => kind === 'forget'),
+        ...plan({ ...facts, local: { ...facts.local, hasGlobalRows: false } }).filter(
+          ({ kind }) => kind === 'delete-rows',
+        ),
         ...plan(facts),
       ],
     },
@@ -122,7 +132,7 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
   [
     'opens after a restore',
     'complete copy',
-    doing((step) => (step.kind === 'stand' ? { ...step, standing: 'resumed' } : step)),
+    doing((step) => (step.kind === 'set-standing' ? { ...step, standing: 'resumed' } : step)),
   ],
   [
     'takes a first copy for complete',
@@ -139,17 +149,17 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
   [
     'lists nothing',
     'exact list',
-    doing((step) => (step.kind === 'list' ? { ...step, from: undefined, unchanged: undefined } : step)),
+    doing((step) => (step.kind === 'list-lost' ? { ...step, from: undefined, unchanged: undefined } : step)),
   ],
   [
     'hides a gap in its list',
     'last copy',
-    doing((step) => (step.kind === 'list' ? { ...step, gap: undefined } : step)),
+    doing((step) => (step.kind === 'list-lost' ? { ...step, gap: undefined } : step)),
   ],
   [
     'holds on to lost rows without a word',
     'accounted for',
-    doing((step, { duties }) => (step.kind === 'list' && duties.length === 0 ? [] : step)),
+    doing((step, { assignments }) => (step.kind === 'list-lost' && assignments.length === 0 ? [] : step)),
   ],
   [
     'overlooks a hole',

@@ -1,6 +1,6 @@
 import { EVERY_KEY, keyOfText, operationId, parseShardId, rangeId } from '@meridian/topology'
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
-import type { Duty } from '../../src/streams/plan/step.ts'
+import type { Assignment } from '../../src/streams/plan/step.ts'
 import { isIn } from './database.ts'
 import type { Row } from './database.ts'
 import { Violation } from './ledger.ts'
@@ -35,8 +35,8 @@ export class Ranges {
     return range
   }
 
-  dutiesOf(node: NodeId): Duty[] {
-    return this.all.flatMap(({ start, end, shard, generation, epoch, owner, standbys, isFrozen }): Duty[] => {
+  assignmentsOf(node: NodeId): Assignment[] {
+    return this.all.flatMap(({ start, end, shard, generation, epoch, owner, standbys, isFrozen }): Assignment[] => {
       if (owner !== node && !standbys.includes(node)) return []
       const [role, learners] = owner === node ? (['leader', standbys] as const) : (['standby', []] as const)
       const freeze = isFrozen && owner === node ? TRANSFER : undefined

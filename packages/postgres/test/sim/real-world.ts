@@ -182,8 +182,8 @@ export class RealWorld implements Disposable {
   async #freeze(tenant: string, to: NodeId): Promise<void> {
     const range = this.#ranges.of(tenant)
     const factsOf = (node: NodeId) =>
-      this.#agent(node).reconciler.factsOf(this.#agent(node).session.state, this.#ranges.dutiesOf(node))
-    const isReady = () => this.#ranges.dutiesOf(to).every((duty) => isReadyToLead(factsOf(to), duty))
+      this.#agent(node).reconciler.factsOf(this.#agent(node).session.state, this.#ranges.assignmentsOf(node))
+    const isReady = () => this.#ranges.assignmentsOf(to).every((assignment) => isReadyToLead(factsOf(to), assignment))
     await waitFor('the target is ready', isReady, PATIENCE)
     this.#ranges.freeze(range, true)
     const holdsBarrier = () => {
@@ -212,7 +212,7 @@ export class RealWorld implements Disposable {
       self,
       connections: session.forSteps,
       observe: session.observe,
-      duties: () => this.#ranges.dutiesOf(self),
+      assignments: () => this.#ranges.assignmentsOf(self),
       peers: new Map([[peer, this.#server.database(peer).address()]]),
       synchronousStandby: undefined,
       limits: { ...AGENT_LIMITS, idleMs: 5_000, deleteAfterMs: 8_000 },

@@ -1,6 +1,6 @@
 import { keysOf, within } from '../../src/db/key-sets.ts'
 import { idOfStream } from '../../src/stored/names.ts'
-import { hasStream, isSamePosition, isSound, isTerm, markOf, steadyFrom } from '../../src/stored/state-queries.ts'
+import { hasStream, isSamePosition, isSound, isOwnership, markOf, steadyFrom } from '../../src/stored/state-queries.ts'
 import type { FilledCopy, Mark } from '../../src/stored/state.ts'
 import type { News, NewsItem } from '../../src/streams/news.ts'
 import type { Database, MarkRow, Subscription } from './database.ts'
@@ -26,7 +26,7 @@ const laterBy = (item: NewsItem, copy: FilledCopy): number =>
 
 function continues(copy: FilledCopy, item: NewsItem): boolean {
   if (copy.state === 'sealed') return laterBy(item, copy) >= 0 && isSamePosition(copy.position, item.from)
-  return isTerm(copy) && laterBy(item, copy) > 0 && isSamePosition({ ...copy.position, lsn: undefined }, item.from)
+  return isOwnership(copy) && laterBy(item, copy) > 0 && isSamePosition({ ...copy.position, lsn: undefined }, item.from)
 }
 
 function awaited({ db, subscription }: Receiver, item: NewsItem): ('list' | 'stream')[] {
@@ -38,7 +38,7 @@ function awaited({ db, subscription }: Receiver, item: NewsItem): ('list' | 'str
   const isComing = mark !== undefined && mark.n < from.n && mark.wallMs > state.nowMs - FRESH_MS
   return partsOf(db, item).flatMap((copy) => {
     if (laterBy(item, copy) <= 0 || continues(copy, item)) return []
-    if (isTerm(copy)) return 'list'
+    if (isOwnership(copy)) return 'list'
     if (from.barrier === undefined) return copy.state === 'following' && copy.source === from.node ? 'stream' : []
     return isComing && (copy.state === 'following' || copy.state === 'sealed') ? 'stream' : []
   })

@@ -1,5 +1,5 @@
 import { overlapping } from '../../src/db/key-sets.ts'
-import { isTerm } from '../../src/stored/state-queries.ts'
+import { isOwnership } from '../../src/stored/state-queries.ts'
 import { whyNoStandbyOfHome } from '../../src/streams/home/home-copy.ts'
 import type { Planned } from '../../src/streams/plan/step.ts'
 import { play } from './events.ts'
@@ -32,7 +32,7 @@ function unrestOf(world: World): string | undefined {
       return `${range.shard} is closed`
     for (const db of world.databases.filter(({ node }) => ![range.owner, ...range.standbys].includes(node))) {
       const filters = world.databases.flatMap(({ disk }) => disk.filters).filter(({ reader }) => reader === db.node)
-      if (overlapping(db.copies, range).some(isTerm)) continue
+      if (overlapping(db.copies, range).some(isOwnership)) continue
       if (db.rowsOf(range).length > 0) return `${db.node} still has rows of ${range.shard}`
       if (filters.some(({ keys }) => overlapping(keys, range).length > 0)) return `${db.node} still gets ${range.shard}`
     }

@@ -102,8 +102,8 @@ const HOME_STORIES: readonly (readonly Event[])[] = [
 
 /** The first move from `us` to `ap` on a busy machine, with the version of PostgreSQL. */
 const BUSY_STORIES: readonly (readonly [number, ...Event[]])[] = [
-  [15, 'slow-step ap outwait', 'transfer ap'],
-  [17, 'slow-step us subscribe', 'transfer ap', 'wait us 16', 'blind ap'],
+  [15, 'slow-step ap await-old-transactions', 'transfer ap'],
+  [17, 'slow-step us create-stream', 'transfer ap', 'wait us 16', 'blind ap'],
 ]
 
 /** `eu` must copy again, and no slot can be made at `us`. */

@@ -32,12 +32,12 @@ export function abort({ transfers, ranges }: World, range: Range): void {
 /** As `Comparer.forTransfer`. */
 function hasPassed(world: World, target: Database, range: Range): boolean {
   const facts = world.agents.get(target.node)?.facts()
-  const duty = facts?.duties.find(({ shard }) => shard === range.shard)
+  const assignment = facts?.assignments.find(({ shard }) => shard === range.shard)
   const copies = within(target.copies, range).filter(hasStream)
   const [first] = copies
   if (
     !facts ||
-    !duty ||
+    !assignment ||
     !first ||
     !holds(
       copies.filter(({ stream }) => stream === first.stream),
@@ -47,14 +47,14 @@ function hasPassed(world: World, target: Database, range: Range): boolean {
     return false
   if (isAheadOf(facts.local, first, facts.peers.get(first.source))) return true
   const isExcused = world.mutant.flaw === 'ready unseen' && typeof facts.peers.get(first.source) !== 'object'
-  if (!(isExcused || isReadyToLead(facts, duty)) || !compare(world, target, first.stream, copies)) return false
+  if (!(isExcused || isReadyToLead(facts, assignment)) || !compare(world, target, first.stream, copies)) return false
   return world.position(target.node, range)?.installing === false
 }
 
 function isHeldForHome({ agents }: World, target: Database, range: Range, position: ShardPosition): boolean {
   const facts = agents.get(target.node)?.facts()
-  const duty = facts?.duties.find(({ shard }) => shard === range.shard)
-  return facts !== undefined && duty !== undefined && heldForHome(facts, duty, position) !== undefined
+  const assignment = facts?.assignments.find(({ shard }) => shard === range.shard)
+  return facts !== undefined && assignment !== undefined && heldForHome(facts, assignment, position) !== undefined
 }
 
 /** As the driver of transfers does: compare, freeze, wait for the barrier, commit. */
@@ -66,7 +66,7 @@ export function drive(world: World, range: Range, transfer: Transfer): void {
   if (isHeldForHome(world, target, range, position)) return
   if (!range.isFrozen)
     return world.ranges.freeze(range, !!world.position(source.node, range) && hasPassed(world, target, range))
-  if (leader && !source.isCut && leader.duties?.some((it) => it.shard === range.shard && it.epoch === range.epoch))
+  if (leader && !source.isCut && leader.assignments?.some((it) => it.shard === range.shard && it.epoch === range.epoch))
     transfer.barrier ??= barriersOf(leader.facts(), TRANSFER, new Set([range.shard]))[0]
   const { barrier } = transfer
   if (barrier === undefined || position.lastIndex < barrier.index) return

@@ -154,7 +154,7 @@ export class World {
     if (agent === undefined) return []
     return [
       ...this.databases.filter((other) => other !== db && this.#isDue()).map((other) => () => agent.read(other)),
-      ...(!db.isCut && this.#isDue() ? [() => agent.assign(this.ranges.dutiesOf(db.node))] : []),
+      ...(!db.isCut && this.#isDue() ? [() => agent.assign(this.ranges.assignmentsOf(db.node))] : []),
       ...(this.#ticks % COMPARE_TICKS === 0 ? [() => compareUnasked(this, db)] : []),
       () => agent.reconcile(),
       () => agent.work(),
@@ -168,7 +168,7 @@ export class World {
     if (this.random.int(2) === 0) disk.probedMs = nowMs
     if (!db.isCut) {
       this.#leasedUntilMs.set(node, nowMs + LEASE_MS)
-      const led = this.ranges.dutiesOf(node).filter(({ role }) => role === 'leader')
+      const led = this.ranges.assignmentsOf(node).filter(({ role }) => role === 'leader')
       agent.renewLeases(led, nowMs + LEASE_MS)
     }
     const synchronous = disk.synchronousNames === '' ? null : (this.synchronousStandbyOf(node) ?? null)

@@ -1,7 +1,7 @@
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { quoteText } from '../../db/quoting.ts'
-import { GATE_LOCKS } from '../../stored/fence/fence-sql.ts'
+import { BASE_LOCKS } from '../../stored/fence/fence-sql.ts'
 import { END_PAUSE, pauseSql } from '../../stored/pause.ts'
 import { COPIES_CHANNEL } from '../../stored/sql/receiver-sql.ts'
 import type { Journal } from './journal.ts'
@@ -18,11 +18,11 @@ export type MigrationState = 'open' | 'prepared' | 'committed' | 'undone'
 /** Advisory locks of the login. */
 export const LOGIN_LOCKS = {
   /** For its whole life, so that there is no second one. */
-  run: `${GATE_LOCKS + 30}, 0`,
+  run: `${BASE_LOCKS + 30}, 0`,
   /** From its first change on. Rollouts wait for it. */
-  changes: `${GATE_LOCKS + 31}, 0`,
+  changes: `${BASE_LOCKS + 31}, 0`,
   /** Shared by each of its sessions that may still change the record. */
-  record: `${GATE_LOCKS + 32}, 0`,
+  record: `${BASE_LOCKS + 32}, 0`,
 } as const
 
 /** The processes that have one of {@link LOGIN_LOCKS}. */

@@ -4,10 +4,10 @@ import { formatAddress } from '../../db/address.ts'
 import type { DatabaseAddress } from '../../db/address.ts'
 import type { Database } from '../../db/connection.ts'
 import { connectUntil } from '../../db/connections.ts'
-import { GATE_LOCKS } from '../../stored/fence/fence-sql.ts'
+import { BASE_LOCKS } from '../../stored/fence/fence-sql.ts'
 
 /** The second key is the number in the names of a session's objects. */
-const TRIAL_LOCKS = GATE_LOCKS - 1
+const TRIAL_LOCKS = BASE_LOCKS - 1
 const STATEMENT_MS_MAX = 30_000
 const applicationName = 'meridian check'
 

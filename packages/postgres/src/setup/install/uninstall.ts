@@ -70,7 +70,7 @@ export async function uninstall(db: Database, options: StepOptions = {}): Promis
   await db.query(`select pg_terminate_backend(pid, ${AGENT_END_MS}) from pg_stat_activity
     where datname = current_database() and application_name = 'meridian agent'`)
   await removeStreams(db)
-  // The agent may have added a gate meanwhile.
+  // The agent may have added a fence row meanwhile.
   await runSteps(db, [...children, await dropSchema(db)], options)
 }
 

@@ -12,7 +12,7 @@ import { CHANGES_SQL } from './mirror.ts'
 import { WATCH_SQL } from './read-lease.ts'
 import { TENANT_TRIGGERS, tenantChangeSql, tenantTriggerSql } from './tenant-change-sql.ts'
 
-export { GATE_LOCKS } from './locks.ts'
+export { BASE_LOCKS } from './locks.ts'
 
 /**
  * The schema of the fence. It can be applied again. Its sequences and locks do not grow with the shards.

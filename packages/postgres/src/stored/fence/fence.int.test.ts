@@ -19,7 +19,7 @@ import {
   freezeShards,
   openShard,
   openShards,
-  readGates,
+  readFenceRows,
   removeShards,
   renewLeases,
   writingMs,
@@ -197,7 +197,7 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     const { agent, app } = await fenced()
     await openShard(agent, { ...LOW, range: EVERY_KEY }, HOUR)
     await app.query('begin isolation level repeatable read; select from notes')
-    // The same gate and token, but fewer keys.
+    // The same fence row and token, but fewer keys.
     await openShard(agent, { ...LOW, id: parseShardId('3.0') }, HOUR)
     expect(await write(app, 10)).toBe('NOT_LEADER')
     expect(await fencedShards(agent)).toMatchObject([{ id: '3.0', state: 'open', range: LOW.range }])
@@ -327,9 +327,9 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
       const shards = owned.map((n) => placed(type, n))
       const ids = shards.map(({ id }) => id)
       await openShards(agent, shards, HOUR)
-      const gates = await readGates(agent)
+      const fenceRows = await readFenceRows(agent)
       await renewLeases(agent, HOUR, 0)
-      expect(await readGates(agent)).toBe(gates)
+      expect(await readFenceRows(agent)).toBe(fenceRows)
       await app.query('begin')
       for (const n of [0, 7776, 10_000, 19_998]) expect(await write(app, TENANTS[type](n))).toBe('ok')
       const lookedUp = `select count(*)::int from pg_locks where pid = pg_backend_pid() and relation = 'meridian.shard'::regclass`
@@ -346,7 +346,7 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
       expect([await frozen, await freezeShards(agent, ids)]).toEqual([0, 0])
       expect(await write(app, TENANTS[type](0))).toBe('RANGE_FROZEN')
       await openShards(agent, shards, HOUR)
-      expect(await readGates(agent)).toEqual(gates)
+      expect(await readFenceRows(agent)).toEqual(fenceRows)
     },
     120_000,
   )

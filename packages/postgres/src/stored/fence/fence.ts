@@ -31,7 +31,7 @@ export interface FencedShard {
 }
 
 /** A shard as the agent plans with it. `isOpen` ignores the lease. */
-export interface Gate extends KeyRange {
+export interface FenceRow extends KeyRange {
   readonly shard: ShardId
   readonly token: string
   readonly isOpen: boolean
@@ -61,13 +61,13 @@ export async function fencedShards(db: Database): Promise<FencedShard[]> {
   }))
 }
 
-const gates = new WeakMap<readonly ShardRow[], readonly Gate[]>()
+const fenceRows = new WeakMap<readonly ShardRow[], readonly FenceRow[]>()
 
 /** By key. On one connection it reads only changes, and returns the same array while there are none. */
-export async function readGates(db: Database): Promise<readonly Gate[]> {
+export async function readFenceRows(db: Database): Promise<readonly FenceRow[]> {
   const { shards } = await readConverted(db)
   const found =
-    gates.get(shards) ??
+    fenceRows.get(shards) ??
     shards.map(({ id, start, end, token, state }) => ({
       start,
       end,
@@ -75,7 +75,7 @@ export async function readGates(db: Database): Promise<readonly Gate[]> {
       token: formatToken(token),
       isOpen: state === 'open',
     }))
-  gates.set(shards, found)
+  fenceRows.set(shards, found)
   return found
 }
 

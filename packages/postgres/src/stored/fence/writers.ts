@@ -4,7 +4,7 @@ import { tenantsIn } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import {
   FENCE_LOCKS,
-  GATE_LOCKS,
+  BASE_LOCKS,
   LAYOUT_LOCKS,
   SHARD_LOCKS,
   SHARED_LOCKS,
@@ -53,7 +53,7 @@ export async function writersOf(
   const written = (lock: HeldLock): readonly ShardRow[] => {
     const { kind, key } = lock
     if (kind === FENCE_LOCKS) return shards.filter(({ shut }) => key < (shut ?? Infinity))
-    if (!hasOpening(lock)) return kind === GATE_LOCKS || (kind === LAYOUT_LOCKS && key < fence.layout) ? shards : []
+    if (!hasOpening(lock)) return kind === BASE_LOCKS || (kind === LAYOUT_LOCKS && key < fence.layout) ? shards : []
     if (present.has(key)) return byOpening.get(key) ?? []
     return shards.filter(
       ({ opening }, at) => key < opening && (kind === SHARD_LOCKS || (kinds[at]?.includes(kind) ?? true)),

@@ -1,7 +1,7 @@
 import { KEY_BYTES_MAX } from '@meridian/topology'
-import { GATE_LOCKS } from '../fence/fence-sql.ts'
+import { BASE_LOCKS } from '../fence/fence-sql.ts'
 
-const COPY_LOCK = GATE_LOCKS + 20
+const COPY_LOCK = BASE_LOCKS + 20
 
 /** The SQLSTATE of a change that was planned by a state that is out of date. */
 export const OUTDATED_PLAN = 'MD001'

@@ -1,9 +1,9 @@
-import { GATE_LOCKS } from '../fence/fence-sql.ts'
+import { BASE_LOCKS } from '../fence/fence-sql.ts'
 import { MARKS } from '../names.ts'
 import { columnListSql, OUTDATED_PLAN } from './copy-sql.ts'
 
 /** While one transaction has it, no other changes a publication or what is hidden from it. Take it before any table. */
-export const LOCK_PUBLICATIONS = `pg_advisory_xact_lock(${GATE_LOCKS + 3}, 0)`
+export const LOCK_PUBLICATIONS = `pg_advisory_xact_lock(${BASE_LOCKS + 3}, 0)`
 
 /** Publications and their filters. Keys are `json`, because `jsonb` refuses a zero byte. */
 export const FILTER_SQL = `

@@ -2,12 +2,12 @@ import { homeTenant, keySql, NO_TENANT } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
-import { GATE_LOCKS } from '../fence/fence-sql.ts'
+import { BASE_LOCKS } from '../fence/fence-sql.ts'
 import { changedTenantSql } from './changed-tenant-sql.ts'
 import { BY_INDEX } from './copy-sql.ts'
 
 /** A worker shares it from the first row of a transaction. Who has it alone is between two transactions of that stream. */
-export const streamLock = (stream: string): string => `${GATE_LOCKS + 21}, hashtext(${stream})`
+export const streamLock = (stream: string): string => `${BASE_LOCKS + 21}, hashtext(${stream})`
 
 /** The guard skips a copied row unless its stream is that of its tenant's copy. Other sessions pass. */
 export const guardSql = (type: KeyType): string => `

@@ -1,11 +1,11 @@
 import { GLOBAL_WRITES } from '../fence/global-sql.ts'
-import { GATE_LOCKS, TENANT_LOCKS } from '../fence/locks.ts'
+import { BASE_LOCKS, TENANT_LOCKS } from '../fence/locks.ts'
 
 /** How long a global write waits for a region that answers, ms. */
 const AWAIT_MS = 3_000
 /** A region whose last mark is older is not reachable, ms. */
 const SILENT_MS = 2_000
-const OUR_LOCKS = `classid::int8 between ${GATE_LOCKS - 64} and ${GATE_LOCKS + 64} or classid::int8 - ${TENANT_LOCKS.first} between 0 and ${TENANT_LOCKS.mask}`
+const OUR_LOCKS = `classid::int8 between ${BASE_LOCKS - 64} and ${BASE_LOCKS + 64} or classid::int8 - ${TENANT_LOCKS.first} between 0 and ${TENANT_LOCKS.mask}`
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
 
 /** What a proxy calls around a global write, with the rights of an application. */

@@ -4,7 +4,7 @@ import { MARK_COLUMNS } from './mark-sql.ts'
 /** A worker that has changed a copy notifies this channel. */
 export const COPIES_CHANNEL = 'meridian_copies'
 
-/** How long one stream waits for another. Then the copy misses its new term, and is made again, ms. */
+/** How long one stream waits for another. Then the copy misses its new ownership, and is made again, ms. */
 const PATIENCE_MS = 2_000
 /** A stream whose last mark is older is not waited for, ms. */
 const FRESH_MS = 5_000

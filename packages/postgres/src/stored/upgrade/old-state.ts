@@ -4,16 +4,16 @@ import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { keysOf } from '../../db/key-sets.ts'
 import { digestOf } from '../names.ts'
-import type { Copy, FilledCopy, History, Mark, Position, Stream, StreamCopy, Term, VoidCopy } from '../state.ts'
+import type { Copy, FilledCopy, History, Mark, Position, Stream, StreamCopy, Ownership, VoidCopy } from '../state.ts'
 
-// What an agent of 0.4.0 has stored, and what that is today. It had a term for each shard. Each term had its own mark and
-// publication, and a stream to each standby, named after the term.
+// What an agent of 0.4.0 has stored, and what that is today. It had an ownership for each shard. Each ownership had its own mark and
+// publication, and a stream to each standby, named after the ownership.
 
-interface OldTerm extends KeyRange {
+interface OldOwnership extends KeyRange {
   readonly id: string
   readonly node: NodeId
   readonly generation: number
-  /** After a split, a position in another term of the same database. */
+  /** After a split, a position in another ownership of the same database. */
   readonly base?: Position
   readonly history: History
   readonly lsn: number
@@ -30,17 +30,17 @@ interface OldStreamCopy extends OldRows, Pick<StreamCopy, 'state' | 'stream' | '
   readonly freezes?: number
 }
 
-type OldCopy = VoidCopy | OldStreamCopy | (OldRows & { readonly state: Term['state'] | 'sealed' | 'kept' })
+type OldCopy = VoidCopy | OldStreamCopy | (OldRows & { readonly state: Ownership['state'] | 'sealed' | 'kept' })
 
 interface OldState {
   readonly copies: readonly OldCopy[]
-  readonly terms: readonly OldTerm[]
+  readonly ownerships: readonly OldOwnership[]
   readonly marks: readonly (Pick<Mark, 'n' | 'wallMs' | 'barrier'> & Pick<Position, 'term' | 'epoch'>)[]
 }
 
 const OLD_STATE = `select json_build_object(
   'copies', array(select document from meridian.copy order by start_key),
-  'terms', array(select document from meridian.term),
+  'ownerships', array(select document from meridian.term),
   'marks', array(select json_build_object('term', term, 'epoch', epoch, 'n', n, 'wallMs', wall_ms, 'barrier', barrier) from meridian.mark))`
 
 export const UNCONVERTED = 'the database is still kept by an agent of 0.4.0. Start its agent with the new version'
@@ -56,7 +56,7 @@ export async function assertConverted(db: Database): Promise<void> {
 export interface Converted {
   readonly copies: readonly Copy[]
   readonly streams: readonly Stream[]
-  readonly terms: readonly (KeyRange & { readonly id: string })[]
+  readonly ownerships: readonly (KeyRange & { readonly id: string })[]
 }
 
 /** The state of 0.4.0 in the present form. Undefined: the database has none. */
@@ -64,7 +64,7 @@ export async function readOldState(db: Database): Promise<Converted | undefined>
   const old = (await isUnconverted(db)) ? await value<OldState>(db, OLD_STATE) : undefined
   if (old === undefined) return undefined
   const streams = old.copies.filter((copy) => 'stream' in copy).map(streamOf)
-  return { copies: old.copies.map((copy) => copyOf(old, copy)), streams, terms: old.terms }
+  return { copies: old.copies.map((copy) => copyOf(old, copy)), streams, ownerships: old.ownerships }
 }
 
 function streamOf(copy: OldStreamCopy): Stream {
@@ -86,11 +86,11 @@ function copyOf(old: OldState, copy: OldCopy): Copy {
   return { ...filled, state, position: { ...position, ...last }, since: position, ...startOf(old, position.term) }
 }
 
-/** A split began new terms. Today's term reaches back to the first one. */
-function startOf(old: OldState, id: string | undefined): Pick<Term, 'since' | 'base' | 'history'> | undefined {
-  const term = old.terms.find((each) => each.id === id)
-  if (term === undefined) return undefined
-  const { node, generation, base, history, lsn, beganMs } = term
-  const since = { node, term: term.id, generation, epoch: 0, n: base?.n ?? 0, wallMs: beganMs, lsn }
+/** A split began new ownerships. Today's ownership reaches back to the first one. */
+function startOf(old: OldState, id: string | undefined): Pick<Ownership, 'since' | 'base' | 'history'> | undefined {
+  const ownership = old.ownerships.find((each) => each.id === id)
+  if (ownership === undefined) return undefined
+  const { node, generation, base, history, lsn, beganMs } = ownership
+  const since = { node, term: ownership.id, generation, epoch: 0, n: base?.n ?? 0, wallMs: beganMs, lsn }
   return startOf(old, base?.term) ?? { since, base, history }
 }

@@ -32,8 +32,8 @@ export function lacksGlobalRows(local: DatabaseState): boolean {
 }
 
 /** Whether it has tenants, or is to get some. */
-export const needsGlobalRows = ({ local, duties }: Facts): boolean =>
-  duties.length > 0 || minus(local.copies, [homeKeys(local.keyType)]).length > 0
+export const needsGlobalRows = ({ local, assignments }: Facts): boolean =>
+  assignments.length > 0 || minus(local.copies, [homeKeys(local.keyType)]).length > 0
 
 /** Says of a copy of the home that its rows are not there, or are about to go. */
 export const emptied = <C extends Copy>(state: Overview, copy: C): C =>
@@ -44,8 +44,8 @@ export const stillWhole = (state: Overview, copies: readonly Copy[]): Copy | und
   copies.find((copy) => state.hasGlobalRows && hasHome(state.keyType, copy) && !('isEmpty' in copy))
 
 /** For people. Undefined: it is the home or one of its standbys, or need not be. */
-export function whyNoStandbyOfHome({ local, duties }: Facts): string | undefined {
-  if (!local.hasGlobalRows || duties.length === 0 || atHome(local, duties) !== undefined) return undefined
+export function whyNoStandbyOfHome({ local, assignments }: Facts): string | undefined {
+  if (!local.hasGlobalRows || assignments.length === 0 || atHome(local, assignments) !== undefined) return undefined
   return (
     'this region is no standby of the home, so it gets no global rows. Add it to the standbys of the first range: ' +
     `\`meridian replication set ${local.keyspace}/ --standbys REGION,...\``

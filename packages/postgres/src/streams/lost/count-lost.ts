@@ -9,7 +9,7 @@ import type { KeyType } from '../../db/keys.ts'
 import { KEPT_SINCE_MS, LOST_TENANTS } from '../../stored/sql/outage-sql.ts'
 import { stillKnows } from '../../stored/state-queries.ts'
 import type { DatabaseState } from '../../stored/state.ts'
-import { ownTerms } from '../plan/copy-index.ts'
+import { ownOwnerships } from '../plan/copy-index.ts'
 import { UNLISTED } from './list-lost.ts'
 
 const COLUMNS = 'generation, superseded_by, id, committed_ms, tenant'
@@ -36,8 +36,8 @@ export async function countLost(
   )
   if (taken.some((mark) => stillKnows(local, mark) !== true))
     return { ...none, unknown: 'its database may have been restored or replaced since' }
-  const terms = ownTerms(local.copies)
-  if (taken.some((keys) => overlapping(terms, keys).some(({ since }) => since.generation < keys.generation)))
+  const ownerships = ownOwnerships(local.copies)
+  if (taken.some((keys) => overlapping(ownerships, keys).some(({ since }) => since.generation < keys.generation)))
     return { ...none, unknown: 'it has not listed them yet' }
 
   const found = await transaction(

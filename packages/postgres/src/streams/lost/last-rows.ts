@@ -5,7 +5,7 @@ import { byStart } from '../../db/key-sets.ts'
 import { homeTenant, keyOfTenant } from '../../db/keys.ts'
 import { durably } from '../../stored/durably.ts'
 import { readInstallation } from '../../stored/installation.ts'
-import type { Position, Term, VoidCopy } from '../../stored/state.ts'
+import type { Position, Ownership, VoidCopy } from '../../stored/state.ts'
 import type { ActionOf } from '../plan/step.ts'
 import { tablesOf } from '../proof/compare-copy.ts'
 import type { Batch } from '../schedule.ts'
@@ -20,7 +20,7 @@ const SAVED_CHARS_MAX = 32 * 2 ** 20
 
 interface Kept {
   readonly copy: VoidCopy
-  readonly successor: Term | undefined
+  readonly successor: Ownership | undefined
   readonly documents: readonly string[]
   /** The rows stay in their tables. */
   readonly keeps: boolean
@@ -50,7 +50,7 @@ async function store({ db, local, log }: StepContext, { copy, successor, documen
 }
 
 /** Says in the quarantine that writes are lost which no database can list. */
-export async function noteUnlisted(context: StepContext, actions: readonly ActionOf<'unlisted'>[]): Promise<void> {
+export async function noteUnlisted(context: StepContext, actions: readonly ActionOf<'note-unlisted'>[]): Promise<void> {
   for (const action of actions) {
     const where = action.keeps ? ` The database of ${context.self} keeps its rows, which have them.` : ''
     await store(context, { ...action, documents: [unlistedDocument(unlistedText(action.why) + where, action.copy)] })
@@ -58,7 +58,7 @@ export async function noteUnlisted(context: StepContext, actions: readonly Actio
 }
 
 /** Puts the rows that the owner lacks, or has with other values, into the quarantine. Then the copy may be deleted. */
-export async function saveRows(context: StepContext, actions: Batch<ActionOf<'save'>>): Promise<void> {
+export async function saveRows(context: StepContext, actions: Batch<ActionOf<'save-rows'>>): Promise<void> {
   const owner = await context.connectTo(actions[0].peer)
   // Of thousands of copies, few have such rows.
   const copies = actions.map(({ copy }) => copy).toSorted(byStart)
@@ -68,7 +68,7 @@ export async function saveRows(context: StepContext, actions: Batch<ActionOf<'sa
     storeCopies(
       context.db,
       context.local,
-      equal.map(({ copy, term }) => voided(copy, term?.since)),
+      equal.map(({ copy, ownership }) => voided(copy, ownership?.since)),
     ),
   )
   for (const action of saved) await saveCopy(context, owner, action)
@@ -89,7 +89,11 @@ async function withOwnRows(
   return differing
 }
 
-async function saveCopy(context: StepContext, owner: Database, { copy, term, at }: ActionOf<'save'>): Promise<void> {
+async function saveCopy(
+  context: StepContext,
+  owner: Database,
+  { copy, ownership, at }: ActionOf<'save-rows'>,
+): Promise<void> {
   const { db, self, local } = context
   const why = unlistedText(
     at === undefined
@@ -120,7 +124,7 @@ async function saveCopy(context: StepContext, owner: Database, { copy, term, at 
   }
   const saved = await collect()
   const documents = saved ?? [unlistedDocument(`${why} It keeps its rows.`, copy)]
-  await store(context, { copy, successor: term, documents, keeps: saved === undefined, at })
+  await store(context, { copy, successor: ownership, documents, keeps: saved === undefined, at })
 }
 
 /** Drops saved rows whose writer has them too. Others stay until a person drops them. */

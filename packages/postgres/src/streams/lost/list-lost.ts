@@ -51,9 +51,9 @@ export const OUTPUT = {
   timezone: 'UTC',
 }
 
-type List = ActionOf<'list'>
+type List = ActionOf<'list-lost'>
 
-/** Stores the transactions that the successors lack, by one pass over the WAL. In the same commit, the terms stop owing them. */
+/** Stores the transactions that the successors lack, by one pass over the WAL. In the same commit, the ownerships stop owing them. */
 export async function listLost({ db, local, log }: StepContext, lists: readonly List[]): Promise<void> {
   const parts = lists
     .flatMap((list) => (list.from ? [{ ...keysOf(list.copy), ...list.from, list }] : []))
@@ -96,7 +96,7 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
     )
 }
 
-/** What the rows of a term are once it has its list. */
+/** What the rows of an ownership are once it has its list. */
 export function listed({ copy, successor, unchanged, gap }: List, hasLost: boolean): Copy {
   const { position, history, tables } = copy
   const still = { ...keysOf(copy), shard: successor.shard, history, tables }

@@ -21,13 +21,13 @@ it('remembers the first opening after a takeover, and counts what it lost for ea
   const local = await observeOwn(db)
   const open = (keys: KeyRange, generation: number, barrier?: string) => {
     const parts = [{ ...keys, state: 'sealed', position: { node: 'old', wallMs: 5, barrier } }]
-    const steps = [{ duty: { generation }, parts, opens: true }] as unknown as ActionOf<'begin'>[]
+    const steps = [{ assignment: { generation }, parts, opens: true }] as unknown as ActionOf<'begin-ownership'>[]
     return noteTaken({ db, local, self: 'new' } as StepContext, steps)
   }
   await open(EVERY_KEY, 2, 'of a transfer')
   await open(from('5'), 3)
   await open(from('9'), 3)
-  const facts = { local, duties: [] } as unknown as Facts
+  const facts = { local, assignments: [] } as unknown as Facts
   const { taken } = await listTakenKeys(db, facts, { keyspace: 'shop', fromWallMs: 0, untilWallMs: undefined })
   expect(taken).toMatchObject([{ generation: 3n, node: 'old', markWallMs: 5 }])
 

@@ -6,14 +6,14 @@ import type { Database } from '../../db/connection.ts'
 import { union } from '../../db/key-sets.ts'
 import { durably } from '../../stored/durably.ts'
 import { KEPT_SINCE_MS, NOW_MS } from '../../stored/sql/outage-sql.ts'
-import { isTerm } from '../../stored/state-queries.ts'
-import { ownTerms, refusedCopies } from '../plan/copy-index.ts'
+import { isOwnership } from '../../stored/state-queries.ts'
+import { ownOwnerships, refusedCopies } from '../plan/copy-index.ts'
 import { isOpenEnded } from '../plan/last-copy.ts'
 import { isOpenFor } from '../plan/owner.ts'
 import type { ActionOf, Facts } from '../plan/step.ts'
 import type { StepContext } from '../steps/context.ts'
 
-/** An older term opens again, and not for the first time, ms. */
+/** An older ownership opens again, and not for the first time, ms. */
 const FIRST_OPENING_MS = 3_600_000
 
 const wireKeys = ({ start, end }: KeyRange): TenantKeys => ({
@@ -24,11 +24,13 @@ const wireKeys = ({ start, end }: KeyRange): TenantKeys => ({
 /** Call it when these steps have opened their shards. After a planned transfer, it sends nothing to the database. */
 export async function noteTaken(
   { db, self, local }: StepContext,
-  steps: readonly ActionOf<'begin' | 'open'>[],
+  steps: readonly ActionOf<'begin-ownership' | 'open-fence'>[],
 ): Promise<void> {
-  const taken = steps.flatMap(({ duty, parts, opens }) =>
+  const taken = steps.flatMap(({ assignment, parts, opens }) =>
     parts.flatMap((part) => {
-      const [base, since] = isTerm(part) ? [part.base, part.since] : [part.position, { ...duty, wallMs: local.nowMs }]
+      const [base, since] = isOwnership(part)
+        ? [part.base, part.since]
+        : [part.position, { ...assignment, wallMs: local.nowMs }]
       if (!opens || base === undefined || base.node === self || !isOpenEnded(base)) return []
       if (local.nowMs - since.wallMs > FIRST_OPENING_MS) return []
       const { start, end } = wireKeys(part)
@@ -55,7 +57,7 @@ export async function noteTaken(
 
 export async function listTakenKeys(
   db: Database,
-  { local, duties }: Facts,
+  { local, assignments }: Facts,
   { fromWallMs, untilWallMs }: ListTakenKeysRequest,
 ): Promise<ListTakenKeysResponse> {
   type Row = Record<'generation' | 'node' | 'boot', string> &
@@ -66,7 +68,9 @@ export async function listTakenKeys(
     `select * from meridian.taken where opened_ms >= $1 and opened_ms < coalesce($2::float8, 'infinity')`,
     [fromWallMs, untilWallMs ?? null],
   )
-  const kept = ownTerms(local.copies).filter(({ state, since }) => state === 'leading' && since.wallMs < fromWallMs)
+  const kept = ownOwnerships(local.copies).filter(
+    ({ state, since }) => state === 'leading' && since.wallMs < fromWallMs,
+  )
   return {
     taken: found.map((row) => ({
       keys: { start: row.start_key, end: row.end_key },
@@ -76,7 +80,7 @@ export async function listTakenKeys(
       markWallMs: row.mark_ms,
       openedWallMs: row.opened_ms,
     })),
-    open: union(duties.filter((duty) => isOpenFor(local, duty))).map(wireKeys),
+    open: union(assignments.filter((assignment) => isOpenFor(local, assignment))).map(wireKeys),
     kept: union(kept).map(wireKeys),
     setAside: [...new Set(refusedCopies(local.copies).map(({ refusal }) => refusal.tenant))],
   }

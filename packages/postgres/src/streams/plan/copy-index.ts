@@ -1,8 +1,8 @@
 import type { KeyRange } from '@meridian/topology'
 import { union } from '../../db/key-sets.ts'
 import { memo } from '../../db/memo.ts'
-import { hasStream, isLive, isTerm } from '../../stored/state-queries.ts'
-import type { Copy, DatabaseState, RefusedCopy, StreamCopy, Term } from '../../stored/state.ts'
+import { hasStream, isLive, isOwnership } from '../../stored/state-queries.ts'
+import type { Copy, DatabaseState, RefusedCopy, StreamCopy, Ownership } from '../../stored/state.ts'
 
 // Views of thousands of copies. Each is computed once for a state, and not for each plan.
 
@@ -16,9 +16,9 @@ export const refusedCopies = memo((copies: readonly Copy[]) =>
   copies.filter((copy): copy is RefusedCopy => copy.refusal !== undefined),
 )
 
-export const ownTerms = memo((copies: readonly Copy[]): Term[] => copies.filter(isTerm))
+export const ownOwnerships = memo((copies: readonly Copy[]): Ownership[] => copies.filter(isOwnership))
 
 /** Without copies that rest at a barrier: those of a removed standby rest there until they are deleted. */
 export const activeKeys = memo((copies: readonly Copy[]): KeyRange[] =>
-  union(copies.filter((copy) => hasStream(copy) || isTerm(copy))),
+  union(copies.filter((copy) => hasStream(copy) || isOwnership(copy))),
 )

@@ -4,10 +4,10 @@ import type { DatabaseState, FilledCopy, Position, StreamCopy, VoidCopy } from '
 import { streamsFor } from '../home/home-copy.ts'
 import { isKnownToWriter } from './last-copy.ts'
 import { reachable, waitForPeers } from './step.ts'
-import type { Duty, Facts, Planned } from './step.ts'
+import type { Assignment, Facts, Planned } from './step.ts'
 
 /** An owner without rows takes the latest that stand still in another database. It returns at least a wait. */
-export function planFetch(facts: Facts, duty: Duty, own: VoidCopy): Planned[] {
+export function planFetch(facts: Facts, assignment: Assignment, own: VoidCopy): Planned[] {
   const { local } = facts
   const held = reachable(facts).flatMap(({ node, copies, schema }) =>
     within(copies, own).flatMap((copy) => (node === null ? [] : [{ node, copy, schema }])),
@@ -23,18 +23,23 @@ export function planFetch(facts: Facts, duty: Duty, own: VoidCopy): Planned[] {
       (copy.state === 'following' && copy.position.generation >= (best?.copy.position.generation ?? 0)),
   )
   const isNewest =
-    best?.copy.position.generation === duty.generation - 1 || reachable(facts).length === facts.peers.size
+    best?.copy.position.generation === assignment.generation - 1 || reachable(facts).length === facts.peers.size
   if (best === undefined || !isNewest || isMoving || best.schema.freezes !== local.schema.freezes) {
     const what = 'the range stays closed: this database has no complete copy, and waits for one that has'
     return [{ obstacle: what, ...waitForPeers(facts, own, what) }]
   }
-  const copy = { ...clip(own, best.copy), shard: duty.shard }
+  const copy = { ...clip(own, best.copy), shard: assignment.shard }
   if (own.was && isKnownToWriter(facts, own.was) === undefined)
-    return [{ kind: 'save', on: copy, copy, term: undefined, peer: best.node, at: own.was }]
+    return [{ kind: 'save-rows', on: copy, copy, ownership: undefined, peer: best.node, at: own.was }]
   if (local.streams.some(({ kind, source }) => kind === 'fetch' && source === best.node))
     return [{ kind: 'wait', on: own }]
-  const from = { ...best.copy, shard: duty.shard }
-  return streamsFor(local, copy).map((part) => ({ kind: 'fetch', ...part, peer: best.node, from: clip(from, part.on) }))
+  const from = { ...best.copy, shard: assignment.shard }
+  return streamsFor(local, copy).map((part) => ({
+    kind: 'fetch-rows',
+    ...part,
+    peer: best.node,
+    from: clip(from, part.on),
+  }))
 }
 
 /** Whether the rows at the source are still those that are fetched. */

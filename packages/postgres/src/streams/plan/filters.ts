@@ -3,11 +3,11 @@ import type { KeyRange, NodeId } from '@meridian/topology'
 import { common, holds, minus, overlapping, union } from '../../db/key-sets.ts'
 import { memo } from '../../db/memo.ts'
 import { ALL_ROWS, steadyPublication, temporaryPublication } from '../../stored/names.ts'
-import { filterFor, isPublished, isTerm } from '../../stored/state-queries.ts'
+import { filterFor, isPublished, isOwnership } from '../../stored/state-queries.ts'
 import type { Copy, DatabaseState, FilledCopy, Filter } from '../../stored/state.ts'
 import { activeKeys } from './copy-index.ts'
 import { MAKING_MS, peerState } from './step.ts'
-import type { Duty, Facts, Step } from './step.ts'
+import type { Assignment, Facts, Step } from './step.ts'
 
 // A filter has the keys that its reader may hold, whoever owns them. So a move changes none. The owner takes that from its
 // region, and a standby from the owner's filter.
@@ -24,36 +24,36 @@ function reachOf({ local }: Facts, reader: DatabaseState | undefined): Reach {
 }
 
 interface Holdings {
-  /** Of this database's terms. */
+  /** Of this database's ownerships. */
   readonly own: readonly KeyRange[]
   /** That it is to lead, and has complete. */
   readonly led: readonly KeyRange[]
   /** Those of `led` that each standby is to get. */
   readonly learned: ReadonlyMap<NodeId, readonly KeyRange[]>
-  /** Of the copies that may become its terms, by their owner. */
+  /** Of the copies that may become its ownerships, by their owner. */
   readonly followed: ReadonlyMap<NodeId, readonly KeyRange[]>
 }
 
-const holdingsOf = memo((duties: readonly Duty[], copies: readonly Copy[]): Holdings => {
+const holdingsOf = memo((assignments: readonly Assignment[], copies: readonly Copy[]): Holdings => {
   const complete = copies.filter(
-    (copy): copy is FilledCopy => isTerm(copy) || copy.state === 'following' || copy.state === 'sealed',
+    (copy): copy is FilledCopy => isOwnership(copy) || copy.state === 'following' || copy.state === 'sealed',
   )
-  const leading = duties.filter(({ role }) => role === 'leader')
+  const leading = assignments.filter(({ role }) => role === 'leader')
   const completeKeys = union(complete)
-  const ledOf = (some: readonly Duty[]): KeyRange[] => common(union(some), completeKeys)
-  const learners = new Set(leading.flatMap((duty) => duty.learners))
+  const ledOf = (some: readonly Assignment[]): KeyRange[] => common(union(some), completeKeys)
+  const learners = new Set(leading.flatMap((assignment) => assignment.learners))
   const byOwner = Map.groupBy(
     common(
-      complete.filter((copy) => !isTerm(copy)),
-      union(duties),
+      complete.filter((copy) => !isOwnership(copy)),
+      union(assignments),
     ),
     ({ position }) => position.node,
   )
   return {
-    own: union(complete.filter(isTerm)),
+    own: union(complete.filter(isOwnership)),
     led: ledOf(leading),
     learned: new Map(
-      [...learners].map((node) => [node, ledOf(leading.filter((duty) => duty.learners.includes(node)))]),
+      [...learners].map((node) => [node, ledOf(leading.filter((assignment) => assignment.learners.includes(node)))]),
     ),
     followed: new Map([...byOwner].map(([node, some]) => [node, union(some)])),
   }
@@ -90,9 +90,9 @@ const differenceOf = memo(
 )
 
 function differenceFor(facts: Facts, reader: NodeId): Difference {
-  const { local, duties } = facts
+  const { local, assignments } = facts
   const filter = filterFor(local, reader) ?? { name: '', reader, keys: [], settled: [] }
-  const holdings = holdingsOf(duties, local.copies)
+  const holdings = holdingsOf(assignments, local.copies)
   // While an owner does not answer, the filter stays as it is.
   const ofOwners = [...holdings.followed.keys()].map((owner) => {
     const state = peerState(facts, owner)
@@ -118,23 +118,23 @@ export function planFilters(facts: Facts): Step[] {
   return [
     ...others
       .filter((name) => !isPublished(local, name))
-      .map((name): Step => ({ kind: 'publish', on: name, name, added: [] })),
+      .map((name): Step => ({ kind: 'widen-filter', on: name, name, added: [] })),
     ...readers.flatMap((reader) => planFilter(facts, reader)),
     ...[...names]
       .filter((name) => name !== ALL_ROWS && !steady.has(name) && !read.has(name))
-      .map((name): Step => ({ kind: 'unpublish', on: name, name, afterMs: MAKING_MS })),
+      .map((name): Step => ({ kind: 'drop-publication', on: name, name, afterMs: MAKING_MS })),
   ]
 }
 
 const isSettled = memo(({ keys, settled }: Filter): boolean => keys.every((each) => holds(settled, each)))
 
 function planFilter(facts: Facts, reader: NodeId): Step[] {
-  const { local, duties, limits } = facts
+  const { local, assignments, limits } = facts
   const [name, filter, theirs] = [steadyPublication(reader), filterFor(local, reader), peerState(facts, reader)]
   const { added, surplus } = differenceFor(facts, reader)
-  const { own, led } = holdingsOf(duties, local.copies)
+  const { own, led } = holdingsOf(assignments, local.copies)
   const narrow = (ranges: readonly KeyRange[], afterMs: number): Step[] =>
-    ranges.map((keys) => ({ kind: 'narrow', on: `${name} ${formatKeyRange(keys)}`, reader, keys, afterMs }))
+    ranges.map((keys) => ({ kind: 'narrow-filter', on: `${name} ${formatKeyRange(keys)}`, reader, keys, afterMs }))
   // A removed standby stops by itself. One that still reads may be unknown to this region only for a while.
   const read = common(own, theirs === undefined ? surplus : common(activeKeys(theirs.copies), surplus))
   const steps = [
@@ -143,8 +143,8 @@ function planFilter(facts: Facts, reader: NodeId): Step[] {
     ...narrow(minus(minus(surplus, own), led), reachOf(facts, theirs) === 'led' ? 0 : limits.idleMs),
   ]
   if (filter === undefined || added.length > 0 || !isPublished(local, name))
-    steps.push({ kind: 'publish', on: name, name, reader, added })
+    steps.push({ kind: 'widen-filter', on: name, name, reader, added })
   if (filter !== undefined && !isSettled(filter))
-    steps.push({ kind: 'outwait', on: `the transactions before ${name}`, name })
+    steps.push({ kind: 'await-old-transactions', on: `the transactions before ${name}`, name })
   return steps
 }

@@ -1,12 +1,12 @@
 import { clip, keysOf, overlapping } from '../../db/key-sets.ts'
 import { slotReaching, stillKnows } from '../../stored/state-queries.ts'
-import type { Position, Term } from '../../stored/state.ts'
+import type { Position, Ownership } from '../../stored/state.ts'
 import { lostFromOldSlot } from '../upgrade/old-streams.ts'
 import { fallsShort, isKnownToWriter, isOpenEnded, RESTORED } from './last-copy.ts'
-import { termsIn, waitForPeers } from './step.ts'
+import { ownershipsIn, waitForPeers } from './step.ts'
 import type { ActionOf, Facts, Planned } from './step.ts'
 
-type Loss = Pick<ActionOf<'list'>, 'from' | 'unchanged' | 'gap'>
+type Loss = Pick<ActionOf<'list-lost'>, 'from' | 'unchanged' | 'gap'>
 
 const NO_SLOT =
   'the replication slot that had them is gone, or has passed them: it reached the limit of WAL, or one of the databases was promoted or restored'
@@ -14,16 +14,16 @@ const DOUBTED =
   'the copy of the new owner may lack earlier transactions: its stream had a hole, it lacked a table, or its database was promoted'
 const MERGED = 'the copy of the new owner is older than a merge of these ranges'
 
-/** Compares a retired term with the terms that have its keys now. It does not matter whether this node follows them. */
-export function planList(facts: Facts, copy: Term): Planned[] {
-  const isNewest = (term: Term): boolean =>
-    term.position.generation > copy.position.generation &&
-    overlapping(facts.duties, term).every(({ generation }) => generation <= term.position.generation)
-  const successors = termsIn(facts, copy).filter(isNewest)
+/** Compares a retired ownership with the ownerships that have its keys now. It does not matter whether this node follows them. */
+export function planList(facts: Facts, copy: Ownership): Planned[] {
+  const isNewest = (ownership: Ownership): boolean =>
+    ownership.position.generation > copy.position.generation &&
+    overlapping(facts.assignments, ownership).every(({ generation }) => generation <= ownership.position.generation)
+  const successors = ownershipsIn(facts, copy).filter(isNewest)
   if (successors.length === 0) return [waitForPeers(facts, copy, 'the new owner has not begun')]
   return successors.map((successor) => {
     const part = clip(copy, successor)
-    const list = { kind: 'list', on: part, copy: part, successor } as const
+    const list = { kind: 'list-lost', on: part, copy: part, successor } as const
     const taken = successor.history[facts.self]
     if (taken === undefined || stillKnows(facts.local, taken) !== false)
       return { ...list, ...lossOf(facts, part, successor) }
@@ -32,15 +32,15 @@ export function planList(facts: Facts, copy: Term): Planned[] {
     if (!isOlder || !isOpenEnded(taken))
       return { ...list, from: undefined, unchanged: undefined, gap: isOlder ? undefined : RESTORED }
     const voided = { ...keysOf(part), state: 'void', shard: successor.shard, was: taken } as const
-    return { kind: 'unlisted', on: part, copy: voided, successor, why: RESTORED, keeps: false }
+    return { kind: 'note-unlisted', on: part, copy: voided, successor, why: RESTORED, keeps: false }
   })
 }
 
-const isInTerm = (at: Position, { since }: Term): boolean =>
+const isInOwnership = (at: Position, { since }: Ownership): boolean =>
   at.node === since.node && at.generation >= since.generation && at.n >= since.n
 
-/** The list begins where the successor's history leaves this database, or else with the term. */
-function lossOf(facts: Facts, term: Term, successor: Term): Loss {
+/** The list begins where the successor's history leaves this database, or else with the ownership. */
+function lossOf(facts: Facts, ownership: Ownership, successor: Ownership): Loss {
   const after = (at: Position, unchanged: Position | undefined, gap: string | undefined): Loss => {
     const slot = slotReaching(facts.local, at)
     const from = slot && at.lsn !== undefined ? { slot: slot.name, lsn: at.lsn } : lostFromOldSlot(facts.local, at)
@@ -48,18 +48,18 @@ function lossOf(facts: Facts, term: Term, successor: Term): Loss {
   }
   const taken = successor.history[facts.self]
   const doubt = taken?.doubted ? DOUBTED : undefined
-  if (taken !== undefined && isInTerm(taken, term)) {
-    if (taken.barrier !== term.position.barrier) return after(taken, taken, doubt)
-    return { from: undefined, unchanged: term.position, gap: doubt }
+  if (taken !== undefined && isInOwnership(taken, ownership)) {
+    if (taken.barrier !== ownership.position.barrier) return after(taken, taken, doubt)
+    return { from: undefined, unchanged: ownership.position, gap: doubt }
   }
-  if (term.isMerged) return after(term.since, undefined, MERGED)
-  const lacked = Object.values(term.history).find((had) => had !== undefined && lacks(facts, successor, had))
+  if (ownership.isMerged) return after(ownership.since, undefined, MERGED)
+  const lacked = Object.values(ownership.history).find((had) => had !== undefined && lacks(facts, successor, had))
   const gap = lacked && `the new owner also lacks transactions that this database had received from ${lacked.node}`
-  return after(term.since, term.base, doubt ?? gap)
+  return after(ownership.since, ownership.base, doubt ?? gap)
 }
 
-function lacks(facts: Facts, successor: Term, had: Position): boolean {
-  if (isInTerm(had, successor)) return isKnownToWriter(facts, had) === false
+function lacks(facts: Facts, successor: Ownership, had: Position): boolean {
+  if (isInOwnership(had, successor)) return isKnownToWriter(facts, had) === false
   const has = successor.history[had.node]
   if (has === undefined || fallsShort(has, had)) return true
   // A restored database counts its marks a second time.

@@ -11,7 +11,7 @@ import {
   steadyFrom,
   subscriptionOf,
 } from '../../stored/state-queries.ts'
-import type { DatabaseState, Stream, Term } from '../../stored/state.ts'
+import type { DatabaseState, Stream, Ownership } from '../../stored/state.ts'
 import { isOldStream } from '../upgrade/old-streams.ts'
 import { mayStop } from '../upgrade/old-synchronous.ts'
 import { copiesOn } from './copy-index.ts'
@@ -30,7 +30,7 @@ export function planHandovers(facts: Facts): Planned[] {
       const parts = isReady(facts, theirs, stream) ? partsOf(facts.local, reader, theirs, stream) : []
       return parts.length === 0
         ? { kind: 'wait', on: stream.name }
-        : { kind: 'hand-over', on: 'handover', stream: stream.name, parts }
+        : { kind: 'hand-over-keys', on: 'handover', stream: stream.name, parts }
     })
   })
 }
@@ -45,8 +45,8 @@ function isReady(facts: Facts, theirs: DatabaseState, stream: Stream): boolean {
   return !isUnderWay && [steady, name].every((each) => isSound(theirs, each) && subscriptionOf(theirs, each)?.enabled)
 }
 
-/** The terms that have lasted through the whole copy, as far as both streams send them. */
-function partsOf(local: DatabaseState, reader: NodeId, theirs: DatabaseState, stream: Stream): Term[] {
+/** The ownerships that have lasted through the whole copy, as far as both streams send them. */
+function partsOf(local: DatabaseState, reader: NodeId, theirs: DatabaseState, stream: Stream): Ownership[] {
   const { name } = stream
   const keys = isOldStream(stream) ? copiesOn(theirs, name) : filterOf(local, temporaryPublication(name))?.keys
   const sent = common(keys ?? [], filterFor(local, reader)?.settled ?? [])

@@ -1,9 +1,9 @@
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import { clip, overlapping, within } from '../../db/key-sets.ts'
 import { isBefore, isSamePosition, positionOf, stillKnows } from '../../stored/state-queries.ts'
-import type { Copy, Position, Term, VoidCopy } from '../../stored/state.ts'
-import { heldDuties } from './restored.ts'
-import { peerState, termsIn } from './step.ts'
+import type { Copy, Position, Ownership, VoidCopy } from '../../stored/state.ts'
+import { heldAssignments } from './restored.ts'
+import { peerState, ownershipsIn } from './step.ts'
 import type { Facts, Planned, Step } from './step.ts'
 
 export const RESTORED = 'the database that made them was restored to an earlier state, or lost commits in a promotion'
@@ -29,8 +29,8 @@ function hasLeftToRestored(facts: Facts, node: NodeId, keys: KeyRange): boolean 
 export const fallsShort = (a: Position, b: Position): boolean =>
   isBefore(a, b) || (a.term === b.term && !isSamePosition(a, b) && (a.lsn ?? Infinity) < (b.lsn ?? 0))
 
-/** Whether the term began with every write up to the position. */
-function includes({ history }: Term, position: Position): boolean {
+/** Whether the ownership began with every write up to the position. */
+function includes({ history }: Ownership, position: Position): boolean {
   const taken = history[position.node]
   if (taken === undefined || taken.doubted) return false
   return !fallsShort(taken, position) || isSamePosition(taken, { ...position, doubted: false })
@@ -39,33 +39,34 @@ function includes({ history }: Term, position: Position): boolean {
 /**
  * What must happen before rows that were given up are deleted. Nothing, if another database is seen to have their writes.
  *
- * @param term that of the present owner, if it is known
+ * @param ownership that of the present owner, if it is known
  */
-export function planLastCopy(facts: Facts, whole: VoidCopy, term: Term | undefined): Planned[] {
-  const copy = term === undefined ? whole : { ...clip(whole, term), shard: term.shard }
+export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership | undefined): Planned[] {
+  const copy = ownership === undefined ? whole : { ...clip(whole, ownership), shard: ownership.shard }
   const { was } = copy
   if (was === undefined) return []
   const isKnown = isKnownToWriter(facts, was)
   // A restored database counts its marks a second time, so only those of one boot can be compared.
-  const isIncluded = term !== undefined && includes(term, was) && (isKnown || term.history[was.node]?.boot === was.boot)
+  const isIncluded =
+    ownership !== undefined && includes(ownership, was) && (isKnown || ownership.history[was.node]?.boot === was.boot)
   if (!isIncluded && (isKnown === false || hasLeftToRestored(facts, was.node, copy)))
-    return [{ kind: 'unlisted', on: copy, copy, successor: term, why: RESTORED, keeps: true }]
-  if (term === undefined) return []
+    return [{ kind: 'note-unlisted', on: copy, copy, successor: ownership, why: RESTORED, keeps: true }]
+  if (ownership === undefined) return []
   // A list was made for an owner that had these writes. A later one may have gone back behind them.
-  const skipsOwnTerm =
-    was.node === term.position.node &&
-    was.generation < term.since.generation &&
-    (term.history[was.node]?.generation ?? 0) < was.generation
-  if (was.differs || skipsOwnTerm || (was.node === facts.self && !isIncluded))
-    return [{ kind: 'save', on: copy, copy, term, peer: term.position.node, at: undefined }]
+  const skipsOwnOwnership =
+    was.node === ownership.position.node &&
+    was.generation < ownership.since.generation &&
+    (ownership.history[was.node]?.generation ?? 0) < was.generation
+  if (was.differs || skipsOwnOwnership || (was.node === facts.self && !isIncluded))
+    return [{ kind: 'save-rows', on: copy, copy, ownership, peer: ownership.position.node, at: undefined }]
   if (isKnown === undefined && !isIncluded) {
     if (typeof facts.peers.get(was.node) !== 'string' && facts.peers.has(was.node)) return [{ kind: 'wait', on: copy }]
-    return [{ kind: 'save', on: copy, copy, term, peer: term.position.node, at: was }]
+    return [{ kind: 'save-rows', on: copy, copy, ownership, peer: ownership.position.node, at: was }]
   }
-  // Its backup is from before a term of its own that ended in a takeover.
-  const taken = term.history[facts.self]
+  // Its backup is from before an ownership of its own that ended in a takeover.
+  const taken = ownership.history[facts.self]
   if (taken && taken.generation > was.generation && isOpenEnded(taken) && stillKnows(facts.local, taken) === false)
-    return [{ kind: 'unlisted', on: copy, copy, successor: term, why: RESTORED, keeps: false }]
+    return [{ kind: 'note-unlisted', on: copy, copy, successor: ownership, why: RESTORED, keeps: false }]
   return []
 }
 
@@ -73,7 +74,7 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, term: Term | undefin
 export function planSaved(facts: Facts): Step[] {
   return facts.local.saved.flatMap(({ shard, at }): Step[] => {
     const isKnown = isKnownToWriter(facts, JSON.parse(at) as Position)
-    return isKnown === undefined ? [] : [{ kind: 'settle', on: `saved rows of ${shard}`, shard, at, isKnown }]
+    return isKnown === undefined ? [] : [{ kind: 'settle-saved', on: `saved rows of ${shard}`, shard, at, isKnown }]
   })
 }
 
@@ -85,11 +86,11 @@ export function debtOf(facts: Facts, shard: ShardId, keys: KeyRange | undefined)
   const positionsOf = (copy: Copy): (Position | undefined)[] => {
     if (copy.state === 'void') return [copy.was]
     if (copy.state !== 'retired') return copy.state === 'kept' ? [] : [positionOf(local, copy)]
-    return termsIn(facts, copy).map(({ history }) => history[self])
+    return ownershipsIn(facts, copy).map(({ history }) => history[self])
   }
   const positions = within(local.copies, keys).flatMap(positionsOf)
   const isUnsettled =
-    overlapping(heldDuties(facts), keys).length > 0 ||
+    overlapping(heldAssignments(facts), keys).length > 0 ||
     positions.some((at) => at && isKnownToWriter(facts, at) === false)
   return isUnsettled ? 'does not know yet what a restore has lost' : undefined
 }

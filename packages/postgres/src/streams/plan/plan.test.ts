@@ -1,10 +1,19 @@
 import { EVERY_KEY, parseShardId } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
 import { NODES, World } from '../../../test/sim/world.ts'
-import type { Copy, DatabaseState, Mark, Position, SchemaState, Slot, Subscription, Term } from '../../stored/state.ts'
+import type {
+  Copy,
+  DatabaseState,
+  Mark,
+  Position,
+  SchemaState,
+  Slot,
+  Subscription,
+  Ownership,
+} from '../../stored/state.ts'
 import { plan } from './plan.ts'
 import { AGENT_LIMITS } from './step.ts'
-import type { Duty, Facts, Planned } from './step.ts'
+import type { Assignment, Facts, Planned } from './step.ts'
 import { forgottenWriter } from './writers.ts'
 
 // What the simulation has no event for, or meets seldom. Each case changes a pool at rest, in which `eu` follows `us`.
@@ -13,11 +22,11 @@ const [US, EU, AP] = NODES
 const world = new World({ seed: 0, majors: [17, 17] })
 world.run(60)
 const [owner, standby] = [world.database(US).observe(), world.database(EU).observe()]
-const term = owner.copies[0] as Term
+const ownership = owner.copies[0] as Ownership
 const STREAM = standby.streams[0]?.name ?? ''
 const VOID = { ...EVERY_KEY, shard: parseShardId('1.0'), state: 'void' } as const
-const EMPTY = { copies: [], gates: [], open: {} }
-const WRITTEN: Position = { ...term.position, n: 9, lsn: 500, wallMs: 2_000 }
+const EMPTY = { copies: [], fenceRows: [], open: {} }
+const WRITTEN: Position = { ...ownership.position, n: 9, lsn: 500, wallMs: 2_000 }
 
 type Change = Partial<DatabaseState>
 /** A text: the database does not answer. */
@@ -25,11 +34,11 @@ type Peer = Change | string | undefined
 
 const changed = (state: DatabaseState, peer: Peer) => (typeof peer === 'object' ? { ...state, ...peer } : peer)
 
-function factsOf(self: typeof US, local: Change, peer: Peer, duty: Partial<Duty> = {}): Facts {
+function factsOf(self: typeof US, local: Change, peer: Peer, assignment: Partial<Assignment> = {}): Facts {
   const [own, other] = self === US ? [owner, standby] : [standby, owner]
   return {
     self,
-    duties: world.ranges.dutiesOf(self).map((each) => ({ ...each, ...duty })),
+    assignments: world.ranges.assignmentsOf(self).map((each) => ({ ...each, ...assignment })),
     local: { ...own, ...local },
     peers: new Map([[self === US ? EU : US, changed(other, peer)]]),
     synchronousStandby: undefined,
@@ -62,31 +71,37 @@ const writing = (ageMs: number, isHere = false) => ({
   writers: [{ xid: '7', database: 'other', isHere, pid: 42, gid: null, ageMs }],
 })
 const givenUp = (was: Position = WRITTEN) => ({ copies: [{ ...VOID, was }] })
-const sealed: Copy = { ...term, state: 'sealed', position: WRITTEN }
+const sealed: Copy = { ...ownership, state: 'sealed', position: WRITTEN }
 
 describe('a leader', () => {
   const paused = schema({ isPaused: true })
-  it.each<[string, Partial<Duty>, Change, Peer, string]>([
+  it.each<[string, Partial<Assignment>, Change, Peer, string]>([
     ['rests when it is open', {}, {}, 'down', ''],
-    ['begins a range that no database knows', { generation: 3 }, EMPTY, EMPTY, 'begin'],
-    ['begins the first generation without the others', {}, EMPTY, 'down', 'begin'],
+    ['begins a range that no database knows', { generation: 3 }, EMPTY, EMPTY, 'begin-ownership'],
+    ['begins the first generation without the others', {}, EMPTY, 'down', 'begin-ownership'],
     ['begins no later one while another may have its rows', { generation: 2 }, EMPTY, 'down', 'obstacle'],
     ['leaves adopted keys to their database', {}, EMPTY, { ...EMPTY, unclaimed: [EVERY_KEY] }, 'obstacle'],
     ['fetches no rows that still change', { generation: 2 }, { ...EMPTY, copies: [VOID] }, {}, 'obstacle'],
-    ['fetches rows that stand still', { generation: 2 }, { ...EMPTY, copies: [VOID] }, { copies: [sealed] }, 'fetch'],
+    [
+      'fetches rows that stand still',
+      { generation: 2 },
+      { ...EMPTY, copies: [VOID] },
+      { copies: [sealed] },
+      'fetch-rows',
+    ],
     ['first waits for its filters', { generation: 2 }, { ...EMPTY, copies: [sealed], filters: [] }, {}, 'begin later'],
     ['does not open without the lease', { leased: false }, { open: {} }, 'down', 'wait'],
     ['nor in a pause', {}, { open: {}, ...paused }, 'down', 'wait'],
-    ['opens again under a new epoch', { epoch: 9 }, {}, 'down', 'open'],
-    ['closes when it does not lead', { role: 'none' }, {}, 'down', 'close'],
-  ])('%s', (_, duty, local, peer, expected) => {
-    expect(stepsOn(factsOf(US, local, peer, duty))).toBe(expected)
+    ['opens again under a new epoch', { epoch: 9 }, {}, 'down', 'open-fence'],
+    ['closes when it does not lead', { role: 'none' }, {}, 'down', 'close-fence'],
+  ])('%s', (_, assignment, local, peer, expected) => {
+    expect(stepsOn(factsOf(US, local, peer, assignment))).toBe(expected)
   })
 
   it('waits longer for its own steps than for a transaction of its database', () => {
     const waits = [{}, writing(5_000), writing(5_000, true)].map((more) => {
       const facts = factsOf(US, { ...EMPTY, copies: [sealed], filters: [], ...more }, {}, { generation: 2 })
-      const begin = plan(facts).find((step) => step.kind === 'begin')
+      const begin = plan(facts).find((step) => step.kind === 'begin-ownership')
       return begin?.soonerMs ?? begin?.afterMs
     })
     expect(waits).toEqual([5_000, 5_000, 1_000])
@@ -95,7 +110,7 @@ describe('a leader', () => {
   it('pauses all writes for a change of the schema', () => {
     const barred = marks(owner, { barrier: 'pause-x' })
     const steps = [paused, { ...paused, ...barred }, barred].map((it) => stepsOn(factsOf(US, it, {}), 'all writes'))
-    expect(steps).toEqual(['pause', '', 'resume'])
+    expect(steps).toEqual(['pause-writes', '', 'resume-writes'])
   })
 
   it.each<[string, Change, Peer, string, string | undefined]>([
@@ -108,7 +123,10 @@ describe('a leader', () => {
     ['stays behind when the standby falls silent', { standing: 'behind' }, 'down', 'obstacle', undefined],
   ])('whose server has started %s', (_, local, peer, expected, standing) => {
     const facts = factsOf(US, local, peer)
-    expect([stepsOn(facts), plan(facts).find((step) => step.kind === 'stand')?.standing]).toEqual([expected, standing])
+    expect([stepsOn(facts), plan(facts).find((step) => step.kind === 'set-standing')?.standing]).toEqual([
+      expected,
+      standing,
+    ])
   })
 
   it('that is behind offers a transfer only if one can use the rows', () => {
@@ -125,15 +143,15 @@ describe('a standby', () => {
     ['copies nothing that the owner does not send it', { copies: [VOID] }, { filters: [] }, 'wait'],
     ['copies no other tables', { copies: [VOID] }, { tables: 'u' }, 'obstacle'],
     ['copies no rows of another form', { copies: [VOID] }, schema({ freezes: 1 }), 'obstacle'],
-    ['deletes rows that the owner has', givenUp(), endedAt(2_000, 500), 'copy'],
-    ['keeps those of a later mark', givenUp(), endedAt(1_999), 'unlisted'],
-    ['and those of a later commit', givenUp(), endedAt(2_000, 499), 'unlisted'],
-    ['saves rows that differed', givenUp({ ...WRITTEN, differs: true }), {}, 'save'],
-    ['replaces a copy that cannot go on', { copies: [sealed] }, {}, 'replace'],
+    ['deletes rows that the owner has', givenUp(), endedAt(2_000, 500), 'copy-rows'],
+    ['keeps those of a later mark', givenUp(), endedAt(1_999), 'note-unlisted'],
+    ['and those of a later commit', givenUp(), endedAt(2_000, 499), 'note-unlisted'],
+    ['saves rows that differed', givenUp({ ...WRITTEN, differs: true }), {}, 'save-rows'],
+    ['replaces a copy that cannot go on', { copies: [sealed] }, {}, 'replace-copy'],
     ['names the transaction that this waits for', { copies: [sealed] }, writing(60_000), 'replace, obstacle'],
     [
       'also in a first copy',
-      { copies: [{ ...term, state: 'copying', stream: STREAM, source: US }] },
+      { copies: [{ ...ownership, state: 'copying', stream: STREAM, source: US }] },
       writing(60_000),
       'obstacle',
     ],
@@ -148,31 +166,37 @@ describe('a standby', () => {
 
   it.each<[string, Change, Peer, string]>([
     ['asks its region first', {}, {}, 'unfollow later, release later'],
-    ['deletes rows that the owner has', givenUp(), {}, 'forget'],
-    ['keeps those that it has lost', givenUp(), endedAt(1_999), 'unlisted'],
+    ['deletes rows that the owner has', givenUp(), {}, 'delete-rows'],
+    ['keeps those that it has lost', givenUp(), endedAt(1_999), 'note-unlisted'],
     ['keeps them until it has read the others', givenUp(), undefined, 'wait'],
   ])('that was removed %s', (_, local, peer, expected) => {
-    expect(stepsOn({ ...factsOf(EU, local, peer), duties: [] })).toBe(expected)
+    expect(stepsOn({ ...factsOf(EU, local, peer), assignments: [] })).toBe(expected)
   })
 })
 
 describe('rows of a third database after a takeover', () => {
   const EARLY = { n: 1, lsn: 400 }
   it.each<[string, Partial<Position>, Peer, Partial<Position>, string]>([
-    ['go if their writer has listed them', {}, EMPTY, EARLY, 'copy'],
+    ['go if their writer has listed them', {}, EMPTY, EARLY, 'copy-rows'],
     [
       'stay if it relied on a restored database',
       {},
       givenUp({ ...WRITTEN, node: AP, boot: 'lost' }),
       EARLY,
-      'unlisted',
+      'note-unlisted',
     ],
-    ['are saved if they are its own', { node: EU }, EMPTY, EARLY, 'save'],
-    ['are saved if the owner has only a mark of another boot', {}, 'down', { n: 99, boot: 'second' }, 'save'],
-    ['stay if they go beyond a hole', { lsn: 501, doubted: true }, { ...EMPTY, ...endedAt(1) }, { n: 99 }, 'unlisted'],
+    ['are saved if they are its own', { node: EU }, EMPTY, EARLY, 'save-rows'],
+    ['are saved if the owner has only a mark of another boot', {}, 'down', { n: 99, boot: 'second' }, 'save-rows'],
+    [
+      'stay if they go beyond a hole',
+      { lsn: 501, doubted: true },
+      { ...EMPTY, ...endedAt(1) },
+      { n: 99 },
+      'note-unlisted',
+    ],
   ])('%s', (_, was, us, taken, expected) => {
-    const position = { ...term.position, node: AP, term: 'next', generation: 2 }
-    const next = { ...term, position, since: position, history: { [US]: { ...WRITTEN, ...taken } } }
+    const position = { ...ownership.position, node: AP, term: 'next', generation: 2 }
+    const next = { ...ownership, position, since: position, history: { [US]: { ...WRITTEN, ...taken } } }
     const streams = standby.streams.map((each) => ({ ...each, source: AP }))
     const facts = factsOf(EU, { ...givenUp({ ...WRITTEN, ...was }), streams }, us, { generation: 2 })
     const peers = new Map(facts.peers).set(AP, { ...owner, node: AP, copies: [next] })
@@ -186,7 +210,7 @@ describe('a stream', () => {
   const atPause = { ...frozen, ...marks(standby, { barrier: 'pause-x' }) }
   const failing = { ...subscription({ errors: 3 }), ...schema({ level: 4 }), ...marks(standby, { n: 1 }) }
   it.each<[string, Change, Peer, string]>([
-    ['ends after a promotion', { timeline: '2' }, {}, 'unsubscribe'],
+    ['ends after a promotion', { timeline: '2' }, {}, 'drop-stream'],
     ['but not while the owner is gone', { timeline: '2' }, 'down', ''],
     ['nor while that is behind', {}, { standing: 'behind', slots: [] }, ''],
     [
@@ -195,12 +219,12 @@ describe('a stream', () => {
       {},
       'unsubscribe later',
     ],
-    ['copies a new table', { tables: 'u' }, { tables: 'u' }, 'refresh'],
+    ['copies a new table', { tables: 'u' }, { tables: 'u' }, 'refresh-stream'],
     ['goes on if both changed their tables at one barrier', atPause, frozenAt('pause-x'), 'wait'],
-    ['ends if the owner did at another', atPause, frozenAt('pause-y'), 'unsubscribe'],
-    ['ends if the standby did at none', frozen, frozenAt('pause-x'), 'unsubscribe'],
+    ['ends if the owner did at another', atPause, frozenAt('pause-y'), 'drop-stream'],
+    ['ends if the standby did at none', frozen, frozenAt('pause-x'), 'drop-stream'],
     ['stays until the owner has changed', frozen, {}, 'wait'],
-    ['ends if a change has crossed its first copy', { ...frozen, ...subscription({ unready: 1 }) }, {}, 'unsubscribe'],
+    ['ends if a change has crossed its first copy', { ...frozen, ...subscription({ unready: 1 }) }, {}, 'drop-stream'],
     ['ends if an old row breaks a new constraint', failing, schema({ level: 4 }), 'unsubscribe later'],
     ['but not before the owner has that version', failing, {}, ''],
   ])('%s', (_, local, peer, expected) => {
@@ -241,15 +265,15 @@ it.each([
 
 describe('the synchronous mode', () => {
   const awaiting = (facts: Facts): Facts => ({ ...facts, synchronousStandby: EU })
-  const synchronousNames = plan(awaiting(factsOf(US, {}, {}))).find((it) => it.kind === 'synchronize')?.names ?? ''
-  it.each<[string, Partial<Duty>, Change, Peer, string]>([
-    ['begins when the standby is close', {}, {}, {}, 'synchronize'],
+  const synchronousNames = plan(awaiting(factsOf(US, {}, {}))).find((it) => it.kind === 'set-synchronous')?.names ?? ''
+  it.each<[string, Partial<Assignment>, Change, Peer, string]>([
+    ['begins when the standby is close', {}, {}, {}, 'set-synchronous'],
     ['not while it catches up', {}, {}, marks(standby, { wallMs: 0 }), ''],
     ['leaves the setting of Patroni alone', {}, { synchronousNames: 'second' }, {}, ''],
-    ['gives a standby up that confirms nothing', {}, { synchronousNames }, 'down', 'synchronize later'],
+    ['gives a standby up that confirms nothing', {}, { synchronousNames }, 'down', 'set-synchronous later'],
     ['never without the lease', { leased: false }, { synchronousNames, slots: [] }, 'down', ''],
-  ])('%s', (_, duty, local, peer, expected) => {
-    expect(stepsOn(awaiting(factsOf(US, local, peer, duty)), 'synchronous_standby_names')).toBe(expected)
+  ])('%s', (_, assignment, local, peer, expected) => {
+    expect(stepsOn(awaiting(factsOf(US, local, peer, assignment)), 'synchronous_standby_names')).toBe(expected)
   })
 })
 
@@ -258,7 +282,7 @@ it.each<[string, Peer, number]>([
   ['has stopped', { copies: [sealed] }, AGENT_LIMITS.idleMs],
   ['rests at a barrier', { copies: [{ ...sealed, position: { ...WRITTEN, barrier: 'last' } }] }, AGENT_LIMITS.idleMs],
 ])('an owner stops sending to a removed standby that %s', (_what, peer, afterMs) => {
-  expect(plan(factsOf(US, {}, peer, { learners: [] })).filter(({ kind }) => kind === 'narrow')).toMatchObject([
+  expect(plan(factsOf(US, {}, peer, { learners: [] })).filter(({ kind }) => kind === 'narrow-filter')).toMatchObject([
     { afterMs },
   ])
 })

@@ -1,7 +1,7 @@
 import { common, covers, minus, overlapping, union, within } from '../../db/key-sets.ts'
 import { memo } from '../../db/memo.ts'
-import type { Gate } from '../../stored/fence/fence.ts'
-import { hasStream, isKept, isTerm, ownMark } from '../../stored/state-queries.ts'
+import type { FenceRow } from '../../stored/fence/fence.ts'
+import { hasStream, isKept, isOwnership, ownMark } from '../../stored/state-queries.ts'
 import type { Copy, DatabaseState } from '../../stored/state.ts'
 import { needsGlobalRows, splitAtHome } from '../home/home-copy.ts'
 import { planFilters } from './filters.ts'
@@ -12,27 +12,33 @@ import { isOpenFor, isRunningFor, planLead } from './owner.ts'
 import { planBoot } from './restored.ts'
 import { planSlots } from './slots.ts'
 import { planFollow } from './standby.ts'
-import { reachable, termsIn, waitForPeers } from './step.ts'
-import type { Duty, Facts, Planned, Step } from './step.ts'
+import { reachable, ownershipsIn, waitForPeers } from './step.ts'
+import type { Assignment, Facts, Planned, Step } from './step.ts'
 import { planStreams } from './streams.ts'
 import { planSynchronous } from './synchronous.ts'
 
 /** What is to be done next, the most urgent first. Pure. Of two steps on the same keys, the first one counts. */
 export function plan(facts: Facts): Planned[] {
   const { local } = facts
-  const duties = unmet(facts.duties, local.copies, local.open)
-  const owned = local.standing === 'resumed' ? duties.filter(({ role }) => role !== 'standby') : []
-  const followed = duties.filter(({ role }) => role === 'standby')
+  const assignments = unmet(facts.assignments, local.copies, local.open)
+  const owned = local.standing === 'resumed' ? assignments.filter(({ role }) => role !== 'standby') : []
+  const followed = assignments.filter(({ role }) => role === 'standby')
   return [
     ...planBoot(facts),
     ...planPause(local),
-    ...owned.flatMap((duty) => (duty.role === 'leader' ? planLead(facts, duty) : planClosed(facts, duty))),
-    ...followed.flatMap((duty) => within(local.copies, duty).flatMap((copy) => planFormer(facts, copy) ?? [])),
-    ...leftovers(facts.duties, local.copies).flatMap((copy) => planFormer(facts, copy) ?? planLeftover(facts, copy)),
-    ...strayGates(local.gates, local.copies).map((gate): Step => ({
-      kind: 'remove-gate',
-      on: gate,
-      shard: gate.shard,
+    ...owned.flatMap((assignment) =>
+      assignment.role === 'leader' ? planLead(facts, assignment) : planClosed(facts, assignment),
+    ),
+    ...followed.flatMap((assignment) =>
+      within(local.copies, assignment).flatMap((copy) => planFormer(facts, copy) ?? []),
+    ),
+    ...leftovers(facts.assignments, local.copies).flatMap(
+      (copy) => planFormer(facts, copy) ?? planLeftover(facts, copy),
+    ),
+    ...strayFenceRows(local.fenceRows, local.copies).map((fenceRow): Step => ({
+      kind: 'remove-fence-row',
+      on: fenceRow,
+      shard: fenceRow.shard,
     })),
     ...planSynchronous(facts),
     // An installation that runs may have only a part of its tables.
@@ -41,7 +47,7 @@ export function plan(facts: Facts): Planned[] {
           ...planFilters(facts),
           ...planStreams(facts),
           ...planHandovers(facts),
-          ...followed.flatMap((duty) => planFollow(facts, duty)),
+          ...followed.flatMap((assignment) => planFollow(facts, assignment)),
         ]
       : []),
     ...planSaved(facts),
@@ -49,38 +55,50 @@ export function plan(facts: Facts): Planned[] {
   ]
 }
 
-/** Of thousands of duties, most need nothing: their shard is open, or follows its owner. */
-const unmet = memo((duties: readonly Duty[], copies: readonly Copy[], open: DatabaseState['open']): Duty[] =>
-  duties.filter((duty) => {
-    const [copy] = overlapping(copies, duty)
-    if (copy === undefined || !covers(copy, duty)) return true
-    if (duty.role === 'standby') return copy.state !== 'following' || copy.position.generation !== duty.generation
-    return duty.role === 'none' || duty.freeze !== undefined || !isRunningFor(copy, duty) || !isOpenFor({ open }, duty)
-  }),
+/** Of thousands of assignments, most need nothing: their shard is open, or follows its owner. */
+const unmet = memo(
+  (assignments: readonly Assignment[], copies: readonly Copy[], open: DatabaseState['open']): Assignment[] =>
+    assignments.filter((assignment) => {
+      const [copy] = overlapping(copies, assignment)
+      if (copy === undefined || !covers(copy, assignment)) return true
+      if (assignment.role === 'standby')
+        return copy.state !== 'following' || copy.position.generation !== assignment.generation
+      return (
+        assignment.role === 'none' ||
+        assignment.freeze !== undefined ||
+        !isRunningFor(copy, assignment) ||
+        !isOpenFor({ open }, assignment)
+      )
+    }),
 )
 
-const leftovers = memo((duties: readonly Duty[], copies: readonly Copy[]): Copy[] => minus(copies, union(duties)))
+const leftovers = memo((assignments: readonly Assignment[], copies: readonly Copy[]): Copy[] =>
+  minus(copies, union(assignments)),
+)
 
-/** A stream can end a frozen term before the agent does. */
-const strayGates = memo((gates: readonly Gate[], copies: readonly Copy[]): Gate[] =>
-  gates.filter((gate) => !gate.isOpen && !overlapping(copies, gate).some(({ state }) => state === 'leading')),
+/** A stream can end a frozen ownership before the agent does. */
+const strayFenceRows = memo((fenceRows: readonly FenceRow[], copies: readonly Copy[]): FenceRow[] =>
+  fenceRows.filter(
+    (fenceRow) => !fenceRow.isOpen && !overlapping(copies, fenceRow).some(({ state }) => state === 'leading'),
+  ),
 )
 
 function planPause(local: DatabaseState): Step[] {
   const hasBarrier = typeof ownMark(local)?.barrier === 'string'
   if (local.standing !== 'resumed' || local.schema.isPaused === hasBarrier) return []
-  return [{ kind: hasBarrier ? 'resume' : 'pause', on: 'all writes' }]
+  return [{ kind: hasBarrier ? 'resume-writes' : 'pause-writes', on: 'all writes' }]
 }
 
 /** The region owns the shard, but this life of the node does not lead it. */
-const planClosed = ({ local }: Facts, duty: Duty): Step[] =>
-  overlapping(local.gates, duty).flatMap((gate) =>
-    gate.isOpen ? [{ kind: 'close', on: gate, shard: gate.shard }] : [],
+const planClosed = ({ local }: Facts, assignment: Assignment): Step[] =>
+  overlapping(local.fenceRows, assignment).flatMap((fenceRow) =>
+    fenceRow.isOpen ? [{ kind: 'close-fence', on: fenceRow, shard: fenceRow.shard }] : [],
   )
 
 /** For rows that this region does not own. Undefined: they owe nothing from a time when it did. */
 function planFormer(facts: Facts, copy: Copy): Planned[] | undefined {
-  if (isTerm(copy)) return copy.state === 'leading' ? [{ kind: 'retire', on: copy, copy }] : planList(facts, copy)
+  if (isOwnership(copy))
+    return copy.state === 'leading' ? [{ kind: 'retire-ownership', on: copy, copy }] : planList(facts, copy)
   return isKept(copy) ? [waitForPerson(copy)] : undefined
 }
 
@@ -91,15 +109,17 @@ const FORBIDDEN_MS = 500
 function planLeftover(facts: Facts, copy: Copy): Planned[] {
   const { deleteAfterMs, idleMs } = facts.limits
   if (copy.state === 'void') {
-    const terms = termsIn(facts, copy)
-    const isUnowned = minus([copy], union(terms)).length > 0
+    const ownerships = ownershipsIn(facts, copy)
+    const isUnowned = minus([copy], union(ownerships)).length > 0
     if (copy.was && isUnowned && reachable(facts).length < facts.peers.size)
       return [waitForPeers(facts, copy, 'the rows stay until their owner is seen')]
-    const first = [...terms, ...(isUnowned ? [undefined] : [])].flatMap((term) => planLastCopy(facts, copy, term))
+    const first = [...ownerships, ...(isUnowned ? [undefined] : [])].flatMap((ownership) =>
+      planLastCopy(facts, copy, ownership),
+    )
     if (first.length > 0) return first
     const { home, rest } = splitAtHome(facts.local, copy)
     const needless = home === undefined || needsGlobalRows(facts) ? rest : [home, ...rest]
-    return needless.map((part) => ({ kind: 'forget', on: part, copy: part }))
+    return needless.map((part) => ({ kind: 'delete-rows', on: part, copy: part }))
   }
   const forbidden = common([copy], facts.forbidden ?? []).map(({ start, end }) => ({ ...copy, start, end }))
   if (forbidden.length === 0) return planRelease(copy, idleMs, deleteAfterMs)
@@ -107,6 +127,6 @@ function planLeftover(facts: Facts, copy: Copy): Planned[] {
 }
 
 function planRelease(copy: Exclude<Copy, { state: 'void' }>, idleMs: number, deleteAfterMs: number): Planned[] {
-  const release = { kind: 'release', on: copy, copy, afterMs: deleteAfterMs } as const
-  return hasStream(copy) ? [{ kind: 'unfollow', on: copy, copy, afterMs: idleMs }, release] : [release]
+  const release = { kind: 'release-copy', on: copy, copy, afterMs: deleteAfterMs } as const
+  return hasStream(copy) ? [{ kind: 'unfollow-owner', on: copy, copy, afterMs: idleMs }, release] : [release]
 }

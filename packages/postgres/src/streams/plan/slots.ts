@@ -3,9 +3,9 @@ import { common, overlapping } from '../../db/key-sets.ts'
 import { memo } from '../../db/memo.ts'
 import { isReadBy, isStreamName, parseCopySlotName } from '../../stored/names.ts'
 import { filterFor, hasAgent, markOf, steadyFrom, streamOf, usableSlot } from '../../stored/state-queries.ts'
-import type { Copy, Slot, Term } from '../../stored/state.ts'
+import type { Copy, Slot, Ownership } from '../../stored/state.ts'
 import { isDismissed, isKeptForList } from '../upgrade/old-streams.ts'
-import { copiesOn, liveKeys, ownTerms } from './copy-index.ts'
+import { copiesOn, liveKeys, ownOwnerships } from './copy-index.ts'
 import { MAKING_MS, peerState, reachable } from './step.ts'
 import type { Facts, Step } from './step.ts'
 import { forgottenWriter } from './writers.ts'
@@ -110,29 +110,31 @@ function planSpare(facts: Facts): Step[] {
 /** The LSNs at which a list would begin if this node took over. @param oldest what the spare slot has */
 function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[] {
   const { local, self } = facts
-  const [terms, theirs] = [ownTerms(local.copies), peerState(facts, node)]
-  if (terms.length === 0) return []
+  const [ownerships, theirs] = [ownOwnerships(local.copies), peerState(facts, node)]
+  if (ownerships.length === 0) return []
   if (theirs === undefined) {
     const matters =
-      local.slots.some(({ name }) => isReadBy(name, node)) || terms.some(({ state }) => state === 'retired')
+      local.slots.some(({ name }) => isReadBy(name, node)) || ownerships.some(({ state }) => state === 'retired')
     return matters ? [oldest] : []
   }
   const steady = steadyFrom(theirs, self)
   // A crash takes back what a standby has not confirmed.
   const kept = Math.min(markOf(theirs, steady?.name)?.lsn ?? 0, usableSlot(local, steady?.name)?.confirmed ?? Infinity)
   const streamed = steady === undefined ? [] : [Math.max(oldest, kept)]
-  return [...streamed, ...placesOf(theirs.copies, terms, steady?.name)]
+  return [...streamed, ...placesOf(theirs.copies, ownerships, steady?.name)]
 }
 
 /** Of the copies that do not follow the steady stream. */
-const placesOf = memo((copies: readonly Copy[], terms: readonly Term[], steady: string | undefined): number[] => {
-  const places = terms.flatMap((term) =>
-    overlapping(copies, term).flatMap((copy) => {
-      if (copy.state === 'void' || copy.state === 'copying') return []
-      if (copy.state === 'following' && copy.stream === steady) return []
-      const { node, lsn = 0 } = term.since
-      return [Math.max(lsn, (copy.position.node === node ? copy.position : copy.history[node])?.lsn ?? 0)]
-    }),
-  )
-  return [...new Set(places)]
-})
+const placesOf = memo(
+  (copies: readonly Copy[], ownerships: readonly Ownership[], steady: string | undefined): number[] => {
+    const places = ownerships.flatMap((ownership) =>
+      overlapping(copies, ownership).flatMap((copy) => {
+        if (copy.state === 'void' || copy.state === 'copying') return []
+        if (copy.state === 'following' && copy.stream === steady) return []
+        const { node, lsn = 0 } = ownership.since
+        return [Math.max(lsn, (copy.position.node === node ? copy.position : copy.history[node])?.lsn ?? 0)]
+      }),
+    )
+    return [...new Set(places)]
+  },
+)

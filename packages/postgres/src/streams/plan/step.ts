@@ -8,12 +8,12 @@ import type {
   StillCopy,
   Stream,
   StreamCopy,
-  Term,
+  Ownership,
   VoidCopy,
 } from '../../stored/state.ts'
 
 /** What the region wants of this node for one shard. */
-export interface Duty extends KeyRange {
+export interface Assignment extends KeyRange {
   readonly shard: ShardId
   readonly rangeId: RangeId
   readonly generation: number
@@ -36,7 +36,7 @@ export interface AgentLimits {
   readonly synchronousWaitMs: number
   /** How long a stream or slot may stand still before it is given up, ms. */
   readonly idleMs: number
-  /** How long a new term waits for transactions of applications that are older than the filters of its standbys, ms. */
+  /** How long a new ownership waits for transactions of applications that are older than the filters of its standbys, ms. */
   readonly settleMs: number
   /** How long a step of a schema tries to get its locks, ms. */
   readonly lockWaitMs: number
@@ -69,7 +69,7 @@ export interface Recorded {
 export interface Facts {
   readonly self: NodeId
   /** Sorted by key, without overlaps. */
-  readonly duties: readonly Duty[]
+  readonly assignments: readonly Assignment[]
   readonly local: DatabaseState
   /** Every other database of the pool. Undefined: it is not known now. A text: why it does not answer. */
   readonly peers: ReadonlyMap<NodeId, DatabaseState | string | undefined>
@@ -92,55 +92,65 @@ export interface LostFrom {
 export type Action =
   // An owner
   | {
-      readonly kind: 'begin' | 'open'
-      readonly duty: Duty
-      readonly parts: readonly (Term | StillCopy)[]
+      readonly kind: 'begin-ownership' | 'open-fence'
+      readonly assignment: Assignment
+      readonly parts: readonly (Ownership | StillCopy)[]
       readonly opens: boolean
     }
-  | { readonly kind: 'freeze' | 'merge'; readonly duty: Duty; readonly parts: readonly Term[] }
-  | { readonly kind: 'retire'; readonly copy: Term }
-  | { readonly kind: 'close' | 'remove-gate'; readonly shard: ShardId }
-  | { readonly kind: 'fetch'; readonly peer: NodeId; readonly from: StillCopy | Term; readonly isHome?: true }
-  | { readonly kind: 'hand-over'; readonly stream: string; readonly parts: readonly Term[] }
+  | {
+      readonly kind: 'freeze-fence' | 'merge-ownerships'
+      readonly assignment: Assignment
+      readonly parts: readonly Ownership[]
+    }
+  | { readonly kind: 'retire-ownership'; readonly copy: Ownership }
+  | { readonly kind: 'close-fence' | 'remove-fence-row'; readonly shard: ShardId }
+  | { readonly kind: 'fetch-rows'; readonly peer: NodeId; readonly from: StillCopy | Ownership; readonly isHome?: true }
+  | { readonly kind: 'hand-over-keys'; readonly stream: string; readonly parts: readonly Ownership[] }
   // A standby
-  | { readonly kind: 'claim'; readonly shard: ShardId; readonly keys: KeyRange }
+  | { readonly kind: 'claim-keys'; readonly shard: ShardId; readonly keys: KeyRange }
   // The global rows have a stream of their own: `isHome`.
-  | { readonly kind: 'copy'; readonly peer: NodeId; readonly term: Term; readonly isHome?: true }
-  // Gives a complete copy up, once a copy of `term` can begin.
-  | { readonly kind: 'replace'; readonly peer: NodeId; readonly term: Term; readonly copy: Copy; readonly why: string }
-  | { readonly kind: 'seal' | 'unfollow'; readonly copy: StreamCopy }
-  | { readonly kind: 'abandon'; readonly copy: Copy; readonly why: string }
-  | { readonly kind: 'release' | 'forget'; readonly copy: Copy }
+  | { readonly kind: 'copy-rows'; readonly peer: NodeId; readonly ownership: Ownership; readonly isHome?: true }
+  // Gives a complete copy up, once a copy of `ownership` can begin.
+  | {
+      readonly kind: 'replace-copy'
+      readonly peer: NodeId
+      readonly ownership: Ownership
+      readonly copy: Copy
+      readonly why: string
+    }
+  | { readonly kind: 'seal-copy' | 'unfollow-owner'; readonly copy: StreamCopy }
+  | { readonly kind: 'abandon-copy'; readonly copy: Copy; readonly why: string }
+  | { readonly kind: 'release-copy' | 'delete-rows'; readonly copy: Copy }
   // The receiver of a stream
-  | { readonly kind: 'subscribe'; readonly peer: NodeId; readonly failover: boolean }
-  | { readonly kind: 'start' | 'refresh'; readonly stream: Stream }
-  | { readonly kind: 'flush'; readonly stream: Stream; readonly flushes: boolean }
-  | { readonly kind: 'fetched'; readonly stream: Stream; readonly peer: NodeId }
-  | { readonly kind: 'unsubscribe'; readonly stream: Stream; readonly why: string }
+  | { readonly kind: 'create-stream'; readonly peer: NodeId; readonly failover: boolean }
+  | { readonly kind: 'start-stream' | 'refresh-stream'; readonly stream: Stream }
+  | { readonly kind: 'set-flushing'; readonly stream: Stream; readonly flushes: boolean }
+  | { readonly kind: 'finish-fetch'; readonly stream: Stream; readonly peer: NodeId }
+  | { readonly kind: 'drop-stream'; readonly stream: Stream; readonly why: string }
   // Rows that may be the last copy
   | {
-      readonly kind: 'unlisted'
+      readonly kind: 'note-unlisted'
       readonly copy: VoidCopy
-      readonly successor: Term | undefined
+      readonly successor: Ownership | undefined
       readonly why: string
       readonly keeps: boolean
     }
   | {
-      readonly kind: 'save'
+      readonly kind: 'save-rows'
       readonly copy: VoidCopy
       /** Undefined: this database is the owner, and will fetch the rows of `peer`. */
-      readonly term: Term | undefined
+      readonly ownership: Ownership | undefined
       readonly peer: NodeId
       /** Set if they are saved only until the database that wrote them is back. */
       readonly at: Position | undefined
     }
-  | { readonly kind: 'settle'; readonly shard: ShardId; readonly at: string; readonly isKnown: boolean }
+  | { readonly kind: 'settle-saved'; readonly shard: ShardId; readonly at: string; readonly isKnown: boolean }
   // A former owner
   | {
-      readonly kind: 'list'
+      readonly kind: 'list-lost'
       /** The part of a retired copy that `successor` has. */
-      readonly copy: Term
-      readonly successor: Term
+      readonly copy: Ownership
+      readonly successor: Ownership
       /** Undefined: there is nothing to decode. */
       readonly from: LostFrom | undefined
       /** The position of the rows if the list is empty. */
@@ -149,16 +159,21 @@ export type Action =
       readonly gap: string | undefined
     }
   // The database as a whole
-  | { readonly kind: 'stand'; readonly standing: Standing }
-  | { readonly kind: 'pause' | 'resume' }
-  | { readonly kind: 'publish'; readonly name: string; readonly reader?: NodeId; readonly added: readonly KeyRange[] }
-  | { readonly kind: 'narrow'; readonly reader: NodeId; readonly keys: KeyRange }
-  | { readonly kind: 'outwait' | 'unpublish'; readonly name: string }
+  | { readonly kind: 'set-standing'; readonly standing: Standing }
+  | { readonly kind: 'pause-writes' | 'resume-writes' }
+  | {
+      readonly kind: 'widen-filter'
+      readonly name: string
+      readonly reader?: NodeId
+      readonly added: readonly KeyRange[]
+    }
+  | { readonly kind: 'narrow-filter'; readonly reader: NodeId; readonly keys: KeyRange }
+  | { readonly kind: 'await-old-transactions' | 'drop-publication'; readonly name: string }
   | { readonly kind: 'create-spare' }
   | { readonly kind: 'advance-spare'; readonly lsn: number }
   | { readonly kind: 'drop-slot'; readonly name: string; readonly why: string; readonly overLimit: boolean }
   // Synchronous mode
-  | { readonly kind: 'synchronize'; readonly names: string }
+  | { readonly kind: 'set-synchronous'; readonly names: string }
   /** Shuts the fence, ends the commits that wait without acknowledging them, and only then resets the setting. */
   | { readonly kind: 'stop-writes' }
   | { readonly kind: 'read-record' }
@@ -203,8 +218,8 @@ export function waitForPeers({ peers }: Facts, on: Step['on'], what: string): Wa
   return { kind: 'wait', on, ...(silent.length > 0 && { obstacle: `${what}; no answer from ${silent.join('; ')}` }) }
 }
 
-/** The terms that run in other databases, inside these keys. The latest generation comes first. */
-export const termsIn = (facts: Facts, keys: KeyRange): Term[] =>
+/** The ownerships that run in other databases, inside these keys. The latest generation comes first. */
+export const ownershipsIn = (facts: Facts, keys: KeyRange): Ownership[] =>
   reachable(facts)
     .flatMap((state) => ledIn(state, keys))
     .toSorted((a, b) => b.position.generation - a.position.generation)

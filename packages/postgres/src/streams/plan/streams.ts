@@ -16,7 +16,7 @@ import {
 } from '../../stored/state-queries.ts'
 import type { DatabaseState, Mark, Stream, Subscription } from '../../stored/state.ts'
 import { isOldStream, whyOldStreamEnds } from '../upgrade/old-streams.ts'
-import { copiesOn, liveKeys, ownTerms } from './copy-index.ts'
+import { copiesOn, liveKeys, ownOwnerships } from './copy-index.ts'
 import { stillHas } from './fetch.ts'
 import { peerState, waitForPeers } from './step.ts'
 import type { Facts, Planned, Step } from './step.ts'
@@ -35,8 +35,8 @@ export function otherForm(local: DatabaseState, source: DatabaseState): string |
 const assignedKeys = memo(union)
 
 /** Whether the other database owns keys of this one, or may come to. The stream must be there before it does. */
-const sharesKeys = ({ duties }: Facts, source: DatabaseState): boolean =>
-  assignedKeys(duties).some((keys) => overlapping(liveKeys(source.copies), keys).length > 0)
+const sharesKeys = ({ assignments }: Facts, source: DatabaseState): boolean =>
+  assignedKeys(assignments).some((keys) => overlapping(liveKeys(source.copies), keys).length > 0)
 
 /** A database that may be a backup decides nothing about the streams here. */
 function resumed(facts: Facts, node: NodeId): DatabaseState | undefined {
@@ -44,7 +44,7 @@ function resumed(facts: Facts, node: NodeId): DatabaseState | undefined {
   return state?.standing === 'resumed' ? state : undefined
 }
 
-const end = (stream: Stream, why: string): Step => ({ kind: 'unsubscribe', on: stream.name, stream, why })
+const end = (stream: Stream, why: string): Step => ({ kind: 'drop-stream', on: stream.name, stream, why })
 
 /** Makes, tends and ends the streams that this database reads. */
 export function planStreams(facts: Facts): Planned[] {
@@ -56,7 +56,12 @@ export function planStreams(facts: Facts): Planned[] {
     if (!hasAgent(source) || otherForm(local, source) !== undefined || !isPublished(source, steadyPublication(self)))
       return []
     return [
-      { kind: 'subscribe', on: `the stream from ${peer}`, peer, failover: local.major >= 17 && source.failoverSlots },
+      {
+        kind: 'create-stream',
+        on: `the stream from ${peer}`,
+        peer,
+        failover: local.major >= 17 && source.failoverSlots,
+      },
     ]
   })
   return [...missing, ...local.streams.flatMap((stream) => planStream(facts, stream))]
@@ -82,7 +87,7 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
       { kind: 'wait', on, obstacle: 'its stream has skipped transactions. It copies again when the owner answers' },
     ]
   const planned: Planned[] = []
-  if (isEmpty && (source === undefined ? facts.duties.length === 0 : !sharesKeys(facts, source)))
+  if (isEmpty && (source === undefined ? facts.assignments.length === 0 : !sharesKeys(facts, source)))
     planned.push({ ...end(stream, 'the two databases share no range'), afterMs: limits.idleMs })
   else if (source !== undefined && isStuck(local, mark, subscription, source, isEmpty))
     planned.push({
@@ -91,12 +96,12 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
       progress: mark?.n ?? 0,
     })
   if (!subscription.enabled)
-    return [...planned, mayStart(facts, stream, mark) ? { kind: 'start', on, stream } : { kind: 'wait', on }]
+    return [...planned, mayStart(facts, stream, mark) ? { kind: 'start-stream', on, stream } : { kind: 'wait', on }]
   if (source !== undefined) planned.push(...planTables(facts, stream, subscription, source))
   // A standby confirms only what is on its disk, and the owner's commits wait for that.
   const flushes = mark?.synchronous === self
-  if (flushes !== subscription.flushes) planned.push({ kind: 'flush', on, stream, flushes })
-  if (!subscription.running) planned.push({ kind: 'start', on, stream, afterMs: RESTART_AFTER_MS })
+  if (flushes !== subscription.flushes) planned.push({ kind: 'set-flushing', on, stream, flushes })
+  if (!subscription.running) planned.push({ kind: 'start-stream', on, stream, afterMs: RESTART_AFTER_MS })
   return planned
 }
 
@@ -145,12 +150,12 @@ function isStuck(
     source.columns === local.columns
   // A source without an agent sends no marks.
   const isBehind = (ownMark(source)?.n ?? 0) > (mark?.n ?? 0)
-  const owesList = ownTerms(local.copies).some(({ state }) => state === 'retired')
+  const owesList = ownOwnerships(local.copies).some(({ state }) => state === 'retired')
   return errors > 0 && isSameForm && isBehind && !owesList && (isEmpty || (mark !== undefined && mark.level < level))
 }
 
 function mayStart(facts: Facts, stream: Stream, mark: Mark | undefined): boolean {
-  const { local, duties } = facts
+  const { local, assignments } = facts
   if (mark === undefined) return true
   if (mark.handover?.stream === stream.name) {
     const steady = steadyFrom(local, stream.source)
@@ -160,10 +165,10 @@ function mayStart(facts: Facts, stream: Stream, mark: Mark | undefined): boolean
   if (source === undefined) return false
   if (!source.synchronousNames.includes(stream.name)) return true
   // Commits of keys that were taken over may still wait there. The stream would skip their rows, and confirm them.
-  return !ownTerms(source.copies).some(
-    (term) =>
-      term.state === 'leading' &&
-      overlapping(duties, term).some(({ generation }) => generation > term.position.generation),
+  return !ownOwnerships(source.copies).some(
+    (ownership) =>
+      ownership.state === 'leading' &&
+      overlapping(assignments, ownership).some(({ generation }) => generation > ownership.position.generation),
   )
 }
 
@@ -180,7 +185,7 @@ function planTables(
   }
   if (source.tables !== local.tables) return [{ kind: 'wait', on, obstacle: OTHER_TABLES }]
   const isDue = (stream.tables !== local.tables || missing > 0) && isPublished(source, publicationOf(stream, self))
-  return isDue ? [{ kind: 'refresh', on, stream }] : []
+  return isDue ? [{ kind: 'refresh-stream', on, stream }] : []
 }
 
 function planFetching(facts: Facts, stream: Stream, subscription: Subscription): Planned[] {
@@ -194,7 +199,7 @@ function planFetching(facts: Facts, stream: Stream, subscription: Subscription):
     (source !== undefined &&
       (hasLostSlot(stream, source) || !copiesOn(local, on).some((copy) => stillHas(source, copy))))
   if (isUseless) return [end(stream, 'its source has changed')]
-  if (!subscription.enabled) return [{ kind: 'start', on, stream }]
+  if (!subscription.enabled) return [{ kind: 'start-stream', on, stream }]
   if (subscription.unready > 0) return [waitForPeers(facts, on, 'the range stays closed until its rows are copied')]
-  return [{ kind: 'fetched', on, stream, peer }]
+  return [{ kind: 'finish-fetch', on, stream, peer }]
 }

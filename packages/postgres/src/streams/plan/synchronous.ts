@@ -4,7 +4,7 @@ import { signatureOf } from '../../stored/names.ts'
 import { markOf, steadyFrom, usableSlot } from '../../stored/state-queries.ts'
 import type { Overview } from '../../stored/state.ts'
 import { awaitedWithOld } from '../upgrade/old-synchronous.ts'
-import { ownTerms } from './copy-index.ts'
+import { ownOwnerships } from './copy-index.ts'
 import { peerState } from './step.ts'
 import type { Facts, Recorded, Step } from './step.ts'
 
@@ -32,8 +32,8 @@ export const canSynchronize = (local: Overview): boolean =>
  */
 export function planSynchronous(facts: Facts): Step[] {
   const { recorded, synchronousStandby, local } = facts
-  const closes = facts.isStrict && !isSynchronous(local) ? local.gates.filter(({ isOpen }) => isOpen) : []
-  const steps = closes.map((gate): Step => ({ kind: 'close', on: gate, shard: gate.shard }))
+  const closes = facts.isStrict && !isSynchronous(local) ? local.fenceRows.filter(({ isOpen }) => isOpen) : []
+  const steps = closes.map((fenceRow): Step => ({ kind: 'close-fence', on: fenceRow, shard: fenceRow.shard }))
   if (recorded?.state === 'unknown') return [...steps, { kind: 'read-record', on }]
   const change = nextSetting(facts)
   if (recorded !== undefined && recorded.state !== 'not-kept') steps.push(...inOrder(facts, recorded, change))
@@ -79,7 +79,7 @@ function awaitedSlot(facts: Facts, standby: NodeId): Overview['slots'][number] |
 function nextSetting(facts: Facts): Step | undefined {
   const { local, synchronousStandby: standby, isStrict, limits } = facts
   if (!canSynchronize(local) || (isSynchronous(local) && !mayRelease(facts))) return undefined
-  const set = (names: string): Step => ({ kind: 'synchronize', on, names })
+  const set = (names: string): Step => ({ kind: 'set-synchronous', on, names })
   if (standby === undefined) return isSynchronous(local) ? set('') : undefined
   const stream = joiningStream(facts)
   const old = awaitedWithOld(facts, stream)
@@ -90,16 +90,18 @@ function nextSetting(facts: Facts): Step | undefined {
   // A new slot waits for all running transactions, and those that wait for the old slot would never end.
   if (isStrict) return slot === undefined ? { kind: 'stop-writes', on } : undefined
   // No commit of a range waits yet. After a takeover from that standby, the first ones would.
-  const isIdle = ownTerms(local.copies).length === 0 && typeof facts.peers.get(standby) === 'string'
+  const isIdle = ownOwnerships(local.copies).length === 0 && typeof facts.peers.get(standby) === 'string'
   if (isIdle || slot === undefined) return set('')
   return { ...set(''), afterMs: limits.synchronousWaitMs, progress: old?.confirmed ?? slot.confirmed ?? 0 }
 }
 
 /** Without the lease, the standby may be the owner by now. Then a commit that waits must never be acknowledged. */
-const mayRelease = ({ local, duties }: Facts): boolean =>
-  ownTerms(local.copies).every((term) => {
-    const leased = overlapping(duties, term).filter((duty) => duty.role === 'leader' && duty.leased)
-    return term.position.barrier !== undefined || holds(leased, term)
+const mayRelease = ({ local, assignments }: Facts): boolean =>
+  ownOwnerships(local.copies).every((ownership) => {
+    const leased = overlapping(assignments, ownership).filter(
+      (assignment) => assignment.role === 'leader' && assignment.leased,
+    )
+    return ownership.position.barrier !== undefined || holds(leased, ownership)
   })
 
 /** Whether a shard may begin to take writes: they wait for the standby, or nobody counts on that. */

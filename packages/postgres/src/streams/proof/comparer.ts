@@ -92,7 +92,7 @@ export function sourceOf(local: Overview, stream: Stream, owner: Overview | stri
 const following = ({ copies }: DatabaseState, keys: KeyRange): StreamCopy[] =>
   within(copies, keys).filter((copy): copy is StreamCopy => copy.state === 'following')
 
-/** The present parts of a copy, if all of it still follows the same term. */
+/** The present parts of a copy, if all of it still follows the same ownership. */
 function partsNow(local: DatabaseState, copy: StreamCopy): StreamCopy[] | undefined {
   const parts = following(local, copy).filter(({ position }) => position.term === copy.position.term)
   return holds(parts, copy) ? parts : undefined

@@ -5,7 +5,7 @@ import type { NodeId } from '@meridian/topology'
 import { connectUntil } from '../../db/connections.ts'
 import type { Connections } from '../../db/connections.ts'
 import type { Peer } from '../../stored/peers.ts'
-import type { Duty } from '../plan/step.ts'
+import type { Assignment } from '../plan/step.ts'
 import type { Sides } from './trial.ts'
 
 /** What the watchers of streams and of tenants that are set aside work with. */
@@ -13,7 +13,7 @@ export interface Examiner {
   readonly self: NodeId
   readonly connections: Connections
   readonly peers: ReadonlyMap<NodeId, Peer>
-  readonly duties: () => readonly Duty[] | undefined
+  readonly assignments: () => readonly Assignment[] | undefined
   readonly clock: Clock
   readonly log: Logger
   readonly signal: AbortSignal

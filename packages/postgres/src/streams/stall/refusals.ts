@@ -35,10 +35,10 @@ export class Refusals {
   }
 
   look(local: DatabaseState): void {
-    const { duties, peers, clock } = this.#examiner
+    const { assignments, peers, clock } = this.#examiner
     const nowMs = clock.nowMs()
     this.copies = refusedCopies(local.copies).filter((copy) =>
-      overlapping(duties() ?? [], copy).some(({ role }) => role === 'standby'),
+      overlapping(assignments() ?? [], copy).some(({ role }) => role === 'standby'),
     )
     const aside = new Set(this.copies.map(({ refusal }) => refusal.tenant))
     for (const [tenant, { dueMs }] of this.#times)

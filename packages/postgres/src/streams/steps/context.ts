@@ -3,7 +3,7 @@ import type { NodeId } from '@meridian/topology'
 import type { DatabaseAddress } from '../../db/address.ts'
 import type { ConnectOptions, Database } from '../../db/connection.ts'
 import type { Copy, DatabaseState } from '../../stored/state.ts'
-import type { Duty } from '../plan/step.ts'
+import type { Assignment } from '../plan/step.ts'
 import type { StandbyRecord } from '../standby-record.ts'
 
 /** What a step works with. */
@@ -23,7 +23,7 @@ export interface StepContext {
   readonly addressOf: (peer: NodeId) => DatabaseAddress
   /** Set if another database may have the same system identifier: this one's place among all of the pool. */
   readonly twin: { readonly place: number; readonly count: number } | undefined
-  readonly leaseLeft: (duty: Duty) => number
+  readonly leaseLeft: (assignment: Assignment) => number
   /** Asks the region whether other nodes serve the keys of the copy without this one. */
   readonly isReleased: (copy: Copy) => Promise<boolean>
   /** Absent: no global tier records the synchronous standby. */

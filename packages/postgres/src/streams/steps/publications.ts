@@ -61,8 +61,8 @@ async function storeFilter(db: Database, { name, reader, keys, settled }: Filter
   )
 }
 
-/** Gives a publication the present tables, and more keys. Those count only after {@link outwait}. */
-export function widen(db: Database, { name, reader, added }: ActionOf<'publish'>): Promise<void> {
+/** Gives a publication the present tables, and more keys. Those count only after {@link awaitOldTransactions}. */
+export function widen(db: Database, { name, reader, added }: ActionOf<'widen-filter'>): Promise<void> {
   if (name === ALL_ROWS) return publish(db, name)
   return withFilters(db, async (filters) => {
     const before = filters.find((each) => each.name === name) ?? (reader && { name, reader, keys: [], settled: [] })
@@ -77,7 +77,7 @@ export function widen(db: Database, { name, reader, added }: ActionOf<'publish'>
  * Waits for this database's transactions that are older than a filter. PostgreSQL may decode them with the old one, and some versions
  * then keep that until the publication changes again.
  */
-export async function outwait(context: StepContext, name: string): Promise<void> {
+export async function awaitOldTransactions(context: StepContext, name: string): Promise<void> {
   const { db, local } = context
   await outlast(context, db, 'database')
   await withFilters(db, async (filters) => {

@@ -11,7 +11,7 @@ import { purge, tableWithRows } from './purge.ts'
 // Where a database begins and ends to hold the rows of some keys.
 
 /** Rows that Meridian did not bring here may be the only ones. They are never deleted. */
-export async function claim({ db, local }: StepContext, steps: readonly ActionOf<'claim'>[]): Promise<void> {
+export async function claim({ db, local }: StepContext, steps: readonly ActionOf<'claim-keys'>[]): Promise<void> {
   const claimed = steps.map(({ keys, shard }) => emptied(local, voided({ ...keys, shard })))
   const table = await tableWithRows(db, claimed)
   if (table !== undefined) {

@@ -10,12 +10,12 @@ import type { StepContext } from './context.ts'
 import { abandon, detach, seal } from './detach.ts'
 import { beat } from './marks.ts'
 import { awaitCopyStart } from './outlast.ts'
-import { narrow, outwait, unpublish, widen } from './publications.ts'
+import { freeze, handOver, lead, merge, pause, retire } from './ownerships.ts'
+import { narrow, awaitOldTransactions, unpublish, widen } from './publications.ts'
 import { claim, forget, released } from './rows.ts'
 import { advanceSpare, createSpare } from './slots.ts'
 import { fetched, makeStream, refresh, start, unsubscribe } from './streams.ts'
 import { recordInStep, stopWaitingWrites, synchronize } from './synchronize.ts'
-import { freeze, handOver, lead, merge, pause, retire } from './terms.ts'
 
 type Runner<Kind extends Action['kind']> = (context: StepContext, steps: Batch<ActionOf<Kind>>) => Promise<unknown>
 
@@ -24,65 +24,67 @@ const each = <T, Field extends keyof T>(steps: readonly T[], field: Field): T[Fi
 
 /** Steps on keys come in batches. The others come alone. */
 const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
-  begin: lead,
-  open: lead,
-  freeze,
-  merge,
-  retire: (context, steps) => retire(context, each(steps, 'copy')),
-  close: ({ db }, steps) => closeShards(db, each(steps, 'shard')),
-  'remove-gate': ({ db }, steps) => removeShards(db, each(steps, 'shard')),
-  fetch: (context, steps) =>
+  'begin-ownership': lead,
+  'open-fence': lead,
+  'freeze-fence': freeze,
+  'merge-ownerships': merge,
+  'retire-ownership': (context, steps) => retire(context, each(steps, 'copy')),
+  'close-fence': ({ db }, steps) => closeShards(db, each(steps, 'shard')),
+  'remove-fence-row': ({ db }, steps) => removeShards(db, each(steps, 'shard')),
+  'fetch-rows': (context, steps) =>
     makeStream(
       context,
       { kind: 'fetch', source: steps[0].peer, failover: false },
       each(steps, 'from'),
       steps[0].isHome,
     ),
-  'hand-over': (context, [step]) => handOver(context, step),
+  'hand-over-keys': (context, [step]) => handOver(context, step),
 
-  claim,
-  copy: (context, steps) =>
+  'claim-keys': claim,
+  'copy-rows': (context, steps) =>
     makeStream(
       context,
       { kind: 'temporary', source: steps[0].peer, failover: false },
-      each(steps, 'term'),
+      each(steps, 'ownership'),
       steps[0].isHome,
     ),
-  async replace(context, steps) {
+  async 'replace-copy'(context, steps) {
     await awaitCopyStart(context, await context.connectTo(steps[0].peer))
     await abandon(context.db, context.local, each(steps, 'copy'))
   },
-  seal: ({ db, local }, steps) => seal(db, local, each(steps, 'copy')),
-  abandon: ({ db, local }, steps) => abandon(db, local, each(steps, 'copy')),
-  unfollow: async (context, steps) => detach(context.db, context.local, await released(context, each(steps, 'copy'))),
-  release: async (context, steps) => abandon(context.db, context.local, await released(context, each(steps, 'copy'))),
-  forget: (context, steps) => forget(context, each(steps, 'copy')),
+  'seal-copy': ({ db, local }, steps) => seal(db, local, each(steps, 'copy')),
+  'abandon-copy': ({ db, local }, steps) => abandon(db, local, each(steps, 'copy')),
+  'unfollow-owner': async (context, steps) =>
+    detach(context.db, context.local, await released(context, each(steps, 'copy'))),
+  'release-copy': async (context, steps) =>
+    abandon(context.db, context.local, await released(context, each(steps, 'copy'))),
+  'delete-rows': (context, steps) => forget(context, each(steps, 'copy')),
 
-  subscribe: (context, [{ peer, failover }]) => makeStream(context, { kind: 'steady', source: peer, failover }),
-  start: (context, [{ stream }]) => start(context, stream),
-  refresh: (context, [{ stream }]) => refresh(context, stream),
-  flush: ({ db }, [{ stream, flushes }]) =>
+  'create-stream': (context, [{ peer, failover }]) => makeStream(context, { kind: 'steady', source: peer, failover }),
+  'start-stream': (context, [{ stream }]) => start(context, stream),
+  'refresh-stream': (context, [{ stream }]) => refresh(context, stream),
+  'set-flushing': ({ db }, [{ stream, flushes }]) =>
     db.query(`alter subscription ${quoteName(stream.name)} set (synchronous_commit = ${flushes ? 'local' : 'off'})`),
-  fetched: (context, [{ stream }]) => fetched(context, stream),
-  unsubscribe: ({ db }, [{ stream }]) => unsubscribe(db, stream),
+  'finish-fetch': (context, [{ stream }]) => fetched(context, stream),
+  'drop-stream': ({ db }, [{ stream }]) => unsubscribe(db, stream),
 
-  list: listLost,
-  unlisted: noteUnlisted,
-  save: saveRows,
-  settle: ({ db }, [{ shard, at, isKnown }]) => settleSaved(db, shard, at, isKnown),
+  'list-lost': listLost,
+  'note-unlisted': noteUnlisted,
+  'save-rows': saveRows,
+  'settle-saved': ({ db }, [{ shard, at, isKnown }]) => settleSaved(db, shard, at, isKnown),
 
-  stand: ({ db }, [{ standing }]) => setStanding(db, standing),
-  pause,
-  resume: ({ db }) => beat(db, { barrier: null }),
-  publish: ({ db }, [step]) => widen(db, step),
-  narrow: ({ db }, steps) => narrow(db, each(steps, 'keys'), steps[0].reader),
-  outwait: (context, [{ name }]) => outwait(context, name),
-  unpublish: ({ db }, [{ name }]) => unpublish(db, name),
+  'set-standing': ({ db }, [{ standing }]) => setStanding(db, standing),
+  'pause-writes': pause,
+  'resume-writes': ({ db }) => beat(db, { barrier: null }),
+  'widen-filter': ({ db }, [step]) => widen(db, step),
+  'narrow-filter': ({ db }, steps) => narrow(db, each(steps, 'keys'), steps[0].reader),
+  'await-old-transactions': (context, [{ name }]) => awaitOldTransactions(context, name),
+  'drop-publication': ({ db }, [{ name }]) => unpublish(db, name),
   'create-spare': ({ db }) => createSpare(db),
   'advance-spare': ({ db }, [{ lsn }]) => advanceSpare(db, lsn),
   'drop-slot': ({ db }, [{ name }]) => dropSlot(db, name),
 
-  synchronize: ({ db }, [{ names }]) => synchronize(db, names),
+  'set-synchronous': ({ db }, [{ names }]) => synchronize(db, names),
   'stop-writes': stopWaitingWrites,
   'read-record': async ({ record, signal }) => await record?.read(signal),
   'record-alone': async ({ record, signal }, [{ standby }]) =>

@@ -2,7 +2,7 @@ import { codeOf, MeridianError, messageOf } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { quoteText } from '../../db/quoting.ts'
-import { freezeShards, readGates } from '../../stored/fence/fence.ts'
+import { freezeShards, readFenceRows } from '../../stored/fence/fence.ts'
 import type { ActionOf } from '../plan/step.ts'
 import type { StepContext } from './context.ts'
 
@@ -28,7 +28,7 @@ export async function synchronize(db: Database, names: string): Promise<void> {
 
 /** A reset alone would acknowledge the commits that wait. A freeze ends their sessions. */
 export async function stopWaitingWrites({ db }: StepContext): Promise<void> {
-  const shards = (await readGates(db)).map(({ shard }) => shard)
+  const shards = (await readFenceRows(db)).map(({ shard }) => shard)
   await freezeShards(db, shards, { keepsReaders: true })
   await synchronize(db, '')
 }

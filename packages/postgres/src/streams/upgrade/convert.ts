@@ -19,7 +19,7 @@ import { isUpgrading } from './old-streams.ts'
 
 const LOOK_EVERY_MS = 1_000
 
-/** The database's marks go on from those of all its terms. */
+/** The database's marks go on from those of all its ownerships. */
 const CONTINUE_MARKS = `
 update meridian.mark set (n, wall_ms, level, synchronous) = (
   select greatest(max(n), $1) + 1, coalesce(max(wall_ms), 0), coalesce(max(level), 0), max(synchronous) filter (where not ended)
@@ -40,7 +40,7 @@ export async function convert(db: Database, self: NodeId): Promise<void> {
     await db.query(`${MIRROR_SQL} delete from meridian.copy`)
     await storeCopies(db, { version: 0 }, old.copies)
     for (const stream of old.streams) await storeStream(db, stream)
-    for (const { id, start, end } of old.terms)
+    for (const { id, start, end } of old.ownerships)
       await db.query('insert into meridian.old_term values ($1, $2, $3)', [id, keyBytes(start), keyBytes(end)])
     const counts = old.copies.map((copy) => (copy.state === 'void' ? 0 : copy.position.n))
     await db.query(CONTINUE_MARKS, [Math.max(0, ...counts)])
@@ -48,10 +48,10 @@ export async function convert(db: Database, self: NodeId): Promise<void> {
   })
 }
 
-/** 0.4.0 knew its own setting by the terms in it. Commits wait for the same streams afterwards. */
-async function signSynchronousNames(db: Database, self: NodeId, { terms }: Converted): Promise<void> {
+/** 0.4.0 knew its own setting by the ownerships in it. Commits wait for the same streams afterwards. */
+async function signSynchronousNames(db: Database, self: NodeId, { ownerships }: Converted): Promise<void> {
   const names = (await value<string>(db, 'show synchronous_standby_names')) ?? ''
-  if (names.includes(signatureOf(self)) || !terms.some(({ id }) => names.includes(id))) return
+  if (names.includes(signatureOf(self)) || !ownerships.some(({ id }) => names.includes(id))) return
   try {
     await synchronize(db, names.replace(/\)$/, `, ${signatureOf(self)})`))
   } catch (error) {

@@ -4,7 +4,7 @@ import { idOfStream, isStreamName } from '../../stored/names.ts'
 import { hasAgent, markOf, usableSlot } from '../../stored/state-queries.ts'
 import type { Copy, DatabaseState, Overview, Position, Slot, Stream } from '../../stored/state.ts'
 import { UNCONVERTED } from '../../stored/upgrade/old-state.ts'
-import { copiesOn, ownTerms } from '../plan/copy-index.ts'
+import { copiesOn, ownOwnerships } from '../plan/copy-index.ts'
 import { reachable } from '../plan/step.ts'
 import type { Facts, LostFrom } from '../plan/step.ts'
 
@@ -54,20 +54,20 @@ export function isKeptForList(facts: Facts, slot: Slot): boolean {
   if (!isOldSlot(local, slot)) return false
   const placeOf = (copy: Copy): Position | undefined =>
     copy.state === 'void' ? undefined : copy.position.node === self ? copy.position : copy.history[self]
-  return ownTerms(local.copies).some(
-    (term) =>
-      term.state === 'retired' ||
+  return ownOwnerships(local.copies).some(
+    (ownership) =>
+      ownership.state === 'retired' ||
       reachable(facts)
-        .flatMap(({ copies }) => overlapping(copies, term).map(placeOf))
-        .some((at) => at?.slot === slot.name && at.generation >= term.since.generation),
+        .flatMap(({ copies }) => overlapping(copies, ownership).map(placeOf))
+        .some((at) => at?.slot === slot.name && at.generation >= ownership.since.generation),
   )
 }
 
 /** Whether it sends keys that its reader is no standby of. Its filter cannot be narrowed. */
-export const isDismissed = ({ local, duties }: Facts, slot: Slot, reader: NodeId): boolean =>
+export const isDismissed = ({ local, assignments }: Facts, slot: Slot, reader: NodeId): boolean =>
   slot.active &&
   isOldSlot(local, slot) &&
-  ownTerms(local.copies)
+  ownOwnerships(local.copies)
     .filter(({ position }) => position.term === idOfStream(slot.name))
-    .flatMap((term) => overlapping(duties, term))
+    .flatMap((ownership) => overlapping(assignments, ownership))
     .some(({ role, learners }) => role === 'leader' && !learners.includes(reader))

@@ -1,7 +1,7 @@
 import type { KeyRange, NodeId } from '@meridian/topology'
 import { common } from '../../../src/db/key-sets.ts'
 import type { Copy, DatabaseState } from '../../../src/stored/state.ts'
-import type { Duty } from '../../../src/streams/plan/step.ts'
+import type { Assignment } from '../../../src/streams/plan/step.ts'
 import type { KnownRecord } from '../../../src/streams/standby-record.ts'
 import type { Database } from '../database.ts'
 import type { World } from '../world.ts'
@@ -15,7 +15,7 @@ export interface Context {
   readonly world: World
   readonly db: Database
   readonly local: DatabaseState
-  readonly leaseEnd: (duty: Duty) => number
+  readonly leaseEnd: (assignment: Assignment) => number
   readonly record: KnownRecord
   readonly isCalledOff: () => boolean
 }

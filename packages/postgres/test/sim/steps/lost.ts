@@ -12,7 +12,7 @@ function note(db: Database, copy: Copy, kind: Entry['kind'], rows: readonly Row[
   db.disk.lost.push({ shard: copy.shard, keys: keysOf(copy), kind, rows, savedAt, atMs: db.clock.nowMs })
 }
 
-export function list(context: Context, step: ActionOf<'list'>): void {
+export function list(context: Context, step: ActionOf<'list-lost'>): void {
   const [{ world, db }, { copy, successor, from, gap }] = [context, step]
   const { wal, slots } = db.disk
   if (from && (slots.get(from.slot) ?? Infinity) > from.lsn) throw new StepFailure('the slot has passed')
@@ -27,19 +27,19 @@ export function list(context: Context, step: ActionOf<'list'>): void {
   if (gap !== undefined) note(db, named, 'unlisted', [])
 }
 
-export function unlisted(context: Context, { copy, keeps, successor }: ActionOf<'unlisted'>): void {
+export function unlisted(context: Context, { copy, keeps, successor }: ActionOf<'note-unlisted'>): void {
   storeCopies(context, [keeps ? { ...voided(copy), isKept: true } : voided(copy, successor?.since)])
   note(context.db, copy, 'unlisted', [])
 }
 
-export function save(context: Context, { copy, term, peer, at }: ActionOf<'save'>): void {
+export function save(context: Context, { copy, ownership, peer, at }: ActionOf<'save-rows'>): void {
   const owner = connectTo(context, peer)
   const own = context.db.rowsOf(copy).filter((row) => !owner.disk.rows.has(row))
-  storeCopies(context, [voided(copy, term?.since)])
+  storeCopies(context, [voided(copy, ownership?.since)])
   if (own.length > 0) note(context.db, copy, 'saved', own, JSON.stringify(at))
 }
 
-export function settle({ world, db }: Context, { shard, at, isKnown }: ActionOf<'settle'>): void {
+export function settle({ world, db }: Context, { shard, at, isKnown }: ActionOf<'settle-saved'>): void {
   const { disk } = db
   const settled = disk.lost.filter((entry) => entry.shard === shard && entry.savedAt === at)
   for (const entry of settled) entry.savedAt = undefined

@@ -25,13 +25,13 @@ export function storeFilter(db: Database, filter: Filter): void {
   db.disk.version += 1
 }
 
-export function widen(db: Database, { name, reader, added }: ActionOf<'publish'>): void {
+export function widen(db: Database, { name, reader, added }: ActionOf<'widen-filter'>): void {
   if (name === ALL_ROWS) return publish(db, name, [])
   const before = filterOf(db.observe(), name) ?? (reader && { name, reader, keys: [], settled: [] })
   if (before) storeFilter(db, { ...before, keys: union([...before.keys, ...added]) })
 }
 
-export function* outwait(context: Context, name: string): Work {
+export function* awaitOldTransactions(context: Context, name: string): Work {
   const { world, db, local } = context
   if (world.mutant.flaw !== 'no outwait') yield* outlast(db)
   const [filter, planned] = [filterOf(db.observe(), name), filterOf(local, name)]

@@ -9,10 +9,10 @@ import { SPARE } from '../database.ts'
 import { awaitCopyStart, StepFailure, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
 import { list, save, settle, unlisted } from './lost.ts'
-import { narrow, outwait, purge, unpublish, widen } from './publications.ts'
+import { announce, drain, freeze, lead, removeFenceRows, retire } from './ownerships.ts'
+import { narrow, awaitOldTransactions, purge, unpublish, widen } from './publications.ts'
 import { abandon, detach, fetched, makeStream, seal, unsubscribe } from './streams.ts'
 import { recordInStep, write } from './synchronous.ts'
-import { announce, drain, freeze, lead, removeGates, retire } from './terms.ts'
 
 type Runner<Kind extends Action['kind']> = (context: Context, steps: Batch<ActionOf<Kind>>) => Work | void
 
@@ -28,14 +28,15 @@ const singly =
   }
 
 const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
-  begin: lead,
-  open: lead,
-  freeze,
-  retire,
-  merge: (context, steps) => announce(context, (at) => steps.map(({ duty, parts }) => merged(at, duty, parts))),
-  close: ({ db }, steps) => db.close(steps),
-  'remove-gate': ({ db }, steps) => removeGates(db, steps),
-  fetch: (context, steps) =>
+  'begin-ownership': lead,
+  'open-fence': lead,
+  'freeze-fence': freeze,
+  'retire-ownership': retire,
+  'merge-ownerships': (context, steps) =>
+    announce(context, (at) => steps.map(({ assignment, parts }) => merged(at, assignment, parts))),
+  'close-fence': ({ db }, steps) => db.close(steps),
+  'remove-fence-row': ({ db }, steps) => removeFenceRows(db, steps),
+  'fetch-rows': (context, steps) =>
     makeStream(
       context,
       'fetch',
@@ -43,74 +44,75 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
       steps.map(({ from }) => from),
       steps[0].isHome,
     ),
-  'hand-over': (context, [{ parts, stream }]) => announce(context, () => parts.map((term) => ({ term })), stream),
+  'hand-over-keys': (context, [{ parts, stream }]) =>
+    announce(context, () => parts.map((ownership) => ({ ownership })), stream),
 
-  claim(context, steps) {
+  'claim-keys'(context, steps) {
     if (steps.some(({ keys }) => context.db.rowsOf(keys).length > 0)) throw new StepFailure('it has stray rows')
     storeCopies(
       context,
       steps.map(({ keys, shard }) => emptied(context.local, voided({ ...keys, shard }))),
     )
   },
-  copy: (context, steps) =>
+  'copy-rows': (context, steps) =>
     makeStream(
       context,
       'temporary',
       steps[0].peer,
-      steps.map(({ term }) => term),
+      steps.map(({ ownership }) => ownership),
       steps[0].isHome,
     ),
-  *replace(context, steps) {
+  *'replace-copy'(context, steps) {
     yield* awaitCopyStart(context, steps[0].peer)
     yield* abandon(context, copies(steps))
     context.world.ledger.checkKept(context.db)
   },
-  seal: (context, steps) => seal(context, copies(steps)),
-  abandon: (context, steps) => abandon(context, copies(steps)),
-  unfollow: (context, steps) => detach(context, released(context, steps)),
-  release: (context, steps) => abandon(context, released(context, steps)),
-  *forget(context, steps) {
+  'seal-copy': (context, steps) => seal(context, copies(steps)),
+  'abandon-copy': (context, steps) => abandon(context, copies(steps)),
+  'unfollow-owner': (context, steps) => detach(context, released(context, steps)),
+  'release-copy': (context, steps) => abandon(context, released(context, steps)),
+  *'delete-rows'(context, steps) {
     const home = stillWhole(context.local, copies(steps))
     if (home !== undefined) return storeCopies(context, [emptied(context.local, home)])
     yield* purge(context, copies(steps))
     storeCopies(context, copies(steps).map(keysOf))
   },
 
-  subscribe: (context, [{ peer }]) => makeStream(context, 'steady', peer, []),
-  start({ db, local }, [{ stream }]) {
+  'create-stream': (context, [{ peer }]) => makeStream(context, 'steady', peer, []),
+  'start-stream'({ db, local }, [{ stream }]) {
     if (!local.subscriptions.some(({ name, enabled }) => name === stream.name && enabled)) db.enable(stream.name, true)
   },
-  flush: ({ db }, [{ stream, flushes }]) =>
+  'set-flushing': ({ db }, [{ stream, flushes }]) =>
     void Object.assign(db.disk.subscriptions.get(stream.name) ?? {}, { flushes }),
-  fetched: (context, [{ stream }]) => fetched(context, stream),
-  unsubscribe: ({ db }, [{ stream }]) => unsubscribe(db, stream),
+  'finish-fetch': (context, [{ stream }]) => fetched(context, stream),
+  'drop-stream': ({ db }, [{ stream }]) => unsubscribe(db, stream),
 
-  list: singly(list),
-  unlisted: singly(unlisted),
-  save: singly(save),
-  settle: singly(settle),
+  'list-lost': singly(list),
+  'note-unlisted': singly(unlisted),
+  'save-rows': singly(save),
+  'settle-saved': singly(settle),
 
-  stand({ db: { disk } }, [{ standing }]) {
+  'set-standing'({ db: { disk } }, [{ standing }]) {
     if (disk.boot.standing !== 'resumed') disk.boot.standing = standing
   },
-  publish: ({ db }, [step]) => widen(db, step),
-  narrow: ({ db }, steps) =>
+  'widen-filter': ({ db }, [step]) => widen(db, step),
+  'narrow-filter': ({ db }, steps) =>
     narrow(
       db,
       steps.map(({ keys }) => keys),
       steps[0].reader,
     ),
-  outwait: (context, [{ name }]) => outwait(context, name),
-  unpublish: ({ db }, [{ name }]) => unpublish(db, name),
+  'await-old-transactions': (context, [{ name }]) => awaitOldTransactions(context, name),
+  'drop-publication': ({ db }, [{ name }]) => unpublish(db, name),
   'create-spare': ({ db: { disk } }) => void disk.slots.set(SPARE, disk.wal.length),
   'advance-spare'({ db: { disk } }, [{ lsn }]) {
     if ((disk.slots.get(SPARE) ?? Infinity) > lsn) throw new StepFailure('the spare slot has passed')
     disk.slots.set(SPARE, lsn)
   },
   'drop-slot': ({ db }, [{ name }]) => void db.disk.slots.delete(name),
-  synchronize: ({ db }, [{ names }]) => void (db.disk.synchronousNames = names),
+  'set-synchronous': ({ db }, [{ names }]) => void (db.disk.synchronousNames = names),
   *'stop-writes'({ db }) {
-    drain(db, db.disk.gates)
+    drain(db, db.disk.fenceRows)
     yield
     db.disk.synchronousNames = ''
   },

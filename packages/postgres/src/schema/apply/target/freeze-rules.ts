@@ -1,7 +1,7 @@
 import type { NodeId } from '@meridian/topology'
 import { markOf, ownMark, subscriptionOf } from '../../../stored/state-queries.ts'
 import type { DatabaseState, Stream } from '../../../stored/state.ts'
-import { copiesOn, ownTerms } from '../../../streams/plan/copy-index.ts'
+import { copiesOn, ownOwnerships } from '../../../streams/plan/copy-index.ts'
 import type { Stand } from './party.ts'
 
 // When a database may take the next step of a freeze. Each function names what it waits for, or returns undefined.
@@ -91,7 +91,7 @@ export function beforePause(facts: FreezeFacts): string | undefined {
 /** Before it changes the tables: no row is on its way to or from them. */
 export function beforeChange(facts: FreezeFacts): string | undefined {
   const { local } = facts
-  const isSending = local.slots.length > 0 || ownTerms(local.copies).length > 0
+  const isSending = local.slots.length > 0 || ownOwnerships(local.copies).length > 0
   if (isSending && local.standing === 'resumed' && !ownMark(local)?.barrier) return 'its writes are not paused'
   return first(
     liveStreams(facts),

@@ -128,7 +128,7 @@ async function changeInPause(
   const read = async (): Promise<FreezeFacts> => ({ local: await observe(db), stands: party.stands })
 
   const change = async (): Promise<void> => {
-    // No term begins, and no shard opens, until this transaction has ended.
+    // No ownership begins, and no shard opens, until this transaction has ended.
     await db.query(`select from meridian.schema for update;
       select from meridian.mark where term = '' for update`)
     const facts = await read()

@@ -2,14 +2,14 @@ import { LinkedAbort } from '@meridian/loop'
 import type { NodeId } from '@meridian/topology'
 import type { Client } from 'pg'
 import type { Database } from '../../../db/connection.ts'
-import { GATE_LOCKS } from '../../../stored/fence/fence-sql.ts'
+import { BASE_LOCKS } from '../../../stored/fence/fence-sql.ts'
 import { errorCountSql } from '../../../stored/sql/error-count.ts'
 import type { Mark, Stream } from '../../../stored/state.ts'
 import { AGENT_LOCK } from '../../../streams/session.ts'
 import type { SchemaContext } from './context.ts'
 
 /** The transaction of a freeze takes this advisory lock when only its commit is left. */
-export const READY_LOCK = GATE_LOCKS + 4
+export const READY_LOCK = BASE_LOCKS + 4
 
 /** Where a database stands in a change of the schema. */
 export interface Stand {

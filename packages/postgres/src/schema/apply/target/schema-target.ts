@@ -4,7 +4,7 @@ import { MeridianError, NO_VERSION, versionText } from '@meridian/topology'
 import type { StoredVersion } from '@meridian/topology'
 import { rows, value } from '../../../db/connection.ts'
 import { connectUntil } from '../../../db/connections.ts'
-import { GATE_LOCKS } from '../../../stored/fence/fence-sql.ts'
+import { BASE_LOCKS } from '../../../stored/fence/fence-sql.ts'
 import { END_PAUSE } from '../../../stored/pause.ts'
 import type { PoolMember } from '../../../stored/peers.ts'
 import type { AgentLimits } from '../../../streams/plan/step.ts'
@@ -22,7 +22,7 @@ import { Progress } from './progress.ts'
 import { activate, adopt, assertSound, awaitStreams, contract, expand, forgetVersions } from './stages.ts'
 
 /** The advisory lock of the one connection that changes the schema. */
-const WORK_LOCK = GATE_LOCKS + 5
+const WORK_LOCK = BASE_LOCKS + 5
 const PEER_ANSWER_MS_MAX = 3_000
 const LOOK_EVERY_MS = 200
 const LOOPBACK = /^(\/|127\.|::1$|localhost$)/

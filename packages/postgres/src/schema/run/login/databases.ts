@@ -250,7 +250,8 @@ function unrestOf(state: DatabaseState, lead: DatabaseState): string | undefined
   if (state.schema.level % 2 === 1) return 'has an unfinished version of the schema'
   if (state.schema.freezes !== lead.schema.freezes) return `has missed a change of the schema, or ${lead.node} has`
   if (state.tables !== lead.tables) return `lists other tables than ${lead.node}`
-  if (ownMark(state)?.barrier || !state.gates.every(({ isOpen }) => isOpen)) return 'has a range that takes no writes'
+  if (ownMark(state)?.barrier || !state.fenceRows.every(({ isOpen }) => isOpen))
+    return 'has a range that takes no writes'
   if (state.copies.some(({ refusal }) => refusal !== undefined)) return 'has set a tenant aside'
   for (const { name, source, kind, tables } of state.streams) {
     const [subscription, mark] = [subscriptionOf(state, name), markOf(state, name)]

@@ -1,7 +1,7 @@
 import { formatMs, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import type { Database } from '../../../db/connection.ts'
 import { formatTable, quoteTable } from '../../../db/quoting.ts'
-import { readGates } from '../../../stored/fence/fence.ts'
+import { readFenceRows } from '../../../stored/fence/fence.ts'
 import { newId } from '../../../stored/names.ts'
 import { differing, tableDigests } from '../../apply/target/drift.ts'
 import { aside, ENTER } from '../enter.ts'
@@ -353,7 +353,7 @@ export class Transaction {
         if (ended.outcome === 'rolled back') await undoRecord(db, this.#id)
         await leaveRecord(db)
         if (ended.late.includes(member.node)) return
-        while (clock.nowMs() < endMs && !(await readGates(db)).every(({ isOpen }) => isOpen))
+        while (clock.nowMs() < endMs && !(await readFenceRows(db)).every(({ isOpen }) => isOpen))
           await db.query('select pg_sleep(0.005)')
       })
     }

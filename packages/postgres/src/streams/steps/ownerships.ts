@@ -2,17 +2,17 @@ import { token } from '@meridian/topology'
 import type { KeyRange, ShardId } from '@meridian/topology'
 import { holds, keysOf, overlapping } from '../../db/key-sets.ts'
 import { durably } from '../../stored/durably.ts'
-import { freezeShards, openShards, readGates, removeShards } from '../../stored/fence/fence.ts'
+import { freezeShards, openShards, readFenceRows, removeShards } from '../../stored/fence/fence.ts'
 import { newId } from '../../stored/names.ts'
 import { observe } from '../../stored/observe.ts'
 import { newPauseBarrier } from '../../stored/pause.ts'
 import { ownMark } from '../../stored/state-queries.ts'
-import type { Term } from '../../stored/state.ts'
+import type { Ownership } from '../../stored/state.ts'
 import { withHomeLsns } from '../home/applied-lsn.ts'
 import { homeProgressOf } from '../home/home-progress.ts'
 import { noteTaken } from '../lost/taken-keys.ts'
 import { barred, frozen, itemOf, led, merged } from '../news.ts'
-import type { Moment, TermChange } from '../news.ts'
+import type { Moment, OwnershipChange } from '../news.ts'
 import { isRunningFor } from '../plan/owner.ts'
 import type { ActionOf } from '../plan/step.ts'
 import type { StepContext } from './context.ts'
@@ -20,10 +20,10 @@ import { storeCopies } from './copies.ts'
 import { beat, nextMark, sendMark } from './marks.ts'
 import type { MarkChanges } from './marks.ts'
 
-/** Changes terms, and tells the standbys in the same commit. */
+/** Changes ownerships, and tells the standbys in the same commit. */
 function announce(
   { db, self, local }: StepContext,
-  change: (at: Moment) => readonly TermChange[],
+  change: (at: Moment) => readonly OwnershipChange[],
   mark: MarkChanges = {},
 ): Promise<void> {
   return durably(db, async () => {
@@ -32,7 +32,7 @@ function announce(
     await storeCopies(
       db,
       local,
-      changes.map(({ term }) => term),
+      changes.map(({ ownership }) => ownership),
     )
     await db.query('select meridian.assert_filters($1)', [version])
     await sendMark(db, {
@@ -43,35 +43,38 @@ function announce(
 }
 
 /** The mark takes every barrier back before the first write can commit. */
-export async function lead(context: StepContext, steps: readonly ActionOf<'begin' | 'open'>[]): Promise<void> {
+export async function lead(
+  context: StepContext,
+  steps: readonly ActionOf<'begin-ownership' | 'open-fence'>[],
+): Promise<void> {
   const { db, local, leaseLeft } = context
   const changing = steps.filter(
-    ({ duty, parts }) => !holds(parts, duty) || !parts.every((part) => isRunningFor(part, duty)),
+    ({ assignment, parts }) => !holds(parts, assignment) || !parts.every((part) => isRunningFor(part, assignment)),
   )
-  const opening = new Map(steps.filter(({ opens }) => opens).map(({ duty }) => [duty.shard, duty]))
+  const opening = new Map(steps.filter(({ opens }) => opens).map(({ assignment }) => [assignment.shard, assignment]))
   const resumes = opening.size > 0 && ownMark(local)?.barrier !== null
   if (changing.length > 0 || resumes)
     await announce(
       context,
-      (at) => changing.flatMap(({ duty, parts }) => led(at, duty, parts)),
+      (at) => changing.flatMap(({ assignment, parts }) => led(at, assignment, parts)),
       resumes ? { barrier: null } : {},
     )
   if (opening.size === 0) return
-  const shards = [...opening].map(([id, duty]) => ({
+  const shards = [...opening].map(([id, assignment]) => ({
     id,
-    range: keysOf(duty),
-    token: token(duty.generation, duty.epoch),
+    range: keysOf(assignment),
+    token: token(assignment.generation, assignment.epoch),
   }))
   const leaseOf = (id: ShardId): number => {
-    const duty = opening.get(id)
-    return duty === undefined ? 0 : leaseLeft(duty)
+    const assignment = opening.get(id)
+    return assignment === undefined ? 0 : leaseLeft(assignment)
   }
   await openShards(db, shards, leaseOf, { resumes: true })
   await noteTaken(context, steps)
 }
 
-const gatesOver = ({ local }: StepContext, ranges: readonly KeyRange[]): ShardId[] => [
-  ...new Set(ranges.flatMap((keys) => overlapping(local.gates, keys).map(({ shard }) => shard))),
+const fenceRowsOver = ({ local }: StepContext, ranges: readonly KeyRange[]): ShardId[] => [
+  ...new Set(ranges.flatMap((keys) => overlapping(local.fenceRows, keys).map(({ shard }) => shard))),
 ]
 
 async function drain(
@@ -83,12 +86,12 @@ async function drain(
   if (sessions > 0) log.warn({ shard: shards[0], sessions }, 'sessions ended: their transactions held up a freeze')
 }
 
-export async function freeze(context: StepContext, steps: readonly ActionOf<'freeze'>[]): Promise<void> {
+export async function freeze(context: StepContext, steps: readonly ActionOf<'freeze-fence'>[]): Promise<void> {
   await drain(
     context,
-    gatesOver(
+    fenceRowsOver(
       context,
-      steps.map(({ duty }) => duty),
+      steps.map(({ assignment }) => assignment),
     ),
   )
   // The tenants' last transactions may have seen global rows that came after the plan.
@@ -96,23 +99,23 @@ export async function freeze(context: StepContext, steps: readonly ActionOf<'fre
   const drained = local.hasGlobalRows ? await withHomeLsns(db, await observe(db)) : local
   await announce(context, (at) => {
     const home = homeProgressOf(drained, at.n)
-    return steps.flatMap(({ duty, parts }) => parts.map((part) => frozen(at, part, duty, home)))
+    return steps.flatMap(({ assignment, parts }) => parts.map((part) => frozen(at, part, assignment, home)))
   })
 }
 
-/** Ends terms. Their barrier seals the standbys, so nothing that happens to their keys from now on reaches one. */
-export async function retire(context: StepContext, terms: readonly Term[]): Promise<void> {
-  const gates = gatesOver(context, terms)
-  await drain(context, gates)
-  await removeShards(context.db, gates)
-  await announce(context, (at) => terms.map((term) => barred(at, term, 'retired')))
+/** Ends ownerships. Their barrier seals the standbys, so nothing that happens to their keys from now on reaches one. */
+export async function retire(context: StepContext, ownerships: readonly Ownership[]): Promise<void> {
+  const fenceRows = fenceRowsOver(context, ownerships)
+  await drain(context, fenceRows)
+  await removeShards(context.db, fenceRows)
+  await announce(context, (at) => ownerships.map((ownership) => barred(at, ownership, 'retired')))
 }
 
-export const merge = (context: StepContext, steps: readonly ActionOf<'merge'>[]): Promise<void> =>
-  announce(context, (at) => steps.map(({ duty, parts }) => merged(at, duty, parts)))
+export const merge = (context: StepContext, steps: readonly ActionOf<'merge-ownerships'>[]): Promise<void> =>
+  announce(context, (at) => steps.map(({ assignment, parts }) => merged(at, assignment, parts)))
 
-export const handOver = (context: StepContext, { stream, parts }: ActionOf<'hand-over'>): Promise<void> =>
-  announce(context, () => parts.map((term) => ({ term })), { handover: { stream } })
+export const handOver = (context: StepContext, { stream, parts }: ActionOf<'hand-over-keys'>): Promise<void> =>
+  announce(context, () => parts.map((ownership) => ({ ownership })), { handover: { stream } })
 
 /** Stops all writes for a change of the schema. Its barrier holds for the whole stream, and seals no copy. */
 export async function pause(context: StepContext): Promise<void> {
@@ -122,7 +125,7 @@ export async function pause(context: StepContext): Promise<void> {
   } = context
   await drain(
     context,
-    (await readGates(db)).map(({ shard }) => shard),
+    (await readFenceRows(db)).map(({ shard }) => shard),
     true,
   )
   await durably(db, () => beat(db, { barrier: newPauseBarrier(), tables, columns }))

@@ -15,45 +15,49 @@ import {
 import type { NodeEpoch, NodeId, ShardId } from '@meridian/topology'
 import { byStart } from '../db/key-sets.ts'
 import { memo } from '../db/memo.ts'
-import type { Duty } from './plan/step.ts'
+import type { Assignment } from './plan/step.ts'
 
-const pairs = new WeakMap<Duty, RangeGeneration>()
+const pairs = new WeakMap<Assignment, RangeGeneration>()
 
-export const pairOf = (duty: Duty): RangeGeneration =>
-  getOrInsert(pairs, duty, () => ({ rangeId: duty.rangeId, generation: generation(duty.generation) }))
+export const pairOf = (assignment: Assignment): RangeGeneration =>
+  getOrInsert(pairs, assignment, () => ({ rangeId: assignment.rangeId, generation: generation(assignment.generation) }))
 
-export const ledPairs = memo((duties: readonly Duty[]): RangeGeneration[] => {
-  const led = duties.filter(({ role }) => role === 'leader')
+export const ledPairs = memo((assignments: readonly Assignment[]): RangeGeneration[] => {
+  const led = assignments.filter(({ role }) => role === 'leader')
   // The shards of a range are neighbours.
   return led
-    .filter((duty, at) => duty.rangeId !== led[at - 1]?.rangeId || duty.generation !== led[at - 1]?.generation)
+    .filter(
+      (assignment, at) =>
+        assignment.rangeId !== led[at - 1]?.rangeId || assignment.generation !== led[at - 1]?.generation,
+    )
     .map(pairOf)
 })
 
-export const dutiesByShard = memo(
-  (duties: readonly Duty[]): ReadonlyMap<ShardId, Duty> => new Map(duties.map((duty) => [duty.shard, duty])),
+export const assignmentsByShard = memo(
+  (assignments: readonly Assignment[]): ReadonlyMap<ShardId, Assignment> =>
+    new Map(assignments.map((assignment) => [assignment.shard, assignment])),
 )
 
 /** While ranges are cut or merged, the old shards and the new may both be assigned. The later generation counts. */
-function withoutOverlaps(sorted: readonly Duty[]): Duty[] {
-  const kept: Duty[] = []
-  for (const duty of sorted) {
+function withoutOverlaps(sorted: readonly Assignment[]): Assignment[] {
+  const kept: Assignment[] = []
+  for (const assignment of sorted) {
     const last = kept.at(-1)
-    if (last === undefined || !rangesOverlap(last, duty)) kept.push(duty)
-    else if (last.generation < duty.generation) kept[kept.length - 1] = duty
+    if (last === undefined || !rangesOverlap(last, assignment)) kept.push(assignment)
+    else if (last.generation < assignment.generation) kept[kept.length - 1] = assignment
   }
   return kept
 }
 
-/** One getter for all duties. With one of its own, V8 keeps each duty as a dictionary, which slows every walk over them. */
+/** One getter for all assignments. With one of its own, V8 keeps each assignment as a dictionary, which slows every walk over them. */
 const LEASED = {
   enumerable: true,
-  get(this: Duty & Pick<DutiesOptions, 'isLeased'>): boolean {
+  get(this: Assignment & Pick<AssignmentOptions, 'isLeased'>): boolean {
     return this.isLeased(pairOf(this))
   },
 }
 
-interface DutiesOptions {
+interface AssignmentOptions {
   readonly self: NodeId
   readonly life: NodeEpoch
   /** That of the database. */
@@ -62,22 +66,22 @@ interface DutiesOptions {
 }
 
 /** What the region has told one life of the node. */
-export class Duties {
+export class AssignmentSet {
   readonly life: NodeEpoch
-  /** As in `Facts.duties`. Undefined until the region has told them all. It stays the same object until they change. */
-  all: readonly Duty[] | undefined
-  readonly #options: DutiesOptions
-  #sorted: readonly Duty[] = []
+  /** As in `Facts.assignments`. Undefined until the region has told them all. It stays the same object until they change. */
+  all: readonly Assignment[] | undefined
+  readonly #options: AssignmentOptions
+  #sorted: readonly Assignment[] = []
   /** By shard. */
   readonly #foreign = new Map<string, string>()
 
-  constructor(options: DutiesOptions) {
+  constructor(options: AssignmentOptions) {
     this.#options = options
     this.life = options.life
   }
 
-  /** @returns the duties that the message has ended or replaced, and those that it has brought */
-  apply({ complete, shards, removed }: Assignments): Readonly<Record<'ended' | 'given', readonly Duty[]>> {
+  /** @returns the assignments that the message has ended or replaced, and those that it has brought */
+  apply({ complete, shards, removed }: Assignments): Readonly<Record<'ended' | 'given', readonly Assignment[]>> {
     const named = new Set<string>([...removed, ...shards.map(({ shardId }) => shardId)])
     if (!complete && (this.all === undefined || named.size === 0)) return { ended: [], given: [] }
     for (const shard of complete ? [...this.#foreign.keys()] : named) this.#foreign.delete(shard)
@@ -85,9 +89,9 @@ export class Duties {
       keyspace === this.#options.keyspace ? 'own' : 'foreign',
     )
     for (const { shardId, keyspace } of foreign) this.#foreign.set(shardId, keyspace)
-    const [ended, kept]: [Duty[], Duty[]] = [[], []]
-    for (const duty of this.#sorted) (complete || named.has(duty.shard) ? ended : kept).push(duty)
-    const given = own.map((record) => this.#dutyOf(record))
+    const [ended, kept]: [Assignment[], Assignment[]] = [[], []]
+    for (const assignment of this.#sorted) (complete || named.has(assignment.shard) ? ended : kept).push(assignment)
+    const given = own.map((record) => this.#assignmentOf(record))
     this.#sorted = [...kept, ...given].toSorted(byStart)
     this.all = withoutOverlaps(this.#sorted)
     return { ended, given }
@@ -98,11 +102,11 @@ export class Duties {
     return [...new Set(this.#foreign.values())]
   }
 
-  #dutyOf(record: ShardRecord): Duty {
+  #assignmentOf(record: ShardRecord): Assignment {
     const { self, life, isLeased } = this.#options
     const token = fromWireToken(record.token)
     const leads = record.leader === self && record.leaderNodeEpoch === life
-    const duty: Omit<Duty, 'leased'> & Pick<DutiesOptions, 'isLeased'> = {
+    const assignment: Omit<Assignment, 'leased'> & Pick<AssignmentOptions, 'isLeased'> = {
       shard: parseShardId(record.shardId),
       rangeId: rangeId(record.rangeId),
       start: keyOfBytes(record.start),
@@ -114,6 +118,6 @@ export class Duties {
       learners: record.learners.map((learner) => nodeId(learner.nodeId)),
       isLeased,
     }
-    return Object.defineProperty(duty, 'leased', LEASED) as typeof duty & Duty
+    return Object.defineProperty(assignment, 'leased', LEASED) as typeof assignment & Assignment
   }
 }
