@@ -89,7 +89,7 @@ describe('a leader', () => {
       { copies: [sealed] },
       'fetch-rows',
     ],
-    ['first waits for its filters', { generation: 2 }, { ...EMPTY, copies: [sealed], filters: [] }, {}, 'begin later'],
+    ['first waits for its filters', { generation: 2 }, { ...EMPTY, copies: [sealed], filters: [] }, {}, 'begin-ownership later'],
     ['does not open without the lease', { leased: false }, { open: {} }, 'down', 'wait'],
     ['nor in a pause', {}, { open: {}, ...paused }, 'down', 'wait'],
     ['opens again under a new epoch', { epoch: 9 }, {}, 'down', 'open-fence'],
@@ -217,7 +217,7 @@ describe('a stream', () => {
       'of a first copy ends without its publication',
       { streams: standby.streams.map((it) => ({ ...it, kind: 'temporary' })) },
       {},
-      'unsubscribe later',
+      'drop-stream later',
     ],
     ['copies a new table', { tables: 'u' }, { tables: 'u' }, 'refresh-stream'],
     ['goes on if both changed their tables at one barrier', atPause, frozenAt('pause-x'), 'wait'],
@@ -225,7 +225,7 @@ describe('a stream', () => {
     ['ends if the standby did at none', frozen, frozenAt('pause-x'), 'drop-stream'],
     ['stays until the owner has changed', frozen, {}, 'wait'],
     ['ends if a change has crossed its first copy', { ...frozen, ...subscription({ unready: 1 }) }, {}, 'drop-stream'],
-    ['ends if an old row breaks a new constraint', failing, schema({ level: 4 }), 'unsubscribe later'],
+    ['ends if an old row breaks a new constraint', failing, schema({ level: 4 }), 'drop-stream later'],
     ['but not before the owner has that version', failing, {}, ''],
   ])('%s', (_, local, peer, expected) => {
     expect(stepsOn(factsOf(EU, local, peer), STREAM)).toBe(expected)
