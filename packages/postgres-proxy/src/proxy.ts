@@ -17,8 +17,8 @@ import type { Users } from './login/users.ts'
 import { SessionMeter } from './meter/session-meter.ts'
 import type { ProxyMeter } from './meter/session-meter.ts'
 import type { Routes, ServedKeyspace } from './routes.ts'
-import { Placement } from './session/placement.ts'
 import { Session } from './session/session.ts'
+import { Upstream } from './session/upstream.ts'
 import { asBytes, fatal } from './wire/messages.ts'
 import { Peer } from './wire/peer.ts'
 import { SqlError, SQLSTATE } from './wire/sql-error.ts'
@@ -203,14 +203,14 @@ export class PostgresProxy implements AsyncDisposable {
     client.socket.once('close', leave)
     this.#opening++
     const startMs = systemClock.nowMs()
-    const placement = await Placement.open({ destinations, login, key, holdMs }, wanted.signal).finally(() => {
+    const upstream = await Upstream.open({ destinations, login, key, holdMs }, wanted.signal).finally(() => {
       this.#opening--
       client.socket.off('close', leave)
     })
-    const { address, peer } = placement.server
+    const { address, peer } = upstream.server
     const roundTrips = LOGIN_ROUND_TRIPS[peer.socket instanceof TLSSocket ? 'tls' : 'plain']
     const counted = key === undefined ? undefined : { tenant: key, roundTrips, ms: systemClock.nowMs() - startMs }
-    const session: Session = new Session(client, destinations, placement, {
+    const session: Session = new Session(client, destinations, upstream, {
       meter: meter && new SessionMeter(meter, destinations.link(address), counted),
       onHeld: (ms) => observer?.onHeld(ms),
       onMove: (from, to) => {

@@ -7,8 +7,6 @@ import { writtenGlobalTable } from './fence-words.ts'
 export class GlobalWrite {
   /** The global table that the transaction has written. */
   table: string | undefined
-  /** The answer to a commit is kept back until the other regions have its global rows. */
-  isAwaited = false
   /** The last statement has failed or rolled back. */
   #isUndone = false
 
@@ -22,10 +20,10 @@ export class GlobalWrite {
     return table !== undefined
   }
 
-  /** The transaction has ended. @returns whether it has committed, and its answer now waits */
+  /** The transaction has ended. @returns whether it has committed global rows */
   end(): boolean {
+    const hasWritten = this.table !== undefined
     this.table = undefined
-    if (!this.#isUndone) this.isAwaited = true
-    return !this.#isUndone
+    return hasWritten && !this.#isUndone
   }
 }

@@ -4,8 +4,8 @@ import { CLIENT, errorOf, Fields, IN_TRANSACTION, message, ready, SERVER } from 
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { HARMLESS } from './aborted-transaction.ts'
 import { endsBatch } from './exchange.ts'
-import { preparedBy, TRANSCRIPT_BYTES_MAX } from './transcript.ts'
-import type { Recording } from './transcript.ts'
+import { preparedBy, RECORDING_BYTES_MAX } from './recording.ts'
+import type { Recording } from './recording.ts'
 
 const MODE = String.raw`isolation\s+level\s+(?:serializable|repeatable\s+read|read\s+(?:un)?committed)|read\s+(?:only|write)|(?:not\s+)?deferrable`
 /** Only what no database refuses. */
@@ -90,6 +90,11 @@ export class Replay {
     this.hasPrepared = preparedBy(sent).length > 0
   }
 
+  /** Of the result of `plainBegin`. */
+  static ofBegin(begun: Recording): Replay {
+    return new Replay(begun, 0)
+  }
+
   /** Undefined if the client has rows of a batch that has not ended. */
   static of(recording: Recording): Replay | undefined {
     const { told } = recording
@@ -127,7 +132,7 @@ export class Replay {
     const { type, size } = reader
     if (isAside(type)) return type === SERVER.notice
     const whole = translated ?? reader.peek(size)
-    if (whole === undefined && size <= TRANSCRIPT_BYTES_MAX) return undefined
+    if (whole === undefined && size <= RECORDING_BYTES_MAX) return undefined
     this.differs ||= whole === undefined || essenceOf(whole) !== this.#wanted[this.#heard]
     this.#heard++
     if (type === SERVER.ready) this.#readies++

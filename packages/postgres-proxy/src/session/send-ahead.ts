@@ -7,9 +7,12 @@ import { statement, SYNC } from '../server-connection.ts'
 import type { ServerConnection } from '../server-connection.ts'
 import { CLIENT, Fields, FLUSH, SERVER } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import type { Line } from './line.ts'
+import { mayGoAhead } from './resend.ts'
+import type { Ahead } from './upstream.ts'
 
 /** Statements that may wait in databases at once. Each looks at the fence there; the others wait in the proxy. */
-export const AHEAD_MAX = 32
+const AHEAD_MAX = 32
 const LOOK_EVERY_MS = 5
 const WAIT_MS_MAX = 1500
 /** Of the time for which a session is held. */
@@ -37,6 +40,36 @@ export function fenceWait(type: KeyType, key: Key, { generation }: Token, holdMs
   return Buffer.concat(['begin isolation level read committed', wait, 'commit'].map((sql) => statement(sql, [])))
 }
 
+/** Lets the batch that waits in the proxy wait at the new owner instead, if it may. */
+export const aheadOf =
+  (line: Line): Ahead =>
+  async (wait, permit) => {
+    const { client, destinations, phase } = line
+    const { reader } = client
+    const batch = mayGoAhead(reader, line.watch.shapeOf)
+    if (batch === undefined || line.hasEnded || destinations.ahead >= AHEAD_MAX) return false
+    if (line.translation?.changes(batch) === true) return false
+    const onPassed = (): void => {
+      line.ended.signal.throwIfAborted()
+      line.permit = permit(line.events)
+      line.begin()
+      for (let left = batch.length; left > 0 && reader.advance(); left -= reader.size) line.pass(undefined)
+      line.meter?.wait('database')
+    }
+    const hasRun = line.step((signal) => sendAhead(line.server, wait, batch, onPassed, signal))
+    destinations.ahead++
+    line.enter({ name: 'ahead', hasRun })
+    try {
+      return await hasRun
+    } catch (error) {
+      line.events.onEnd(lostAhead())
+      throw error
+    } finally {
+      line.enter(phase)
+      destinations.ahead--
+    }
+  }
+
 /**
  * Sends one batch of a client right behind `wait`, which saves a round trip to the new owner. No Sync stands between them. So if
  * the wait fails for any reason, the database skips the batch.
@@ -45,7 +78,7 @@ export function fenceWait(type: KeyType, key: Key, { generation }: Token, holdMs
  * @returns false if the batch was skipped; the session is then as before
  * @throws if it is not known whether the batch has run
  */
-export async function sendAhead(
+async function sendAhead(
   server: ServerConnection,
   wait: Buffer,
   batch: Buffer,

@@ -90,16 +90,6 @@ export function sqlEffects(sql: string, names: KeyNames, hasBackslashes: () => b
 
 const isForTransaction = ({ isLocal }: Assignment): boolean => 'bytes' in isLocal && isTrue(isLocal.bytes)
 
-/** Whether a statement of this text is `CALL` or `DO`, which may commit a part of their work. */
-export function hasProcedure(sql: string): boolean {
-  let isStart = true
-  for (const token of sqlTokens(sql, false)) {
-    if (isStart && (is(token, 'call') || is(token, 'do'))) return true
-    isStart = is(token, ';')
-  }
-  return false
-}
-
 /** How the first statement ends a transaction. `rollback and more`: another statement or a chained transaction follows. */
 export type Ending = 'commit' | 'rollback' | 'rollback and more'
 

@@ -1,13 +1,16 @@
 import { KEY_SETTING } from '../login/key-names.ts'
 import type { KeyNames } from '../login/key-names.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
-import { asText, CLIENT, Fields } from '../wire/messages.ts'
+import { asText, CLIENT, Fields, HEADER_BYTES } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { boundValues, isTrue } from './key-forms.ts'
 import type { Argument, Assignment } from './key-forms.ts'
-import { LoneStatement, NAME_BYTES } from './lone-statement.ts'
+import type { ShapeOf } from './resend.ts'
 import { endingOf, SETTING_BYTES_MAX, SETTINGS_MAX, sqlEffects } from './sql-effects.ts'
 import type { Ending, KeyEffect } from './sql-effects.ts'
+import { shapeOf } from './sql-shape.ts'
+import { NAME_BYTES, NamedStatements, secondString, UNKNOWN } from './statements.ts'
+import type { Statement } from './statements.ts'
 import { typeQueryOf } from './type-oids.ts'
 import type { TypeQuery } from './type-oids.ts'
 
@@ -43,15 +46,14 @@ export class StatementWatch {
   /** Names of custom settings. */
   readonly settings = new Set<string>([KEY_SETTING])
   hasUnknownSetting = false
-  /** The Parse of the unnamed statement. Some drivers bind it in a later batch. */
-  unnamed: Buffer | undefined
-  readonly lone = new LoneStatement()
-  /** Prepared statements that set the tenant, by name. */
-  readonly #keyStatements = new Map<string, { readonly effect: KeyEffect; readonly types: readonly number[] }>()
-  /** Named statements that end a transaction. */
-  readonly #endings = new Map<string, Ending>()
-  /** Named statements that are about types. */
-  readonly #typeQueries = new Map<string, TypeQuery>()
+  /** Of the message that was read last, if it is a Query or a Bind. */
+  statement: Statement | undefined
+  /** Of the message that was read last, if it is a Parse. */
+  #parsed: Statement | undefined
+  #unnamed: Buffer | undefined
+  /** Undefined until `#unnamed` is read. */
+  #unnamedStatement: Statement | undefined
+  readonly #named = new NamedStatements()
   readonly #names: () => KeyNames
   readonly #backslashes: () => boolean
 
@@ -61,9 +63,21 @@ export class StatementWatch {
     this.#backslashes = backslashes
   }
 
+  /** The Parse of the unnamed statement. Some drivers bind it in a later batch. */
+  get unnamed(): Buffer | undefined {
+    return this.#unnamed
+  }
+
+  set unnamed(parse: Buffer | undefined) {
+    this.#unnamed = parse
+    this.#unnamedStatement = undefined
+  }
+
   /** Of the current message of `reader`. A message may be read more than once. @throws SqlError that ends the session */
   read(reader: MessageReader): Meaning {
     const { type } = reader
+    this.statement = this.#parsed = undefined
+    if (type === CLIENT.bind) return this.#bind(reader)
     if (type === CLIENT.query || type === CLIENT.parse) {
       const whole = reader.whole(STATEMENT_BYTES_MAX)
       if (whole === undefined) return 'incomplete'
@@ -73,79 +87,88 @@ export class StatementWatch {
       const whole = reader.whole(SHORT_BYTES_MAX)
       if (whole === undefined) return 'incomplete'
       const target = new Fields(whole).string()
-      if (target.startsWith('S'))
-        for (const known of [this.#keyStatements, this.#endings, this.#typeQueries])
-          known.delete(target.slice(1, 1 + NAME_BYTES))
+      if (target.startsWith('S')) this.#named.delete(target.slice(1, 1 + NAME_BYTES))
       return 'prelude'
     }
-    if (this.#keyStatements.size === 0) return 'none'
-    if (type === CLIENT.describe) return reader.whole(SHORT_BYTES_MAX) === undefined ? 'incomplete' : 'prelude'
-    if (type !== CLIENT.bind) return 'none'
-    const start = reader.peek(Math.min(reader.size, SHORT_BYTES_MAX))
-    return start === undefined ? 'incomplete' : this.#bind(reader, secondString(start).slice(0, NAME_BYTES))
+    if (type !== CLIENT.describe || (this.#named.keyCount === 0 && this.#unnamedStatement?.effect === undefined))
+      return 'none'
+    return reader.whole(SHORT_BYTES_MAX) === undefined ? 'incomplete' : 'prelude'
   }
 
-  /** Of the current message of `reader`, after `read`. */
-  ending(reader: MessageReader): Ending | 'incomplete' | undefined {
-    const { type, size } = reader
-    if (type !== CLIENT.query && type !== CLIENT.parse && type !== CLIENT.bind) return undefined
-    const start = reader.peek(type === CLIENT.bind ? Math.min(size, SHORT_BYTES_MAX) : size)
-    if (start === undefined) return 'incomplete'
-    if (type === CLIENT.query) return endingOf(new Fields(start).string())
-    if (type === CLIENT.parse) return endingOf(secondString(start))
-    const name = secondString(start).slice(0, NAME_BYTES)
-    return name === '' ? this.unnamed && endingOf(secondString(this.unnamed)) : this.#endings.get(name)
+  /** The message that was read last goes to the database. */
+  sent(): void {
+    const dropped = this.statement?.shape.deallocates
+    if (dropped === true) this.#named.doubt()
+    else if (dropped !== undefined) this.#named.doubt(dropped)
   }
 
-  /** Of the current message of `reader`, after `read`: whether it runs a query about types. */
-  typeQuery(reader: MessageReader): TypeQuery | 'incomplete' | undefined {
-    const { type, size } = reader
-    if (type !== CLIENT.query && type !== CLIENT.bind) return undefined
-    const start = reader.peek(type === CLIENT.bind ? Math.min(size, SHORT_BYTES_MAX) : size)
-    if (start === undefined) return 'incomplete'
-    if (type === CLIENT.query) return typeQueryOf(new Fields(start).string())
-    const name = secondString(start).slice(0, NAME_BYTES)
-    return name === '' ? this.unnamed && typeQueryOf(secondString(this.unnamed)) : this.#typeQueries.get(name)
+  /** Of the message that was read last. */
+  ending(): Ending | undefined {
+    const sql = (this.statement ?? this.#parsed)?.sql
+    return sql === undefined ? undefined : endingOf(sql)
+  }
+
+  /** Of the message that was read last: whether it runs a query about types. */
+  typeQuery(): TypeQuery | undefined {
+    const sql = this.statement?.sql
+    return sql === undefined ? undefined : typeQueryOf(sql)
+  }
+
+  readonly shapeOf: ShapeOf = (whole) => {
+    const [type] = whole
+    if (type === CLIENT.query) return shapeOf(new Fields(whole).string(), this.#backslashes)
+    if (type === CLIENT.parse) return shapeOf(secondString(whole), this.#backslashes)
+    const name = type === CLIENT.bind ? secondString(whole).slice(0, NAME_BYTES) : ''
+    return name === '' ? undefined : this.#named.get(name).shape
+  }
+
+  #statementOf(sql: string, types: readonly number[]): Statement {
+    return { sql, types, shape: shapeOf(sql, this.#backslashes), effect: this.#keyEffect(sql) }
+  }
+
+  /** @param fields of a Parse, after its name */
+  #prepared(fields: Fields): Statement {
+    const sql = fields.string()
+    const types: number[] = []
+    for (let left = fields.int16(); left > 0; left--) types.push(fields.int32())
+    return this.#statementOf(sql, types)
   }
 
   #query(whole: Buffer): Meaning {
     this.unnamed = undefined
-    this.#keyStatements.delete('')
-    return this.#meaningOf(this.#keyEffect(new Fields(whole).string()), withoutParameters)
+    this.statement = this.#statementOf(new Fields(whole).string(), UNKNOWN.types)
+    return this.#meaningOf(this.statement.effect, withoutParameters)
   }
 
   #parse(whole: Buffer): Meaning {
     const fields = new Fields(whole)
     const name = fields.string().slice(0, NAME_BYTES)
-    const sql = fields.string()
-    if (name === '') this.unnamed = whole.length <= UNNAMED_BYTES_MAX ? whole : undefined
-    else {
-      this.lone.prepared(name, sql)
-      remember(this.#endings, name, endingOf(sql))
-      remember(this.#typeQueries, name, typeQueryOf(sql))
-    }
-    const effect = this.#keyEffect(sql)
-    this.#keyStatements.delete(name)
-    if (effect === undefined) return 'none'
-    if (this.#keyStatements.size >= KEY_STATEMENTS_MAX)
+    const parsed = (this.#parsed = this.#prepared(fields))
+    if (name === '') {
+      this.#unnamed = whole.length <= UNNAMED_BYTES_MAX ? whole : undefined
+      this.#unnamedStatement = parsed
+    } else this.#named.add(name, parsed)
+    if (this.#named.keyCount > KEY_STATEMENTS_MAX)
       throw new SqlError(
         SQLSTATE.limitExceeded,
         `the session has prepared more than ${KEY_STATEMENTS_MAX} statements that set ${KEY_SETTING}`,
         KEY_HINT,
       )
-    const types = Array.from({ length: fields.int16() }, () => fields.int32())
-    // A copy: a part of a string keeps all of it in memory.
-    this.#keyStatements.set(name, structuredClone({ effect, types }))
-    return 'prelude'
+    return parsed.effect === undefined ? 'none' : 'prelude'
   }
 
-  #bind(reader: MessageReader, name: string): Meaning {
-    const known = this.#keyStatements.get(name)
-    if (known === undefined) return 'none'
-    const hasParameters = known.effect.kind === 'assignments' && !known.effect.assignments.every(isLiteral)
-    if (!hasParameters) return this.#meaningOf(known.effect, withoutParameters)
+  #bind(reader: MessageReader): Meaning {
+    const start = reader.peek(Math.min(reader.size, SHORT_BYTES_MAX))
+    if (start === undefined) return 'incomplete'
+    const name = secondString(start).slice(0, NAME_BYTES)
+    if (name === '' && this.#unnamed !== undefined)
+      this.#unnamedStatement ??= this.#prepared(new Fields(this.#unnamed, HEADER_BYTES + 1))
+    const { effect, types } = (this.statement =
+      name === '' ? (this.#unnamedStatement ?? UNKNOWN) : this.#named.get(name))
+    if (effect?.kind !== 'assignments' || effect.assignments.every(isLiteral))
+      return this.#meaningOf(effect, withoutParameters)
     const whole = reader.whole(STATEMENT_BYTES_MAX)
-    return whole === undefined ? 'incomplete' : this.#meaningOf(known.effect, boundValues(whole, known.types))
+    return whole === undefined ? 'incomplete' : this.#meaningOf(effect, boundValues(whole, types))
   }
 
   #keyEffect(sql: string): KeyEffect | undefined {
@@ -195,14 +218,3 @@ const withoutParameters = (argument: Argument): string | undefined => ('bytes' i
 
 const cannotFollow = (): SqlError =>
   new SqlError(SQLSTATE.notSupported, `the proxy cannot follow this change of ${KEY_SETTING}`, KEY_HINT)
-
-function remember<T>(known: Map<string, T>, name: string, value: T | undefined): void {
-  known.delete(name)
-  if (value !== undefined && known.size < KEY_STATEMENTS_MAX) known.set(name, value)
-}
-
-function secondString(start: Buffer): string {
-  const fields = new Fields(start)
-  fields.string()
-  return fields.string()
-}

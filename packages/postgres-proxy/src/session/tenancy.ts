@@ -3,9 +3,9 @@ import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import { KEY_SETTING } from '../login/key-names.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import type { Placement } from './placement.ts'
 import { KEY_HINT } from './statement-watch.ts'
 import type { Naming } from './statement-watch.ts'
+import type { Upstream } from './upstream.ts'
 
 /** The tenants of a session and of its transaction. They give the key by which it is placed. */
 export class Tenancy {
@@ -22,18 +22,22 @@ export class Tenancy {
   /** The transaction is placed by this key, and not by that of the session. */
   #route: Key | undefined
   readonly #loginKey: Key | undefined
-  readonly #placement: Placement
+  readonly #upstream: Upstream
   readonly #destinations: Destinations
 
-  constructor(placement: Placement, destinations: Destinations) {
-    this.#placement = placement
+  constructor(upstream: Upstream, destinations: Destinations) {
+    this.#upstream = upstream
     this.#destinations = destinations
-    this.key = this.#loginKey = placement.key
+    this.key = this.#loginKey = upstream.key
   }
 
   /** Of the running transaction. */
   get current(): Key | undefined {
     return this.named ?? this.key
+  }
+
+  get route(): Key | undefined {
+    return this.#route
   }
 
   get isDiverted(): boolean {
@@ -49,7 +53,7 @@ export class Tenancy {
   /** @param key undefined: that of the login */
   set(key: Key | undefined): void {
     this.key = key ?? this.#loginKey
-    this.#placement.key = this.#route ?? this.key
+    this.#upstream.key = this.#route ?? this.key
   }
 
   reset(): void {
@@ -64,13 +68,14 @@ export class Tenancy {
     this.divert(key)
   }
 
-  divert(key: Key): void {
-    this.#placement.key = this.#route = key
+  divert(key: Key | undefined): void {
+    this.#route = key
+    this.#upstream.key = key ?? this.key
   }
 
   endTransaction(): void {
     this.#route = this.named = undefined
-    this.#placement.key = this.key
+    this.#upstream.key = this.key
   }
 }
 

@@ -2,10 +2,10 @@ import type { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT, Fields, IDLE, messagesOf, SERVER } from '../wire/messages.ts'
 import { Outbox } from '../wire/outbox.ts'
 import { endsBatch } from './exchange.ts'
-import { hasProcedure } from './sql-effects.ts'
 
 /** Limit for the messages of a transaction in both directions, bytes. */
-export const TRANSCRIPT_BYTES_MAX = 1024 * 1024
+export const RECORDING_BYTES_MAX = 1024 * 1024
+const NOTHING: readonly Buffer[] = []
 const WRITE_TAG = /^(?:INSERT|UPDATE|DELETE|MERGE|COPY) /
 
 /** What a transaction has sent, and what its client was told. */
@@ -14,12 +14,17 @@ export interface Recording {
   readonly told: readonly Buffer[]
 }
 
-/** Records the running transaction, so that it can be played again in another database. It copies nothing until then. */
-export class Transcript {
+/** Records the running transaction, so that it can be sent again: `resend.ts` has the rules. It copies nothing until then. */
+export class Recorder {
   /** The Parse of the unnamed statement at its beginning. */
   unnamed: Buffer | undefined
   /** The database has answered a statement that changes rows. */
   hasWritten = false
+  /** How often the fence has led it elsewhere. */
+  detours = 0
+  /** It is repeated only once: the refusal may be for the row of another tenant. */
+  isRepeat = false
+  #willRepeat = false
   readonly #sent = new Outbox()
   readonly #told = new Outbox()
   /** How much more it may have, bytes. 0: it is not kept. */
@@ -31,12 +36,24 @@ export class Transcript {
     return this.#room > 0
   }
 
-  /** @param told what the client has got already, if this is a replay */
-  begin(unnamed: Buffer | undefined, told: readonly Buffer[] = []): void {
+  begin(unnamed: Buffer | undefined): void {
+    this.detours = 0
+    this.isRepeat = this.#willRepeat
+    this.#willRepeat = false
+    this.restart(unnamed, NOTHING)
+  }
+
+  /** The next transaction is this one again. */
+  willRepeat(): void {
+    this.#willRepeat = true
+  }
+
+  /** For a replay. @param told what the client has got already */
+  restart(unnamed: Buffer | undefined, told: readonly Buffer[]): void {
     this.forget()
     this.unnamed = unnamed
     this.hasWritten = false
-    this.#room = TRANSCRIPT_BYTES_MAX
+    this.#room = RECORDING_BYTES_MAX
     this.#readies = 0
     this.#firstTag = undefined
     for (const whole of told) this.told(whole)
@@ -71,15 +88,11 @@ export class Transcript {
     } else if (type === SERVER.ready) {
       this.#readies++
       if (detail.charCodeAt(0) === IDLE && !isRefused) this.forget()
-    } else if (type === SERVER.copyIn) this.forget()
+    } else if (type === SERVER.copyIn || type === SERVER.notification) this.forget()
   }
 
-  /**
-   * Once all is answered. Undefined if a part of it may have committed, or it was too long.
-   *
-   * @param isAtomic of a named statement
-   */
-  take(isAtomic: (name: string) => boolean): Recording | undefined {
+  /** Once all is answered. Undefined if a part of it has committed, or it was too long. */
+  take(): Recording | undefined {
     if (!this.isKept || this.#sent.isEmpty) return undefined
     const sent = messagesOf(this.#sent.take())
     const isSilent = this.#told.isEmpty
@@ -87,8 +100,7 @@ export class Transcript {
     this.forget()
     // A Query that the database has skipped would shift the batches.
     if (sent.filter(([type]) => endsBatch(type)).length !== this.#readies) return undefined
-    if (told.length === 0 && !isSilent) return undefined
-    return this.#isBlock || !sent.some((whole) => mayCommit(whole, isAtomic)) ? { sent, told } : undefined
+    return told.length === 0 && !isSilent ? undefined : { sent, told }
   }
 
   get #isBlock(): boolean {
@@ -100,15 +112,6 @@ export class Transcript {
     else this.forget()
     return this.isKept
   }
-}
-
-function mayCommit(whole: Buffer, isAtomic: (name: string) => boolean): boolean {
-  const [[type], fields] = [whole, new Fields(whole)]
-  if (type === CLIENT.query) return hasProcedure(fields.string())
-  if (type !== CLIENT.parse && type !== CLIENT.bind) return false
-  fields.string()
-  const second = fields.string()
-  return type === CLIENT.parse ? hasProcedure(second) : second !== '' && !isAtomic(second)
 }
 
 /** The names of the statements that these messages prepare. */

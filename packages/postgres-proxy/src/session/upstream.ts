@@ -1,27 +1,26 @@
-import { LinkedAbort, systemClock, withTimeLimit } from '@meridian/loop'
-import { formatMs, messageOf } from '@meridian/topology'
+import { LinkedAbort } from '@meridian/loop'
+import { messageOf } from '@meridian/topology'
 import type { Key, Token } from '@meridian/topology'
 import type { Destination } from '../destinations.ts'
 import { doubt, FENCE_EVERY_MS, isValid } from '../fence-watch.ts'
-import type { ReadLease } from '../fence-watch.ts'
-import { ServerConnection } from '../server-connection.ts'
-import type { Row } from '../server-connection.ts'
+import type { FenceWatch, ReadLease } from '../fence-watch.ts'
+import type { Row, ServerConnection } from '../server-connection.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import { awaitedLease, fenceWait } from './send-ahead.ts'
+import { hold, logIn, stepsOf } from './hold.ts'
+import type { NotYet, Step } from './hold.ts'
 import { Permit } from './permit.ts'
 import type { PermitEvents, PermitOptions } from './permit.ts'
+import { awaitedLease, fenceWait } from './send-ahead.ts'
 import { restoreState, stateOf, stateQuestion } from './session-state.ts'
 import type { SessionState } from './session-state.ts'
+import { Spares } from './spares.ts'
+import type { Spare } from './spares.ts'
 import type { StatementWatch } from './statement-watch.ts'
 
-/** Pause between two attempts to connect, ms. */
-const CONNECT_EVERY_MS = 200
 /** Pause between two looks at a fence whose lease has ended, ms. */
 const EXPIRED_EVERY_MS = 50
-/** One step, such as a login, may take this share of the time for which a session is held. */
-const STEP_SHARE = 1 / 3
 
-export interface PlacementOptions extends PermitOptions {
+export interface UpstreamOptions extends PermitOptions {
   /** Undefined: no tenant. */
   readonly key: Key | undefined
 }
@@ -29,18 +28,26 @@ export interface PlacementOptions extends PermitOptions {
 /** Sends a batch to the new owner, where it waits for the fence. False if it has not run. */
 export type Ahead = (wait: Buffer, permit: (events: PermitEvents) => Permit) => Promise<boolean>
 
-/** A connection that is not in use, and the state in which it was left. */
-interface Spare {
-  readonly server: ServerConnection
-  readonly had?: SessionState
+/** One call of `settle`. */
+interface Journey {
+  readonly watch: StatementWatch
+  readonly onMove: (left: ServerConnection) => void
+  readonly signal: AbortSignal
+  readonly ahead: Ahead | undefined
+  /** A session that changes its tenant often comes back. */
+  readonly mayReturn: boolean
+  state?: SessionState | undefined
+  /** The standbys have got the state. */
+  isWarm?: boolean
+  /** Why the fence could not be read. */
+  failure?: Error | undefined
 }
 
 /** Keeps a session in the database that owns its tenant. */
-export class Placement {
+export class Upstream {
   server: ServerConnection
-  /** The answer of `server` to `stateQuestion`, until the session sends it something. */
-  stateRows: readonly Row[] | undefined
-  readonly #options: PlacementOptions
+  #stateRows: readonly Row[] | undefined
+  readonly #options: UpstreamOptions
   #key: Key | undefined
   /** The key for which `server` was last right. */
   #placedKey: Key | undefined
@@ -48,19 +55,18 @@ export class Placement {
   #settledAt = -1
   /** What was found for that version. */
   #settled: { readonly key: Key; readonly lease: ReadLease } | undefined
-  /** By address. Undefined if the login failed. */
-  readonly #spares = new Map<string, Promise<Spare | undefined>>()
+  readonly #spares = new Spares()
   /** Such a session keeps its spares. */
   #hasChangedTenant = false
 
-  private constructor(server: ServerConnection, options: PlacementOptions) {
+  private constructor(server: ServerConnection, options: UpstreamOptions) {
     this.server = server
     this.#options = options
     this.#placedKey = this.#key = options.key
   }
 
   /** Logs in at the owner, also while it is frozen. @throws SqlError for the client; the reason of `signal` */
-  static async open(options: PlacementOptions, signal: AbortSignal): Promise<Placement> {
+  static async open(options: UpstreamOptions, signal: AbortSignal): Promise<Upstream> {
     const { destinations, key } = options
     const server = await hold(options, key, signal, async ({ clientAddress }) => {
       // A lost owner does not answer. To wait for it would add a whole step to the failover.
@@ -72,7 +78,7 @@ export class Placement {
       })
       return await logIn(options, clientAddress, stepsOf(options, left.signal))
     })
-    return new Placement(server, options)
+    return new Upstream(server, options)
   }
 
   get key(): Key | undefined {
@@ -135,11 +141,11 @@ export class Placement {
     const found = destinations.find(this.#key)
     if (typeof found === 'string' || found.clientAddress !== this.server.address) return false
     if (found.frozen !== true && !destinations.isMoving(this.#key)) {
-      if (!this.#hasChangedTenant) for (const address of this.#spares.keys()) this.#drop(address)
+      if (!this.#hasChangedTenant) this.#spares.close()
       return false
     }
     const cold = this.#standbys(found).filter((address) => !this.#spares.has(address))
-    for (const address of cold) this.#spares.set(address, this.#take(address, this.steps(signal)).catch(ignore))
+    for (const address of cold) this.#spares.keep(address, this.#connect(address, this.steps(signal)))
     return cold.length > 0
   }
 
@@ -157,74 +163,98 @@ export class Placement {
    * @param ahead a batch that may be sent before the session is settled. Then this returns
    * @throws SqlError that ends the session; the reason of `signal`
    */
-  async settle(watch: StatementWatch, onMove: () => void, signal: AbortSignal, ahead?: Ahead): Promise<void> {
-    const { destinations } = this.#options
-    // A session that changes its tenant often comes back.
-    const mayReturn = this.#key !== this.#placedKey
-    let state: SessionState | undefined
-    let isWarm = false
-    let failure: Error | undefined
+  async settle(watch: StatementWatch, onMove: Journey['onMove'], signal: AbortSignal, ahead?: Ahead): Promise<void> {
+    const journey: Journey = { watch, onMove, signal, ahead, mayReturn: this.#key !== this.#placedKey }
+    const { destinations, login } = this.#options
     await hold(this.#options, this.#key, signal, async (destination, step) => {
-      if (destination.frozen === true) {
-        // The state takes a round trip to each database. The freeze has time for them.
-        const standbys = isWarm ? [] : this.#standbys(destination)
-        if (standbys.length > 0) {
-          isWarm = true
-          const reading = state ?? this.#readState(watch, step).catch(ignore)
-          for (const address of standbys)
-            this.#spares.set(address, this.#warm(address, reading, watch, step).catch(ignore))
-          state = await reading
-        }
-        return { why: 'its range is frozen', pauseMs: this.#options.holdMs }
-      }
+      if (destination.frozen === true) return this.#waitOutFreeze(journey, destination, step)
       const key = destinations.routedKey(this.#key)
-      const fence = destinations.watch(destination.clientAddress, this.#options.login)
+      const fence = destinations.watch(destination.clientAddress, login)
       if (destinations.openLease(destination, key) === undefined) fence.look(key)
       if (destination.clientAddress !== this.server.address) {
-        const opening = this.#take(destination.clientAddress, step)
-        // Only waited for if the state can move.
-        opening.catch(() => {})
-        try {
-          state ??= await this.#readState(watch, step)
-        } catch (error) {
-          opening.then(({ server }) => server.close(), ignore)
-          throw error
-        }
-        const left = { server: this.server, had: state }
-        this.server = await this.#restored(await opening, state, watch, step)
-        onMove()
-        if (mayReturn && !signal.aborted) this.#keep(left)
-        else left.server.close()
-        if (ahead !== undefined && !mayReturn && !this.isSettled && fence.failure === undefined) {
-          // The answer needs a read lease, so that must not come a round trip later.
-          using _ = setInterval(() => fence.look(key), FENCE_EVERY_MS)
-          const wait = fenceWait(destinations.keyspace.keyType, key, destination.token, this.#options.holdMs)
-          if (await ahead(wait, (events) => this.#permitAhead(key, destination.token, events))) return this.server
-        }
+        await this.#moveTo(journey, destination.clientAddress, step)
+        if (await this.#sendAhead(journey, destination, fence, key)) return this.server
       }
-      if (this.server.peer.isClosed)
-        throw new SqlError(
-          SQLSTATE.connectionFailure,
-          `the connection to the database at ${this.server.address} was lost`,
-        )
-      if (this.isSettled) return this.server
-      if (fence.failure instanceof SqlError) throw fence.failure
-      if (fence.leaseOf(key)?.state === 'expired')
-        return { why: 'the database of its owner has no lease (see meridian status)', pauseMs: EXPIRED_EVERY_MS }
-      failure = fence.failure ?? (fence.leaseOf(key) ? undefined : failure)
-      return { why: failure?.message ?? 'its owner has not opened the fence', pauseMs: FENCE_EVERY_MS }
+      return this.#waitForFence(journey, fence, key)
     })
+  }
+
+  /** The answer of `server` to `stateQuestion`. It holds until `forgetState`. */
+  noteState(rows: readonly Row[]): void {
+    this.#stateRows = rows
+  }
+
+  /** The session sends something to `server`. */
+  forgetState(): void {
+    this.#stateRows = undefined
   }
 
   /** @param isInMessage see `ServerConnection.close` */
   close(isInMessage: boolean): void {
     this.server.close(isInMessage)
-    for (const address of this.#spares.keys()) this.#drop(address)
+    this.#spares.close()
+  }
+
+  /** The state takes a round trip to each database. The freeze has time for them. */
+  async #waitOutFreeze(journey: Journey, destination: Destination, step: Step): Promise<NotYet> {
+    const standbys = journey.isWarm === true ? [] : this.#standbys(destination)
+    if (standbys.length > 0) {
+      journey.isWarm = true
+      const reading = journey.state ?? this.#readState(journey.watch, step).catch(ignore)
+      for (const address of standbys) this.#spares.keep(address, this.#warm(address, reading, journey.watch, step))
+      journey.state = await reading
+    }
+    return { why: 'its range is frozen', pauseMs: this.#options.holdMs }
+  }
+
+  /** Connects, and restores the state there. */
+  async #moveTo(journey: Journey, address: string, step: Step): Promise<void> {
+    const { watch } = journey
+    const opening = this.#connect(address, step)
+    // Only waited for if the state can move.
+    opening.catch(() => {})
+    const state = (journey.state ??= await this.#readState(watch, step).catch((error: unknown) => {
+      opening.then(({ server }) => server.close(), ignore)
+      throw error
+    }))
+    const left = this.server
+    this.server = await this.#restore(await opening, state, watch, step)
+    journey.onMove(left)
+    if (journey.mayReturn && !journey.signal.aborted)
+      this.#spares.keep(left.address, Promise.resolve({ server: left, had: state }))
+    else left.close()
+  }
+
+  /** @returns whether the batch of the journey has run */
+  async #sendAhead(
+    { ahead, mayReturn }: Journey,
+    { token }: Destination,
+    fence: FenceWatch,
+    key: Key,
+  ): Promise<boolean> {
+    if (ahead === undefined || mayReturn || this.isSettled || fence.failure !== undefined) return false
+    const { destinations, holdMs } = this.#options
+    // The answer needs a read lease, so that must not come a round trip later.
+    using _ = setInterval(() => fence.look(key), FENCE_EVERY_MS)
+    const wait = fenceWait(destinations.keyspace.keyType, key, token, holdMs)
+    return await ahead(wait, (events) => this.#permitAhead(key, token, events))
+  }
+
+  #waitForFence(journey: Journey, fence: FenceWatch, key: Key): NotYet | ServerConnection {
+    const { server } = this
+    if (server.peer.isClosed)
+      throw new SqlError(SQLSTATE.connectionFailure, `the connection to the database at ${server.address} was lost`)
+    if (this.isSettled) return server
+    if (fence.failure instanceof SqlError) throw fence.failure
+    if (fence.leaseOf(key)?.state === 'expired')
+      return { why: 'the database of its owner has no lease (see meridian status)', pauseMs: EXPIRED_EVERY_MS }
+    journey.failure = fence.failure ?? (fence.leaseOf(key) ? undefined : journey.failure)
+    return { why: journey.failure?.message ?? 'its owner has not opened the fence', pauseMs: FENCE_EVERY_MS }
   }
 
   async #readState(watch: StatementWatch, step: Step): Promise<SessionState> {
-    const [{ server, stateRows }, { typeLists }] = [this, this.#options.destinations]
-    this.stateRows = undefined
+    const [{ server }, stateRows, { typeLists }] = [this, this.#stateRows, this.#options.destinations]
+    this.forgetState()
     const ask = (limited: AbortSignal) => server.ask(stateQuestion(watch, typeLists, server.address), limited)
     const rows =
       stateRows ??
@@ -249,12 +279,12 @@ export class Placement {
     watch: StatementWatch,
     step: Step,
   ): Promise<Spare> {
-    const spare = await this.#take(address, step)
+    const spare = await this.#connect(address, step)
     const had = await reading
-    return had === undefined ? spare : { server: await this.#restored(spare, had, watch, step), had }
+    return had === undefined ? spare : { server: await this.#restore(spare, had, watch, step), had }
   }
 
-  async #restored(
+  async #restore(
     { server, had }: Spare,
     state: SessionState,
     watch: StatementWatch,
@@ -272,74 +302,8 @@ export class Placement {
     }
   }
 
-  async #take(address: string, step: Step): Promise<Spare> {
-    const kept = this.#spares.get(address)
-    this.#spares.delete(address)
-    const spare = await kept
-    if (spare?.server.peer.isClosed === false) return spare
-    return { server: await logIn(this.#options, address, step) }
-  }
-
-  #keep(spare: Spare): void {
-    this.#spares.set(spare.server.address, Promise.resolve(spare))
-  }
-
-  #drop(address: string): void {
-    void this.#spares.get(address)?.then((spare) => spare?.server.close())
-    this.#spares.delete(address)
-  }
-}
-
-/** Runs one exchange with a database under a time limit, so that a silent one does not use up the hold. */
-type Step = <T>(call: (signal: AbortSignal) => Promise<T>) => Promise<T>
-
-const stepsOf =
-  ({ holdMs }: PlacementOptions, signal: AbortSignal): Step =>
-  (call) =>
-    withTimeLimit(systemClock, holdMs * STEP_SHARE, call, signal)
-
-/** The watch logs in at the same time, so the first statement does not wait for that. */
-function logIn({ destinations, login }: PlacementOptions, address: string, step: Step): Promise<ServerConnection> {
-  destinations.watch(address, login)
-  return step((limited) => ServerConnection.open(address, login, limited))
-}
-
-interface NotYet {
-  readonly why: string
-  readonly pauseMs: number
-}
-
-/** Repeats `attempt` with the present destination until it returns a connection, for at most `holdMs`. */
-async function hold(
-  options: PlacementOptions,
-  key: Key | undefined,
-  signal: AbortSignal,
-  attempt: (destination: Destination, step: Step) => Promise<NotYet | ServerConnection>,
-): Promise<ServerConnection> {
-  const { destinations, holdMs } = options
-  const endMs = systemClock.nowMs() + holdMs
-  const step = stepsOf(options, signal)
-  for (;;) {
-    const { version } = destinations
-    const found = destinations.find(key)
-    if (typeof found !== 'string') destinations.link(found.clientAddress).region = found.region
-    const notYet =
-      typeof found === 'string'
-        ? { why: found, pauseMs: holdMs }
-        : await attempt(found, step).catch((error: unknown) => {
-            if (error instanceof SqlError && error.code !== SQLSTATE.notNow) throw error
-            return { why: `${found.clientAddress}: ${messageOf(error)}`, pauseMs: CONNECT_EVERY_MS }
-          })
-    if (notYet instanceof ServerConnection) return notYet
-    const leftMs = endMs - systemClock.nowMs()
-    if (leftMs <= 0)
-      throw new SqlError(
-        SQLSTATE.notNow,
-        `the tenant was not available for ${formatMs(holdMs)}: ${notYet.why}`,
-        'Nothing of the waiting transaction has run. Connect again; if that fails too, see: meridian status',
-      )
-    if (version === destinations.version) await destinations.changed(Math.min(notYet.pauseMs, leftMs), signal)
-    signal.throwIfAborted()
+  #connect(address: string, step: Step): Promise<Spare> {
+    return this.#spares.take(address, () => logIn(this.#options, address, step))
   }
 }
 

@@ -1,0 +1,65 @@
+import { systemClock, withTimeLimit } from '@meridian/loop'
+import { formatMs, messageOf } from '@meridian/topology'
+import type { Key } from '@meridian/topology'
+import type { Destination } from '../destinations.ts'
+import { ServerConnection } from '../server-connection.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import type { PermitOptions } from './permit.ts'
+
+/** Pause between two attempts to connect, ms. */
+const CONNECT_EVERY_MS = 200
+/** One step, such as a login, may take this share of the time for which a session is held. */
+const STEP_SHARE = 1 / 3
+
+/** Runs one exchange with a database under a time limit, so that a silent one does not use up the hold. */
+export type Step = <T>(call: (signal: AbortSignal) => Promise<T>) => Promise<T>
+
+export const stepsOf =
+  ({ holdMs }: PermitOptions, signal: AbortSignal): Step =>
+  (call) =>
+    withTimeLimit(systemClock, holdMs * STEP_SHARE, call, signal)
+
+/** The watch logs in at the same time, so the first statement does not wait for that. */
+export function logIn({ destinations, login }: PermitOptions, address: string, step: Step): Promise<ServerConnection> {
+  destinations.watch(address, login)
+  return step((limited) => ServerConnection.open(address, login, limited))
+}
+
+export interface NotYet {
+  readonly why: string
+  readonly pauseMs: number
+}
+
+/** Repeats `attempt` with the present destination until it returns a connection, for at most `holdMs`. */
+export async function hold(
+  options: PermitOptions,
+  key: Key | undefined,
+  signal: AbortSignal,
+  attempt: (destination: Destination, step: Step) => Promise<NotYet | ServerConnection>,
+): Promise<ServerConnection> {
+  const { destinations, holdMs } = options
+  const endMs = systemClock.nowMs() + holdMs
+  const step = stepsOf(options, signal)
+  for (;;) {
+    const { version } = destinations
+    const found = destinations.find(key)
+    if (typeof found !== 'string') destinations.link(found.clientAddress).region = found.region
+    const notYet =
+      typeof found === 'string'
+        ? { why: found, pauseMs: holdMs }
+        : await attempt(found, step).catch((error: unknown) => {
+            if (error instanceof SqlError && error.code !== SQLSTATE.notNow) throw error
+            return { why: `${found.clientAddress}: ${messageOf(error)}`, pauseMs: CONNECT_EVERY_MS }
+          })
+    if (notYet instanceof ServerConnection) return notYet
+    const leftMs = endMs - systemClock.nowMs()
+    if (leftMs <= 0)
+      throw new SqlError(
+        SQLSTATE.notNow,
+        `the tenant was not available for ${formatMs(holdMs)}: ${notYet.why}`,
+        'Nothing of the waiting transaction has run. Connect again; if that fails too, see: meridian status',
+      )
+    if (version === destinations.version) await destinations.changed(Math.min(notYet.pauseMs, leftMs), signal)
+    signal.throwIfAborted()
+  }
+}

@@ -1,0 +1,42 @@
+import type { MessageReader } from '../wire/message-reader.ts'
+import { CLIENT, errorResponse, int16, message } from '../wire/messages.ts'
+import type { SqlError } from '../wire/sql-error.ts'
+
+const MARK = /meridian_refuses_(\d+)/
+/** The database's error about a mark is far shorter, bytes. */
+const ERROR_BYTES_MAX = 1024
+/** The client of an older one gets the error of the database. */
+const OPEN_MAX = 16_384
+
+/**
+ * Refuses statements as the database would. That gets a message in their place which must fail, so it aborts the transaction and
+ * skips the rest of the batch by its own rules. The client gets the proxy's error in place of the database's.
+ */
+export class Refusals {
+  /** The wait of the current statement has ended with this error. */
+  due: SqlError | undefined
+  readonly #errors = new Map<string, SqlError>()
+  #made = 0
+
+  /** @param type of the refused message: Query or Bind @returns what to send in its place */
+  standIn(type: number, error: SqlError): Buffer {
+    this.due = undefined
+    const number = String(++this.#made)
+    this.#errors.delete(String(this.#made - OPEN_MAX))
+    this.#errors.set(number, error)
+    const mark = `meridian_refuses_${number}`
+    return type === CLIENT.query ? message(type, mark) : message(type, '', mark, int16(0), int16(0), int16(0))
+  }
+
+  /** What the client gets for the current message of the database, an error. Undefined if that is about no stand-in. */
+  errorFor(reader: MessageReader): Buffer | undefined {
+    if (this.#errors.size === 0 || reader.size > ERROR_BYTES_MAX) return undefined
+    const error = this.#errors.get(MARK.exec(reader.peek(reader.size)?.toString('latin1') ?? '')?.[1] ?? '')
+    return error && errorResponse('ERROR', error)
+  }
+
+  /** All is answered. */
+  clear(): void {
+    if (this.#errors.size > 0) this.#errors.clear()
+  }
+}

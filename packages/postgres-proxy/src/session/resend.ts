@@ -1,0 +1,51 @@
+import type { MessageReader } from '../wire/message-reader.ts'
+import { CLIENT, Fields, messagesOf } from '../wire/messages.ts'
+import type { Recording } from './recording.ts'
+import type { SqlShape } from './sql-shape.ts'
+
+// The three rules for when messages of a client may be sent later than they came, or once more.
+
+const AHEAD_BYTES_MAX = 64 * 1024
+
+/** Of a whole Query or Parse, or of a Bind of a named statement. Else undefined. */
+export type ShapeOf = (whole: Buffer) => SqlShape | undefined
+
+/** In another database, after a rollback: no part of it can have committed unseen. A procedure can, outside a block. */
+export function mayReplay({ sent }: Recording, shapeOf: ShapeOf): boolean {
+  let isBlock = false
+  let isPrepared = false
+  for (const whole of sent) {
+    const [[type], shape] = [whole, shapeOf(whole)]
+    // A Parse runs nothing, and its statement may be bound at any later time.
+    if (type === CLIENT.parse) isPrepared ||= shape?.hasProcedure === true
+    else if (shape?.hasProcedure === true && (!(isBlock || shape.begins) || shape.afterEnd !== undefined)) return false
+    if (type === CLIENT.execute && isPrepared && !isBlock) return false
+    if (shape?.afterEnd !== undefined) isBlock = false
+    else if (shape?.begins === true && (type !== CLIENT.parse || new Fields(whole).string() === '')) isBlock = true
+  }
+  return true
+}
+
+/** Once more, after the fence has refused it: it is one atomic statement, of which the client has seen nothing. */
+export const mayRepeat = ({ sent, told }: Recording, shapeOf: ShapeOf): boolean =>
+  told.length === 0 && isOneStatement(sent, shapeOf)
+
+/** To a new owner whose fence is still closed: all that waits in `reader`, if it is one atomic statement or a BEGIN. */
+export function mayGoAhead(reader: MessageReader, shapeOf: ShapeOf): Buffer | undefined {
+  const batch = reader.unread <= AHEAD_BYTES_MAX ? reader.peek(reader.unread) : undefined
+  if (batch === undefined) return undefined
+  const messages = messagesOf(batch)
+  const isBegin = messages.length === 1 && batch[0] === CLIENT.query && shapeOf(batch)?.isBegin === true
+  return isBegin || isOneStatement(messages, shapeOf) ? batch : undefined
+}
+
+function isOneStatement(messages: readonly Buffer[], shapeOf: ShapeOf): boolean {
+  const [first] = messages
+  const types = messages.length > 7 ? '' : String.fromCharCode(...messages.map((whole) => whole.readUInt8()))
+  if (first === undefined || !/^(?:Q|P?D?BD?EH?S)$/.test(types)) return false
+  if (types === 'Q') return shapeOf(first)?.isAtomic === true
+  const bound = messages.map((whole) => whole[0] === CLIENT.bind && shapeOf(whole)).find((shape) => shape !== false)
+  if (!types.startsWith('P')) return bound?.isAtomic === true
+  // A named statement exists now, and cannot be prepared again.
+  return bound === undefined && new Fields(first).string() === '' && shapeOf(first)?.isAtomic === true
+}

@@ -1,0 +1,102 @@
+import { sqlTokens } from './sql-tokens.ts'
+
+/** What the statements of one text do to the transaction. */
+export interface SqlShape {
+  /** One statement that reads or writes rows. It cannot commit a part of its work. */
+  readonly isAtomic: boolean
+  /** One statement, which is BEGIN. */
+  readonly isBegin: boolean
+  /** Its first statement is BEGIN. */
+  readonly begins: boolean
+  /** It has CALL or DO, which may commit a part of their work. */
+  readonly hasProcedure: boolean
+  readonly hasSavepoint: boolean
+  /** It has ROLLBACK TO. */
+  readonly rewinds: boolean
+  /** It drops all prepared statements, or this one. */
+  readonly deallocates: true | string | undefined
+  /** If it ends a transaction, what follows the first end: `nothing`, only the `begin` of the next transaction, or `work`. */
+  readonly afterEnd: 'nothing' | 'begin' | 'work' | undefined
+}
+
+const PLAIN: SqlShape = {
+  isAtomic: false,
+  isBegin: false,
+  begins: false,
+  hasProcedure: false,
+  hasSavepoint: false,
+  rewinds: false,
+  deallocates: undefined,
+  afterEnd: undefined,
+}
+const ATOMIC: SqlShape = { ...PLAIN, isAtomic: true }
+/** Of a statement whose text is not known. */
+export const UNKNOWN_SHAPE: SqlShape = { ...PLAIN, hasProcedure: true }
+
+const ROWS = /^\s*(?:select|insert|update|delete|merge|with|values|table|\()/i
+const ROWS_WORD = /^(?:select|insert|update|delete|merge|with|values|table|\()(?: |$)/
+/** Enough to tell `ROLLBACK WORK AND NO CHAIN`. */
+const HEAD_WORDS = 5
+const SHORT_BYTES = 64
+const SHORT_MAX = 256
+/** BEGIN, COMMIT and the like. */
+const short = new Map<string, SqlShape>()
+
+/** @param hasBackslashes see `sqlTokens` */
+export function shapeOf(sql: string, hasBackslashes: () => boolean): SqlShape {
+  const semicolon = sql.indexOf(';')
+  if ((semicolon < 0 || semicolon === sql.length - 1) && ROWS.test(sql)) return ATOMIC
+  if (sql.length > SHORT_BYTES || sql.includes('\\')) return read(sql, hasBackslashes())
+  let shape = short.get(sql)
+  if (shape === undefined) {
+    if (short.size >= SHORT_MAX) short.clear()
+    short.set(sql, (shape = read(sql, false)))
+  }
+  return shape
+}
+
+function read(sql: string, backslashes: boolean): SqlShape {
+  let shape: SqlShape | undefined
+  for (const head of headsOf(sql, backslashes)) {
+    const isBegin = /^(?:begin|start)\b/.test(head)
+    const rewinds = /^rollback (?:work |transaction )?to\b/.test(head)
+    const isEnd = !rewinds && /^(?:(?:commit|end|rollback|abort)\b(?! prepared)|prepare transaction \?)/.test(head)
+    const dropped = /^(?:discard (?=all$)|deallocate (?:prepare )?)(.+)/.exec(head)?.[1]
+    const before = shape ?? PLAIN
+    let { afterEnd } = before
+    if (afterEnd !== undefined) afterEnd = afterEnd === 'nothing' && isBegin ? 'begin' : 'work'
+    else if (isEnd) afterEnd = head.endsWith('and chain') ? 'begin' : 'nothing'
+    shape = {
+      isAtomic: shape === undefined && ROWS_WORD.test(head),
+      isBegin: shape === undefined && isBegin,
+      begins: shape?.begins ?? isBegin,
+      hasProcedure: before.hasProcedure || /^(?:call|do)\b/.test(head),
+      hasSavepoint: before.hasSavepoint || head.startsWith('savepoint '),
+      rewinds: before.rewinds || rewinds,
+      deallocates: dropped === 'all' || before.deallocates === true || (dropped ?? before.deallocates),
+      afterEnd,
+    }
+  }
+  return shape ?? PLAIN
+}
+
+/** The first words of each statement. A literal is `?`. */
+function* headsOf(sql: string, backslashes: boolean): Generator<string> {
+  const isSingle = !sql.includes(';')
+  let words: string[] = []
+  // The body of a function in SQL has semicolons, and ends with END.
+  let depth = 0
+  let last = ''
+  for (const { kind, text } of sqlTokens(sql, backslashes)) {
+    const word = kind === 'name' || kind === 'sign' ? text : '?'
+    if (words[0] === 'create' && (depth > 0 ? word === 'case' : last === 'begin' && word === 'atomic')) depth++
+    else if (depth > 0 && word === 'end') depth--
+    last = word
+    if (kind === 'sign' && word === ';' && depth === 0) {
+      if (words.length > 0) yield words.join(' ')
+      words = []
+    } else if (words.length < HEAD_WORDS) words.push(word)
+    else if (isSingle) break
+  }
+  if (words.length > 0) yield words.join(' ')
+}
