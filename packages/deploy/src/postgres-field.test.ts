@@ -104,7 +104,7 @@ describe('databases in the topology', () => {
     ['nodes: 0', 'must be at least 1 in a region without "postgres"'],
     [database('agent: h9'), 'postgres[0].agent: h9 is not in the hosts of us'],
     [database('proxies: [h1, h9]'), 'postgres[0].proxies: h9 is not in the hosts of us'],
-    [database('synchronousStandby: us'), 'us is not another region with a database of pool shop'],
+    [database('synchronousStandby: us'), 'us is not another region with a database of node pool shop'],
     [database('}, { pool: shop, url: "postgres://m@h/d"'), 'shop is listed twice'],
     [database().replace('shop', 'a'.repeat(25)), 'is longer than 32 characters'],
     [database('', 'postgres://m:s3cret@db/shop'), 'has a password'],

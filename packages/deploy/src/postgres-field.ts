@@ -42,7 +42,7 @@ export function postgresProblems(regions: readonly TopologyRegion[]): Problem[] 
       const has = ({ postgres = [] }: TopologyRegion): boolean => postgres.some((each) => each.pool === pool)
       if (region.witness) refuse('pool', 'a witness has no databases')
       if (region.postgres?.findIndex((each) => each.pool === pool) !== index)
-        refuse('pool', `${pool} is listed twice: a pool has one database in a region`)
+        refuse('pool', `${pool} is listed twice: a node pool has one database in a region`)
       for (const [key, names] of Object.entries({ agent: agent === undefined ? [] : [agent], proxies })) {
         for (const name of names.filter((each) => !region.hosts.some((host) => host.name === each)))
           refuse(key, `${name} is not in the hosts of ${region.id}`)
@@ -54,7 +54,7 @@ export function postgresProblems(regions: readonly TopologyRegion[]): Problem[] 
       const long = names.find((name) => name.length > ID_CHARS_MAX)
       if (long !== undefined) refuse('pool', `the process name ${long} is longer than ${ID_CHARS_MAX} characters`)
       if (standby !== undefined && !regions.some((each) => each !== region && each.id === standby && has(each)))
-        refuse('synchronousStandby', `${standby} is not another region with a database of pool ${pool}`)
+        refuse('synchronousStandby', `${standby} is not another region with a database of node pool ${pool}`)
       if (database.strict === true && standby === undefined) refuse('strict', 'it needs a synchronousStandby')
       return found
     }),

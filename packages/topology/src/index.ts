@@ -407,7 +407,7 @@ export type { KeyType } from './keys/tenant-key.ts'
 /** @internal */
 export { keyOfHex } from './keys/key.ts'
 /** @internal */
-export { tenantTypeOf } from './nodes/pools.ts'
+export { poolNamedLike, tenantTypeOf } from './nodes/pools.ts'
 /** @internal */
 export { checkRegions } from './ranges/ownership-rules.ts'
 /** @internal */

@@ -116,7 +116,7 @@ export const COMMANDS: readonly Question[] = [
   ['parameters status shop', NOT_REACHED],
   ['rollout status schema/shop', NOT_REACHED],
   ['schema status shop', NOT_REACHED],
-  ['placement explain', ['the ranges of ap-southeast are missing', 'the load of pool shop is not known']],
+  ['placement explain', ['the ranges of ap-southeast are missing', 'the load of node pool shop is not known']],
   ['explain range shop/1', ['load not known']],
   ['explain shard SHARD_1', ['load not measured']],
   ['explain node ap-southeast-shop-agent', ['exit 1', NO_MAP], { dead: NO_ANSWER }],

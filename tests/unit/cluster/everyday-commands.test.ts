@@ -2,7 +2,16 @@ import { readdir } from 'node:fs/promises'
 import { formatTimestamp } from '@meridian/hlc'
 import { BalanceRegionResponse, ReadTierResponse, toWireRecord } from '@meridian/protocol'
 import { tempDir } from '@meridian/testkit'
-import { EMPTY_KEY, encodeRange, MeridianError, rangeKey, regionId, regionStream } from '@meridian/topology'
+import {
+  EMPTY_KEY,
+  encodeSettings,
+  SETTINGS_KEY,
+  encodeRange,
+  MeridianError,
+  rangeKey,
+  regionId,
+  regionStream,
+} from '@meridian/topology'
 import { rangeSample } from '@meridian/topology/testing'
 import { expect, test } from 'vitest'
 import { FolderPlace } from '../../../packages/operations/src/backup/folder-place.ts'
@@ -140,6 +149,22 @@ async function writeBackup(folder: string, owner: typeof EAST): Promise<void> {
     lost: [],
   })
 }
+
+test('a keyspace that names no node pool gets the one of its own name, if there is one', async () => {
+  const nodes = [undefined, 'shop'].map((pool) => ({ pool, status: 'up', duty: 'serving' }))
+  await using regions = await startRegions(undefined, async () => ({ nodesOf: () => nodes as never }))
+  const leases = { regionLeaseMs: 9000, nodeLeaseMs: 6000, maxClockOffsetMs: 500 }
+  await regions.commit(
+    'put',
+    SETTINGS_KEY,
+    encodeSettings({ ...leases, clusterVersion: 4, moratorium: false, earlier: [] }),
+  )
+  const create = (name: string) => regions.json(`keyspace create ${name} --owner ${EAST}`)
+  expect(await create('shop')).toMatchObject({ exit: 0, ranges: [{ pool: 'shop' }] })
+  expect(await create('shop')).toMatchObject({ exit: 0, already: true })
+  const { ranges } = await create('other')
+  expect(ranges.map(({ pool }) => pool ?? 'default')).toEqual(['default'])
+})
 
 test('a dry run tells the result or the refusal, and only reads', async () => {
   await using regions = await startRegions()

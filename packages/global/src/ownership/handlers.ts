@@ -17,6 +17,7 @@ import {
   OWNERSHIP_BATCH_MAX,
   poolName,
   POOLS_VERSION,
+  poolNamedLike,
   poolText,
   rangeKey,
   regionLeaseKey,
@@ -83,11 +84,12 @@ export function ownershipHandlers(
       const rule = request.residency && {
         keyspaceResidency: checkedRule(parts(), request.residency.regions, 'residency.regions'),
       }
-      if (request.pool === undefined) {
+      const named = request.pool ?? poolNamedLike(command.keyspace, nodesOf?.(owner) ?? [])
+      if (named === undefined) {
         checkPoolIn(nodesOf, {}, [owner, ...standbys])
         return mutate(call, request, { ...command, ...(rule && { placement: rule }) })
       }
-      const pool = poolName(request.pool)
+      const pool = poolName(named)
       checkClusterVersion(globalView.clusterVersion, POOLS_VERSION, 'for pools')
       checkPoolIn(nodesOf, { pool }, [owner, ...standbys])
       checkPeers(nodesOf, { pool }, owner, standbys)

@@ -11,7 +11,7 @@ export function checkPoolIn(nodesOf: NodesOf, range: InPool, regions: readonly R
     if (objection === undefined) continue
     throw new MeridianError(
       'NOT_ENOUGH_NODES',
-      `${region} ${objection}: start one there, or choose another region or pool`,
+      `${region} ${objection}: start one there, or choose another region or node pool`,
       {
         details: { region, pool: range.pool ?? '' },
       },

@@ -92,7 +92,7 @@ function changeTo(
     throw new MeridianError('RANGE_BUSY', 'the record of the synchronous standby has changed; read it again')
   const inStep = view.regions.keys().find((each) => each !== region && nodeIn(server, each, standby)?.pool === pool)
   if (inStep === undefined)
-    throw new MeridianError('NODE_UNKNOWN', `no other region has the node ${standby} in pool ${pool}`)
+    throw new MeridianError('NODE_UNKNOWN', `no other region has the node ${standby} in node pool ${pool}`)
   return {
     guards: [{ kind: 'mod-revision', key, equals: wanted.revision as Revision }],
     operation: { kind: 'put', key, value: synchronousCodec.encode({ standby, inStep }) },

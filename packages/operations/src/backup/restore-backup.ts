@@ -141,7 +141,7 @@ async function checkPools({ client, timeoutMs, signal }: RestoreOptions, world: 
   if (clusterVersion < POOLS_VERSION)
     throw new MeridianError(
       'VERSION_MISMATCH',
-      'The backup has pools, schemas, parameters or residency rules. Finalize the upgrade of this cluster first: meridian upgrade status',
+      'The backup has node pools, schemas, parameters or residency rules. Finalize the upgrade of this cluster first: meridian upgrade status',
     )
 }
 

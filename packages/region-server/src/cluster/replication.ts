@@ -59,7 +59,7 @@ export function replicationHandlers(
       if (ranges.length === 0)
         throw new MeridianError(
           'KEYSPACE_UNKNOWN',
-          'replication is set on the ranges of keyspaces: create one first. A keyspace of a pool counts only if you name it',
+          'replication is set on the ranges of keyspaces: create one first. A keyspace of a node pool counts only if you name it',
         )
       const spreadsAnew = (range: RangeDescriptor): boolean => label !== undefined && strategyOf(range) !== strategy
       const changing = ranges.filter((range) => replicasOf(range) !== replicas || spreadsAnew(range))

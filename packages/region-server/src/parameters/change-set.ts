@@ -73,14 +73,14 @@ export async function applySet(
   if (before !== undefined && before.audience !== set.audience)
     throw badField(
       'set.audience',
-      `${name} is for ${before.audience === 'pool' ? 'a pool' : 'an application'}, and that cannot change`,
+      `${name} is for ${before.audience === 'pool' ? 'a node pool' : 'an application'}, and that cannot change`,
     )
   // The audience of a set never changes, so this mistake would take the name from the pool.
   const isPool = view.regions
     .keys()
     .some((region) => [...(parts.nodesOf(region) ?? [])].some(({ pool }) => pool === name))
   if (set.audience === 'application' && before === undefined && isPool)
-    throw badField('name', `${name} is a pool. Write "pool: ${name}", or give the application's set another name`)
+    throw badField('name', `${name} is a node pool. Write "pool: ${name}", or give the application's set another name`)
 
   const made = makeParameterVersion(name, active, set, {
     ...facts,

@@ -206,7 +206,7 @@ function checkFree(view: GlobalView, subject: string): void {
 type Audience = Pick<SubjectRecord, 'nodes' | 'pool'>
 
 function poolOfKeyspace(view: GlobalView, keyspace: KeyspaceName, request: StartRolloutRequest): Audience {
-  if (request.pool !== undefined) throw badField('pool', 'a schema goes to the pool of its keyspace')
+  if (request.pool !== undefined) throw badField('pool', 'a schema goes to the node pool of its keyspace')
   const ranges = view.ranges.list(keyspace)
   if (ranges.length === 0)
     throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${keyspace}`, { details: { keyspace } })

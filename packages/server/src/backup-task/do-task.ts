@@ -105,7 +105,7 @@ async function make(
     checksum: checksumOf(manifest),
     bytes: sizeOf(manifest),
     restricted: restricted.length,
-    remarks: [...leftOutText(restricted, 'their residency'), ...leftOutText(leftOut, 'their pool'), ...warnings],
+    remarks: [...leftOutText(restricted, 'their residency'), ...leftOutText(leftOut, 'their node pool'), ...warnings],
   }
 }
 

@@ -63,6 +63,10 @@ export function nodesIn(nodes: Iterable<NodeRecord>, { pool }: InPool = {}): rea
 
 const isInUse = ({ duty }: NodeRecord): boolean => duty !== 'decommissioned'
 
+/** The pool of a new keyspace that names none. Undefined: the default pool. */
+export const poolNamedLike = (keyspace: string, nodes: Iterable<NodeRecord>): PoolName | undefined =>
+  [...nodes].find((node) => node.pool === keyspace && isInUse(node))?.pool
+
 /**
  * Why a region with these nodes can neither own nor follow the range, such as "has no node of pool shop". Undefined if it can. A
  * region whose nodes have not started yet is expected to get those of the default pool.

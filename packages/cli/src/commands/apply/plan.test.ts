@@ -86,6 +86,15 @@ test('a new keyspace of a pool reads numbers as its nodes do', () => {
   expect(planOf(file, [], REGIONS).problems).toMatchObject([{ message: expect.stringContaining('no node of pool') }])
 })
 
+test.each([
+  ['towns', { pool: 'towns' }],
+  ['other', {}],
+])('a new keyspace that names no pool, beside the node pool %s', (pool, placement) => {
+  const nodes = [{ pool, status: 'up', duty: 'serving' }] as never
+  const { steps } = planOf(parseDesired(EXAMPLE, 'f.yaml'), [], REGIONS, { nodes })
+  expect(steps[0]?.change).toHaveProperty('placement', placement)
+})
+
 const tenant = (range: string, keyspace = '') =>
   parseDesired(`keyspaces: [{name: t, ${keyspace} ranges: [{start: '', open: true, ${range}}]}]`, 'f.yaml')
 const restricted = planOf(tenant('owner: us-east, residency: [us-east]'), [], REGIONS).steps.reduce(

@@ -10,6 +10,7 @@ import {
   mayVanish,
   operationId,
   poolCan,
+  poolNamedLike,
   rangeId,
   RangeMap,
   residencyRule,
@@ -126,13 +127,17 @@ export function planOf(
       list.filter((each) => !named.has(each)),
       regions,
     )
-  for (const [index, { name: keyspace, pool, residency, ranges: given, tenants = [] }] of keyspaces.entries()) {
+  for (const [
+    index,
+    { name: keyspace, pool: givenPool, residency, ranges: given, tenants = [] },
+  ] of keyspaces.entries()) {
     at(['keyspaces', index], () => {
       if (keyspaces.findIndex(({ name }) => name === keyspace) < index) refuse(`${keyspace} is named twice`)
       const shared = residency === 'none' ? undefined : residency
       checkNamed(shared ?? [])
       const problemsBefore = plan.problems.length
       const [present] = map.list(keyspace)
+      const pool = givenPool ?? (present ? undefined : poolNamedLike(keyspace, nodes))
       const integerKeys = present ? present.integerKeys : poolCan(nodes, { ...(pool && { pool }) }, 'integer-keys')
       const entries = given.map((each) => (integerKeys ? { ...each, start: asIntegerKey(each.start) } : each))
       const [first] = entries
@@ -148,7 +153,7 @@ export function planOf(
           ...(shared && { keyspaceResidency: residencyRule(shared) }),
         }
         const facts = [
-          pool && `pool ${pool}`,
+          pool && `node pool ${pool}`,
           standbys.length > 0 && `standbys ${standbys.join()}`,
           shared && `residency ${shared.join()}`,
         ]
@@ -159,7 +164,7 @@ export function planOf(
           standbys,
           placement,
         })
-      } else if (pool !== undefined && pool !== present.pool) refuse('the pool of a keyspace cannot change')
+      } else if (pool !== undefined && pool !== present.pool) refuse('the node pool of a keyspace cannot change')
       // All bounds first, so that a transfer moves only the keys of its entry.
       for (const [number, entry] of entries.entries()) {
         const { start, owner, standbys = [], spares = [], demandRegions = [] } = entry

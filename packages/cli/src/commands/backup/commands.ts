@@ -384,7 +384,7 @@ function leftOutLines(manifest: Manifest | undefined): string[] {
       `left out: the data of keyspace ${printable(keyspace)} (${counted(ranges.length, 'range')}). Its residency does not allow this place`,
   )
   const ofPools = [
-    ...Map.groupBy(manifest?.leftOut ?? [], ({ keyspace, pool }) => `keyspace ${keyspace} of pool ${pool}`),
+    ...Map.groupBy(manifest?.leftOut ?? [], ({ keyspace, pool }) => `keyspace ${keyspace} of node pool ${pool}`),
   ].map(
     ([what, ranges]) =>
       `left out: the data of ${printable(what)} (${counted(ranges.length, 'range')}). Back it up with the tools of its database`,

@@ -35,7 +35,7 @@ export function addKeyspace(program: Command): void {
     .addOption(
       new Option(
         '--pool <name>',
-        'nodes that store it, such as PostgreSQL agents; default: the reference nodes',
+        'node pool that stores it; default: the one named like the keyspace, or else the reference nodes',
       ).argParser(poolName),
     )
     .addOption(new Option('--residency <region,...>', 'the only regions that may hold its data').argParser(allowedList))
@@ -49,7 +49,7 @@ export function addKeyspace(program: Command): void {
           const same = ranges.every(
             (range) =>
               range.owner === owner &&
-              range.pool === pool &&
+              (range.pool === pool || range.pool === (pool ?? keyspace)) &&
               range.keyspaceResidency?.join() === residency?.join() &&
               range.standbys.join() === standbys.join(),
           )
@@ -68,7 +68,7 @@ export function addKeyspace(program: Command): void {
   withExamples(
     create,
     'meridian keyspace create cities --owner us-east --standbys eu-west',
-    'meridian keyspace create shop --owner us-east --standbys eu-west --pool shop',
+    'meridian keyspace create pets --owner us-east --pool python',
   )
 
   const list = group

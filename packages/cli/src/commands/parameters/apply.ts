@@ -63,7 +63,7 @@ export function addParameterChanges(group: Command): void {
       'Takes back the rollout that is under way or has halted. With --to, it then rolls out the values of that version as a ' +
         'new one.',
     )
-    .argument('<name>', 'name of the pool or application')
+    .argument('<name>', 'name of the node pool or application')
     .option('--to <version>', 'an earlier version; 0 removes all values', versionNumber)
     .action((name: string, options: ChangeOptions, self: Command) => rollBack(contextOf(self), name, options))
   withExamples(

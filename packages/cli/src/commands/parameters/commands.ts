@@ -22,14 +22,14 @@ import { printable } from '../../print/printable.ts'
 import { contextOf } from '../../program/program.ts'
 import { addParameterChanges } from './apply.ts'
 
-const NAME = ['<name>', 'name of the pool or application'] as const
+const NAME = ['<name>', 'name of the node pool or application'] as const
 
 export function addParameters(program: Command): void {
   const group = program
     .command('parameters')
     .summary('Roll out parameters of PostgreSQL and of applications.')
     .description(
-      'A parameter set has keys and values for the databases of a pool, or for an application. Each change is a version, ' +
+      'A parameter set has keys and values for the databases of a node pool, or for an application. Each change is a version, ' +
         "which is checked and then rolled out in waves. Meridian's own settings are in `meridian config`.",
     )
   withExamples(group, 'meridian parameters plan shop.yaml', 'meridian parameters status shop')

@@ -77,7 +77,7 @@ export function addPlacement(program: Command): void {
         if (!nodes.some((node) => node.pool === pool && !nodeCan(node, 'load'))) continue
         const hasTenants = withTenants.some((range) => range.pool === pool)
         const why = hasTenants ? 'tenants do not need it, because their proxies count' : 'its nodes do not tell it'
-        terminal.note(`the load of pool ${pool} is not known: ${why}`)
+        terminal.note(`the load of node pool ${pool} is not known: ${why}`)
       }
     })
   withExamples(command, 'meridian placement explain', 'meridian placement explain cities --json')

@@ -42,8 +42,8 @@ function onDatabases(postgres: Command, name: string, summary: string, descripti
     .command(name)
     .summary(summary)
     .description(description)
-    .argument('<database...>', 'postgres://USER@HOST:PORT/DATABASE for each region, or the name of a pool')
-    .option('--config <file>', 'for a pool: the meridian.yaml of one of its agents; default: one on this machine')
+    .argument('<database...>', 'postgres://USER@HOST:PORT/DATABASE for each region, or the name of a node pool')
+    .option('--config <file>', 'for a node pool: the meridian.yaml of one of its agents; default: one on this machine')
     .addOption(statementTimeout())
 }
 

@@ -98,7 +98,7 @@ async function urlsOfPool(
   }
   throw new MeridianError(
     'CONFIG_INVALID',
-    `no agent of pool ${pool} is in ${file ?? folders.join(', ')}. Name the meridian.yaml of one with --config, or the URLs of the databases`,
+    `no agent of node pool ${pool} is in ${file ?? folders.join(', ')}. Name the meridian.yaml of one with --config, or the URLs of the databases`,
   )
 }
 

@@ -40,7 +40,7 @@ export async function openKeyspace(
     if (present !== undefined && (present.owner !== owner || present.pool !== pool))
       throw new MeridianError(
         'KEYSPACE_EXISTS',
-        `the keyspace ${keyspace} exists, but not in the pool ${pool} with the owner ${owner}, which has the rows. See: meridian range list`,
+        `the keyspace ${keyspace} exists, but not in the node pool ${pool} with the owner ${owner}, which has the rows. See: meridian range list`,
       )
     if (present !== undefined) return true
     for (const proxy of proxies)

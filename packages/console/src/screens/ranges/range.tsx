@@ -100,7 +100,7 @@ function Details({
               'Replicas in each region': range.replicas || 'default',
               'Spare regions': range.spares.join(', '),
               'Leader zones': range.leaderZones.join(', '),
-              Pool: range.pool,
+              'Node pool': range.pool,
             }}
           />
         </Card>

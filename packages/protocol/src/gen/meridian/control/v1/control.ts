@@ -22,7 +22,10 @@ export interface CreateKeyspaceRequest {
   keyspace: string;
   owner: string;
   standbys: string[];
-  /** Absent: the default pool. Servers of 0.3.0 ignore it: send it only from cluster version 4 on. */
+  /**
+   * Absent: the owner's node pool that is named like the keyspace, or else the default pool.
+   * Servers of 0.3.0 ignore it: send it only from cluster version 4 on.
+   */
   pool?:
     | string
     | undefined;
