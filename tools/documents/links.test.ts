@@ -71,3 +71,16 @@ it('every path in CONTRIBUTING.md exists', () => {
   expect(paths.length).toBeGreaterThan(25)
   expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([])
 })
+
+it('every source file and every folder of the repository that the manual names exists', () => {
+  // A page may leave out the beginning of a path, and the folder `src`.
+  const known = files.flatMap((file) => [`/${file}`, `/${file.replace('/src/', '/')}`])
+  const path = /(?<=`)(?:\w[\w./-]*\.(?:tsx?|proto|pml)|(?:packages|tests|tools|chaos|bench|proto)\/[\w./-]*)(?=`)/g
+  const named = pages
+    .filter((page) => page.startsWith('docs/'))
+    .flatMap((page) => (readFileSync(join(ROOT, page), 'utf8').match(path) ?? []).map((name) => ({ page, name })))
+  expect(named.length).toBeGreaterThan(150)
+  const exists = (name: string): boolean =>
+    existsSync(join(ROOT, name)) || known.some((file) => file.endsWith(`/${name}`))
+  expect(named.filter(({ name }) => !exists(name)).map(({ page, name }) => `${page}: ${name}`)).toEqual([])
+})
