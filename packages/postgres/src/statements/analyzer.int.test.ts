@@ -1,0 +1,354 @@
+import { seededRandom, seedOf } from '@meridian/testkit'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { rows, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { findPostgres } from '../db/local/programs.ts'
+import { tablesFile } from '../db/tables-file.ts'
+import { install } from '../setup/install/install.ts'
+import { startPostgres } from '../testing/index.ts'
+import type { PostgresServer } from '../testing/index.ts'
+import { randomStatement } from '../testing/random-statements.ts'
+import { Analyzer } from './analyzer.ts'
+import { CATALOG_SQL, CATALOG_STAMP_SQL } from './catalog-sql.ts'
+import { parseCatalog } from './catalog.ts'
+import type { Catalog } from './catalog.ts'
+import { needOf } from './need.ts'
+import { SeenStatements } from './seen.ts'
+import { namedBy } from './values.ts'
+import type { Bound } from './values.ts'
+
+const TENANT = 'id serial primary key, t int not null, x int, unique (t, id)'
+const SCHEMA = `
+  create table a (${TENANT}, p int);
+  create table b (${TENANT}, p int references a on delete cascade);
+  create table c (${TENANT}, p int, code uuid unique, name text unique);
+  create table g (id int primary key, t int, x int, p int);
+  create table watched (${TENANT}); create table guarded (${TENANT}); create table queued (${TENANT}); create table twice (${TENANT});
+  create table mixed (id serial primary key, t int); alter table mixed replica identity full;
+  create table of_mixed (${TENANT}, p int references mixed);
+  create table child (id serial primary key, p int not null references c);
+  create table jobs (id int);
+  ${['a', 'b', 'c', 'watched', 'guarded', 'queued', 'twice', 'of_mixed'].map((name) => `alter table ${name} replica identity using index ${name}_t_id_key`).join(';')};
+  insert into g select i, 1 + i % 3, 1 + i * i % 3, 7 - i from generate_series(1, 6) i;
+  insert into a select i, 1 + i % 3, 1 + i / 2 % 3, 7 - i from generate_series(1, 6) i;
+  insert into b select i, 1 + i % 3, 1 + i / 3 % 3, case when i <> 6 then 1 + (i + 2) % 6 end from generate_series(1, 6) i;
+  insert into c select i, 1 + (i + 1) % 3, nullif(i % 4, 0), i from generate_series(1, 6) i`
+const CODE = `
+  create view v as select * from a; create view of_view as select x from v; create view of_global as select * from g;
+  create schema other; create table other.twice (t int);
+  create function f() returns bigint language sql return (select count(*) from a);
+  create function calls_f() returns bigint language plpgsql as $$ begin return F(); end $$;
+  create function pure(int) returns int language plpgsql as $$ begin raise notice 'from a'; return pure($1 - 1); end $$;
+  create function dynamic(q text) returns void language plpgsql as $$ begin execute q; end $$;
+  create function total(c) returns bigint language sql as 'select count(*) from public."b"';
+  create function lies() returns bigint immutable language sql as 'select count(*) from a';
+  create function step(bigint, int) returns bigint language sql as 'select f()';
+  create aggregate folded(int) (sfunc = step, stype = bigint);
+  create function peek() returns trigger language plpgsql as $$ begin perform from a; return new; end $$;
+  create function enqueue() returns trigger language plpgsql as $$ begin insert into jobs values (new.a); return new; end $$;
+  create trigger peek before update on watched for each row execute function peek();
+  create trigger peek before delete on b for each row execute function peek();
+  create trigger enqueue before insert on queued for each row execute function enqueue();
+  alter table guarded enable row level security; create policy mine on guarded using (x in (select x from a));
+  create table counted (n bigint default f())`
+const TABLES = tablesFile.parse({
+  keyspace: 'shop',
+  column: 't',
+  tables: [...'a b c watched guarded queued twice mixed of_mixed'.split(' '), { name: 'child', via: 'p' }],
+  global: ['g'],
+  local: ['jobs'],
+})
+const UUID = '0b9c6d1e-0000-4000-8000-000000000001'
+
+/** Each is followed by its reach, and by the tenants or the keys that it names. */
+const CASES = String.raw`
+  select * from a where t = 1 => pinned 1
+  select * from a where t = 1 or x = 2 => open
+  select * from a where not t = 1 => open
+  select * from a where t in (1, 3) and x = 2 => pinned 1 3
+  select * from a where t in (1, x) => open
+  select * from a where t not in (1) => open
+  select * from a where t = all('{}') => open
+  select * from a where t = any(array[1, 2]) => pinned 1 2
+  select * from a where t = any('{1, "2",NULL}'::int8[]) => pinned 1 2
+  select * from a where t is not distinct from 1 => open
+  select "public"."a"."x" from "public"."a" where "public"."a"."t" = 4 => pinned 4
+  select * from a where t = 1 and x = (select max(x) from a) => open
+  select * from a where x in (select x from c where t = 1) => open
+  select * from b where p in (select id from a where t = 1) => pinned 1
+  select * from b where p not in (select id from a where t = 1) => open
+  select * from b where p in (select id from a where t = 1 union select 2) => open
+  select * from a where t = 1 union select * from b => open
+  select * from a where t = 1 union select * from b where t = 2 => pinned 1 2
+  select * from (select * from a limit 1) a where t = 1 => open
+  with a as (select * from a) select * from a where t = 1 => open
+  with a as (select 1 t) select * from a => none
+  with a as (select 1 t) select * from public.a => open
+  with a as (select 1 t) delete from a => open
+  with x as (select from a), a as (select 1) select from x => open
+  with d as (delete from c returning 1) select * from a where t = 1 => open
+  select * from a where exists (select from g where t = 1) => open
+  select * from a where exists (select from g where a.t = 1) => open
+  select * from a where t = 1 and exists (select from c where c.t = a.t) => pinned 1
+  select * from a where t = 1 and exists (select from c, unnest('{1}'::int[]) a (t) where c.t = a.t) => open
+  select * from a where t = 1 and exists (select from c a, (select from b where b.t = a.t) s where a.t = 2) => pinned 1 2
+  delete from g where not exists (select from a where a.x = g.x) => open
+  update a set x = 2 where t = 1 and x = 1 returning (select count(*) from c where c.t = a.x) => open
+  select * from a left join c on a.t = 1 and c.t = a.t => open
+  select * from a left join c on c.t = a.t where a.t = 1 => pinned 1
+  select * from a right join c on c.t = 1 and a.t = 1 => open
+  select * from a full join c on a.t = 1 and c.t = 1 => open
+  select * from a join c using (t) where t = 1 => pinned 1
+  select * from a full join c using (t) where t = 1 => open
+  select * from a natural right join c where t = 1 => open
+  select * from a join c on a.x = c.x where a.t = 1 => open
+  select * from a join b on b.p = a.id where a.t = 1 => pinned 1
+  select * from a join c on c.p = a.id where a.t = 1 => open
+  select * from of_mixed o join mixed m on m.id = o.p where o.t = 1 => open
+  select * from child join c on c.id = child.p where c.t = 1 => pinned 1
+  select * from a as z (t, id) where t = 1 => open
+  select * from a tablesample system (50) repeatable (1) where t = 1 => open
+  update a set x = 1 where id = 5 => keyed a.id=5
+  select * from b where p = 5 => keyed a.id=5
+  select * from c where code = '${UUID}'::uuid => keyed c.code=${UUID}
+  select * from c where name = 'passes to another row' => open
+  select * from c where id = 5 and t = 1 => pinned 1
+  insert into a (t, x) values (1, 1), (2, 1) => insert 1 2
+  insert into a values (7, 3) => insert 3
+  insert into a (t, x) values (1, 1), (default, 1) => insert
+  insert into a (id, x) values (1, 1) => insert
+  insert into a (x, p, t) select g.*, 1, 2 from (select 1, 2) g => insert
+  insert into b (p) values (4) => insert a.id=4
+  insert into a (t, x) select 1, x from c => open
+  insert into a (t, x) select t, x from c where t = 1 => pinned 1
+  insert into a (id, t) values (5, 1) on conflict (t, id) do update set x = 1 => pinned 1
+  insert into a (id, t) values (5, 1) on conflict (id) do update set x = 1 => open
+  insert into a (id, t) values (5, 1) on conflict on constraint a_pkey do nothing => open
+  insert into a (t) values (1) on conflict do nothing => pinned 1
+  insert into c (t, name) values (1, 'n') on conflict do nothing => open
+  merge into a using g on a.t = 1 when matched then delete => open
+  copy a from stdin => insert
+  copy a to stdout => open
+  copy (select * from a where t = 1) to stdout => pinned 1
+  declare k cursor for table a => open
+  explain analyze delete from a => open
+  create temp table copied as table a => open
+  select * from v where t = 1 => open
+  select * from of_view => open
+  select * from of_global => none
+  select f() from a where t = 1 => open
+  select * from calls_f() => open
+  select lies() => open
+  select dynamic('select 1') => open
+  select folded(1) => open
+  select c.total from c where t = 1 => open
+  select query_to_xml('table a', true, true, '') => open
+  select pure(x), count(*), meridian.now_ms() from a where t = 1 => pinned 1
+  select missing() => open
+  select * from missing => open
+  select * from guarded where t = 1 => open
+  select * from watched where t = 1 => pinned 1
+  update watched set x = 1 where t = 1 => open
+  delete from a where t = 1 => open
+  insert into counted default values => open
+  select * from twice where t = 1 => open
+  select * from public.twice where t = 1 => pinned 1
+  select * from other.twice => none
+  select * from pg_class, information_schema.tables, meridian.shard => none
+  begin; set x = 1; show x; fetch k; prepare p as table a; commit => none
+  set x = 1; select * from a => open
+  execute p(1) => open
+  do $$ begin end $$ => open
+  truncate a => open
+  create temp table scratch (id int) => none
+  alter table jobs add n bigint default f() => open
+  select * from a where t = -1 => open
+  select * from a where t = 1e+5 => pinned unreadable
+  select * from a where t = 1+5 => open
+  select * from a where t = 0x10 => pinned unreadable
+  select * from a where t = '1'::bigint => pinned 1
+  select * from a where t = '12'::varchar(1)::int => open
+  select * from a where t = 1.5::int => pinned unreadable
+  select * from a where t operator(other.=) 1 => open
+  select 'é', "ü" from a where x = 7 and t = 2 => pinned 2
+  select * from a where x = 1 -- and t = 1 => open
+  select * from a /* /* */ where t = 1 */ => open
+  select * from a where x::text = $q$' and t = 1$q$ => open
+  select * from a where x::text = E'\' and t = 1 --' => open
+  select * from a where x::text = '\' and t = 1 --' => pinned 1
+  select * from U&"\0061" => open
+  select from where => open`
+  .trim()
+  .split('\n')
+  .map((line) => line.trim().split(' => ') as [string, string])
+
+const text = (content: string, type = 0): Bound => ({ value: Buffer.from(content), isBinary: false, type })
+const binary = (hex: string, type = 0): Bound => ({ value: Buffer.from(hex, 'hex'), isBinary: true, type })
+
+describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) => {
+  let server: PostgresServer
+  let owner: Database
+  let weak: Database
+  let catalog: Catalog
+  let analyzer: Analyzer
+  const read = async (): Promise<Catalog> => parseCatalog((await value<string>(weak, CATALOG_SQL)) ?? '')
+
+  beforeAll(async () => {
+    server = await startPostgres({ programs })
+    const database = await server.createDatabase('shop', SCHEMA)
+    await install(await database.connect(), TABLES, { keyType: 'bigint', adopt: true })
+    owner = await database.session('postgres')
+    await owner.query(`set session_replication_role = replica; set jit = off; ${CODE}; create role weak`)
+    weak = await database.session('postgres')
+    await weak.query('set session authorization weak')
+    catalog = await read()
+    analyzer = new Analyzer(catalog)
+  })
+  afterAll(() => server[Symbol.asyncDispose]())
+
+  function outcome(sql: string, parameters?: Bound[]): string {
+    const analysis = analyzer.analyze(sql)
+    const { reach } = analysis.verdict
+    const named = namedBy(analysis, parameters)
+    if (named === undefined) return reach === 'open' ? reach : `${reach} unreadable`
+    const keys = named.lookUps.map((each) => each.replace(/.*"(\w+)" where "(\w+)".*'(.*)'.*/, '$1.$2=$3'))
+    return [reach, ...named.tenants.toSorted(), ...keys].join(' ')
+  }
+
+  it('tells which tenants a statement can reach', () => {
+    expect(CASES.map(([sql]) => `${sql} => ${outcome(sql)}`)).toEqual(CASES.map((each) => each.join(' => ')))
+  })
+
+  it('takes as open what it cannot read for sure', () => {
+    expect(outcome(`select * from a where t = '1'\n'2'`)).toBe('open')
+    expect(outcome(`select 1${'+1'.repeat(8_000)}`)).toBe('open')
+    expect(analyzer.analyze(`select ${'now(), '.repeat(3_000)} 1`).verdict.why).toContain('more than 16384 characters')
+    expect(outcome(`select '${'x'.repeat(100_000)}' from a where t = 1`)).toBe('pinned 1')
+    expect(analyzer.analyze(String.raw`select * from a where x::text = '\' and t = 1 --'`, false).verdict.reach).toBe(
+      'open',
+    )
+    expect(outcome('-- nothing')).toBe('none')
+  })
+
+  it.each<[string, Bound, string]>([
+    ['t = $1', text('7'), 'pinned 7'],
+    ['t = $1', text('7.0', 1700), 'pinned unreadable'],
+    ['t = $1', { value: null, isBinary: false, type: 0 }, 'pinned'],
+    ['t = $1', binary('0007', 21), 'pinned 7'],
+    ['t = $1', binary('0000000000000007'), 'pinned 7'],
+    ['t = $1', binary('3f800000', 700), 'pinned unreadable'],
+    ['t = $1', binary('3f800000'), 'pinned 1065353216'],
+    ['$1::float4 > 0 and t = $1', binary('3f800000'), 'pinned unreadable'],
+    ['$1::float4 > 0 and t = $1::int', binary('3f800000'), 'open'],
+    ['t = $2', text('7'), 'pinned unreadable'],
+    ['t = any($1)', text('{7,8}'), 'pinned 7 8'],
+    ['t = any($1)', text('{{7},{8}}'), 'pinned unreadable'],
+    ['t = any($1)', binary('00000001000000010000001700000002000000010000000400000007ffffffff'), 'pinned 7'],
+    ['code = $1', binary(UUID.replaceAll('-', ''), 2950), `keyed c.code=${UUID.replaceAll('-', '')}`],
+    ['code = $1', text(`'; drop table a`), 'keyed unreadable'],
+  ])('reads the parameter of %s, case %#', (condition, bound, expected) => {
+    expect(outcome(`select from c where ${condition}`, [bound])).toBe(expected)
+  })
+
+  it.each([
+    ['select from a for update skip locked', 'locks tenant, one-owner'],
+    ['select from (select from a) s for key share', 'locks tenant, one-owner'],
+    ['select from v for update', 'locks tenant, one-owner'],
+    ['select from a, g where a.t = 1 for update of a', 'locks tenant'],
+    ['select from a, g where a.t = 1 for update', 'locks tenant, locks global, tenant-at-home'],
+    ['select from a, of_global o where a.t = 1 for update of o', 'locks global'],
+    ['update of_global set x = 1', 'writes global'],
+    ['update a set x = 1', 'writes tenant, rows-of-one-owner'],
+    ['update a set t = 1 where id = 1', 'writes tenant, sets the tenant, row-in-copy'],
+    ['select count(*) from a', 'complete-copy'],
+    ['insert into queued (t) values (1)', 'writes tenant, writes local, uses the local table jobs, tenant-at-home'],
+    ['select pg_try_advisory_lock(1)', 'uses an advisory lock'],
+    [`notify news, 'x'`, 'uses NOTIFY'],
+    [`select nextval('a_id_seq')`, ''],
+  ])('knows what else this does: %s', (sql, expected) => {
+    const { verdict } = analyzer.analyze(sql)
+    const facts = [
+      ...[...verdict.writes].map((kind) => `writes ${kind}`),
+      ...[...verdict.locks].map((kind) => `locks ${kind}`),
+      verdict.regional,
+      verdict.setsTenant && 'sets the tenant',
+      needOf(verdict),
+    ]
+    expect(facts.filter(Boolean).join(', ')).toBe(expected)
+  })
+
+  it('gives SQL that finds the tenant of a key', async () => {
+    const { lookUps = [] } = namedBy(analyzer.analyze('select from b where p in (4, 99)')) ?? {}
+    expect([await value(owner, lookUps[0] ?? ''), await value(owner, lookUps[1] ?? '')]).toEqual(['2', undefined])
+  })
+
+  it('keeps one verdict for a shape, until newer ones need the room', () => {
+    const small = new Analyzer(catalog, 10_000)
+    const { verdict } = small.analyze(`select 'a' from a where t = 1 /* one */`)
+    expect(small.analyze(`select 'b' from a where t = 22 /* two */`).verdict).toBe(verdict)
+    for (let n = 0; n < 10; n += 1) small.analyze(`select x${n}`)
+    expect(small.analyze(`select 'a' from a where t = 1 /* one */`).verdict).not.toBe(verdict)
+  })
+
+  it('counts statements without their literals and comments, and no flood hides a row lock', () => {
+    let nowMs = 0
+    const seen = new SeenStatements(() => nowMs)
+    const note = (sql: string): void => seen.note(analyzer.analyze(sql).verdict)
+    note(`select from a where x in (7, 8) /* secret */ for update`)
+    note(`select from a where x in ('9')  for update`)
+    note('select from a where t = 1')
+    for (let n = 0; n < 200; n += 1) for (let call = 0; call < 3; call += 1) note(`select x${n} from a`)
+    expect(seen.list()).toHaveLength(51)
+    expect(seen.list().at(-1)).toEqual({
+      text: 'select from a where x in (?) for update',
+      need: 'one-owner',
+      why: 'locks rows, and does not confine a to a tenant, by t or by a key',
+      calls: 2,
+      agoMs: 0,
+    })
+    nowMs += 9 * 24 * 3_600_000
+    expect(seen.list()).toEqual([])
+  })
+
+  it('notices DDL by the stamp, and doubts all expressions once a domain reads tenant rows', async () => {
+    const stamps = [await value(weak, CATALOG_STAMP_SQL)]
+    for (const change of [
+      'create temp table scratch (id serial primary key)',
+      'alter table jobs rename id to number',
+      `create or replace function pure(int) returns int language sql return 1`,
+      'create domain checked as int check (value < f())',
+    ]) {
+      await owner.query(change)
+      stamps.push(await value(weak, CATALOG_STAMP_SQL))
+    }
+    expect(stamps.map((stamp) => stamps.indexOf(stamp))).toEqual([0, 0, 2, 3, 4])
+    const doubting = new Analyzer(await read())
+    expect(doubting.analyze('select 1').verdict.why).toBe('may run the domain checked, which may use a')
+    expect(doubting.analyze('commit').verdict.reach).toBe('none')
+  })
+
+  it('confines only statements whose answer stays when the rows of other tenants are gone', async () => {
+    const random = seededRandom(seedOf('soundness'))
+    const [confined, open] = [[] as string[], [] as string[]]
+    while (confined.length < 250) {
+      const sql = randomStatement(random)
+      const found = outcome(sql)
+      // The rows 3 and 6 of a and b belong to tenant 1.
+      if (/^(pinned|keyed)( 1| [ab]\.id=3)+$/.test(found)) confined.push(sql)
+      else if (found === 'open' && open.length < 50) open.push(sql)
+    }
+    const answers = async (statements: string[]): Promise<(string | null)[]> => {
+      const each = statements.map((sql) => `(select string_agg(z::text, '' order by z::text) from (${sql}) z)`)
+      return (await rows<{ all: string[] }>(owner, `select array[${each.join(', ')}] as all`))[0]?.all ?? []
+    }
+    await owner.query('begin; analyze a, b, c, g')
+    const [whole, wholeOpen] = [await answers(confined), await answers(open)]
+    await owner.query('delete from a where t <> 1; delete from b where t <> 1; delete from c where t <> 1')
+    const [part, partOpen] = [await answers(confined), await answers(open)]
+    await owner.query('rollback')
+    expect(confined.filter((_, at) => whole[at] !== part[at])).toEqual([])
+    // The check has teeth.
+    expect(whole.filter((answer) => answer !== null).length).toBeGreaterThan(50)
+    expect(open.filter((_, at) => wholeOpen[at] !== partOpen[at]).length).toBeGreaterThan(5)
+  })
+})

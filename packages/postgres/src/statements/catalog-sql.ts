@@ -1,0 +1,174 @@
+import type { KeyType } from '../db/keys.ts'
+import type { QualifiedName } from '../db/quoting.ts'
+
+/** What a statement does to a table. Each write also reads. */
+export type Access = 'read' | 'insert' | 'update' | 'delete'
+
+/** Code that runs although a statement does not name it. */
+export interface Hook {
+  /** Such as `the trigger audit`. */
+  readonly name: string
+  readonly source: string | null
+}
+
+export interface StoredColumn {
+  readonly name: string
+  /** Set if equal values of the column are equal as values of this type. */
+  readonly type: KeyType | null
+  readonly notNull: boolean
+  /** Its default comes from a sequence, or is a new UUID. */
+  readonly isDrawn: boolean
+}
+
+export interface StoredRelation extends QualifiedName {
+  readonly id: string
+  /** Its own id, unless it is a partition. */
+  readonly root: string
+  readonly hasHeirs: boolean
+  readonly view: string | null
+  /** A trigger of ours gives its rows the tenant of their parent. */
+  readonly followsParent: boolean
+  readonly columns: readonly StoredColumn[]
+  /** Unique indexes and exclusion constraints. `isTotal`: no two rows have the same values in these columns. */
+  readonly uniques: readonly { readonly name: string; readonly columns: readonly string[]; readonly isTotal: boolean }[]
+  readonly foreignKeys: readonly {
+    readonly columns: readonly string[]
+    readonly target: string
+    readonly targetColumns: readonly string[]
+    readonly isValid: boolean
+    /** What a delete, and an update, of the target does to this table. */
+    readonly onDelete: Access | null
+    readonly onUpdate: Access | null
+  }[]
+  readonly hooks: readonly (Hook & { readonly on: readonly Access[] })[]
+}
+
+export interface StoredCatalog {
+  /** As in `meridian.listed_table`. */
+  readonly listed: readonly (QualifiedName & { readonly column: string | null; readonly via?: string })[]
+  readonly relations: readonly StoredRelation[]
+  /** The source is empty for one that is known to use no table, and null if nobody can tell. */
+  readonly routines: readonly (QualifiedName & { readonly source: string | null })[]
+  /** Relations and functions of PostgreSQL and Meridian. */
+  readonly builtIn: readonly { readonly schema: string; readonly names: readonly string[] }[]
+  /** Operators, casts and checks of domains: any expression may run them. */
+  readonly everywhere: readonly Hook[]
+}
+
+/** Lower OIDs are those of PostgreSQL itself. */
+const FIRST_OID = 16_384
+/** None of their functions runs SQL. */
+const PLAIN_EXTENSIONS = `'{btree_gin,btree_gist,citext,cube,earthdistance,fuzzystrmatch,hstore,intarray,isn,ltree,moddatetime,
+  pg_stat_statements,pg_trgm,pgcrypto,plpgsql,seg,unaccent,uuid-ossp,vector}'`
+const OF_APPLICATION = `nspname !~ '^pg_(temp|toast)' and nspname not in ('information_schema', 'meridian')`
+
+const list = (query: string): string => `(select coalesce(json_agg(each), '[]') from (${query}) each)`
+const columnsAt = (table: string, numbers: string): string =>
+  `array(select attname from unnest(${numbers}) with ordinality u (number, place)
+         join pg_attribute on attrelid = ${table} and attnum = number order by place)`
+const extensionOf = (catalog: string, id: string): string =>
+  `(select extname from pg_depend join pg_extension e on e.oid = refobjid
+    where classid = '${catalog}'::regclass and objid = ${id} and deptype = 'e' limit 1)`
+/** A source that calls the application's functions on which an object depends. */
+const callsOf = (catalog: string, id: string): string =>
+  `(select coalesce(string_agg(format('%I.%I()', nspname, proname), ', '), '')
+    from pg_depend join pg_proc f on f.oid = refobjid join pg_namespace s on s.oid = pronamespace
+    where classid = '${catalog}'::regclass and objid = ${id} and refclassid = 'pg_proc'::regclass and nspname <> 'meridian')`
+
+const COLUMNS = `
+  select attname as name, attnotnull as "notNull",
+    case when base in ('int2'::regtype, 'int4'::regtype, 'int8'::regtype) then 'bigint' when base = 'uuid'::regtype then 'uuid'
+      when base in ('text'::regtype, 'varchar'::regtype) and (select collisdeterministic from pg_collation where oid = attcollation) then 'text' end as type,
+    attidentity <> '' or exists (select from pg_attrdef where adrelid = attrelid and adnum = attnum
+      and case when attgenerated = '' then pg_get_expr(adbin, 0) ~ '^nextval[(][^()]*[)]$|(random_uuid|uuid\\w*v[147]\\w*)[(][)]$' end) as "isDrawn"
+  from pg_attribute, lateral (select coalesce(nullif(typbasetype, 0), oid) as base from pg_type where oid = atttypid) b
+  where attrelid = c.oid and attnum > 0 and not attisdropped order by attnum`
+const UNIQUES = `
+  select relname as name, indisvalid and indpred is null and indexprs is null and indisunique and not indisexclusion as "isTotal",
+    case when indisexclusion then '{}' else ${columnsAt('c.oid', '(indkey::int2[])[0:indnkeyatts - 1]')} end as columns
+  from pg_index join pg_class x on x.oid = indexrelid where indrelid = c.oid and (indisunique or indisexclusion)`
+const FOREIGN_KEYS = `
+  select ${columnsAt('conrelid', 'conkey')} as columns, confrelid as target, ${columnsAt('confrelid', 'confkey')} as "targetColumns",
+    convalidated as "isValid", case when confdeltype = 'c' then 'delete' when confdeltype in ('n', 'd') then 'update' end as "onDelete",
+    case when confupdtype in ('c', 'n', 'd') then 'update' end as "onUpdate"
+  from pg_constraint where conrelid = c.oid and contype = 'f'`
+const HOOKS = `select * from (
+  select 'the trigger ' || tgname as name, ${callsOf('pg_trigger', 't.oid')} as source,
+      array_remove(array[case when tgtype & 4 > 0 then 'insert' end, case when tgtype & 40 > 0 then 'delete' end,
+                         case when tgtype & 16 > 0 then 'update' end], null) as on
+    from pg_trigger t where tgrelid = c.oid and not tgisinternal and tgenabled <> 'D'
+  union all select 'the policy ' || polname, concat_ws(', ', pg_get_expr(polqual, polrelid), pg_get_expr(polwithcheck, polrelid)),
+      case polcmd when 'a' then '{insert}' when 'w' then '{update}' when 'd' then '{delete}' else '{read}'::text[] end
+    from pg_policy where polrelid = c.oid and c.relrowsecurity
+  union all select 'the rule ' || rulename, null, case ev_type when '2' then '{update}' when '3' then '{insert}' else '{delete}'::text[] end
+    from pg_rewrite where ev_class = c.oid and ev_type <> '1'
+  union all select 'a default', ${callsOf('pg_attrdef', 'd.oid')}, '{insert,update}' from pg_attrdef d where adrelid = c.oid
+  union all select 'the constraint ' || conname, ${callsOf('pg_constraint', 'k.oid')}, '{insert,update}'
+    from pg_constraint k where conrelid = c.oid and contype = 'c') hooks where source is distinct from ''`
+const RELATIONS = `
+  select c.oid as id, nspname as schema, relname as name, coalesce(pg_partition_root(c.oid)::oid, c.oid) as root,
+    relkind = 'r' and exists (select from pg_inherits where inhparent = c.oid) as "hasHeirs",
+    case when relkind = 'v' then pg_get_viewdef(c.oid) end as view,
+    exists (select from pg_trigger where tgrelid = c.oid and tgname = 'zz_meridian_via') as "followsParent",
+    ${list(COLUMNS)} as columns, ${list(UNIQUES)} as uniques, ${list(FOREIGN_KEYS)} as "foreignKeys", ${list(HOOKS)} as hooks
+  from pg_class c join pg_namespace n on n.oid = relnamespace
+  where c.oid >= ${FIRST_OID} and relkind in ('r', 'p', 'v', 'm', 'f', 'S') and ${OF_APPLICATION}`
+const ROUTINES = `
+  select nspname as schema, proname as name, case
+      when extension = any(${PLAIN_EXTENSIONS}) or provolatile = 'i' and prokind <> 'a' and (extension is not null or lanname in ('c', 'internal')) then ''
+      when prokind = 'a' then ${callsOf('pg_proc', 'p.oid')}
+      when lanname in ('sql', 'plpgsql') then concat_ws(E'\\n;', pg_get_expr(proargdefaults, 0), prosrc, pg_get_function_sqlbody(p.oid)) end as source
+  from pg_proc p join pg_namespace n on n.oid = pronamespace join pg_language l on l.oid = prolang,
+    lateral (select ${extensionOf('pg_proc', 'p.oid')} as extension) e
+  where p.oid >= ${FIRST_OID} and ${OF_APPLICATION}`
+const BUILT_IN = `
+  select nspname as schema, array(select relname from pg_class where relnamespace = n.oid and relkind in ('r', 'v', 'S')
+    union select proname from pg_proc where pronamespace = n.oid and (oid < ${FIRST_OID} or nspname <> 'pg_catalog')) as names
+  from pg_namespace n where nspname in ('pg_catalog', 'information_schema', 'meridian')`
+const EVERYWHERE = `
+  select 'the operator ' || oprname as name,
+      -- It could take the place of PostgreSQL's own equality.
+      case when oprname <> '=' or greatest(oprleft, oprright) >= ${FIRST_OID} then ${callsOf('pg_operator', 'o.oid')} end as source
+    from pg_operator o where oid >= ${FIRST_OID} and ${extensionOf('pg_operator', 'o.oid')} is null
+  union all select 'a cast to ' || casttarget::regtype, ${callsOf('pg_cast', 'k.oid')}
+    from pg_cast k where oid >= ${FIRST_OID} and ${extensionOf('pg_cast', 'k.oid')} is null
+  union all select 'the domain ' || contypid::regtype, ${callsOf('pg_constraint', 'k.oid')} from pg_constraint k where contypid >= ${FIRST_OID}
+  union all select 'the domain ' || t.oid::regtype, ${callsOf('pg_type', 't.oid')} from pg_type t where oid >= ${FIRST_OID} and typdefaultbin is not null`
+
+const catalogSql = (listed: string): string =>
+  `select json_build_object('listed', ${listed}, 'relations', ${list(RELATIONS)}, 'routines', ${list(ROUTINES)},
+     'builtIn', ${list(BUILT_IN)}, 'everywhere', ${list(EVERYWHERE)})::text`
+
+/** Gives one text, for `parseCatalog`. Every role of a database with the fence may run it. */
+export const CATALOG_SQL = catalogSql(
+  list(`select nspname as schema, relname as name, tenant_column as column
+        from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace`),
+)
+
+/** The same for a database without the fence. It lists no tables. */
+export const UNLISTED_CATALOG_SQL = catalogSql(`'[]'::json`)
+
+/** Temporary tables come and go all the time, and the catalog has none. */
+const ofTable = (column: string): string =>
+  `${column} in (select oid from pg_class where oid >= ${FIRST_OID} and relpersistence <> 't')`
+const VERSIONED = [
+  `pg_class where ${ofTable('oid')}`,
+  `pg_attribute where attrelid >= ${FIRST_OID} and attnum > 0 and ${ofTable('attrelid')}`,
+  `pg_index where ${ofTable('indrelid')}`,
+  `pg_attrdef where ${ofTable('adrelid')}`,
+  `pg_constraint where contypid >= ${FIRST_OID} or ${ofTable('conrelid')}`,
+  `pg_trigger where ${ofTable('tgrelid')}`,
+  `pg_rewrite where ${ofTable('ev_class')}`,
+  `pg_namespace where ${OF_APPLICATION}`,
+  `pg_proc where oid >= ${FIRST_OID} and pronamespace in (select oid from pg_namespace where ${OF_APPLICATION})`,
+  `pg_type where oid >= ${FIRST_OID} and typtype = 'd'`,
+  `pg_operator where oid >= ${FIRST_OID}`,
+  `pg_cast where oid >= ${FIRST_OID}`,
+  'pg_policy',
+  'meridian.listed_table',
+]
+
+/** Gives one text, which changes whenever the answer of {@link CATALOG_SQL} may. It is far cheaper. Read it first. */
+export const CATALOG_STAMP_SQL = `select concat_ws(' ', ${VERSIONED.map(
+  (rows) => `(select count(*) || ':' || coalesce(sum(xmin::text::int8), 0) from ${rows})`,
+).join(', ')})`

@@ -1,0 +1,74 @@
+import type { Node, TypeCast } from 'libpg-query'
+import type { KeyType } from '../db/keys.ts'
+import { namesOf } from './scope.ts'
+import type { Shaped } from './shape.ts'
+
+/** Where each run of a statement has a value. */
+export type Slot =
+  | { readonly literal: number; readonly isArray: boolean }
+  /** `isRepeated`: another place may have given it its type. */
+  | { readonly parameter: number; readonly isArray: boolean; readonly isRepeated: boolean }
+
+const CASTS = new Map<string | undefined, KeyType>([
+  ['int2', 'bigint'],
+  ['int4', 'bigint'],
+  ['int8', 'bigint'],
+  ['uuid', 'uuid'],
+  ['text', 'text'],
+  ['varchar', 'text'],
+])
+
+/** Undefined for a cast that may change a value, as `varchar(1)` does. */
+function typeOf({ typeName }: TypeCast): KeyType | undefined {
+  const [name, schema = 'pg_catalog'] = namesOf(typeName?.names).toReversed()
+  return schema === 'pg_catalog' && typeName?.typmods === undefined ? CASTS.get(name) : undefined
+}
+
+/** The literals and parameters of a shape. */
+export class Constants {
+  /** The number of each literal, by its `location` in the tree. */
+  readonly #literals = new Map<number | undefined, number>()
+  /** For each place of a parameter, the type of its cast. */
+  readonly #casts = new Map<number | undefined, (KeyType | undefined)[]>()
+
+  constructor({ shape, starts }: Shaped, tree: unknown) {
+    let bytes = 0
+    for (const [number, start] of starts.entries()) {
+      bytes += Buffer.byteLength(shape.slice(starts[number - 1] ?? 0, start))
+      this.#literals.set(bytes, number)
+    }
+    const open = [tree]
+    for (const each of open) {
+      if (typeof each !== 'object' || each === null) continue
+      const node = each as Node
+      const [inner, type] = 'TypeCast' in node ? [node.TypeCast.arg, typeOf(node.TypeCast)] : [node]
+      if (inner !== undefined && 'ParamRef' in inner) {
+        const { number } = inner.ParamRef
+        this.#casts.set(number, [...(this.#casts.get(number) ?? []), type])
+      } else for (const child of Object.values(each)) open.push(child)
+    }
+  }
+
+  /** The slots of an expression that is nothing but values of this type. @param isArray it is the array of `ANY` */
+  slotsOf(node: Node | undefined, type: KeyType, isArray = false, isCast = false): Slot[] | undefined {
+    if (node === undefined) return undefined
+    if ('TypeCast' in node)
+      return typeOf(node.TypeCast) === type ? this.slotsOf(node.TypeCast.arg, type, isArray, true) : undefined
+    if ('ParamRef' in node) {
+      const { number = 0 } = node.ParamRef
+      const casts = this.#casts.get(number) ?? []
+      // If another place makes it a float, say, the cast converts it.
+      if (isCast && casts.some((each) => each !== type)) return undefined
+      return [{ parameter: number, isArray, isRepeated: !isCast && casts.length > 1 }]
+    }
+    if ('A_Const' in node) {
+      const literal = this.#literals.get(node.A_Const.location)
+      const fits = node.A_Const.sval !== undefined || type === 'bigint'
+      return literal !== undefined && fits ? [{ literal, isArray }] : undefined
+    }
+    const items =
+      'List' in node ? node.List.items : isArray && 'A_ArrayExpr' in node ? node.A_ArrayExpr.elements : undefined
+    const slots = items?.map((item) => this.slotsOf(item, type, false, isCast))
+    return slots?.every((each) => each !== undefined) ? slots.flat() : undefined
+  }
+}

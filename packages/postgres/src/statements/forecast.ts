@@ -1,0 +1,140 @@
+import { codeOf, counted, messageOf } from '@meridian/topology'
+import { rows, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { quoteName } from '../db/quoting.ts'
+import { Analyzer } from './analyzer.ts'
+import { UNLISTED_CATALOG_SQL } from './catalog-sql.ts'
+import { parseCatalog } from './catalog.ts'
+import { needOf, reasonOf } from './need.ts'
+import type { Need } from './need.ts'
+import { shownText } from './seen.ts'
+import type { Verdict } from './verdict.ts'
+
+export interface RankedStatement {
+  /** Without literals and comments. */
+  readonly text: string
+  readonly calls: number
+  /** Null under `review`. */
+  readonly need: Need | null
+  /** It continues "This statement". */
+  readonly why: string
+}
+
+/** What will become of the statements that a database has run, in sessions that name no tenant. The most frequent are first. */
+export interface Forecast {
+  /** What could not be seen, and what to do about that. The lists are complete only if this is empty. */
+  readonly unknown: readonly string[]
+  /** Of all statements that may use a tenant table. */
+  readonly calls: number
+  /** When PostgreSQL began to count. */
+  readonly since: string | null
+  readonly refusedAfterMove: readonly RankedStatement[]
+  readonly refusedAfterRestriction: readonly RankedStatement[]
+  readonly waitingInOutage: readonly RankedStatement[]
+  /** Updates that assign the tenant column. Only their values tell whether they change it. */
+  readonly review: readonly RankedStatement[]
+}
+
+interface History {
+  readonly statements: readonly { readonly query: string; readonly calls: number }[]
+  readonly since: string | null
+  readonly unknown: readonly string[]
+}
+
+const THEN_RUN = 'let the application and its jobs run, and inspect again'
+const PRELOAD = 'Add pg_stat_statements to shared_preload_libraries, restart PostgreSQL'
+/** PostgreSQL's own check of a deferred foreign key. */
+const KEY_CHECK = /^SELECT .* OPERATOR\(.* FOR KEY SHARE OF x$/s
+/** They use no table, and the extension has put parameters where SQL allows none. */
+const CONTROL = /^\s*(?:savepoint|release|rollback|commit|deallocate|set|fetch|move|prepare\s+transaction)\b/i
+/** The extension counts an EXECUTE under the text of its PREPARE. */
+const PREPARED = /^\s*prepare\b/i
+
+async function readHistory(db: Database): Promise<History> {
+  const nothing = (why: string): History => ({ statements: [], since: null, unknown: [why] })
+  const schema = await value<string>(
+    db,
+    `select nspname from pg_extension join pg_namespace n on n.oid = extnamespace where extname = 'pg_stat_statements'`,
+  )
+  if (schema === undefined)
+    return nothing(
+      `this database lacks pg_stat_statements. ${PRELOAD}, run "create extension pg_stat_statements", ${THEN_RUN}`,
+    )
+  try {
+    const all = await rows<{ query: string | null; calls: number; isHidden: boolean }>(
+      db,
+      `select query, calls::float8, queryid is null as "isHidden" from ${quoteName(schema)}.pg_stat_statements
+       where toplevel and dbid = (select oid from pg_database where datname = current_database())`,
+    )
+    const [info] = await rows<{ evictions: number; since: Date | null }>(
+      db,
+      `select dealloc::float8 as evictions, stats_reset as since from ${quoteName(schema)}.pg_stat_statements_info`,
+    )
+    const hidden = all.filter(({ isHidden }) => isHidden).length
+    const lost = all.filter(({ query }) => query === null).length
+    const unknown = [
+      hidden > 0 && `this role may not read ${counted(hidden, 'statement')} of other roles. Grant it pg_read_all_stats`,
+      (lost > 0 || (info?.evictions ?? 0) > 0) &&
+        'PostgreSQL has dropped rare statements. Raise pg_stat_statements.max',
+    ]
+    return {
+      statements: all.flatMap(({ query, calls, isHidden }) => (query === null || isHidden ? [] : { query, calls })),
+      since: info?.since?.toISOString() ?? null,
+      unknown: unknown.filter((text) => text !== false),
+    }
+  } catch (error) {
+    const remedies: Record<string, string> = {
+      '55000': `${PRELOAD}, ${THEN_RUN}`,
+      '42703': 'Run "alter extension pg_stat_statements update"',
+      '42501': 'Inspect as a role that may read it',
+    }
+    const remedy = remedies[String(codeOf(error))]
+    if (remedy === undefined) throw error
+    return nothing(`pg_stat_statements cannot be read: ${messageOf(error)}. ${remedy}`)
+  }
+}
+
+/** Reads `pg_stat_statements` and the catalog, and changes nothing. @param tables the kinds that the tables will have */
+export async function forecast(db: Database, tables: Parameters<typeof parseCatalog>[1]): Promise<Forecast> {
+  const { statements, since, unknown } = await readHistory(db)
+  const judged: { verdict: Verdict; calls: number }[] = []
+  if (statements.length > 0) {
+    const analyzer = new Analyzer(parseCatalog((await value<string>(db, UNLISTED_CATALOG_SQL)) ?? '', tables))
+    for (const { query, calls } of statements) {
+      const { verdict } = analyzer.analyze(query)
+      if (CONTROL.test(verdict.shape) || KEY_CHECK.test(query)) continue
+      const run = PREPARED.test(verdict.shape)
+        ? { ...analyzer.analyze('execute p').verdict, shape: verdict.shape }
+        : verdict
+      if (run.reach !== 'none') judged.push({ verdict: run, calls })
+    }
+  }
+  const ranked = (
+    describe: (verdict: Verdict) => Pick<RankedStatement, 'need' | 'why'> | undefined,
+  ): RankedStatement[] => {
+    const byText = new Map<string, RankedStatement>()
+    for (const { verdict, calls } of judged) {
+      const [described, text] = [describe(verdict), shownText(verdict.shape)]
+      const key = `${described?.need} ${text}`
+      if (described) byText.set(key, { text, calls: calls + (byText.get(key)?.calls ?? 0), ...described })
+    }
+    return [...byText.values()].toSorted((a, b) => b.calls - a.calls || a.text.localeCompare(b.text))
+  }
+  const needy = ranked((verdict) => {
+    const need = needOf(verdict)
+    return need && { need, why: reasonOf(verdict) }
+  })
+  const having = (...needs: (Need | null)[]): RankedStatement[] => needy.filter(({ need }) => needs.includes(need))
+  const isIdle = since !== null && unknown.length === 0 && !judged.some(({ verdict }) => verdict.touches.has('tenant'))
+  return {
+    unknown: isIdle
+      ? [`pg_stat_statements has no statement on a tenant table. Check pg_stat_statements.track, ${THEN_RUN}`]
+      : unknown,
+    calls: judged.reduce((sum, { calls }) => sum + calls, 0),
+    since,
+    refusedAfterMove: having('one-owner', 'tenant-at-home', 'rows-of-one-owner'),
+    refusedAfterRestriction: having('rows-of-one-owner', 'complete-copy', 'row-in-copy'),
+    waitingInOutage: having('rows-of-one-owner', 'complete-copy'),
+    review: ranked(({ setsTenant }) => (setsTenant ? { need: null, why: 'assigns the tenant column' } : undefined)),
+  }
+}

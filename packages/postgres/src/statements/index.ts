@@ -1,0 +1,28 @@
+/** @internal */
+export { Analyzer } from './analyzer.ts'
+/** @internal */
+export type { Analysis } from './analyzer.ts'
+/** @internal */
+export { CATALOG_SQL, CATALOG_STAMP_SQL } from './catalog-sql.ts'
+/** @internal */
+export { parseCatalog } from './catalog.ts'
+/** @internal */
+export type { Catalog, TableKind } from './catalog.ts'
+/** @internal */
+export { needOf, reasonOf } from './need.ts'
+/** @internal */
+export type { Need } from './need.ts'
+/** @internal */
+export { SeenStatements } from './seen.ts'
+/** @internal */
+export type { SeenStatement } from './seen.ts'
+/** @internal */
+export { namedBy } from './values.ts'
+/** @internal */
+export type { Bound, Named } from './values.ts'
+/** @internal */
+export type { Verdict } from './verdict.ts'
+/** @internal */
+export { forecast } from './forecast.ts'
+/** @internal */
+export type { Forecast, RankedStatement } from './forecast.ts'

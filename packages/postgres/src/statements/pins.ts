@@ -1,0 +1,80 @@
+import { tenantSql } from '../db/keys.ts'
+import type { KeyType } from '../db/keys.ts'
+import { quoteName, quoteTable } from '../db/quoting.ts'
+import type { Table } from './catalog.ts'
+import type { Slot } from './constants.ts'
+import type { Column, Use } from './scope.ts'
+
+/** Only those rows of the target matter to the statement in which the column equals the source. Both have this type. */
+export interface Equality {
+  readonly target: Column
+  readonly source: Column | readonly Slot[]
+  readonly type: KeyType
+}
+
+/** Values that name the tenants to which a use of a table is confined. */
+export interface Pin {
+  readonly slots: readonly Slot[]
+  readonly type: KeyType
+  /** They go into new rows, where NULL does not mean "no row". */
+  readonly isInserted: boolean
+  /** The values are not tenants, but keys of this table. With a value at its end, the SQL gives the row's tenant. */
+  readonly key?: { readonly table: string; readonly column: string; readonly sql: string }
+}
+
+function keyOf({ stored, label, tenant = '', columns }: Table, column: string): NonNullable<Pin['key']> {
+  const wanted = `(${tenantSql(columns.get(tenant)?.type ?? 'text', tenant)})::text`
+  const sql = `select ${wanted} from ${quoteTable(stored)} where ${quoteName(column)} operator(pg_catalog.=) `
+  return { table: label, column, sql }
+}
+
+/** The column of which this one holds a value: its parent's, or itself. */
+const originsOf = ({ use: { table }, name }: Column): { table: Table; column: string }[] => {
+  const parent = table.parents.get(name)
+  return [...(parent ? [parent] : []), { table, column: name }]
+}
+
+/** Whether two rows with equal values in these columns have the same tenant. */
+function sharesTenant(a: Column, b: Column): boolean {
+  if (a.name === a.use.table.tenant && b.name === b.use.table.tenant) return true
+  const [ofA, ofB] = [originsOf(a), originsOf(b)]
+  // In a column without a parent, any two rows may have the same value.
+  if (ofA.length === 1 && ofB.length === 1)
+    return a.use.table === b.use.table && a.name === b.name && a.use.table.keys.has(a.name)
+  return ofA.some((x) => ofB.some((y) => x.table === y.table && x.column === y.column))
+}
+
+function pinBy({ target, type }: Equality, slots: readonly Slot[], mayLookUp: boolean): Pin | undefined {
+  const pin = { slots, type, isInserted: target.use.insert !== undefined }
+  for (const { table, column } of originsOf(target)) {
+    if (column === table.tenant) return pin
+    const isNewRow = pin.isInserted && table === target.use.table && column === target.name
+    if (mayLookUp && table.keys.has(column) && !isNewRow) return { ...pin, key: keyOf(table, column) }
+  }
+  return undefined
+}
+
+/**
+ * The pin of each use that has one. Each step takes rows away from one use without changing the answer, so later steps
+ * may rely on it. A key costs a look-up, so tenant columns go first.
+ */
+export function pinsOf(equalities: readonly Equality[]): Map<Use, Pin> {
+  const pins = new Map<Use, Pin>()
+  const known = new Map<Use, Map<string, readonly Slot[]>>()
+  const learn = (equality: Equality, mayLookUp: boolean): boolean => {
+    const { target, source } = equality
+    const { use, name } = target
+    const slots = 'use' in source ? known.get(source.use)?.get(source.name) : source
+    const values = known.get(use) ?? new Map<string, readonly Slot[]>()
+    const isNews = slots !== undefined && !values.has(name)
+    if (isNews) known.set(use, values.set(name, slots))
+    if (use.table.kind !== 'tenant' || use.insert === 'blind' || pins.has(use)) return isNews
+    const isNewKey = use.insert !== undefined && name !== use.table.tenant && !use.table.parents.has(name)
+    const passed = 'use' in source && !isNewKey && sharesTenant(target, source) ? pins.get(source.use) : undefined
+    const pin = passed ?? (slots && pinBy(equality, slots, mayLookUp))
+    if (pin !== undefined) pins.set(use, pin)
+    return isNews || pin !== undefined
+  }
+  for (const mayLookUp of [false, true]) while (equalities.filter((each) => learn(each, mayLookUp)).length > 0);
+  return pins
+}

@@ -1,0 +1,93 @@
+import type { Node } from 'libpg-query'
+import type { Table } from './catalog.ts'
+
+/** One mention of a table. */
+export interface Use {
+  readonly table: Table
+  /** For the target of an INSERT: `plain` without ON CONFLICT. `blind` if its rows may conflict with those of any tenant. */
+  readonly insert?: 'plain' | 'upsert' | 'blind'
+}
+
+export interface Column {
+  readonly use: Use
+  readonly name: string
+}
+
+/** The name may have a meaning here, but we cannot tell which. */
+export const UNCLEAR = 'unclear'
+type Meaning = Column | typeof UNCLEAR | undefined
+
+/** An entry of FROM, which may be a join. */
+export interface Item {
+  /** Those whose rows a condition on this item filters. */
+  readonly uses: readonly Use[]
+  column(name: string): Meaning
+  /** @param schema if the reference has three parts */
+  qualified(alias: string, name: string, schema: string | undefined): Meaning
+}
+
+export interface Scope {
+  readonly items: readonly Item[]
+  readonly ctes: ReadonlySet<string>
+  readonly outer: Scope | undefined
+}
+
+/** A subquery, a function or a view: its columns are not known. @param alias undefined if it is not known either */
+export const unknownItem = (alias: string | undefined): Item => ({
+  uses: [],
+  column: () => UNCLEAR,
+  qualified: (wanted) => (alias === undefined || wanted === alias ? UNCLEAR : undefined),
+})
+
+export function tableItem(use: Use, alias: string | undefined): Item {
+  const { columns, stored } = use.table
+  const column = (name: string): Meaning => (columns.has(name) ? { use, name } : undefined)
+  return {
+    uses: [use],
+    column,
+    qualified(wanted, name, schema) {
+      if (wanted !== (alias ?? stored.name)) return undefined
+      if (schema !== undefined && (alias !== undefined || schema !== stored.schema)) return UNCLEAR
+      return column(name) ?? UNCLEAR
+    },
+  }
+}
+
+/** Of the meanings on one level. If a known one had a rival, PostgreSQL would refuse the statement. */
+function single(found: readonly Meaning[]): Meaning {
+  const known = found.filter((each) => typeof each === 'object')
+  if (known.length === 1) return known[0]
+  return found.some((each) => each !== undefined) ? UNCLEAR : undefined
+}
+
+/** @param merged the columns of USING, which both sides may have; undefined for NATURAL */
+export function joinItem(left: Item, right: Item, type: string, merged: readonly string[] | undefined): Item {
+  return {
+    uses: [...left.uses, ...right.uses],
+    column(name) {
+      const sides = [left.column(name), right.column(name)]
+      if (merged === undefined) return sides.includes(undefined) ? single(sides) : UNCLEAR
+      if (!merged.includes(name)) return single(sides)
+      return (type === 'JOIN_FULL' ? undefined : sides[type === 'JOIN_RIGHT' ? 1 : 0]) ?? UNCLEAR
+    },
+    qualified: (...path) => single([left.qualified(...path), right.qualified(...path)]),
+  }
+}
+
+/** Undefined stands for `*`. */
+export const namesOf = (nodes: readonly Node[] = []): (string | undefined)[] =>
+  nodes.map((node) => ('String' in node ? node.String.sval : undefined))
+
+/** The column of a table that an expression surely is. */
+export function columnOf(node: Node | undefined, innermost: Scope): Column | undefined {
+  if (node === undefined || !('ColumnRef' in node)) return undefined
+  const [name, alias, schema] = namesOf(node.ColumnRef.fields).toReversed()
+  if (name === undefined) return undefined
+  for (let scope: Scope | undefined = innermost; scope !== undefined; scope = scope.outer) {
+    const found = single(
+      scope.items.map((item) => (alias === undefined ? item.column(name) : item.qualified(alias, name, schema))),
+    )
+    if (found !== undefined) return found === UNCLEAR ? undefined : found
+  }
+  return undefined
+}

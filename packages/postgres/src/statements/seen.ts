@@ -1,0 +1,75 @@
+import { needOf, reasonOf } from './need.ts'
+import type { Need } from './need.ts'
+import type { Verdict } from './verdict.ts'
+
+/** A statement with a need. It has no literals and no comments, so it may leave its region. */
+export interface SeenStatement {
+  readonly text: string
+  readonly need: Need
+  /** It continues "This statement". */
+  readonly why: string
+  readonly calls: number
+  /** Since its last call. */
+  readonly agoMs: number
+}
+
+const TEXT_CHARS_MAX = 300
+const OF_ONE_NEED_MAX = 50
+/** A weekly job stays known. */
+const KEPT_MS = 8 * 24 * 3_600_000
+
+/** On one line, with `?` for a value or a list of them, and without the long lists of columns that ORMs write. */
+export function shownText(shape: string): string {
+  const text = shape
+    .replaceAll(/"[^"]*"|[A-Za-z_\x80-\uffff][\w$\x80-\uffff]*|(''|\$?\d+)/g, (token, value) => (value ? '?' : token))
+    .replaceAll(/[\s\p{C}]+/gu, ' ')
+    .replaceAll(/\?(?:::\w+)?(?: ?, ?\?(?:::\w+)?)+/g, '?')
+    .replaceAll(/"([a-z_][a-z\d_]*)"/g, '$1')
+    .replaceAll(/\b(select) (?:(?! from )[^()]){60,}? (from) /gi, '$1 ... $2 ')
+    .trim()
+  if (text.length <= TEXT_CHARS_MAX) return text
+  return `${text.slice(0, TEXT_CHARS_MAX / 3)} ... ${text.slice(-(TEXT_CHARS_MAX * 2) / 3)}`.toWellFormed()
+}
+
+type Entry = Omit<SeenStatement, 'calls' | 'agoMs'> & { calls: number; lastMs: number }
+
+/** Counts the statements that have a need. Of each need it keeps a limited number, so a flood hides no other need. */
+export class SeenStatements {
+  readonly #nowMs: () => number
+  readonly #byNeed = new Map<Need, Map<string, Entry>>()
+  readonly #texts = new WeakMap<Verdict, string>()
+
+  constructor(nowMs: () => number = () => performance.now()) {
+    this.#nowMs = nowMs
+  }
+
+  note(verdict: Verdict): void {
+    const need = needOf(verdict)
+    if (need === undefined) return
+    let text = this.#texts.get(verdict)
+    if (text === undefined) this.#texts.set(verdict, (text = shownText(verdict.shape)))
+    let entries = this.#byNeed.get(need)
+    if (entries === undefined) this.#byNeed.set(need, (entries = new Map<string, Entry>()))
+    let entry = entries.get(text)
+    if (entry === undefined) {
+      if (entries.size >= OF_ONE_NEED_MAX)
+        entries.delete(entries.values().reduce((a, b) => (b.calls < a.calls ? b : a)).text)
+      entries.set(text, (entry = { text, need, why: reasonOf(verdict), calls: 0, lastMs: 0 }))
+    }
+    entry.calls += 1
+    entry.lastMs = this.#nowMs()
+  }
+
+  /** Those of the last eight days, the most frequent first. */
+  list(): SeenStatement[] {
+    const nowMs = this.#nowMs()
+    const seen: SeenStatement[] = []
+    for (const entries of this.#byNeed.values()) {
+      for (const { lastMs, ...entry } of entries.values()) {
+        if (nowMs - lastMs > KEPT_MS) entries.delete(entry.text)
+        else seen.push({ ...entry, agoMs: nowMs - lastMs })
+      }
+    }
+    return seen.toSorted((a, b) => b.calls - a.calls)
+  }
+}

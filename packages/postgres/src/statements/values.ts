@@ -1,0 +1,122 @@
+import { isUtf8 } from 'node:buffer'
+import { keyOfTenant } from '../db/keys.ts'
+import type { KeyType } from '../db/keys.ts'
+import { quoteText } from '../db/quoting.ts'
+import type { Analysis } from './analyzer.ts'
+
+/** A parameter of a Bind message. */
+export interface Bound {
+  readonly value: Buffer | null
+  readonly isBinary: boolean
+  /** The OID that Parse gave it, or 0. */
+  readonly type: number
+}
+
+/** The tenants of one run of a statement. If both lists are empty, it can match no row of a tenant. */
+export interface Named {
+  /** Each is valid for `keyOfTenant`. */
+  readonly tenants: string[]
+  /** Each gives one more tenant, as text. If one gives no row, the tenants are not known. */
+  readonly lookUps: string[]
+}
+
+/** Null is SQL's NULL, and undefined cannot be read. */
+type Value = string | null | undefined
+
+/** OIDs of types, and of their arrays. */
+const OIDS: Record<KeyType, readonly number[]> = {
+  bigint: [20, 21, 23, 1005, 1007, 1016],
+  uuid: [2950, 2951],
+  text: [25, 1043, 1009, 1015],
+}
+const UNTYPED = new Set([0, 705])
+const NUMERIC = 1700
+const UUID_BYTES = 16
+const ARRAY_HEAD_BYTES = 20
+
+const textOf = (bytes: Buffer): Value => (isUtf8(bytes) ? bytes.toString() : undefined)
+
+/** @param mayBeFloat another place in the statement may have made it one */
+function binary(bytes: Buffer, type: KeyType, mayBeFloat: boolean): Value {
+  if (type === 'text') return textOf(bytes)
+  if (type === 'uuid') return bytes.length === UUID_BYTES ? bytes.toString('hex') : undefined
+  if (bytes.length === 2) return String(bytes.readInt16BE())
+  if (bytes.length !== 4 && bytes.length !== 8) return undefined
+  // A float with a fraction would equal no row at all.
+  const float = bytes.length === 4 ? bytes.readFloatBE() : bytes.readDoubleBE()
+  if (mayBeFloat && float !== 0 && Number.isInteger(float)) return undefined
+  return String(bytes.length === 4 ? bytes.readInt32BE() : bytes.readBigInt64BE())
+}
+
+/** Of one dimension. It names the type of its elements. */
+function binaryArray(bytes: Buffer, type: KeyType): Value[] {
+  if (bytes.length >= 4 && bytes.readInt32BE() === 0) return []
+  if (bytes.length < ARRAY_HEAD_BYTES || bytes.readInt32BE() !== 1 || !OIDS[type].includes(bytes.readInt32BE(8)))
+    return [undefined]
+  const values: Value[] = []
+  for (let at = ARRAY_HEAD_BYTES; at + 4 <= bytes.length;) {
+    const length = bytes.readInt32BE(at)
+    const start = at + 4
+    at = start + Math.max(length, 0)
+    values.push(length < 0 ? null : binary(bytes.subarray(start, at), type, false))
+  }
+  return values
+}
+
+/** Of one dimension, without escapes, and without commas or braces in its elements. */
+function textArray(text: Value): Value[] {
+  if (text === '{}') return []
+  const inner = /^\{([^{}\\]+)\}$/.exec(text ?? '')?.[1]
+  return (inner?.split(',') ?? ['']).map((element) => {
+    const [, quoted, bare] = /^ *(?:"([^"]*)"|([^"\s]+)) *$/.exec(element) ?? []
+    return bare?.toLowerCase() === 'null' ? null : (quoted ?? bare)
+  })
+}
+
+function parameterValues(bound: Bound | undefined, type: KeyType, isArray: boolean, isRepeated: boolean): Value[] {
+  if (bound === undefined) return [undefined]
+  const { value, isBinary, type: oid } = bound
+  if (value === null) return [null]
+  const isText = OIDS.text.includes(oid)
+  const fits =
+    isText || UNTYPED.has(oid) || OIDS[type].includes(oid) || (oid === NUMERIC && type === 'bigint' && !isBinary)
+  if (!fits) return [undefined]
+  if (!isBinary) return isArray ? textArray(textOf(value)) : [textOf(value)]
+  if (isArray) return binaryArray(value, type)
+  return [isText ? textOf(value) : binary(value, type, isRepeated && UNTYPED.has(oid))]
+}
+
+function isValue(type: KeyType, text: string): boolean {
+  try {
+    keyOfTenant(type, text)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Undefined if the statement is open, or if a value cannot be read for sure: treat this run as open then. */
+export function namedBy({ verdict, literals }: Analysis, parameters: readonly Bound[] = []): Named | undefined {
+  if (verdict.reach === 'open') return undefined
+  const [tenants, lookUps] = [new Set<string>(), new Set<string>()]
+  for (const { slots, type, key, isInserted } of verdict.pins) {
+    for (const slot of slots) {
+      const literal = 'literal' in slot ? literals[slot.literal] : undefined
+      const values =
+        'parameter' in slot
+          ? parameterValues(parameters[slot.parameter - 1], type, slot.isArray, slot.isRepeated)
+          : slot.isArray
+            ? textArray(literal)
+            : [literal]
+      for (const value of values) {
+        if (value === null && !isInserted) continue
+        // The fence checks new rows in any case.
+        if (typeof value !== 'string' || !isValue(type, value))
+          return verdict.reach === 'insert' ? { tenants: [], lookUps: [] } : undefined
+        if (key === undefined) tenants.add(value)
+        else lookUps.add(`${key.sql}${quoteText(value)}::${type}`)
+      }
+    }
+  }
+  return { tenants: [...tenants], lookUps: [...lookUps] }
+}

@@ -1,0 +1,102 @@
+import { loadModule, parseSync } from 'libpg-query'
+import type { Catalog, TableKind } from './catalog.ts'
+import { Constants } from './constants.ts'
+import { Effects } from './effects.ts'
+import { pinsOf } from './pins.ts'
+import type { Pin } from './pins.ts'
+import type { Use } from './scope.ts'
+import type { Shaped } from './shape.ts'
+import { Walk } from './walk.ts'
+
+await loadModule()
+
+/**
+ * Which rows of tenants a statement can reach.
+ *
+ * - `none`: it uses no tenant table.
+ * - `pinned`: its answer and effect would be the same without the rows of all tenants but those that its values name.
+ * - `keyed`: the same, but some values are keys of rows, whose tenants must be looked up.
+ * - `insert`: it only adds rows, which the fence checks. It has pins if all of them name their tenant or their parent.
+ * - `open`: anything else, and whatever is in doubt.
+ */
+export type Reach = 'none' | 'pinned' | 'keyed' | 'insert' | 'open'
+
+/** What holds for all statements of one shape. */
+export interface Verdict {
+  /** The text without its literals and comments. Empty if they could not be told from the rest. */
+  readonly shape: string
+  readonly reach: Reach
+  readonly pins: readonly Pin[]
+  readonly touches: ReadonlySet<TableKind>
+  readonly writes: ReadonlySet<TableKind>
+  /** By `FOR UPDATE` and the like. */
+  readonly locks: ReadonlySet<TableKind>
+  /** What binds it to one database. It continues "This statement", as in `uses NOTIFY`. */
+  readonly regional: string | undefined
+  /** An update assigns the tenant column, perhaps the value that it has. */
+  readonly setsTenant: boolean
+  /** It is open because it may do more than its text shows. So it may also write and lock more than is said here. */
+  readonly isOpaque: boolean
+  /** It names a table or a function that the catalog lacks. */
+  readonly hasUnknownName: boolean
+  /** Why it is open. It continues "This statement". */
+  readonly why: string | undefined
+}
+
+const NO_KINDS: ReadonlySet<TableKind> = new Set()
+
+export const unreadable = (shape: string, why: string): Verdict => ({
+  shape,
+  reach: 'open',
+  pins: [],
+  touches: NO_KINDS,
+  writes: NO_KINDS,
+  locks: NO_KINDS,
+  regional: undefined,
+  setsTenant: false,
+  isOpaque: true,
+  hasUnknownName: false,
+  why,
+})
+
+/** Why every expression in this database is in doubt, if it is. */
+export function doubtOf(catalog: Catalog): string | undefined {
+  const effects = new Effects(catalog)
+  for (const hook of catalog.everywhere) effects.follow(hook, `may run ${hook.name}`)
+  return effects.doubt
+}
+
+function whyLoose({ table: { label, tenant, columns }, insert }: Use): string {
+  if (insert === 'blind') return `may conflict with a row of any tenant in ${label}`
+  const column = columns.has(tenant ?? '') ? tenant : 'its parent'
+  return `does not confine ${label} to a tenant, by ${column} or by a key`
+}
+
+/** @param standing from {@link doubtOf} */
+export function judge(shaped: Shaped, catalog: Catalog, standing: string | undefined): Verdict {
+  const { shape } = shaped
+  const effects = new Effects(catalog)
+  let walk: Walk
+  try {
+    const statements = shape.trim() === '' ? [] : (parseSync(shape).stmts ?? [])
+    walk = new Walk(effects, new Constants(shaped, statements))
+    for (const { stmt } of statements) if (stmt !== undefined) walk.statement(stmt)
+  } catch {
+    return unreadable(shape, 'has a syntax error, or is nested too deeply')
+  }
+  const { touches, writes, regional, hasUnknownName } = effects
+  // A write ends at the owner of its rows, and so do the locks of its triggers.
+  const locks = writes.has('tenant') ? effects.locks : effects.locks.union(effects.locksOfCode)
+  const { uses, setsTenant } = walk
+  const doubt = effects.doubt ?? (walk.hasExpressions ? standing : undefined)
+  const byUse = pinsOf(walk.equalities)
+  const loose = uses.filter((use) => !byUse.has(use))
+  const onlyAdds = uses.every(({ insert }) => insert === 'plain')
+  const cause = loose.find(({ insert }) => insert !== 'plain') ?? loose[0]
+  const why = doubt ?? (cause === undefined || onlyAdds ? undefined : whyLoose(cause))
+  const pins = why === undefined && loose.length === 0 ? [...new Set(byUse.values())] : []
+  const confined = onlyAdds ? 'insert' : pins.some(({ key }) => key) ? 'keyed' : 'pinned'
+  const reach = why === undefined ? (uses.length === 0 ? 'none' : confined) : 'open'
+  const isOpaque = doubt !== undefined
+  return { shape, reach, pins, touches, writes, locks, regional, setsTenant, isOpaque, hasUnknownName, why }
+}
