@@ -2,6 +2,7 @@ import { TLSSocket } from 'node:tls'
 import { AUTHENTICATION, CLIENT, Fields, message, SERVER } from '../wire/messages.ts'
 import type { Peer } from '../wire/peer.ts'
 import { SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
+import { letGo } from './opening.ts'
 import { bindingOf, challenge, mechanismsFor } from './scram.ts'
 import type { Keys, Salting } from './scram.ts'
 import type { Users } from './users.ts'
@@ -21,6 +22,7 @@ export async function checkLogin(client: Peer, users: Users, name: string, signa
   const answerTo = async (request: Buffer): Promise<Fields> => {
     socket.write(request)
     const answer = await client.next(SCRAM_BYTES_MAX, signal)
+    if (answer[0] === CLIENT.terminate) return letGo(client, signal)
     if (answer[0] !== CLIENT.password) throw violation('a SCRAM message was expected')
     return new Fields(answer)
   }

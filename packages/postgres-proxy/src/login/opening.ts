@@ -1,6 +1,6 @@
 import { TLSSocket } from 'node:tls'
 import type { SecureContext } from 'node:tls'
-import { asText, Fields, message, OPENING, SERVER } from '../wire/messages.ts'
+import { asText, CLIENT, Fields, message, OPENING, SERVER } from '../wire/messages.ts'
 import type { Peer } from '../wire/peer.ts'
 import { SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
 import { KEY_SETTING } from './key-names.ts'
@@ -55,7 +55,9 @@ export async function readOpening(
     asked.add(OPENING.tls).add(OPENING.gss)
   }
   for (;;) {
-    const length = (await client.until(() => reader.peek(4), signal)).readInt32BE()
+    const head = await client.until(() => reader.peek(4), signal)
+    if (head[0] === CLIENT.terminate) return letGo(client, signal)
+    const length = head.readInt32BE()
     if (length < 8 || length > OPENING_BYTES_MAX) throw violation('this is no startup packet of PostgreSQL')
     const fields = new Fields(await client.until(() => reader.peek(length), signal), 4)
     reader.take(length)
@@ -70,6 +72,17 @@ export async function readOpening(
       secure(tls)
     } else client.socket.write('N')
   }
+}
+
+/**
+ * For a client that sends Terminate before its login, as node-postgres does. It listens for no error any more, and one would
+ * end its process.
+ *
+ * @throws Error when the connection has closed
+ */
+export function letGo(client: Peer, signal: AbortSignal): Promise<never> {
+  client.end()
+  return client.until<never>(() => undefined, signal)
 }
 
 function startupOf(version: number, fields: Fields, client: Peer, keyNames: readonly string[]): Startup {
