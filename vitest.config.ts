@@ -4,7 +4,10 @@ import { configDefaults, defineConfig } from 'vitest/config'
 const FOLDERS = '{packages/*/src,chaos/src,bench/src,tools}'
 /** Their tests use virtual time. They share a process of their own, with room for the garbage of simulations. */
 const PURE =
-  '{packages/{global,history,hlc,protocol,region,region-server,router,tax,topology}/src,chaos/src/sim,packages/drill/src/result}/**/*.test.ts'
+  '{packages/{global,history,hlc,protocol,region,region-server,router,tax,topology}/src,packages/drill/src/result}/**/*.test.ts'
+const SIMULATIONS = ['chaos/src/sim/**/*.test.ts', 'packages/postgres/src/streams/plan/simulation.test.ts']
+/** A move, a takeover and a migration, under applications that write through proxies. */
+const MAIN_JOB = 'tests/world/postgres/cluster.test.ts'
 /** They leave timers running, or need a module as it is at its start. All other unit tests share their process. */
 const ALONE = [`${FOLDERS}/**/*.alone.test.ts`, 'tests/unit/**/*.alone.test.ts']
 const WORLDS = ['{packages/lab/src,tools/released}/**/*.int.test.ts', 'tests/world/**/*.test.ts']
@@ -20,16 +23,23 @@ const LONG_PARTS = {
 const UNIT_MS_MAX = 180_000
 const WITH_SERVERS = { maxWorkers: 1, testTimeout: 120_000, hookTimeout: 120_000 }
 
-const long = (part: string, test: object) => ({
+const pure = (name: string, include: string[]) => ({
   extends: true as const,
   test: {
-    name: `long-${part}`,
-    provide: { isLong: true },
-    globalSetup: 'tools/bundle/compile-for-tests.ts',
-    ...WITH_SERVERS,
-    ...test,
+    name,
+    include,
+    exclude: ['**/*.int.test.ts', ...ALONE, ...LONG],
+    testTimeout: UNIT_MS_MAX,
+    isolate: false,
+    // Simulations make much short-lived garbage.
+    execArgv: ['--max-semi-space-size=64', '--min-semi-space-size=64'],
   },
 })
+const compiled = (name: string, test: object) => ({
+  extends: true as const,
+  test: { name, globalSetup: 'tools/bundle/compile-for-tests.ts', ...WITH_SERVERS, ...test },
+})
+const long = (part: string, test: object) => compiled(`long-${part}`, { provide: { isLong: true }, ...test })
 
 // `unit` holds tables, properties and simulations: no process, no port. `int` starts a few real servers. `world`
 // starts whole regions, one file at a time: the processes of two worlds do not keep their timers on two cores.
@@ -45,7 +55,7 @@ export default defineConfig({
         test: {
           name: 'unit',
           include: [`${FOLDERS}/**/*.test.ts`, 'tests/unit/**/*.test.ts'],
-          exclude: ['**/*.int.test.ts', PURE, ...ALONE, ...LONG],
+          exclude: ['**/*.int.test.ts', PURE, ...SIMULATIONS, ...ALONE, ...LONG],
           testTimeout: UNIT_MS_MAX,
           hookTimeout: UNIT_MS_MAX,
           isolate: false,
@@ -55,18 +65,8 @@ export default defineConfig({
         extends: true,
         test: { name: 'unit-alone', include: ALONE, testTimeout: UNIT_MS_MAX, hookTimeout: UNIT_MS_MAX },
       },
-      {
-        extends: true,
-        test: {
-          name: 'unit-pure',
-          include: [PURE],
-          exclude: ['**/*.int.test.ts', ...ALONE, ...LONG],
-          testTimeout: UNIT_MS_MAX,
-          isolate: false,
-          // Simulations make much short-lived garbage.
-          execArgv: ['--max-semi-space-size=64', '--min-semi-space-size=64'],
-        },
-      },
+      pure('unit-pure', [PURE]),
+      pure('unit-sim', SIMULATIONS),
       {
         extends: true,
         test: {
@@ -76,16 +76,8 @@ export default defineConfig({
           ...WITH_SERVERS,
         },
       },
-      {
-        extends: true,
-        test: {
-          name: 'world',
-          include: WORLDS,
-          exclude: LONG,
-          globalSetup: 'tools/bundle/compile-for-tests.ts',
-          ...WITH_SERVERS,
-        },
-      },
+      compiled('main', { include: [MAIN_JOB] }),
+      compiled('world', { include: WORLDS, exclude: [MAIN_JOB, ...LONG] }),
       long('unit', { include: LONG_PARTS.unit, globalSetup: [] }),
       long('int', { include: LONG_PARTS.int }),
       long('timed', { include: LONG_PARTS.timed }),

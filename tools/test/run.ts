@@ -1,5 +1,5 @@
 /**
- * `meridian test`: runs everything that must pass before a commit, stage by stage. It continues after a failed stage,
+ * `meridian test`: runs the quick stages, or with `--full` all that must pass before a merge. It continues after a failed stage,
  * so that one run shows all failures. It ends with one line: `N passed, N failed`. This counts all tests, plus one for
  * each stage without tests.
  *
@@ -15,7 +15,7 @@ import { parseArgs } from 'node:util'
 import { messageOf } from '../../packages/topology/src/errors.ts'
 import { runProgram } from './program.ts'
 import { runScheduled } from './schedule.ts'
-import { selectedStages, STAGES } from './stages.ts'
+import { selectedStages, STAGES, titleOf } from './stages.ts'
 import type { Stage, StageOutcome } from './stages.ts'
 import { slowest, sum, totalsLine } from './tally.ts'
 import { isLeftOut } from './vitest-report.ts'
@@ -23,11 +23,11 @@ import { isLeftOut } from './vitest-report.ts'
 const SLOWEST_SHOWN_COUNT = 5
 const LONG_PATH = /\.long\b|\btests\/long\b/
 
-const USAGE = `usage: meridian test [--all | --only STAGE,...]
+const USAGE = `usage: meridian test [--full | --all | --only STAGE,...]
        meridian test [PATH...] [--changed[=COMMIT]] [--unit | --all] [--watch]
 
-The first form runs everything, stage by stage. Those with real servers run in two lanes, beside the others:
-${STAGES.map((stage) => `  ${stage.name.padEnd(7)} ${stage.purpose}`).join('\n')}
+The first form runs these stages. Without a flag it takes at most ten minutes; --all includes --full:
+${STAGES.map((stage) => `  ${titleOf(stage).padEnd(14)} ${(stage.needs ?? '').padEnd(7)} ${stage.purpose}`).join('\n')}
 
 The second form checks the types and runs some tests:
   PATH        tests in these files or folders, such as packages/topology
@@ -44,7 +44,7 @@ function print(line: string): void {
 type Choice =
   | { readonly kind: 'help' }
   | { readonly kind: 'wrong'; readonly complaint: string }
-  | { readonly kind: 'stages'; readonly stages: readonly Stage[] }
+  | { readonly kind: 'stages'; readonly stages: readonly Stage[]; readonly leftOut?: readonly Stage[] }
   | { readonly kind: 'watch'; readonly filters: readonly string[] }
 
 function choose(args: readonly string[]): Choice {
@@ -56,6 +56,7 @@ function choose(args: readonly string[]): Choice {
       options: {
         only: { type: 'string', multiple: true },
         changed: { type: 'string' },
+        full: { type: 'boolean' },
         all: { type: 'boolean' },
         unit: { type: 'boolean' },
         watch: { type: 'boolean' },
@@ -72,9 +73,12 @@ function choose(args: readonly string[]): Choice {
     const isPartial = filters.length > 0 || values.watch === true
     if (isPartial && values.unit !== true && !wantsLong) filters.push('--project', '!long-*')
     if (values.watch === true) return { kind: 'watch', filters }
-    const whole = STAGES.filter(({ isLong }) => isLong !== true || values.all === true)
-    if (values.only === undefined)
-      return { kind: 'stages', stages: filters.length > 0 ? selectedStages(filters) : whole }
+    if (values.only === undefined && filters.length > 0) return { kind: 'stages', stages: selectedStages(filters) }
+    if (values.only === undefined) {
+      const runs = ({ needs }: Stage): boolean =>
+        needs === undefined || values.all === true || (needs === '--full' && values.full === true)
+      return { kind: 'stages', stages: STAGES.filter(runs), leftOut: STAGES.filter((stage) => !runs(stage)) }
+    }
     if (filters.length > 0) return { kind: 'wrong', complaint: '--only goes with nothing else' }
     const wanted = new Set(values.only.flatMap((list) => list.split(',')).map((name) => name.trim()))
     const unknown = [...wanted].find((name) => !STAGES.some((stage) => stage.name === name))
@@ -90,7 +94,7 @@ type Summarized = StageOutcome & { readonly summary: string }
 /** Undefined if it was interrupted. */
 async function runStage(stage: Stage, root: string, signal: AbortSignal): Promise<Summarized | undefined> {
   if (signal.aborted) return undefined
-  const name = stage.part === undefined ? stage.name : `${stage.name} ${stage.part}`
+  const name = titleOf(stage)
   print(`\n== ${name}: ${stage.purpose}`)
   const beganMs = performance.now()
   const outcome = await stage.run({ root, signal })
@@ -107,7 +111,11 @@ async function runStage(stage: Stage, root: string, signal: AbortSignal): Promis
   return { ...outcome, summary }
 }
 
-async function runStages(stages: readonly Stage[], root: string, signal: AbortSignal): Promise<number> {
+async function runStages(
+  { stages, leftOut = [] }: Choice & { kind: 'stages' },
+  root: string,
+  signal: AbortSignal,
+): Promise<number> {
   const overlap = stages.length > 1 && stages.some(({ lane }) => lane !== undefined)
   // Otherwise two runs of vitest would draw over each other in a terminal.
   if (overlap) process.env['CI'] = '1'
@@ -126,6 +134,8 @@ async function runStages(stages: readonly Stage[], root: string, signal: AbortSi
   print('')
   if (overlap) for (const { summary } of outcomes) print(summary)
   for (const line of new Set(outcomes.flatMap(({ complaints }) => complaints).filter(isLeftOut))) print(line)
+  for (const [flag, some] of Map.groupBy(leftOut, ({ needs }) => needs))
+    print(`left out: ${[...new Set(some.map(({ name }) => name))].join(', ')}. ./meridian test ${flag} runs these too`)
   if (total.skipped > 0) print(`${total.skipped} skipped`)
   print(totalsLine(total))
   return total.failed === 0 ? 0 : 1
@@ -151,6 +161,6 @@ if (chosen.kind === 'help') {
   const code =
     chosen.kind === 'watch'
       ? await runProgram('vitest', ['watch', ...chosen.filters], { cwd: root, signal, interactive: true })
-      : await runStages(chosen.stages, root, signal)
+      : await runStages(chosen, root, signal)
   process.exitCode = interrupted === undefined ? code : 128 + constants.signals[interrupted]
 }

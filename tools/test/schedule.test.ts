@@ -1,31 +1,41 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
+import { seededRandom } from '../../packages/testkit/src/index.ts'
 import { runScheduled } from './schedule.ts'
+import { STAGES, titleOf } from './stages.ts'
 
-it('a stage starts after those before it in its lane, and after the part that it awaits', async () => {
-  const stages = [
-    { name: 'lint' },
-    { name: 'unit' },
-    { name: 'int', lane: 'servers' },
-    { name: 'world', lane: 'clusters', part: 'timed' },
-    { name: 'next', lane: 'servers' },
-    { name: 'last', lane: 'servers', afterPart: 'timed' },
-  ] as const
+/** Ends the running stages in a random order. @returns for each stage, those that ran beside it */
+async function play(seed: number, beside = new Map<string, Set<string>>()) {
+  const random = seededRandom(seed)
   const running = new Map<string, () => void>()
-  const results = runScheduled(stages, ({ name }) => new Promise((resolve) => running.set(name, () => resolve(name))))
-  const runningAfter = async (...names: string[]) => {
-    for (const name of names) {
-      running.get(name)?.()
-      running.delete(name)
-    }
-    await turn()
-    return [...running.keys()]
+  const results = runScheduled(STAGES, (stage) => {
+    const title = titleOf(stage)
+    return new Promise((resolve) => running.set(title, () => resolve(title)))
+  })
+  for (await turn(); running.size > 0; await turn()) {
+    const titles = [...running.keys()]
+    for (const title of titles)
+      beside.set(title, new Set([...(beside.get(title) ?? []), ...titles.filter((other) => other !== title)]))
+    const ending = random.pick(titles)
+    running.get(ending)?.()
+    running.delete(ending)
   }
-  expect(await runningAfter()).toEqual(['lint', 'int', 'world'])
-  expect(await runningAfter('lint')).toEqual(['int', 'world', 'unit'])
-  expect(await runningAfter('int')).toEqual(['world', 'unit', 'next'])
-  expect(await runningAfter('next')).toEqual(['world', 'unit'])
-  expect(await runningAfter('world')).toEqual(['unit', 'last'])
-  expect(await runningAfter('unit', 'last')).toEqual([])
-  expect(await results).toEqual(stages.map(({ name }) => name))
+  expect(await results).toEqual(STAGES.map(titleOf))
+  return beside
+}
+
+it('keeps stages apart, however long each of them takes', async () => {
+  const beside = new Map<string, Set<string>>()
+  for (let seed = 0; seed < 300; seed++) await play(seed, beside)
+  const of = (title: string) => [...(beside.get(title) ?? ['it never ran'])].toSorted()
+  expect(of('long quiet')).toEqual([])
+  expect(of('long timed')).toEqual(['long int', 'oldest'])
+  expect(of('long postgres')).toEqual(['long cluster'])
+  expect(of('main')).not.toContain('world')
+  expect(of('int')).toEqual(expect.arrayContaining(['unit', 'main', 'world']))
+})
+
+it('awaits only earlier stages', () => {
+  for (const [at, { after = [] }] of STAGES.entries())
+    expect(STAGES.slice(0, at).map(titleOf)).toEqual(expect.arrayContaining([...after]))
 })

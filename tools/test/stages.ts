@@ -28,16 +28,22 @@ export interface StageOutcome extends Tally {
 export interface Stage {
   readonly name: string
   readonly purpose: string
-  /** Of a stage that runs in several lanes. */
+  /** Of the stage `long`. */
   readonly part?: string
-  /** Such stages wait much of their time, so they run beside the others. */
+  /** The stages of a lane run one after another. Those with real servers wait much of their time, so they have their own. */
   readonly lane?: 'servers' | 'clusters'
-  /** An earlier part of another lane, whose end it awaits. */
-  readonly afterPart?: string
-  /** It runs only if it is named, or with `--all`. */
-  readonly isLong?: true
+  /** Earlier stages of other lanes, whose end it awaits. See {@link titleOf}. */
+  readonly after?: readonly string[]
+  /** Without it, the stage always runs. */
+  readonly needs?: '--full' | '--all'
   readonly run: (context: StageContext) => Promise<StageOutcome>
 }
+
+export const titleOf = ({ name, part }: Pick<Stage, 'name' | 'part'>): string =>
+  part === undefined ? name : `${name} ${part}`
+
+/** The last stage of each lane in `--full`. */
+const FULL = ['sim', 'int', 'world']
 
 /** In the order in which they run: the fast and simple ones first. */
 export const STAGES: readonly Stage[] = [
@@ -54,31 +60,58 @@ export const STAGES: readonly Stage[] = [
     purpose: 'the protocol is well-formed, breaks no release, and its code is current',
     run: checkProto,
   },
-  { name: 'audit', purpose: 'no package of the program has a severe known weakness', run: auditPackages },
-  { name: 'model', purpose: 'the models hold, and each of their mutants is refuted', run: checkModels },
-  { name: 'unit', purpose: 'tables, properties, simulations', run: vitest('--project', 'unit*') },
-  { name: 'int', purpose: 'against real servers', lane: 'servers', run: vitest('--project', 'int') },
-  { name: 'world', purpose: 'whole regions on real processes', lane: 'clusters', run: vitest('--project', 'world') },
+  { name: 'unit', purpose: 'tables and properties', run: projects('unit', 'unit-alone', 'unit-pure') },
+  {
+    name: 'main',
+    purpose: 'a move, a takeover and a migration, through proxies',
+    lane: 'clusters',
+    run: projects('main'),
+  },
+  {
+    name: 'audit',
+    purpose: 'no package of the program has a severe known weakness',
+    needs: '--full',
+    run: auditPackages,
+  },
+  {
+    name: 'model',
+    purpose: 'the models hold, and each of their mutants is refuted',
+    needs: '--full',
+    run: checkModels,
+  },
+  { name: 'sim', purpose: 'clusters and agents in virtual time', needs: '--full', run: projects('unit-sim') },
+  { name: 'int', purpose: 'against real servers', lane: 'servers', needs: '--full', run: projects('int') },
+  {
+    name: 'world',
+    purpose: 'whole regions on real processes',
+    lane: 'clusters',
+    needs: '--full',
+    run: projects('world'),
+  },
   {
     name: 'oldest',
-    purpose: `with --all: the agent on PostgreSQL ${MAJOR_MIN}`,
+    purpose: `the agent on PostgreSQL ${MAJOR_MIN}`,
     lane: 'servers',
-    isLong: true,
+    after: FULL,
+    needs: '--all',
     run: onOldestPostgres,
   },
-  long('unit', 'mutants, many ranges', 'clusters'),
-  long('int', 'kills, drivers, migrations, restores', 'servers'),
+  long('unit', 'thousands of seeds, mutants, many ranges', 'clusters', FULL),
+  long('int', 'kills, drivers, migrations, restores', 'servers', FULL),
   long('timed', 'demo, drills, the latency tax, hosts', 'clusters'),
   // A second cluster would take the processors from what `timed` measures.
-  { ...long('postgres', 'clusters with PostgreSQL', 'servers'), afterPart: 'timed' },
+  long('postgres', 'clusters with PostgreSQL', 'servers', ['long timed']),
   long('cluster', 'clusters of reference nodes, API, console', 'clusters'),
-  // It compares two measured times. So it waits for the end of the other lane.
-  { ...long('quiet', 'the RTO of a drill beside that of an application', 'clusters'), afterPart: 'postgres' },
+  // It compares two measured times, so it runs alone.
+  long('quiet', 'the RTO of a drill beside that of an application', 'clusters', ['long postgres']),
 ]
 
-function long(part: string, what: string, lane: NonNullable<Stage['lane']>): Stage {
-  const run = vitest('--project', `long-${part}`)
-  return { name: 'long', part, purpose: `with --all, part ${part}: ${what}`, lane, isLong: true, run }
+function long(part: string, purpose: string, lane: NonNullable<Stage['lane']>, after: readonly string[] = []): Stage {
+  return { name: 'long', part, purpose, lane, after, needs: '--all', run: projects(`long-${part}`) }
+}
+
+function projects(...names: readonly string[]): Stage['run'] {
+  return vitest(...names.flatMap((name) => ['--project', name]))
 }
 
 /**

@@ -2,9 +2,11 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { appendFile, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { outputOf } from '@meridian/chaos/drills'
+import { findPostgres } from '@meridian/postgres'
 import { waitFor } from '@meridian/testkit'
 import { afterAll, beforeAll, describe, expect, inject, it, vi } from 'vitest'
 import { parseDocument } from 'yaml'
+import { meridian } from '../../support/meridian.ts'
 import { ledgerIds, lostIn, startBank } from '../../support/postgres-bank.ts'
 import type { Bank } from '../../support/postgres-bank.ts'
 import { KINDS, startPostgresCluster } from '../../support/postgres-cluster.ts'
@@ -163,6 +165,17 @@ it('after the loss of a region, the list has exactly the acknowledged transactio
   const inserted = [...sql.matchAll(/^INSERT INTO "public"."ledger" .*'([\da-f-]{36})'/gm)].map(([, id]) => id ?? '')
   expect(inserted.toSorted()).toEqual(ledgerIds(lost))
   await cluster.command(`quarantine drop ${lost[0]?.shardId} --yes`)
+})
+
+it('a migration reaches every database, while applications write through the proxies', async () => {
+  await using bank = await openBank()
+  const psql = join(findPostgres()[0].bin, 'psql')
+  const change = 'alter table accounts add note text'
+  const { code, err } = await meridian(cluster.world.dataDir, 'schema', 'run', 'shop', '--', psql, '-Xc', change)
+  expect(code, err).toBe(0)
+  for (const site of cluster.sites) await site.sql('select note from accounts')
+  for (const site of await cluster.settled()) await bank.wrote(site)
+  expect(await bank.missing(await cluster.settled())).toEqual([])
 })
 
 it('verify finds a row that was changed by hand', async () => {

@@ -80,7 +80,7 @@ export function simulate(trace: Trace, mutant?: Mutant): { world: World; violati
 }
 
 /** A failing trace without the events that the failure does not need. */
-export function shrink(whole: Trace, mutant?: Mutant): Trace {
+function shrink(whole: Trace, mutant?: Mutant): Trace {
   let trace = whole
   const rule = simulate(trace, mutant).violation?.rule
   for (let at = trace.events.length - 1; at > 0; at--) {
@@ -88,4 +88,18 @@ export function shrink(whole: Trace, mutant?: Mutant): Trace {
     if (simulate(shorter, mutant).violation?.rule === rule) trace = shorter
   }
   return trace
+}
+
+/** Undefined if the trace keeps every rule. Otherwise the log of its shortest form, and in the last line that form itself. */
+export function failureOf(trace: Trace, mutant?: Mutant): string | undefined {
+  if (simulate(trace, mutant).violation === undefined) return undefined
+  const story = shrink(trace, mutant)
+  const { world, violation } = simulate(story, mutant)
+  const advice = 'With the fix, add this story to packages/postgres/test/sim/past-failures.json:'
+  return [
+    `seed ${trace.seed}: ${violation?.message}`,
+    ...world.log,
+    advice,
+    JSON.stringify({ why: '', ...story }),
+  ].join('\n')
 }

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs'
 import { nodeId } from '@meridian/topology'
 import { isKept } from '../../src/stored/state-queries.ts'
 import type { DatabaseState } from '../../src/stored/state.ts'
@@ -186,3 +187,8 @@ export const outcomeOf = (
   rows: [...rows].toSorted(),
   quarantine: lost.flatMap(({ kind, rows: own }) => (kind === 'unlisted' ? kind : own.map((row) => `${kind} ${row}`))),
 })
+
+/** Traces that once broke a rule. They are stored whole, because a seed loses its meaning when the generator changes. */
+export const PAST_FAILURES: readonly Trace[] = JSON.parse(
+  readFileSync(new URL('past-failures.json', import.meta.url), 'utf8'),
+)

@@ -48,10 +48,10 @@ export function traceOf(seed: number): Trace {
 }
 
 /** The same faults, with global rows. */
-export const globalTraceOf = (seed: number): Trace => ({ ...traceOf(seed), hasGlobalRows: true })
+const globalTraceOf = (seed: number): Trace => ({ ...traceOf(seed), hasGlobalRows: true })
 
 /** The first move to `ap` on a busy machine. Nothing fails, so the old owner must follow without a new copy. */
-export function busyTraceOf(seed: number): Trace {
+function busyTraceOf(seed: number): Trace {
   const random = seededRandom(~seed)
   const major = random.pick([15, 17])
   const delay = (): Event[] => [
@@ -66,3 +66,9 @@ export function busyTraceOf(seed: number): Trace {
     events: ['wait us 60', 'split us c', 'wait us 20', 'keeps us', ...Array.from({ length: 16 }, delay).flat()],
   }
 }
+
+export const tracesOf = (seed: number): Trace[] => [
+  traceOf(seed),
+  ...(seed % 3 === 0 ? [globalTraceOf(seed)] : []),
+  ...(seed % 6 === 1 ? [busyTraceOf(seed)] : []),
+]
