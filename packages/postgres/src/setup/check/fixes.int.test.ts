@@ -102,6 +102,23 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     await server.createDatabase(`${name}_2`, schema),
   ]
 
+  it('lets two sessions upsert one natural key at once, as they could before', async () => {
+    // The first index holds each insert after it has looked for a conflict, and before it reaches the key.
+    const schema = `create table seen (t int not null, token text not null);
+      create function held(token text) returns text immutable language plpgsql as 'begin perform pg_advisory_xact_lock_shared(1); return token; end';
+      create index on seen (held(token)); alter table seen add primary key (token)`
+    const database = await server.createDatabase('upserts', schema)
+    expect((await followAdvice([database], file(['seen']))).ran).toContain('replica-identity')
+    const [holder, one, two] = await Promise.all([1, 2, 3].map(() => database.session('postgres')))
+    await holder.query('select pg_advisory_lock(1)')
+    const upserts = [one, two].map((db) => db.query(`insert into seen values (1, 'a') on conflict (token) do nothing`))
+    const waiting = `select count(*)::int from pg_locks where locktype = 'advisory' and not granted`
+    await expect.poll(() => value(holder, waiting), { timeout: 60_000 }).toBe(2)
+    await holder.query('select pg_advisory_unlock(1)')
+    await Promise.all(upserts)
+    expect(await value(holder, 'select count(*)::int from seen')).toBe(1)
+  })
+
   it('runs on every kind of table, which then takes inserts, updates and deletes, and passes them to a standby', async () => {
     const names = Object.keys(KINDS)
     const schema = Object.entries(KINDS).map(([name, sql]) => named(`${sql}; ${FAULTS}`, name))

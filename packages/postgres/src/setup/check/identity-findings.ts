@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { formatTable, quoteName, quoteTable } from '../../db/quoting.ts'
-import type { Copied, Relation, UniqueIndex } from '../catalog.ts'
+import type { Column, Copied, Relation, UniqueIndex } from '../catalog.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import type { Publication } from './publications.ts'
@@ -27,7 +27,8 @@ export async function identityFindings(
   const { tenant, partitions, indexes } = table
   const subject = formatTable(table)
   const lacking = [table, ...partitions].filter((part) => !part.fullIdentity && !hasTenant(table, identityOf(part)))
-  const key = table.kind === 'p' || tenant?.notNull === false ? undefined : keyOf(table, publications.length > 0)
+  const best = table.kind === 'p' || tenant?.notNull === false ? undefined : keyOf(table, publications.length > 0)
+  const key = best && publications.length === 0 && isBetterFull(table, best) ? undefined : best
   const isFull =
     (key === undefined && lacking.length > 0) || [table, ...partitions].some(({ fullIdentity }) => fullIdentity)
   const identity = lacking.length > 0 ? key : identityOf(table)
@@ -106,6 +107,17 @@ function keyOf(table: Copied, isPublished: boolean): UniqueIndex | undefined {
       usable && !unfit.some(({ name }) => columns.includes(name)) && kept.every((name) => columns.includes(name)),
   )
   return keys.find((key) => tenant && hasTenant(table, key)) ?? keys.find(({ primary }) => primary) ?? keys[0]
+}
+
+/**
+ * A second unique index would make `INSERT ... ON CONFLICT (key)` fail with 23505 when two sessions insert one key at once.
+ * Applications do that with natural keys, and hardly with generated ids. With `FULL`, a standby still uses the primary key.
+ */
+function isBetterFull(table: Copied, key: UniqueIndex): boolean {
+  if (!key.primary || hasTenant(table, key) || table.columns.some(({ generated }) => generated !== null)) return false
+  const isId = ({ name, sequence, base }: Column): boolean =>
+    sequence !== null || (key.columns.length === 1 && (name === 'id' || base === 'uuid'))
+  return !table.columns.some((column) => key.columns.includes(column.name) && isId(column))
 }
 
 async function indexFix(db: Database, table: Copied, key: UniqueIndex): Promise<string[]> {
