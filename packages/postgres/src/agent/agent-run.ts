@@ -1,33 +1,22 @@
 import { EventEmitter } from 'node:events'
-import { Membership, MEMBERSHIP_LIMITS, RegionApi, RolloutTarget } from '@meridian/agent'
+import { Membership, MEMBERSHIP_LIMITS, RegionApi } from '@meridian/agent'
 import type { Assignments, LagMeter } from '@meridian/agent'
 import { LeaseClock } from '@meridian/agent/fence'
 import type { ClockGuardLoop } from '@meridian/hlc'
-import { InterruptibleSleep, unlessAborted } from '@meridian/loop'
+import { unlessAborted } from '@meridian/loop'
 import type { ChannelPool, FaultGate } from '@meridian/rpc'
 import { keyBytes, keyspaceName, MeridianError, RELEASE } from '@meridian/topology'
-import type { KeyRange, NodeEpoch } from '@meridian/topology'
-import { watchPartitions } from '../assumptions/new-partitions.ts'
-import { SequenceWatch } from '../assumptions/sequences.ts'
-import { AssumptionWatch } from '../assumptions/watch.ts'
+import type { NodeEpoch } from '@meridian/topology'
 import { shared } from '../db/connections.ts'
 import { overlapping } from '../db/key-sets.ts'
-import { NewTenants } from '../global/new-tenants.ts'
-import { Sweeper } from '../global/sweeper.ts'
-import { ParameterHandler } from '../parameters/parameter-handler.ts'
-import { SchemaTarget } from '../schema/apply/target/schema-target.ts'
-import { MigrationRecovery } from '../schema/run/recover.ts'
-import { renewLeases } from '../stored/fence/fence.ts'
 import { newId } from '../stored/names.ts'
 import type { Copy, DatabaseState } from '../stored/state.ts'
 import { ApplyLoad } from '../streams/apply-load.ts'
-import { AssignmentSet, ledPairs, pairOf } from '../streams/assignments.ts'
-import { FenceAssignments } from '../streams/fence-assignments.ts'
+import { AssignmentSet, ledPairs } from '../streams/assignments.ts'
 import { countLost } from '../streams/lost/quarantine.ts'
 import { needsPeers } from '../streams/plan/owner.ts'
 import { AGENT_LIMITS } from '../streams/plan/step.ts'
 import type { Assignment } from '../streams/plan/step.ts'
-import { forgottenWriter } from '../streams/plan/writers.ts'
 import type { Reported } from '../streams/positions.ts'
 import { takeRejoin } from '../streams/proof/boots.ts'
 import { Comparer } from '../streams/proof/comparer.ts'
@@ -35,17 +24,19 @@ import { Reconciler } from '../streams/reconciler.ts'
 import type { Session } from '../streams/session.ts'
 import { Stalls } from '../streams/stall/stalls.ts'
 import { StandbyRecord } from '../streams/standby-record.ts'
-import { finishUpgrade } from '../streams/upgrade/convert.ts'
 import type { PostgresAgentConfig } from './agent-config.ts'
-import { stopWrites, WatchedLeases, writeMarks } from './heartbeat.ts'
+import { FEATURES } from './features.ts'
+import type { Feature } from './features.ts'
+import { stopWrites } from './heartbeat.ts'
+import { FenceLeases } from './leases.ts'
 
 /** The agent is the only node of its pool in its region, so this number decides nothing. */
 const CAPACITY = 1_000
 const BREACHES_MAX = 5
 const RELEASE_MS = 5_000
-const COUNT_EVERY_MS = 5_000
-/** Only for a change that came while a shard was being opened: every other one wakes the loop. */
-const LEASES_EVERY_MS = 1_000
+
+/** It runs until the signal aborts. If it ends earlier, the session is over. */
+export type Loop = (signal: AbortSignal) => Promise<void>
 
 export interface RunParts {
   readonly config: PostgresAgentConfig
@@ -59,18 +50,17 @@ export interface RunParts {
   readonly process: string
 }
 
-/** The agent during one session with its database. Each registers anew, so its shards get a new epoch. */
+/**
+ * The agent during one session with its database: its registration in the region, and the parts that its features and
+ * services share. Each run registers anew, so its shards get a new epoch.
+ */
 export class AgentRun {
   readonly session: Session
   readonly reconciler: Reconciler
-  readonly migration: MigrationRecovery
-  readonly schema: SchemaTarget
   readonly comparer: Comparer
   readonly stalls: Stalls
-  readonly sweeper: Sweeper
-  readonly newTenants: NewTenants
-  readonly #assumptions: AssumptionWatch
-  readonly #sequences: SequenceWatch
+  readonly limits: typeof AGENT_LIMITS
+  readonly countLost: () => Promise<Reported['lost']>
   /** The region has seen a later state of this database. */
   isRefused = false
   readonly nodeLease = new LeaseClock()
@@ -79,91 +69,61 @@ export class AgentRun {
   readonly readings: EventEmitter = new EventEmitter().setMaxListeners(0)
   readonly #parts: RunParts
   readonly #membership: Membership
-  readonly #parameters: ParameterHandler
-  readonly #target: RolloutTarget
-  readonly #leases: WatchedLeases
-  readonly #leaseSleep: InterruptibleSleep
+  readonly #leases: FenceLeases
+  readonly #features: readonly Feature[]
   /** The most bytes seen of each table of each first copy. */
   readonly #copied = new Map<string, Map<string, number>>()
-  readonly #countLost: () => Promise<Reported['lost']>
-  /** One after the other, so that none overwrites a later one. */
-  readonly #passLeasesOn: () => Promise<void>
   #lost: Reported['lost'] = new Map()
   #assignments: AssignmentSet | undefined
-  readonly #fenceAssignments = new FenceAssignments()
   #toldSchema: string | undefined
-  /** Until a lease is granted or dropped, the fence keeps that of an earlier run. */
-  #hasLeases = false
 
   constructor(parts: RunParts, session: Session, signal: AbortSignal) {
     const { config } = parts
     const { clock, log } = config
     const limits = { ...AGENT_LIMITS, ...config.limits }
+    const assignments = () => this.assignments
     this.#parts = parts
+    this.limits = limits
     this.session = session
-    this.#countLost = shared(async () => (this.#lost = await session.connections.use(countLost)))
-    this.#passLeasesOn = shared(() => this.#renewLeases())
+    this.countLost = shared(async () => (this.#lost = await session.connections.use(countLost)))
     session.onNews(() => this.reconciler.wake())
-    this.#leaseSleep = new InterruptibleSleep(clock)
-    this.#leases = new WatchedLeases(() => {
-      this.#hasLeases = true
-      this.#leaseSleep.interrupt()
-      this.reconciler.wake()
+    this.#leases = new FenceLeases({
+      session,
+      guard: parts.guard,
+      clock,
+      assignments,
+      onChange: () => this.reconciler.wake(),
     })
     this.reconciler = new Reconciler({
       self: config.nodeId,
       connections: session.forSteps,
       observe: () => this.#observe(),
       peers: config.peers,
-      assignments: () => this.assignments,
+      assignments,
       synchronousStandby: config.synchronousStandby,
       isStrict: config.isStrict,
       record: new StandbyRecord(config.nodeId, parts.pool, config.regionServers),
       limits,
-      leaseLeft: (assignment) => {
-        this.#fenceAssignments.opens(assignment)
-        return this.#leaseLeft(assignment)
-      },
+      leaseLeft: (assignment) => this.#leases.forOpening(assignment),
       isReleased: (copy) => this.#isReleased(copy, signal),
       clock,
       log,
       random: Math.random,
       onState: () => this.readings.emit('state'),
     })
+    const { peers } = this.reconciler
     this.stalls = new Stalls({
       self: config.nodeId,
-      assignments: () => this.assignments,
+      assignments,
       connections: session.forSteps,
-      peers: this.reconciler.peers,
+      peers,
       clock,
       log,
       signal,
     })
+    this.comparer = new Comparer({ session, peers, idleMs: limits.idleMs, clock, log })
     this.#membership = this.#join()
-    this.migration = new MigrationRecovery(config, session, () => this.reconciler.reassigned(false))
-    this.schema = new SchemaTarget({
-      config,
-      limits,
-      session,
-      changed: () => this.#schemaChanged(),
-      stalls: this.stalls,
-    })
-    this.comparer = new Comparer({ session, peers: this.reconciler.peers, idleMs: limits.idleMs, clock, log })
-    this.sweeper = new Sweeper({ session, peers: this.reconciler.peers, clock, log })
-    this.newTenants = new NewTenants({ session, assignments: () => this.assignments, clock, log })
-    this.#assumptions = new AssumptionWatch({ session, clock, log })
-    this.#sequences = new SequenceWatch({ session, peers: this.reconciler.peers, clock, log })
-    const { pool, database } = config
-    this.#parameters = new ParameterHandler({ pool, database, connections: session.connections, clock, log })
-    this.#target = new RolloutTarget({
-      as: { nodeId: config.nodeId },
-      kinds: { schema: this.schema, parameters: this.#parameters },
-      pool: parts.pool,
-      servers: config.regionServers,
-      clock,
-      log,
-      random: Math.random,
-    })
+    this.#features = FEATURES.map((open) => open(this, parts))
   }
 
   get life(): NodeEpoch | undefined {
@@ -178,51 +138,24 @@ export class AgentRun {
     return this.#assignments?.foreign ?? []
   }
 
-  /** What Meridian assumes of the database, does not find, and cannot mend. */
+  get notes(): string[] {
+    return this.#features.flatMap(({ notes }) => notes?.() ?? []).filter((note) => note !== undefined)
+  }
+
   get breaches(): string[] {
-    const all = [
-      ...[forgottenWriter(this.reported()) ?? []].flat(),
-      ...this.#assumptions.notes,
-      ...this.#sequences.notes,
-    ]
+    const all = this.#features.flatMap(({ breaches }) => breaches?.() ?? []).filter((each) => each !== undefined)
     return all.length > BREACHES_MAX
       ? [...all.slice(0, BREACHES_MAX), `${all.length - BREACHES_MAX} more findings`]
       : all
   }
 
-  /** Each runs until the signal aborts. If one throws, the session is over. */
-  loops(): Record<string, (signal: AbortSignal) => Promise<void>> {
-    const { clock, log, synchronousStandby } = this.#parts.config
-    return {
-      database: (signal) => this.session.watch(clock, signal),
-      membership: (signal) => this.#membership.run(signal),
-      reconciler: (signal) => this.reconciler.run(signal),
-      comparisons: (signal) => this.comparer.run(signal),
-      migration: (signal) => this.migration.run(signal),
-      rollouts: (signal) => this.#target.run(signal),
-      parameters: (signal) => this.#parameters.run((subject) => this.#target.changed(subject), signal),
-      leases: async (signal) => {
-        for (;;) {
-          await this.#leaseSleep.wait(LEASES_EVERY_MS, signal)
-          await this.#passLeasesOn()
-        }
-      },
-      marks: (signal) => writeMarks(this.session, synchronousStandby, clock, signal),
-      load: (signal) => this.applyLoad.run(this.session, clock, signal),
-      partitions: (signal) => watchPartitions(this.session, clock, log, signal),
-      assumptions: (signal) => this.#assumptions.run(signal),
-      offsets: (signal) => this.#sequences.run(signal),
-      sweeps: (signal) => this.sweeper.run(signal),
-      sequences: (signal) => this.newTenants.run(signal),
-      upgrade: (signal) =>
-        finishUpgrade({ connections: this.session.connections, facts: () => this.reported(), clock, log }, signal),
-      quarantine: async (signal) => {
-        for (; ; await clock.sleep(COUNT_EVERY_MS, signal)) await this.#countLost()
-      },
-      ...Object.fromEntries(
-        [...this.reconciler.peers].map(([node, peer]) => [`peer ${node}`, (signal: AbortSignal) => peer.run(signal)]),
-      ),
-    }
+  loops(): Loop[] {
+    return [
+      (signal) => this.session.watch(this.#parts.config.clock, signal),
+      (signal) => this.#membership.run(signal),
+      (signal) => this.#leases.run(signal),
+      ...this.#features.flatMap(({ loops }) => loops),
+    ]
   }
 
   clockJumped(): void {
@@ -235,7 +168,7 @@ export class AgentRun {
   async hold(): Promise<void> {
     this.#leases.drop()
     this.#membership.confirmRegionLease()
-    await this.#passLeasesOn()
+    await this.#leases.passOn()
     await stopWrites(this.session)
   }
 
@@ -253,7 +186,7 @@ export class AgentRun {
   /** @param withLost counts the quarantine too. It is read last, so a list that the state calls stored is counted. */
   async read(withLost: boolean): Promise<Reported> {
     const local = await this.#observe()
-    if (withLost) await this.#countLost()
+    if (withLost) await this.countLost()
     return this.reported(local)
   }
 
@@ -270,37 +203,11 @@ export class AgentRun {
     return state
   }
 
-  async #schemaChanged(): Promise<void> {
+  async schemaChanged(): Promise<void> {
     this.reconciler.wake()
     const { digest } = (await this.#observe()).schema
     if (digest !== this.#toldSchema) this.#membership.schemasChanged()
     this.#toldSchema = digest
-  }
-
-  /** Copies the region leases into the fence, which ends by itself when nobody does. */
-  async #renewLeases(): Promise<void> {
-    const { session } = this
-    const assignments = this.#fenceAssignments.of((await session.observe()).fenceRows, this.assignments)
-    if (!this.#hasLeases) return
-    await session.connections.use((db) =>
-      renewLeases(db, (shard) => {
-        const assignment = assignments.get(shard)
-        return assignment === null ? 0 : assignment && this.#leaseLeft(assignment)
-      }),
-    )
-  }
-
-  #leaseLeft(assignment: Assignment): number {
-    const { guard, config } = this.#parts
-    guard.look()
-    if (!this.#leads(assignment) || this.session.state.standing !== 'resumed') return 0
-    return Math.max(0, this.#leases.validUntil(pairOf(assignment)) - config.clock.nowMs())
-  }
-
-  /** Until the region has told a new life its assignments, the fence stays as it is. */
-  #leads(keys: KeyRange): boolean {
-    const { assignments } = this
-    return assignments === undefined || overlapping(assignments, keys).some(({ role }) => role === 'leader')
   }
 
   #api(): RegionApi {
@@ -389,9 +296,8 @@ export class AgentRun {
     )
       this.#membership.confirmRegionLease()
     const lost = ended.filter((assignment) => assignment.role === 'leader' && !after.has(idOf(assignment)))
-    if (lost.every((assignment) => this.#leads(assignment))) return lost.length > 0
-    this.#hasLeases = true
-    return this.#passLeasesOn().then(() => true)
+    if (lost.every((assignment) => this.#leases.leads(assignment))) return lost.length > 0
+    return this.#leases.passOn().then(() => true)
   }
 
   async #isReleased(copy: Copy, signal: AbortSignal): Promise<boolean> {

@@ -59,12 +59,8 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     ),
     ...[whyNoStandbyOfHome(reported) ?? []].flat(),
     ...obstacleNotes(reported, positions),
-    ...run.applyLoad.notes,
-    ...run.sweeper.notes,
-    ...run.newTenants.notes,
+    ...run.notes,
     ...run.breaches,
-    run.schema.note !== undefined && `the schema changes: it ${run.schema.note}`,
-    run.migration.note !== undefined && run.migration.note,
     slotBytes > limits.slotBytesMax / 2 &&
       `a replication slot holds ${slotBytes} bytes of WAL back. The agent drops its own when their readers are ${limits.slotBytesMax} behind`,
     synchronousStandby !== undefined &&

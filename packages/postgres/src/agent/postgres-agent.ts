@@ -16,7 +16,7 @@ import { disconnectedStatus, statusOf } from './agent-status.ts'
 import type { AgentStatus } from './agent-status.ts'
 import { takeoverRecordService } from './record-service.ts'
 import { shardService } from './shard-service.ts'
-import { keepCounting, tenantService } from './tenant-service.ts'
+import { tenantService } from './tenant-service.ts'
 
 const RECONNECT = { delayMsMin: 50, delayMsMax: 1_000 }
 const LAG_SAMPLE_MS = 100
@@ -185,10 +185,7 @@ export class PostgresAgent implements AsyncDisposable {
       )
       this.#run = run
       this.#server?.setServing(true)
-      const counting = (ended: AbortSignal): Promise<void> => keepCounting(run, config.clock, config.log, ended)
-      const loops = [...Object.values(run.loops()), counting].map((loop) =>
-        loop(over.signal).then(() => end(undefined), end),
-      )
+      const loops = run.loops().map((loop) => loop(over.signal).then(() => end(undefined), end))
       await aborted(over.signal)
       this.#run = undefined
       this.#server?.setServing(false)

@@ -1,0 +1,107 @@
+import { RolloutTarget } from '@meridian/agent'
+import { watchPartitions } from '../assumptions/new-partitions.ts'
+import { SequenceWatch } from '../assumptions/sequences.ts'
+import { AssumptionWatch } from '../assumptions/watch.ts'
+import { NewTenants } from '../global/new-tenants.ts'
+import { Sweeper } from '../global/sweeper.ts'
+import { ParameterHandler } from '../parameters/parameter-handler.ts'
+import { SchemaTarget } from '../schema/apply/target/schema-target.ts'
+import { MigrationRecovery } from '../schema/run/recover.ts'
+import { forgottenWriter } from '../streams/plan/writers.ts'
+import { finishUpgrade } from '../streams/upgrade/convert.ts'
+import type { AgentRun, Loop, RunParts } from './agent-run.ts'
+import { writeMarks } from './heartbeat.ts'
+import { keepCounting } from './tenant-service.ts'
+
+const COUNT_LOST_EVERY_MS = 5_000
+
+/** All that one feature adds to the agent, during one session with its database. */
+export interface Feature {
+  readonly loops: readonly Loop[]
+  /** Lines for the agent's status. Like the next, it reads memory only. */
+  readonly notes?: () => readonly (string | undefined)[]
+  /** What Meridian assumes of the database, does not find, and cannot mend. */
+  readonly breaches?: () => readonly (string | undefined)[]
+}
+
+type Open = (run: AgentRun, parts: RunParts) => Feature
+
+const streams: Open = (run, { config: { synchronousStandby, clock } }) => ({
+  loops: [
+    (signal) => run.reconciler.run(signal),
+    ...run.reconciler.peers.values().map((peer) => (signal: AbortSignal) => peer.run(signal)),
+    (signal) => run.comparer.run(signal),
+    (signal) => writeMarks(run.session, synchronousStandby, clock, signal),
+    (signal) => run.applyLoad.run(run.session, clock, signal),
+  ],
+  notes: () => run.applyLoad.notes,
+  breaches: () => [forgottenWriter(run.reported())],
+})
+
+const quarantine: Open = (run, { config: { clock } }) => {
+  const count: Loop = async (signal) => {
+    for (; ; await clock.sleep(COUNT_LOST_EVERY_MS, signal)) await run.countLost()
+  }
+  return { loops: [count] }
+}
+
+const globalTables: Open = (run, { config: { clock, log } }) => {
+  const { session } = run
+  const sweeper = new Sweeper({ session, peers: run.reconciler.peers, clock, log })
+  const tenants = new NewTenants({ session, assignments: () => run.assignments, clock, log })
+  return {
+    loops: [
+      (signal) => sweeper.run(signal),
+      (signal) => tenants.run(signal),
+      (signal) => keepCounting(run, clock, log, signal),
+    ],
+    notes: () => [...sweeper.notes, ...tenants.notes],
+  }
+}
+
+const assumptions: Open = ({ session, reconciler: { peers } }, { config: { clock, log } }) => {
+  const watch = new AssumptionWatch({ session, clock, log })
+  const sequences = new SequenceWatch({ session, peers, clock, log })
+  return {
+    loops: [
+      (signal) => watch.run(signal),
+      (signal) => sequences.run(signal),
+      (signal) => watchPartitions(session, clock, log, signal),
+    ],
+    breaches: () => [...watch.notes, ...sequences.notes],
+  }
+}
+
+/** Of `schema apply`, and of the settings of the server. */
+const rollouts: Open = (run, { config, pool: channels }) => {
+  const { session, stalls, limits } = run
+  const { nodeId, pool, database, regionServers: servers, clock, log } = config
+  const schema = new SchemaTarget({ config, limits, session, stalls, changed: () => run.schemaChanged() })
+  const parameters = new ParameterHandler({ pool, database, connections: session.connections, clock, log })
+  const kinds = { schema, parameters }
+  const target = new RolloutTarget({ as: { nodeId }, kinds, pool: channels, servers, clock, log, random: Math.random })
+  return {
+    loops: [(signal) => target.run(signal), (signal) => parameters.run((subject) => target.changed(subject), signal)],
+    notes: () => (schema.note === undefined ? [] : [`the schema changes: it ${schema.note}`]),
+  }
+}
+
+const migrationLogin: Open = ({ session, reconciler }, { config }) => {
+  const recovery = new MigrationRecovery(config, session, () => reconciler.reassigned(false))
+  return { loops: [(signal) => recovery.run(signal)], notes: () => [recovery.note] }
+}
+
+const upgrade: Open = (run, { config: { clock, log } }) => {
+  const options = { connections: run.session.connections, facts: () => run.reported(), clock, log }
+  return { loops: [(signal) => finishUpgrade(options, signal)] }
+}
+
+export const FEATURES: readonly Open[] = [
+  streams,
+  quarantine,
+  globalTables,
+  assumptions,
+  rollouts,
+  migrationLogin,
+  upgrade,
+]
