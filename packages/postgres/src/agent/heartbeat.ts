@@ -1,4 +1,3 @@
-import { RegionLeases } from '@meridian/agent/fence'
 import type { Clock } from '@meridian/loop'
 import type { NodeId } from '@meridian/topology'
 import { endLeases } from '../stored/fence/fence.ts'
@@ -7,26 +6,6 @@ import type { Session } from '../streams/session.ts'
 import { beat } from '../streams/steps/marks.ts'
 
 const MARK_EVERY_MS = 200
-
-/** Region leases that tell when they change. */
-export class WatchedLeases extends RegionLeases {
-  readonly #onChange: () => void
-
-  constructor(onChange: () => void) {
-    super()
-    this.#onChange = onChange
-  }
-
-  override confirmed(...grant: Parameters<RegionLeases['confirmed']>): void {
-    super.confirmed(...grant)
-    this.#onChange()
-  }
-
-  override drop(): void {
-    super.drop()
-    this.#onChange()
-  }
-}
 
 /** Ends the leases of the fence. Then it sends a mark: a standby that has it has every commit. */
 export async function stopWrites(session: Session): Promise<void> {
