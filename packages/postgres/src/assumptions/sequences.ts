@@ -5,11 +5,12 @@ import type { NodeId } from '@meridian/topology'
 import { rows, transaction } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { connectUntil } from '../db/connections.ts'
-import { SEQUENCE_STEP } from '../setup/check/sequence-findings.ts'
 import { SEQUENCE_ASSUMPTIONS, shownName } from '../stored/assumptions.ts'
 import { durably } from '../stored/durably.ts'
 import type { Peer } from '../stored/peers.ts'
+import { SEQUENCE_FEEDS, SEQUENCE_STEP } from '../stored/sql/sequence-sql.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../stored/table-locks.ts'
+import { IdFollower } from '../streams/ids/follow-ids.ts'
 import type { Session } from '../streams/session.ts'
 import { paced } from './pace.ts'
 
@@ -36,13 +37,7 @@ const modulo = (value: string, step: string | bigint): string => `((${value} % $
 
 /** It records how far each has come, and the course of one that has none, or another step. */
 const LOOK = `
-with feeds as (
-  select refobjid as sequence, adrelid as relation from pg_attrdef f
-    join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid and refclassid = 'pg_class'::regclass
-  union all select objid, refobjid from pg_sequence
-    join pg_depend on classid = 'pg_class'::regclass and objid = seqrelid and refclassid = classid and deptype = 'i'
-  union all select refobjid, attrelid from pg_depend join pg_attribute on atttypid = objid and attrelid in (select relation from meridian.listed_table)
-    where classid = 'pg_type'::regclass and refclassid = 'pg_class'::regclass and refobjid in (select seqrelid from pg_sequence)
+with feeds as (${SEQUENCE_FEEDS}
 ), used as materialized (
   select seqrelid, seqincrement, bool_or(tenant_column is not null) as is_copied
   from feeds join meridian.listed_table using (relation) join pg_sequence on seqrelid = sequence group by 1, 2
@@ -92,7 +87,7 @@ with passed as (
 select sequence::text as name, (remainder % ${SEQUENCE_STEP})::int as offset from meridian.course`
 
 export interface SequenceWatchOptions {
-  readonly session: Pick<Session, 'forSteps'>
+  readonly session: Pick<Session, 'forSteps' | 'state'>
   readonly peers: ReadonlyMap<NodeId, Pick<Peer, 'address' | 'state'>>
   readonly clock: Clock
   readonly log: Logger
@@ -112,9 +107,11 @@ export class SequenceWatch {
   readonly #options: SequenceWatchOptions
   readonly #exchanges = new Map<NodeId, Exchange>()
   readonly #asking = new Set<NodeId>()
+  readonly #follower: IdFollower
 
   constructor(options: SequenceWatchOptions) {
     this.#options = options
+    this.#follower = new IdFollower(options.clock)
   }
 
   run(signal: AbortSignal): Promise<void> {
@@ -152,8 +149,10 @@ export class SequenceWatch {
           )
       }
     }
-    this.notes = notes
     for (const [node, peer] of peers) void this.#exchange(node, peer, sequences, signal)
+    if (sequences.length > 0 && peers.size > 0)
+      notes.push(...(await session.forSteps.use((db) => this.#follower.look(db, session.state))))
+    this.notes = notes
   }
 
   #peerAt(name: string, offset: number | null): NodeId | undefined {

@@ -7,6 +7,7 @@ import type { Database } from '../db/connection.ts'
 import { tenantAtOrAbove } from '../db/keys.ts'
 import { quoteText } from '../db/quoting.ts'
 import { durably } from '../stored/durably.ts'
+import { COLUMNS_MAX, SEQUENCE_FEEDS } from '../stored/sql/sequence-sql.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../stored/table-locks.ts'
 import type { Assignment } from '../streams/plan/step.ts'
 import type { Session } from '../streams/session.ts'
@@ -17,13 +18,9 @@ const AGAIN_MS = 5_000
 
 /** The sequences that feed a tenant column, with the highest value that all their columns can hold. */
 const SEQUENCES = `
-with feeds as (
-  select refobjid as sequence, adrelid as relation, adnum as number from pg_attrdef f
-    join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid and refclassid = 'pg_class'::regclass
-  union all select objid, refobjid, refobjsubid from pg_depend join pg_sequence on seqrelid = objid
-    where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i')
+with feeds as (${SEQUENCE_FEEDS})
 select seqrelid::regclass::text as name, seqincrement as step,
-  least(seqmax, min(case coalesce(nullif(typbasetype, 0), atttypid) when 'int2'::regtype then ${2 ** 15 - 1} when 'int4'::regtype then ${2 ** 31 - 1} end)) as max
+  least(seqmax, ${COLUMNS_MAX}) as max
 from feeds f join pg_sequence on seqrelid = sequence join pg_attribute on (attrelid, attnum) = (f.relation, number)
   join pg_type y on y.oid = atttypid left join meridian.listed_table t on t.relation = f.relation and tenant_column = attname
 where seqincrement > 0 group by seqrelid, seqincrement, seqmax having count(t.relation) > 0`

@@ -4,14 +4,15 @@ import { formatTable, quoteName, quoteTable, quoteText } from '../../db/quoting.
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { Tables } from '../../db/tables-file.ts'
 import { findInstallation } from '../../stored/installation.ts'
+import { SEQUENCE_STEP } from '../../stored/sql/sequence-sql.ts'
 import { isSame, readRelations } from '../catalog.ts'
 import type { Copied, Relation } from '../catalog.ts'
 import { asWarning, inGeneral, needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { accessFindings } from './table-findings.ts'
 
-/** Each database draws every 16th value, from an offset of its own. */
-export const SEQUENCE_STEP = 16n
+export { SEQUENCE_STEP }
+
 /** Other databases begin this far above all values: the one in use draws more until it is fixed too. */
 const HEADROOM = 1_000_000n
 /** A fix must leave each database so many values. */

@@ -11,6 +11,7 @@ import {
 import type { TableAssumption } from '../assumptions.ts'
 import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { SCHEMA_VERSION } from '../installation.ts'
+import { SEQUENCE_SQL } from './sequence-sql.ts'
 
 /** A migration runs this last. What it has done to the tables, it has done in every region, so no copy is doubted for it. */
 export const ACCEPT_CHANGES = 'insert into meridian.seen (relation, state) select * from meridian.table_states()'
@@ -56,17 +57,7 @@ create table if not exists meridian.seen (n bigint generated always as identity 
 create unlogged sequence if not exists meridian.seen_before minvalue 0;
 -- A digest of the catalog at that look, if no breach lasted.
 create unlogged sequence if not exists meridian.seen_catalog minvalue ${-(2n ** 63n)};
-
--- The course of each sequence: it draws values with this remainder, and none below reached. Up to strayed, it may have drawn
--- values that belong to other databases.
-create table if not exists meridian.course (
-  sequence regclass primary key,
-  step bigint not null,
-  remainder bigint not null,
-  reached numeric not null,
-  strayed numeric
-) with (fillfactor = 30);
-
+${SEQUENCE_SQL}
 -- Each change of a trigger gives its row another xmin. The two that are left out come and go with partitions and migrations.
 create or replace function meridian.table_states() returns table (relation regclass, state jsonb) language plpgsql stable ${SETTINGS} as $$
 #variable_conflict use_column

@@ -6,10 +6,11 @@ import { freezeShards, openShards, readFenceRows, removeShards } from '../../sto
 import { newId } from '../../stored/names.ts'
 import { observe } from '../../stored/observe.ts'
 import { newPauseBarrier } from '../../stored/pause.ts'
-import { ownMark } from '../../stored/state-queries.ts'
+import { isOwnership, ownMark } from '../../stored/state-queries.ts'
 import type { Ownership } from '../../stored/state.ts'
 import { withHomeLsns } from '../home/applied-lsn.ts'
 import { homeProgressOf } from '../home/home-progress.ts'
+import { passIds } from '../ids/pass-ids.ts'
 import { noteTaken } from '../lost/taken-keys.ts'
 import { barred, frozen, itemOf, led, merged } from '../news.ts'
 import type { Moment, OwnershipChange } from '../news.ts'
@@ -39,6 +40,9 @@ function announce(
       kind: mark.handover ? 'handover' : 'terms',
       items: changes.map((each) => itemOf(local, each)),
     })
+    // After the mark, at which a worker may wait and must have written nothing.
+    if (changes.some(({ ownership }) => ownership.position.barrier !== undefined))
+      await db.query('select meridian.tell_ids()')
   })
 }
 
@@ -53,6 +57,10 @@ export async function lead(
   )
   const opening = new Map(steps.filter(({ opens }) => opens).map(({ assignment }) => [assignment.shard, assignment]))
   const resumes = opening.size > 0 && ownMark(local)?.barrier !== null
+  await passIds(
+    context,
+    changing.flatMap(({ parts }) => parts.flatMap((part) => (isOwnership(part) ? [] : [part.position]))),
+  )
   if (changing.length > 0 || resumes)
     await announce(
       context,

@@ -1,0 +1,74 @@
+import { LOCK_TIMEOUT } from '../table-locks.ts'
+
+/** A query for the columns that sequences fill: by a default, as an identity, or by the default of a domain. */
+export const SEQUENCE_FEEDS = `
+  select refobjid as sequence, adrelid as relation, adnum as number from pg_attrdef f
+    join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid and refclassid = 'pg_class'::regclass
+  union all select objid, refobjid, refobjsubid from pg_sequence
+    join pg_depend on classid = 'pg_class'::regclass and objid = seqrelid and refclassid = classid and deptype = 'i'
+  union all select refobjid, attrelid, attnum from pg_depend
+    join pg_attribute on atttypid = objid and attrelid in (select relation from meridian.listed_table)
+    where classid = 'pg_type'::regclass and refclassid = 'pg_class'::regclass and refobjid in (select seqrelid from pg_sequence)`
+
+/** The highest value that the columns of a group can hold, or NULL. It needs `pg_attribute` and their `pg_type`. */
+export const COLUMNS_MAX = `min(case coalesce(nullif(typbasetype, 0), atttypid)
+  when 'int2'::regtype then ${2 ** 15 - 1} when 'int4'::regtype then ${2 ** 31 - 1} end)`
+
+/** Each database draws every 16th value, from an offset of its own. */
+export const SEQUENCE_STEP = 16n
+
+/** What a database knows of its own sequences, and of those of other databases. It can be applied again. */
+export const SEQUENCE_SQL = `
+-- The course of each sequence: it draws values with this remainder, and none below reached. Up to strayed, it may have drawn
+-- values that belong to other databases.
+create table if not exists meridian.course (
+  sequence regclass primary key,
+  step bigint not null,
+  remainder bigint not null,
+  reached numeric not null,
+  strayed numeric
+) with (fillfactor = 30);
+
+-- The last values of the sequences of another owner, by name. It has read them after its mark n.
+create table if not exists meridian.drawn (source text primary key, n bigint not null, freezes integer not null, ids jsonb not null)
+  with (fillfactor = 10);
+
+-- The sequences whose ids are to rise. That of a tenant column is not among them: it chooses the range of a new tenant.
+create or replace function meridian.id_sequences() returns table (sequence regclass, name text, step bigint, cache bigint, top bigint)
+  language plpgsql stable set search_path = pg_catalog, pg_temp set jit = off as $$
+#variable_conflict use_column
+begin
+  return query select seqrelid::regclass, seqrelid::regclass::text, seqincrement, seqcache, least(seqmax, ${COLUMNS_MAX})
+    from (${SEQUENCE_FEEDS}) feeds join meridian.listed_table using (relation) join pg_sequence on seqrelid = sequence
+      join pg_attribute on (attrelid, attnum) = (relation, number) join pg_type y on y.oid = atttypid
+    where tenant_column is not null and seqincrement > 0 and seqincrement % ${SEQUENCE_STEP} = 0 and not seqcycle
+      and has_sequence_privilege(seqrelid, 'select') and has_schema_privilege((select relnamespace from pg_class where oid = seqrelid), 'usage')
+    group by seqrelid, seqincrement, seqcache, seqmax having not bool_or(attname = tenant_column);
+end $$;
+
+-- Tells all readers how far the sequences are. The lock on the mark puts the readings into the order of their commits.
+-- A reader of 0.5.0 takes the row for that of ask_readers. One that is told nothing looks at the rows instead.
+create or replace function meridian.tell_ids() returns void language plpgsql set lock_timeout = '${LOCK_TIMEOUT}' as $$
+declare
+  news jsonb;
+  sent tid;
+begin
+  if not exists (select from meridian.id_sequences()) then return; end if;
+  select jsonb_build_object('n', n, 'freezes', freezes) into strict news from meridian.mark where shard = '' and term = '' for update;
+  insert into meridian.signal select '{}', news || jsonb_build_object('ids', jsonb_object_agg(name, meridian.next_of(sequence) - step))
+    from meridian.id_sequences() returning ctid into sent;
+  delete from meridian.signal where ctid = sent;
+exception when lock_not_available or undefined_table then null;
+end $$;
+
+-- Triggers run in the order of their names, and at_signal ends the row.
+create or replace function meridian.at_ids() returns trigger language plpgsql as $$
+begin
+  insert into meridian.drawn select document ->> 'source', (new.news ->> 'n')::bigint, (new.news ->> 'freezes')::integer, new.news -> 'ids'
+    from meridian.stream where name = meridian.own_stream() and document ->> 'kind' = 'steady' and new.news -> 'ids' <> 'null'
+    on conflict (source) do update set (n, freezes, ids) = (excluded.n, excluded.freezes, excluded.ids);
+  return null;
+end $$;
+create or replace trigger at_ids before insert on meridian.signal for each row when (new.news ? 'ids') execute function meridian.at_ids();
+alter table meridian.signal enable replica trigger at_ids;
+`

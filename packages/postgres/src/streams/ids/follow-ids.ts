@@ -1,0 +1,52 @@
+import type { Clock } from '@meridian/loop'
+import { transaction, value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { LOCK_TIMEOUT } from '../../stored/table-locks.ts'
+import type { DatabaseState } from '../../stored/state.ts'
+import { draw, jump, readIdSequences, stepsTo, whyStuck } from './id-sequences.ts'
+
+const LOOK_EVERY_MS = 1_000
+/** Values that have not changed are told again after this time, for new streams, ms. */
+const AGAIN_MS = 10_000
+/** A smaller gap is left to the opening of a range. */
+const STEPS_MIN = 1_000n
+/** Of one sequence, in one look. */
+const STEPS_MAX = 200_000n
+
+/** Keeps the sequences near those of all other owners, so that little is left to do while a range is closed. */
+export class IdFollower {
+  readonly #clock: Clock
+  #looked = { atMs: -Infinity, notes: [] as readonly string[] }
+  #told = { atMs: -Infinity, values: '' }
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** @returns the sequences that cannot follow, with the remedy */
+  async look(db: Database, { copies, standing, schema }: DatabaseState): Promise<readonly string[]> {
+    const atMs = this.#clock.nowMs()
+    if (atMs < this.#looked.atMs + LOOK_EVERY_MS || schema.isPaused || standing !== 'resumed') return this.#looked.notes
+    const briefly = <T>(work: () => Promise<T>): Promise<T> => transaction(db, work, { lock_timeout: LOCK_TIMEOUT })
+    const sequences = await briefly(() => readIdSequences(db))
+    const values = sequences.map(({ next }) => next).join()
+    const isDue = values !== this.#told.values || atMs > this.#told.atMs + AGAIN_MS
+    if (isDue && sequences.length > 0 && copies.some(({ state }) => state === 'leading')) {
+      await value(db, 'select meridian.tell_ids(), meridian.durable()')
+      this.#told = { atMs, values }
+    }
+    const notes: string[] = []
+    for (const sequence of sequences) {
+      const { told, cache } = sequence
+      if (told === undefined) continue
+      const [steps, why] = [stepsTo(sequence, told), whyStuck(sequence, told)]
+      if (why !== undefined) notes.push(why)
+      // A draw fills a whole cache, and so goes beyond its goal. The other database must not follow that.
+      if (why !== undefined || steps < STEPS_MIN + cache) continue
+      if (steps <= STEPS_MAX || !(await jump(db, sequence, told)))
+        await briefly(() => draw(db, sequence, told, STEPS_MAX))
+    }
+    this.#looked = { atMs, notes }
+    return notes
+  }
+}

@@ -1,0 +1,88 @@
+import { codeOf } from '@meridian/topology'
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { quoteText } from '../../db/quoting.ts'
+import { durably } from '../../stored/durably.ts'
+import { isLockFailure, LOCK_TIMEOUT } from '../../stored/table-locks.ts'
+
+/** A sequence is not moved so far that it has fewer values left. Inserts of all its other tenants would fail. */
+const LEFT_MIN = 100n
+const NOT_PERMITTED = '42501'
+
+/** A sequence of this database that gives ids to rows that move. */
+export interface IdSequence {
+  /** Quoted, with its schema. */
+  readonly name: string
+  readonly step: bigint
+  readonly cache: bigint
+  /** The highest value that it and its columns allow. */
+  readonly top: bigint
+  readonly next: bigint
+  /** The highest value that another owner is known to have drawn. */
+  readonly told: bigint | undefined
+  /** The agent's role may draw from it. */
+  readonly isUsable: boolean
+}
+
+/** A condition on `meridian.drawn`. Before a change of the schema, a name may have meant another sequence. */
+export const OF_THIS_SCHEMA = 'freezes = (select freezes from meridian.schema)'
+
+const READ = `
+select name, step, cache, top, meridian.next_of(sequence) as next, told, has_sequence_privilege(sequence, 'usage, update') as "isUsable"
+from meridian.id_sequences() left join (
+  select key as name, max(value::numeric) as told from meridian.drawn, jsonb_each(ids) where ${OF_THIS_SCHEMA} group by 1) others using (name)
+order by 1`
+
+export async function readIdSequences(db: Database): Promise<IdSequence[]> {
+  type Row = Record<'name' | 'step' | 'cache' | 'top' | 'next', string> & { told: string | null; isUsable: boolean }
+  const found = await db.query<Row>({ name: 'meridian ids', text: READ })
+  return found.rows.map(({ step, cache, top, next, told, ...rest }) => ({
+    ...rest,
+    step: BigInt(step),
+    cache: BigInt(cache),
+    top: BigInt(top),
+    next: BigInt(next),
+    told: told === null ? undefined : BigInt(told),
+  }))
+}
+
+/** How many values it has to skip, so that the next one is above `floor`. The last is then not above it, so no two chase each other. */
+export const stepsTo = ({ next, step }: IdSequence, floor: bigint): bigint =>
+  next > floor ? 0n : (floor - next) / step + 1n
+
+/** Why it cannot be moved past `floor`, with the remedy. */
+export function whyStuck(sequence: IdSequence, floor: bigint): string | undefined {
+  const { name, step, top, isUsable } = sequence
+  if (stepsTo(sequence, floor) === 0n) return undefined
+  const effect = `the sequence ${name} stays behind that of another region, so the ids of a tenant that comes here go back`
+  if (!isUsable) return `${effect}. Grant the agent's role USAGE on it`
+  return floor + LEFT_MIN * step > top ? `${effect}. It is nearly used up: widen it and its column` : undefined
+}
+
+/** Skips values by `nextval`, which needs no lock: about two million a second. It stops early if writers have done the rest. */
+export async function draw(db: Database, { name, step }: IdSequence, floor: bigint, stepsMax: bigint): Promise<void> {
+  const sequence = `${quoteText(name)}::regclass`
+  await db.query(`discard sequences; select from (
+    select nextval(${sequence}) as id from (select generate_series(1, ${stepsMax})) steps where (select meridian.next_of(${sequence})) <= ${floor}
+    ) drawn where id > ${floor - step} limit 1`)
+}
+
+/**
+ * Moves it past `floor` at once, and ends the values that sessions have cached. `setval` alone would race with writers, and
+ * repeat ids. `ALTER SEQUENCE` holds them back, but has to wait for their transactions.
+ *
+ * @returns false if those last too long, or if the agent's role does not own the sequence
+ */
+export async function jump(db: Database, { name }: IdSequence, floor: bigint, wait = LOCK_TIMEOUT): Promise<boolean> {
+  const set = `select setval(seqrelid, (next + div($2 - next, seqincrement) * seqincrement)::bigint)
+    from pg_sequence, meridian.next_of($1::regclass) next where seqrelid = $1::regclass and next <= $2`
+  const work = async (): Promise<true> => {
+    await db.query(`alter sequence ${name} no cycle`)
+    await rows(db, set, [name, String(floor)])
+    return true
+  }
+  return await durably(db, work, { lock_timeout: wait }).catch((error: unknown) => {
+    if (isLockFailure(error) || codeOf(error) === NOT_PERMITTED) return false
+    throw error
+  })
+}

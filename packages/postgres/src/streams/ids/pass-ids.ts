@@ -1,0 +1,69 @@
+import { MeridianError } from '@meridian/topology'
+import { rows, transaction, value } from '../../db/connection.ts'
+import type { Position } from '../../stored/state.ts'
+import type { StepContext } from '../steps/context.ts'
+import { findHighestIds } from './highest-ids.ts'
+import { draw, jump, OF_THIS_SCHEMA, readIdSequences, stepsTo, whyStuck } from './id-sequences.ts'
+import type { IdSequence } from './id-sequences.ts'
+
+/** Up to the first, drawing is as quick as a jump. The second takes about a second. */
+const STEPS = { few: 20_000n, most: 2_000_000n }
+const LAST_WAIT = '1s'
+
+type Context = Pick<StepContext, 'db' | 'clock' | 'log'>
+
+/**
+ * Before an ownership begins: lets each sequence go on above the ids of the former owners, at the offset of this database.
+ * A barrier comes with the owner's last values. Without them, the rows tell.
+ *
+ * @param bases where the rows stand
+ */
+export async function passIds(context: Context, bases: readonly Position[]): Promise<void> {
+  const { db, clock, log } = context
+  const sequences = bases.length === 0 ? [] : await readIdSequences(db)
+  if (sequences.length === 0) return
+  const tellers = await rows<{ source: string; n: number }>(
+    db,
+    `select source, n::float8 from meridian.drawn where ${OF_THIS_SCHEMA}`,
+  )
+  const isTold = ({ node, n, barrier }: Position): boolean =>
+    barrier !== undefined && tellers.some((each) => each.source === node && each.n >= n)
+  const highest = bases.every(isTold) ? undefined : await findHighestIds(db, sequences, clock)
+  if (highest?.unread.length)
+    log.warn({ tables: highest.unread }, 'the highest ids were not found in time, so the sequences skip a margin')
+  for (const sequence of sequences) {
+    const [told, found] = [sequence.told, highest?.floors.get(sequence.name)]
+    const floor = found !== undefined && found > (told ?? found - 1n) ? found : told
+    if (floor === undefined) continue
+    const why = whyStuck(sequence, floor)
+    if (why === undefined) await pass(context, sequence, floor)
+    else log.warn({ reason: why }, 'a sequence was not moved on')
+  }
+}
+
+async function pass({ db, log }: Context, sequence: IdSequence, floor: bigint): Promise<void> {
+  const { name, cache } = sequence
+  const steps = stepsTo(sequence, floor)
+  if ((steps > STEPS.few || cache > 1n) && (await jump(db, sequence, floor))) return
+  if (steps === 0n) return
+  if (steps > STEPS.most) {
+    if (await jump(db, sequence, floor, LAST_WAIT)) return
+    // As at a freeze: an error for a few transactions is better than a range that stays closed.
+    const sessions = await value<number>(db, END_HOLDERS, [name])
+    if (sessions) log.warn({ sequence: name, sessions }, 'sessions ended: their transactions held up a sequence')
+    if (await jump(db, sequence, floor, LAST_WAIT)) return
+  }
+  await transaction(db, () => draw(db, sequence, floor, STEPS.most), { lock_timeout: LAST_WAIT })
+  if (steps > STEPS.most)
+    throw new MeridianError(
+      'UNAVAILABLE',
+      `the sequence ${name} is far behind that of the former owner, and the agent cannot alter it. ` +
+        `End the transactions that have drawn from it (see pg_locks), or let the agent's role own it`,
+    )
+}
+
+const END_HOLDERS = `
+select count(pg_terminate_backend(pid))::int from pg_stat_activity a
+where pid in (select pid from pg_locks where relation = $1::regclass and database = a.datid and granted and mode = 'RowExclusiveLock')
+  and pg_has_role((select relowner from pg_class where oid = $1::regclass), 'usage') and application_name <> current_setting('application_name')
+  and (current_setting('is_superuser')::boolean or not (select rolsuper from pg_roles where oid = usesysid))`
