@@ -14,7 +14,7 @@ interface Cancelable {
   cancel(signal: AbortSignal): Promise<void>
 }
 
-/** The cancel keys of one proxy. Those of the databases change with each move, so clients never get them. */
+/** The cancel keys of one proxy. The secrets of the databases change with each move, so clients never get them. */
 export class Cancels {
   readonly #sessions = new Map<bigint, Cancelable>()
   readonly #peers: readonly string[]
@@ -25,10 +25,14 @@ export class Cancels {
     this.#peers = peers
   }
 
-  /** @returns a process id and a secret: 63 random bits */
-  add(session: Cancelable): Buffer {
+  /**
+   * @param processId in the database of the login. Applications compare it with that of a notification, or end the session by it
+   * @returns that, and a secret
+   */
+  add(session: Cancelable, processId = 0): Buffer {
     const key = randomBytes(8)
-    key.writeUInt8(key.readUInt8() & 0x7f)
+    key.writeInt32BE(processId)
+    if (this.#sessions.has(key.readBigInt64BE())) return this.add(session, processId)
     this.#sessions.set(key.readBigInt64BE(), session)
     return key
   }

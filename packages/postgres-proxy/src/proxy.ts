@@ -223,7 +223,7 @@ export class PostgresProxy implements AsyncDisposable {
         if (error !== undefined) this.#tell(log, error, 'session ended')
       },
     })
-    const cancelKey = this.#cancels.add(session)
+    const cancelKey = this.#cancels.add(session, upstream.server.processId)
     this.#sessions.add(session)
     session.start(cancelKey)
     if (this.#stopping.signal.aborted) session.end(this.#stopping.signal.reason)

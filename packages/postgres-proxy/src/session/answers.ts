@@ -21,8 +21,13 @@ export function takeAnswer(line: Line, isCovered: boolean): boolean {
   const detail = detailOf(reader)
   if (detail === undefined) return false
   const isError = type === SERVER.error
-  const changed = (isError ? line.refusals.errorFor(reader) : undefined) ?? line.translation?.answer(reader)
-  if (changed === 'incomplete') return false
+  const translated = line.translation?.answer(reader, line.exchange.oldest)
+  if (translated === 'incomplete') return false
+  if (translated === 'own') {
+    reader.pass(undefined)
+    return true
+  }
+  const changed = isError ? line.refusals.errorFor(reader) : translated
   if (type === SERVER.parameter) {
     const whole = reader.whole(PARAMETER_BYTES_MAX)
     if (whole === undefined) return false

@@ -52,6 +52,11 @@ export class Exchange {
     return this.#isInBatch || this.#isLost
   }
 
+  /** The type of the message that is being answered. */
+  get oldest(): number | undefined {
+    return this.#open[0]
+  }
+
   get isAnswered(): boolean {
     return this.#open.length === 0
   }

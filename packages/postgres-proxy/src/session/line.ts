@@ -135,7 +135,7 @@ export class Line {
       this.exchange.sent(whole.readUInt8())
       this.recorder.sent(whole)
       if (this.#phase.name === 'replaying') this.#phase.replay.sent(whole.readUInt8())
-      this.toServer.add(whole[0] === CLIENT.parse ? (this.translation?.oids.request(whole) ?? whole) : whole)
+      this.toServer.add(whole[0] === CLIENT.parse ? (this.translation?.parse(whole) ?? whole) : whole)
     }
   }
 

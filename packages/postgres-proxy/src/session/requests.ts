@@ -134,14 +134,10 @@ async function wait(line: Line, until: (signal: AbortSignal) => Promise<void>): 
 function send(line: Line, meaning: Meaning): boolean {
   const { tenancy, translation, watch } = line
   const { reader } = line.client
-  let translated: Buffer | undefined
-  if (translation !== undefined) {
-    const query = watch.typeQuery()
-    if (query !== undefined && !line.isAnswered()) return line.block()
-    const found = translation.request(reader, query)
-    if (found === 'incomplete') return false
-    translated = found
-  }
+  const translated = translation?.request(reader, watch.statement, () => line.isAnswered())
+  if (translated === 'incomplete') return false
+  if (translated === 'waits') return line.block()
+  if (translated instanceof SqlError) return sendInPlace(line, line.refusals.standIn(reader.type, translated))
   if (typeof meaning === 'object' && !meaning.isLocal) tenancy.change ??= 'set'
   else if (meaning === 'reset') tenancy.reset()
   watch.sent()

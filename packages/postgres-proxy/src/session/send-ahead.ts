@@ -48,7 +48,7 @@ export const aheadOf =
     const { reader } = client
     const batch = mayGoAhead(reader, line.watch.shapeOf)
     if (batch === undefined || line.hasEnded || destinations.ahead >= AHEAD_MAX) return false
-    if (line.translation?.changes(batch) === true) return false
+    if (line.translation?.changes(batch, line.watch.statement) === true) return false
     const onPassed = (): void => {
       line.ended.signal.throwIfAborted()
       line.permit = permit(line.events)

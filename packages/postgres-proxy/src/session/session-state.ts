@@ -82,7 +82,7 @@ export async function restoreState(
 ): Promise<void> {
   const differing = (from: SessionState | undefined, to: SessionState | undefined): [string, Buffer][] =>
     [...(from?.prepared ?? [])].filter(([name, parse]) => to?.prepared.get(name)?.equals(parse) !== true)
-  if (unnamed === undefined && isDeepStrictEqual(had, state)) return
+  if (unnamed === undefined && isDeepStrictEqual(had, state) && typeLists.isCurrent(server.address)) return
   const resets = had === undefined ? [] : ['reset session authorization', 'reset role', 'reset all']
   const messages = [
     ...resets.map((text) => statement(text, [])),

@@ -1,3 +1,4 @@
+import { systemClock } from '@meridian/loop'
 import type { Destinations } from '../destinations.ts'
 import type { SessionMeter } from '../meter/session-meter.ts'
 import type { ServerConnection } from '../server-connection.ts'
@@ -17,6 +18,9 @@ import { Translation } from './translation.ts'
 import { TypeOids } from './type-oids.ts'
 import type { Upstream } from './upstream.ts'
 
+/** A cancel request waits for the end of such a hold, as for a first read lease, so that the session survives it. */
+const SHORT_HOLD = { ms: 500, lookEveryMs: 5 }
+
 export interface SessionEvents {
   readonly meter: SessionMeter | undefined
   /** A transaction had to wait, or a fence was read for it. */
@@ -33,13 +37,12 @@ export interface SessionEvents {
 export class Session {
   readonly #line: Line
   readonly #events: SessionEvents
-  readonly #loginAddress: string
+  #oids = TypeOids.NONE
   /** The next answer waits for a read lease. */
   #isWithheld = false
 
   constructor(client: Peer, destinations: Destinations, upstream: Upstream, events: SessionEvents) {
     this.#events = events
-    this.#loginAddress = upstream.server.address
     this.#line = new Line(client, destinations, upstream, events.meter, {
       onResume: () => this.#fromServer(),
       onLoss: (why) => abort(this.#line, why),
@@ -92,6 +95,9 @@ export class Session {
       await line.server.cancel(signal)
       await phase.hasRun.catch(() => {})
     }
+    const isHeld = (): boolean => line.isBlocked && line.exchange.isAnswered && !line.hasEnded
+    for (let left = SHORT_HOLD.ms; left > 0 && isHeld(); left -= SHORT_HOLD.lookEveryMs)
+      await systemClock.sleep(SHORT_HOLD.lookEveryMs, signal)
     if (!line.exchange.isAnswered) return line.server.cancel(signal)
     // An error alone would not do: a driver sends BEGIN and its first statement together, which would then run alone.
     if (line.isBlocked) this.end(new SqlError(SQLSTATE.canceled, 'canceled while it waited for the tenant'))
@@ -160,8 +166,8 @@ export class Session {
     line.meter?.moved(destinations.link(server.address), line.tenancy.current)
     line.tellParameters(left.parameters)
     const { typeLists } = destinations
-    const oids = TypeOids.between(typeLists.of(this.#loginAddress), typeLists.of(server.address))
-    line.translation = oids && new Translation(oids)
+    this.#oids = this.#oids.next(typeLists.of(left.address), typeLists.of(server.address))
+    line.translation = this.#oids.changesNothing ? undefined : new Translation(this.#oids)
     this.#events.onMove(left.address, server.address)
     this.#listen()
   }

@@ -11,8 +11,6 @@ import type { Ending, KeyEffect } from './sql-effects.ts'
 import { shapeOf } from './sql-shape.ts'
 import { NAME_BYTES, NamedStatements, secondString, UNKNOWN } from './statements.ts'
 import type { Statement } from './statements.ts'
-import { typeQueryOf } from './type-oids.ts'
-import type { TypeQuery } from './type-oids.ts'
 
 /** The text of a statement is read as a whole. Parameters, rows and COPY data are not, and have no limit here. */
 export const STATEMENT_BYTES_MAX = 16 * 1024 * 1024
@@ -106,12 +104,6 @@ export class StatementWatch {
   ending(): Ending | undefined {
     const sql = (this.statement ?? this.#parsed)?.sql
     return sql === undefined ? undefined : endingOf(sql)
-  }
-
-  /** Of the message that was read last: whether it runs a query about types. */
-  typeQuery(): TypeQuery | undefined {
-    const sql = this.statement?.sql
-    return sql === undefined ? undefined : typeQueryOf(sql)
   }
 
   readonly shapeOf: ShapeOf = (whole) => {

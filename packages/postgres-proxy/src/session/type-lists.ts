@@ -4,22 +4,42 @@ import type { Row } from '../server-connection.ts'
 /** Types from this OID on were made by users, and have another OID in each database. */
 export const FIRST_USER_OID = 16_384
 
-/** The OID of each type that users have made in one database, by its name. */
-export type TypeList = ReadonlyMap<string, number>
+export interface UserType {
+  /** A hash of its schema and name. */
+  readonly name: string
+  /** Its `typtype`, or `a` for an array. */
+  readonly kind: string
+  /** The type that a domain, an array or a range is made of; the range of a multirange. */
+  readonly inner: number
+}
+
+/** The types that users have made in one database, by their OID. */
+export type TypeList = ReadonlyMap<number, UserType>
 
 const OF_USERS = `pg_catalog.pg_type t where t.oid >= ${FIRST_USER_OID} and not pg_catalog.pg_is_other_temp_schema(typnamespace)`
+const ENTRY = `pg_catalog.concat_ws(' ', t.oid, pg_catalog.md5(typnamespace::pg_catalog.regnamespace || '.' || typname),
+  case when typtype = 'b' and typinput = 'pg_catalog.array_in'::pg_catalog.regproc then 'a' else typtype::text end,
+  case typtype when 'd' then typbasetype
+    when 'r' then (select rngsubtype from pg_catalog.pg_range where rngtypid = t.oid)
+    when 'm' then (select rngtypid from pg_catalog.pg_range where rngmultitypid = t.oid) else typelem end)`
 /** No row while nothing has changed. */
-const READ = `select 'types', stamp, (select pg_catalog.string_agg(t.oid || ' ' || pg_catalog.md5(
-    typnamespace::pg_catalog.regnamespace || '.' || typname), ',') from ${OF_USERS})
+const READ = `select 'types', stamp, (select pg_catalog.string_agg(${ENTRY}, ',') from ${OF_USERS})
   from (select pg_catalog.concat(pg_catalog.sum(t.oid::pg_catalog.int8), ' ', pg_catalog.sum(t.xmin::text::pg_catalog.int8)) from ${OF_USERS}) now (stamp)
   where stamp <> $1`
 
 /** The types of each database, by its address. Sessions read them when they come and go. */
 export class TypeLists {
   readonly #known = new Map<string, { readonly stamp: string; readonly list: TypeList }>()
+  /** The databases that were asked since a list last changed. */
+  readonly #current = new Set<string>()
 
   of(address: string): TypeList | undefined {
     return this.#known.get(address)?.list
+  }
+
+  /** False if another database has shown new types since this one was asked. A migration makes them in all. */
+  isCurrent(address: string): boolean {
+    return this.#current.has(address)
   }
 
   /** For `ask`. Give its rows to {@link note}. */
@@ -28,9 +48,16 @@ export class TypeLists {
   }
 
   note(address: string, rows: readonly Row[]): void {
-    const [, stamp, pairs] = rows.find(([kind]) => kind === 'types') ?? []
-    if (stamp === undefined) return
-    const list = (pairs?.split(',') ?? []).map((pair): [string, number] => [pair.slice(-32), Number.parseInt(pair, 10)])
-    this.#known.set(address, { stamp, list: new Map(list) })
+    const [, stamp, entries] = rows.find(([kind]) => kind === 'types') ?? []
+    if (stamp !== undefined) {
+      if (this.#known.has(address)) this.#current.clear()
+      this.#known.set(address, { stamp, list: new Map(entries?.split(',').map(entryOf)) })
+    }
+    this.#current.add(address)
   }
+}
+
+function entryOf(text: string): [number, UserType] {
+  const [oid, name = '', kind = '', inner] = text.split(' ')
+  return [Number(oid), { name, kind, inner: Number(inner) }]
 }

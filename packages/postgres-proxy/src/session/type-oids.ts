@@ -1,129 +1,76 @@
-import { CLIENT, Fields, HEADER_BYTES, int16, message, SERVER } from '../wire/messages.ts'
 import type { TypeList } from './type-lists.ts'
 
-type OidMap = ReadonlyMap<number, number>
-
-/** For a type that only the present database has, if the client knows its OID as another type. */
+/** From here downwards: for a type whose own OID means another type on the other side. */
 const SPARE_OIDS = 2 ** 31 - 1
-const OID_TYPE = 26
-/** A query of a driver about types. */
-const ABOUT_TYPES = /\bpg_(?:type|enum|range|attribute)\b/i
-/** Those that take the OID of a type, not of a table. */
-const BY_TYPE = /\bpg_(?:type|enum|range)\b/i
-const OID_LITERALS = /(?<=\b(?:oid|typelem|enumtypid|rngtypid)\s*(?:=\s*|in\s*\())[\d\s,']+/gi
 
-/** How a statement deals with OIDs of types: in its rows, or also in its parameters. */
-export type TypeQuery = 'tells' | 'asks'
+/** The OID under which a session knows each type, by the name of the type. */
+type Told = ReadonlyMap<string, number>
 
-export const typeQueryOf = (sql: string): TypeQuery | undefined =>
-  ABOUT_TYPES.test(sql) && /^\W*(?:select|with)\b/i.test(sql) ? (BY_TYPE.test(sql) ? 'asks' : 'tells') : undefined
-
-const made = new WeakMap<TypeList, WeakMap<TypeList, TypeOids | undefined>>()
+const NOTHING_TOLD: Told = new Map()
+const NO_TYPES: TypeList = new Map()
+const made = new WeakMap<Told, WeakMap<TypeList, TypeOids>>()
 
 /**
- * Drivers learn the OIDs of types once, and keep them. So a session that has left the database of its login still gets that
- * one's OIDs: in descriptions, and in queries about types. PostgreSQL and drivers ignore those inside binary arrays.
+ * Drivers learn the OID of a type once, and keep it. So a session gets in each database the OIDs that it has seen in the one
+ * before. Sessions with the same past share an instance.
  */
 export class TypeOids {
+  /** For the database of a login. */
+  static readonly NONE: TypeOids = new TypeOids(NOTHING_TOLD, NO_TYPES)
+
+  /** Of the present database. */
+  readonly types: TypeList
+  readonly #told: Told
   readonly #toClient = new Map<number, number>()
   readonly #toServer = new Map<number, number>()
+  readonly #toldBy = new WeakMap<TypeList, Told>()
 
-  /** Undefined if there is nothing to translate. */
-  static between(login: TypeList | undefined, present: TypeList | undefined): TypeOids | undefined {
-    if (login === undefined || present === undefined || login === present) return undefined
-    const known = made.get(login) ?? new WeakMap<TypeList, TypeOids | undefined>()
-    made.set(login, known)
-    if (!known.has(present)) {
-      const oids = new TypeOids(login, present)
-      known.set(present, oids.#toClient.size === 0 ? undefined : oids)
+  private constructor(told: Told, types: TypeList) {
+    this.types = types
+    this.#told = told
+    // This also covers types that only one side has, and those that the database gets later.
+    for (const oid of told.values()) {
+      this.#toClient.set(oid, SPARE_OIDS - oid)
+      this.#toServer.set(SPARE_OIDS - oid, oid).set(oid, SPARE_OIDS - oid)
     }
-    return known.get(present)
-  }
-
-  private constructor(login: TypeList, present: TypeList) {
-    const taken = new Set(login.values())
-    for (const [name, oid] of present) {
-      const told = login.get(name) ?? (taken.has(oid) ? SPARE_OIDS - oid : oid)
-      if (told === oid) continue
-      this.#toClient.set(oid, told)
-      this.#toServer.set(told, oid)
+    for (const [oid, { name }] of types) {
+      const known = told.get(name)
+      if (known === undefined) continue
+      this.#toClient.set(oid, known)
+      this.#toServer.set(known, oid)
     }
+    for (const [name, oid] of told)
+      if (types.get(oid)?.name === name) for (const map of [this.#toClient, this.#toServer]) map.delete(oid)
   }
 
-  /** Of a whole RowDescription, ParameterDescription, or DataRow of a query about types. */
-  answer(whole: Buffer): Buffer {
-    const [[type = 0], fields] = [whole, new Fields(whole)]
-    const count = fields.int16()
-    if (type === SERVER.dataRow) return message(type, ...values(fields, count, this.#toClient))
-    const copy = Buffer.from(whole)
-    for (let column = 0, at = HEADER_BYTES + 2; column < count; column++) {
-      // The name, the table and the number of a column come before its type.
-      if (type === SERVER.rowDescription) at = copy.indexOf(0, at) + 7
-      swap(copy, at, this.#toClient)
-      at += type === SERVER.rowDescription ? 12 : 4
-    }
-    return copy
+  /** The database has the OIDs that the session knows. */
+  get changesNothing(): boolean {
+    return this.#toClient.size === 0
   }
 
-  /** Of a whole Parse, Query, or Bind of a query that asks about types. */
-  request(whole: Buffer): Buffer {
-    const [[type = 0], fields] = [whole, new Fields(whole)]
-    const first = fields.string()
-    if (type === CLIENT.query) return message(type, this.#text(first))
-    const second = fields.string()
-    const count = fields.int16()
-    if (type === CLIENT.parse) {
-      const types = Array.from({ length: count }, () => fields.int32() >>> 0)
-      return message(
-        type,
-        first,
-        this.#text(second),
-        int16(count),
-        ...types.map((oid) => this.#toServer.get(oid) ?? oid),
-      )
-    }
-    const formats = fields.bytes(2 * count)
-    return message(
-      type,
-      first,
-      second,
-      int16(count),
-      formats,
-      ...values(fields, fields.int16(), this.#toServer),
-      fields.rest(),
-    )
+  /**
+   * For the next database of the session.
+   *
+   * @param left the types of the present one, as they are now
+   */
+  next(left: TypeList = NO_TYPES, entered: TypeList = NO_TYPES): TypeOids {
+    const told = this.#toldBy.get(left) ?? this.#seen(left)
+    this.#toldBy.set(left, told)
+    const known = made.get(told) ?? new WeakMap<TypeList, TypeOids>()
+    const oids = known.get(entered) ?? new TypeOids(told, entered)
+    made.set(told, known.set(entered, oids))
+    return oids
   }
 
-  #text(sql: string): string {
-    // There, `oid` may be that of a table.
-    if (typeQueryOf(sql) !== 'asks' || /\bpg_class\b/i.test(sql)) return sql
-    return sql.replaceAll(OID_LITERALS, (list) => digits(list, this.#toServer))
+  /** @param oid of a type, for certain */
+  readonly toClient = (oid: number): number => this.#toClient.get(oid) ?? oid
+
+  /** @param oid of a type, for certain */
+  readonly toServer = (oid: number): number => this.#toServer.get(oid) ?? oid
+
+  #seen(types: TypeList): Told {
+    const seen = Array.from(types, ([oid, { name }]) => [name, this.toClient(oid)] as const)
+    const isSame = seen.length === this.#told.size && seen.every(([name, oid]) => this.#told.get(name) === oid)
+    return isSame ? this.#told : new Map(seen)
   }
-}
-
-function swap(bytes: Buffer, at: number, map: OidMap): void {
-  const oid = map.get(bytes.readUInt32BE(at))
-  if (oid !== undefined) bytes.writeUInt32BE(oid, at)
-}
-
-const digits = (text: string, map: OidMap): string =>
-  text.replaceAll(/\d+/g, (oid) => String(map.get(Number(oid)) ?? oid))
-
-/** The count and the values, with each OID and each array of them mapped, in text or binary. */
-function values(fields: Fields, count: number, map: OidMap): (number | Buffer)[] {
-  const mapped = Array.from({ length: count }, () => fields.value()).flatMap((value) => {
-    if (value === undefined) return [-1]
-    const bytes = Buffer.from(/^(?:\d+|\{[\d," ]+\})$/.test(value) ? digits(value, map) : value, 'latin1')
-    if (bytes.length === 4 || (bytes.length === 8 && bytes.readUInt32BE() === 0)) swap(bytes, bytes.length - 4, map)
-    // One dimension without NULL: a head of 20 bytes, and then a length before each element.
-    else if (
-      bytes.length % 8 === 4 &&
-      bytes.length > 20 &&
-      bytes.readBigUInt64BE() === 1n << 32n &&
-      bytes.readUInt32BE(8) === OID_TYPE
-    )
-      for (let at = 24; at < bytes.length; at += 8) swap(bytes, at, map)
-    return [bytes.length, bytes]
-  })
-  return [int16(count), ...mapped]
 }

@@ -1,0 +1,32 @@
+import { readTypeQuery } from '@meridian/postgres/type-query'
+import type { TypeQuery } from '@meridian/postgres/type-query'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { sqlTokens } from './sql-tokens.ts'
+
+/** Nearly all statements fail this test, and are not read further. */
+export const MAY_BE_ABOUT_TYPES: RegExp = /pg_(?:type|enum|range|attribute)|regtype|format_type/i
+const ABOUT_TYPES = /(?:^|\.)(?:pg_(?:type|enum|range|attribute|typeof)|(?:to_)?regtype|format_type)$/
+/** The questions of drivers have a third of that, bytes. The parser needs a stack as deep as a statement. */
+const SQL_BYTES_MAX = 16 * 1024
+
+export const untranslatable = (why: string): SqlError =>
+  new SqlError(
+    SQLSTATE.notSupported,
+    `meridian: the session has left the database of its login, where types have other OIDs, and ${why}`,
+    "Name the type, as in 'mood'::regtype. Or ask the catalog in a statement of its own, with each OID as a parameter.",
+  )
+
+/** Undefined unless the statement names the catalog of types. A word in a string or a comment does not count. */
+export function typeQueryOf(sql: string | undefined): TypeQuery | SqlError | undefined {
+  if (sql === undefined || !MAY_BE_ABOUT_TYPES.test(sql)) return undefined
+  if (!sqlTokens(sql, false).some(({ kind, text }) => kind === 'name' && ABOUT_TYPES.test(text))) return undefined
+  if (sql.length > SQL_BYTES_MAX)
+    return untranslatable(`this statement about types has more than ${SQL_BYTES_MAX} bytes`)
+  try {
+    const query = readTypeQuery(sql)
+    return query.losesOids ? untranslatable('this statement computes with such an OID') : query
+  } catch {
+    // The database tells what is wrong with it.
+    return undefined
+  }
+}

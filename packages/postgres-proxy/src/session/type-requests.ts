@@ -1,0 +1,76 @@
+import type { TypeQuery } from '@meridian/postgres/type-query'
+import { CLIENT, Fields, HEADER_BYTES, int16, message } from '../wire/messages.ts'
+import type { SqlError } from '../wire/sql-error.ts'
+import type { TypeOids } from './type-oids.ts'
+import { untranslatable } from './type-query.ts'
+import { mapBinary, mapDigits } from './type-values.ts'
+
+// What a client sends, with the OIDs of the present database. A value that may be no OID is never changed.
+
+/** `name`, `text`, `unknown`, `bpchar` and `varchar`: their binary form is their text. */
+const TEXT_TYPES: ReadonlySet<number> = new Set([19, 25, 705, 1042, 1043])
+
+const unsure = (value: string): SqlError =>
+  untranslatable(`the proxy cannot tell whether ${value} stands only for a type in this statement`)
+
+/** The text, with its literals translated. */
+export function textFor(sql: string, { values }: TypeQuery, oids: TypeOids): string | SqlError {
+  let translated = sql
+  for (const value of values.toReversed()) {
+    if (!('text' in value)) continue
+    const text = mapDigits(value.text, oids.toServer)
+    if (text === value.text) continue
+    if (!value.isCertain) return unsure('a number')
+    translated = translated.slice(0, value.start) + text + translated.slice(value.start + value.text.length)
+  }
+  return translated
+}
+
+/** Of a whole Parse. Undefined if it stays as it is. @param sql in place of its text */
+export function parseFor(whole: Buffer, sql: string | undefined, oids: TypeOids): Buffer | undefined {
+  const start = whole.indexOf(0, HEADER_BYTES) + 1
+  const end = whole.indexOf(0, start)
+  const fields = new Fields(whole, end + 1)
+  const declared = Array.from({ length: fields.int16() }, () => fields.int32() >>> 0)
+  const types = declared.map(oids.toServer)
+  if (sql === undefined && types.every((type, at) => type === declared[at])) return undefined
+  const text = sql ?? whole.subarray(start, end + 1)
+  return message(CLIENT.parse, whole.subarray(HEADER_BYTES, start), text, int16(types.length), ...types)
+}
+
+/** Of a whole Bind. @param types as its statement has declared them */
+export function bindFor(whole: Buffer, query: TypeQuery, types: readonly number[], oids: TypeOids): Buffer | SqlError {
+  const { head, formats, values, tail } = partsOf(whole)
+  const translated = [...values]
+  for (const each of query.values) {
+    const at = 'parameter' in each ? each.parameter : -1
+    const value = values[at]
+    if (value === undefined) continue
+    const isText = formats[formats.length === 1 ? 0 : at] !== 1 || TEXT_TYPES.has(types[at] ?? 0)
+    const mapped = isText
+      ? Buffer.from(mapDigits(value.toString('latin1'), oids.toServer), 'latin1')
+      : mapBinary(value, oids.toServer)
+    if (mapped === undefined) return untranslatable(`the OID in $${at + 1} does not fit a smallint here`)
+    if (!each.isCertain && !mapped.equals(value)) return unsure(`$${at + 1}`)
+    translated[at] = mapped
+  }
+  return message(CLIENT.bind, head, ...translated.flatMap((value) => (value ? [value.length, value] : [-1])), tail)
+}
+
+/** Of a whole Bind: whether it asks for no column in binary. */
+export const wantsText = (whole: Buffer): boolean =>
+  partsOf(whole)
+    .tail.subarray(2)
+    .every((byte) => byte === 0)
+
+function partsOf(bind: Buffer): { head: Buffer; formats: number[]; values: (Buffer | undefined)[]; tail: Buffer } {
+  const fields = new Fields(bind)
+  const names = fields.string().length + fields.string().length + 2
+  const formats = Array.from({ length: fields.int16() }, () => fields.int16())
+  const values = Array.from({ length: fields.int16() }, () => {
+    const length = fields.int32()
+    return length === -1 ? undefined : fields.bytes(length)
+  })
+  const head = bind.subarray(HEADER_BYTES, HEADER_BYTES + names + 2 * formats.length + 4)
+  return { head, formats, values, tail: fields.rest() }
+}
