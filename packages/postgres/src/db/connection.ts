@@ -23,6 +23,8 @@ export interface ConnectOptions {
   readonly replication?: boolean
   /** Sets nothing but the role and the search path, so the session shows what the server gives to others. */
   readonly plain?: boolean
+  /** A query is sent without waiting for the answers to earlier ones. */
+  readonly pipeline?: boolean
   /** More settings of the login, or other values. */
   readonly settings?: Readonly<Record<string, string>>
 }
@@ -55,6 +57,7 @@ export async function connect(address: DatabaseAddress, options: ConnectOptions 
       application_name: options.applicationName ?? 'meridian',
       connectionTimeoutMillis: options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS,
       keepAlive: true,
+      pipeline: options.pipeline,
       keepAliveInitialDelayMillis: KEEPALIVE_MS,
       options: startupOptions({ ...settings, ...options.settings }),
       ...(options.statementTimeoutMs ? { query_timeout: options.statementTimeoutMs + ANSWER_GRACE_MS } : {}),

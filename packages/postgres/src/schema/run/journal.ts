@@ -42,7 +42,7 @@ export async function connectWork(
   defaults: TransactionJournal['defaults'],
   signal: AbortSignal,
 ): Promise<Wire> {
-  const client = await connectUntil(address, { applicationName, settings: defaults }, signal)
+  const client = await connectUntil(address, { applicationName, settings: defaults, pipeline: true }, signal)
   // Some systems lack this setting.
   await client.query(`set client_connection_check_interval = '200ms'`).catch(() => {})
   return new Wire(client)

@@ -1,4 +1,5 @@
-import type { Client } from 'pg'
+import pg from 'pg'
+import type { Client, Connection } from 'pg'
 import type { Database } from '../../db/connection.ts'
 
 const HEADER_BYTES = 5
@@ -27,56 +28,55 @@ export function errorIn(answer: readonly Buffer[]): (Error & { readonly code: st
   return Object.assign(new Error(field('M')), { code: field('C') })
 }
 
-interface Turn extends PromiseWithResolvers<Buffer[]> {
-  readonly answer: Buffer[]
-}
+const ignore = (): void => {}
+/** The driver would make objects of these messages, or answer them. */
+const UNREAD = { handleRowDescription: ignore, handleDataRow: ignore, handleCopyInResponse: ignore }
 
 /**
  * A connection that takes the bytes of PostgreSQL's protocol as well as queries of the driver. So one transaction can have
- * a tool's statements as it sent them, and our own.
+ * a tool's statements as it sent them, and our own. The driver reads and orders all; this only keeps the bytes of its messages.
  */
 export class Wire {
   /** Of the last ReadyForQuery: `I`, `T` or `E`. */
   status = 'I'
   /** What the server has reported with ParameterStatus since the login. */
   readonly parameters: Map<string, string> = new Map()
+  /** Why the connection has ended. */
+  lost: Error | undefined
   readonly #client: Client
-  readonly #turns: Turn[] = []
-  #chunks: Buffer[] = []
-  #missing = HEADER_BYTES
-  #last: Promise<unknown> = Promise.resolve()
+  /** What has arrived, and the driver has not read yet. */
+  #unread: Buffer[] = []
+  /** The messages since the last ReadyForQuery. */
+  readonly #answer: Buffer[] = []
+  #ready = Promise.withResolvers<Buffer[]>()
   #users = 0
-  #lost: Error | undefined
 
-  /** @param client connected and idle */
+  /** @param client connected with `pipeline`, and idle */
   constructor(client: Client) {
     this.#client = client
-    const { stream } = client.connection
-    const drivers = stream.listeners('data')
-    stream.removeAllListeners('data')
-    stream.on('data', (chunk: Buffer) => {
-      for (const message of this.#split(chunk)) if (!this.#take(message)) for (const each of drivers) each(message)
+    const { connection } = client
+    // A copy, because the driver writes into the chunks that it gets.
+    connection.stream.prependListener('data', (chunk: Buffer) => this.#unread.push(Buffer.from(chunk)))
+    connection.on('message', ({ length }: { length: number }) => this.#keep(length + 1))
+    connection.on('readyForQuery', () => {
+      this.#ready.resolve(this.#answer.splice(0))
+      if (this.lost === undefined) this.#ready = Promise.withResolvers()
     })
-    stream.once('close', () => this.cut(errorIn(this.#turns[0]?.answer ?? []) ?? new Error('the connection is lost')))
-  }
-
-  /** Why the connection has ended. */
-  get lost(): Error | undefined {
-    return this.#lost
+    connection.prependListener('end', () => this.cut(errorIn(this.#answer) ?? new Error('the connection is lost')))
   }
 
   get isBusy(): boolean {
-    return this.#turns.length + this.#users > 0
+    return this.#users > 0
   }
 
   /** Does not wait for earlier answers. @param bytes they cause one ReadyForQuery @returns the messages before that */
   send(bytes: Buffer): Promise<Buffer[]> {
-    const turn = { ...Promise.withResolvers<Buffer[]>(), answer: [] }
-    if (this.#users > 0) throw new Error('assertion: the driver uses the connection')
-    if (this.#lost !== undefined) turn.reject(this.#lost)
-    else if (this.#turns.push(turn)) this.#client.connection.stream.write(bytes)
-    this.#last = turn.promise.catch(() => {})
-    return turn.promise
+    return this.use((db) => {
+      const { promise, resolve } = Promise.withResolvers<Buffer[]>()
+      const submit = ({ stream }: Connection): void => void stream.write(bytes)
+      db.query(Object.assign(new pg.Query('', () => resolve(this.#ready.promise)), UNREAD, { submit }))
+      return promise
+    })
   }
 
   /** Like `send`. @throws the error of the statements */
@@ -95,50 +95,36 @@ export class Wire {
     return parsed
   }
 
-  /** Lends the connection to the driver, after all earlier work. */
-  use<T>(work: (db: Database) => Promise<T>): Promise<T> {
+  /** Gives `work` the driver. Its queries do not wait for earlier answers either. */
+  async use<T>(work: (db: Database) => Promise<T>): Promise<T> {
+    if (this.lost !== undefined) throw this.lost
     this.#users += 1
-    const result = this.#last
-      .then(() => work(this.#client))
-      .catch((error: unknown) => Promise.reject(this.#lost ?? error))
+    return work(this.#client)
+      .catch((error: unknown) => Promise.reject(this.lost ?? error))
       .finally(() => (this.#users -= 1))
-    this.#last = result.catch(() => {})
-    return result
   }
 
   /** Ends the connection at once. The server rolls its transaction back. */
   cut(reason: Error): void {
-    this.#lost ??= reason
     this.#client.connection.stream.destroy()
-    for (const turn of this.#turns.splice(0)) turn.reject(this.#lost)
+    this.#ready.promise.catch(ignore)
+    this.#ready.reject((this.lost ??= reason))
   }
 
   /** Ends an idle connection without a complaint in the server's log. */
   close(): void {
-    if (this.#lost === undefined && !this.isBusy) this.#client.connection.stream.write(wireMessage('X', ''))
+    if (this.lost === undefined && !this.isBusy) this.#client.connection.stream.write(wireMessage('X', ''))
     this.cut(new Error('the connection is closed'))
   }
 
-  *#split(chunk: Buffer): Generator<Buffer> {
-    this.#chunks.push(chunk)
-    if ((this.#missing -= chunk.length) > 0) return
-    let rest = Buffer.concat(this.#chunks)
-    const size = (): number => (rest.length < HEADER_BYTES ? HEADER_BYTES : rest.readInt32BE(1) + 1)
-    for (; size() <= rest.length; rest = rest.subarray(size())) yield rest.subarray(0, size())
-    this.#chunks = [rest]
-    this.#missing = size() - rest.length
-  }
-
-  /** @returns false if it is for the driver */
-  #take(message: Buffer): boolean {
-    const [type, turn] = [typeOf(message), this.#turns[0]]
-    if (type === 'S') {
+  #keep(bytes: number): void {
+    const all = (this.#unread.length === 1 && this.#unread[0]) || Buffer.concat(this.#unread)
+    const message = all.subarray(0, bytes)
+    this.#unread = [all.subarray(bytes)]
+    if (typeOf(message) === 'S') {
       const [name = '', text = ''] = textsOf(message)
       this.parameters.set(name, text)
-    } else if (type === 'Z') {
-      this.status = message.toString('latin1', HEADER_BYTES)
-      this.#turns.shift()?.resolve(turn?.answer ?? [])
-    } else turn?.answer.push(message)
-    return turn !== undefined
+    } else if (typeOf(message) === 'Z') this.status = message.toString('latin1', HEADER_BYTES)
+    else this.#answer.push(message)
   }
 }

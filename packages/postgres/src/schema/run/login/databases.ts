@@ -200,7 +200,7 @@ async function join(address: DatabaseAddress, keyspace: string, signal: AbortSig
   const settings = { tcp_keepalives_idle: '5', tcp_keepalives_interval: '1', tcp_keepalives_count: '5' }
   const db = await connectUntil(
     address,
-    { applicationName: APPLICATION, statementTimeoutMs: ANSWER_MS_MAX, settings },
+    { applicationName: APPLICATION, statementTimeoutMs: ANSWER_MS_MAX, settings, pipeline: true },
     signal,
   )
   const name = formatAddress(address)
