@@ -32,8 +32,19 @@ const JOURNAL_BYTES_MAX = 64 * 2 ** 20
 /** How long the end of a pause is awaited, ms. */
 const REOPEN_MS_MAX = 5_000
 
-/** The steps of a commit, for tests that kill something there. */
-export type CommitStep = 'paused' | 'compared' | 'prepared' | 'finished' | 'committed'
+/** Each phase is reached in all databases before the next begins. Up to `finished`, any failure undoes the transaction. */
+const NEXT_PHASE = {
+  pausing: 'paused', // No write runs, and streams have brought every row. The tool's statements run.
+  paused: 'compared', // Fence, streams and sequences fit the new tables, and definitions and rows are equal.
+  compared: 'prepared', // Each record has the journal.
+  prepared: 'finished', // Each transaction has marked its record, and holds the row for which its streams wait.
+  finished: 'committing', // From here on there is no way back: one commit makes the agents repeat it in all others.
+  committing: 'committed', // One database has confirmed. This phase is entered once for each that does.
+  committed: 'committed',
+} as const
+
+/** Tests kill something there. */
+export type CommitStep = Exclude<keyof typeof NEXT_PHASE, 'pausing' | 'committing'>
 
 export interface TransactionOptions {
   readonly databases: Databases
@@ -52,6 +63,8 @@ export interface Ended {
   /** The databases that have missed the commit. Their agents repeat it. */
   readonly late: readonly string[]
 }
+
+type Decide = (db: Database, before: Before) => Promise<Decision[]>
 
 const refusal = (message: string): MeridianError => new MeridianError('INVALID_ARGUMENT', message)
 
@@ -80,7 +93,7 @@ export class Transaction {
   #before: Promise<Before>[] = []
   #bytes = 0
   #waitsFor: string | undefined
-  #isCommitting = false
+  #phase: keyof typeof NEXT_PHASE = 'pausing'
   #ended: Promise<void> | undefined
 
   /** Call {@link begin} next. */
@@ -88,16 +101,12 @@ export class Transaction {
     this.#options = options
     this.#begunMs = options.databases.clock.nowMs()
     const { members } = options.databases
-    this.#sources = new Sources(options.databases, <T>(sql: string) =>
-      this.#check(
-        members[0],
-        inAll(members, (each) => this.#wireOf(each).ask<T>(sql)),
-      ),
-    )
+    const askAll = <T>(sql: string): Promise<T[]> => inAll(members, (each) => this.#wireOf(each).ask<T>(sql))
+    this.#sources = new Sources(options.databases, <T>(sql: string) => this.#check(members[0], askAll<T>(sql)))
   }
 
   async begin(): Promise<void> {
-    const { databases, settings, onStep } = this.#options
+    const { databases, settings } = this.#options
     const { members, pauseMs, clock } = databases
     const { signal } = this.#limit
     clock.sleep(pauseMs, this.#timer.signal).then(
@@ -110,7 +119,7 @@ export class Transaction {
     for (const member of members.slice(1)) void this.#check(member, this.#wireOf(member).run(settingsSql(settings)))
     this.#before = members.map((member) => this.#check(member, this.#wireOf(member).ask<Before>(ENTER)))
     await this.#before[0]
-    await onStep('paused')
+    await this.#enter('paused')
   }
 
   /** Sends messages to all databases. @returns the lead's answer */
@@ -183,11 +192,37 @@ export class Transaction {
    *
    * @throws MeridianError OUTCOME_UNKNOWN if no database has confirmed the commit
    */
-  async commit(decide: (db: Database, before: Before) => Promise<Decision[]>): Promise<void> {
-    const { databases, settings, onStep } = this.#options
-    const { members, defaults } = databases
-    const immediate = 'set constraints all immediate'
-    const violation = errorIn(await this.send(queryOf(immediate), 'COMMIT'))
+  async commit(decide: Decide): Promise<void> {
+    const { decisions, compared } = await this.#settle(decide)
+    await this.#enter('compared')
+    await this.#prepare(decisions, compared)
+    await this.#enter('prepared')
+    await inAll(this.#options.databases.members, (each) => this.#wireOf(each).run(finishSql(this.#id, this.hasWritten)))
+    await this.#enter('finished')
+    this.#limit.signal.throwIfAborted()
+    await this.#enter('committing')
+    await this.#commitAll(decisions)
+  }
+
+  get isCommitting(): boolean {
+    return NEXT_PHASE[this.#phase] === 'committed'
+  }
+
+  /** It can be repeated. */
+  rollBack(): Promise<void> {
+    return (this.#ended ??= this.#end({ outcome: 'rolled back', decisions: [], late: [] }))
+  }
+
+  async #enter(phase: CommitStep | 'committing'): Promise<void> {
+    if (NEXT_PHASE[this.#phase] !== phase) throw new Error(`assertion: ${phase} does not follow ${this.#phase}`)
+    this.#phase = phase
+    if (phase !== 'committing') await this.#options.onStep(phase)
+  }
+
+  async #settle(decide: Decide): Promise<{ decisions: Decision[]; compared: [Written, string[]][] }> {
+    const { databases } = this.#options
+    const { members } = databases
+    const violation = errorIn(await this.send(queryOf('set constraints all immediate'), 'COMMIT'))
     if (violation !== undefined) throw violation
     await Promise.all(this.#checks)
     const before = await Promise.all(this.#before)
@@ -206,54 +241,32 @@ export class Transaction {
       assertOwnIds(drawn[members.indexOf(member)] ?? [], written)
       return { written, tables: await tableDigests(db) }
     })
-    const compared = await this.#compare(found, await this.#sources.doubts(beforeOf(lead), used))
-    await onStep('compared')
+    return { decisions, compared: await this.#compare(found, await this.#sources.doubts(beforeOf(lead), used)) }
+  }
 
+  async #prepare(decisions: readonly Decision[], compared: readonly [Written, string[]][]): Promise<void> {
+    const { databases, settings } = this.#options
+    const { members, defaults } = databases
     await databases.each(async (db, member) => {
       const digests = compared.map(
         ([table, all]) => [formatTable(table), digestSql(table), all[members.indexOf(member)] ?? ''] as const,
       )
-      const journal = {
-        defaults,
-        settings,
-        steps: this.#steps,
-        hasWritten: this.hasWritten,
-        decisions,
-        offset: member.offset,
-        patches: this.#patches.flatMap(({ sql, holders }) => (holders.includes(member) ? sql : [])),
-        digests,
-      }
+      const patches = this.#patches.flatMap(({ sql, holders }) => (holders.includes(member) ? sql : []))
+      const [steps, { hasWritten }, { offset }] = [this.#steps, this, member]
+      const journal = { defaults, settings, steps, hasWritten, decisions, offset, patches, digests }
       if (!(await prepareRecord(db, this.#id, journal))) throw new Error('its agent has ended the pause')
     }, this.#limit.signal)
-    await onStep('prepared')
-    // Each then holds the row for which its streams wait at the others' commits.
-    await inAll(members, (member) => this.#wireOf(member).run(finishSql(this.#id, this.hasWritten)))
-    await onStep('finished')
-    this.#limit.signal.throwIfAborted()
-    this.#isCommitting = true
-    const results = await Promise.allSettled(
-      members.map(async (member) => {
-        await this.#wireOf(member).run('commit')
-        await onStep('committed')
-      }),
-    )
+  }
+
+  async #commitAll(decisions: readonly Decision[]): Promise<void> {
+    const { members } = this.#options.databases
+    const commit = async (member: Member): Promise<unknown> => this.#wireOf(member).run('commit')
+    const results = await Promise.allSettled(members.map((each) => commit(each).then(() => this.#enter('committed'))))
     const late = members.filter((_, at) => results[at]?.status === 'rejected').map(({ node }) => node)
     const outcome = late.length < members.length ? 'committed' : 'unknown'
     await (this.#ended ??= this.#end({ outcome, decisions, late }))
-    if (outcome === 'unknown')
-      throw new MeridianError(
-        'OUTCOME_UNKNOWN',
-        'no database has confirmed the commit. The agents commit it everywhere or nowhere',
-      )
-  }
-
-  get isCommitting(): boolean {
-    return this.#isCommitting
-  }
-
-  /** It can be repeated. */
-  rollBack(): Promise<void> {
-    return (this.#ended ??= this.#end({ outcome: 'rolled back', decisions: [], late: [] }))
+    const doubt = 'no database has confirmed the commit. The agents commit it everywhere or nowhere'
+    if (outcome === 'unknown') throw new MeridianError('OUTCOME_UNKNOWN', doubt)
   }
 
   async #compare(
@@ -273,13 +286,8 @@ export class Transaction {
       this.#count(Buffer.byteLength(sql))
       this.#patches.push({ sql, holders })
     }
-    const comparing = {
-      databases,
-      inEach: this.#inEach,
-      doubtAbout,
-      bytesLeft: () => JOURNAL_BYTES_MAX - this.#bytes,
-      onPatch,
-    }
+    const bytesLeft = (): number => JOURNAL_BYTES_MAX - this.#bytes
+    const comparing = { databases, inEach: this.#inEach, doubtAbout, bytesLeft, onPatch }
     const compared: [Written, string[]][] = []
     // A table that only a follower has written has the OID of none of the lead's.
     const all = found.flatMap(({ written }, at) => written.map((table) => (at === 0 ? table : { ...table, oid: '' })))
@@ -333,8 +341,8 @@ export class Transaction {
     )
     this.#limit.abort(error)
     for (const member of databases.members)
-      if (!this.#isCommitting || this.#connectionOf(member).isBusy) this.#connectionOf(member).cut(error)
-    if (!this.#isCommitting) void this.rollBack()
+      if (!this.isCommitting || this.#connectionOf(member).isBusy) this.#connectionOf(member).cut(error)
+    if (!this.isCommitting) void this.rollBack()
   }
 
   async #end(ended: Omit<Ended, 'pauseMs'>): Promise<void> {
