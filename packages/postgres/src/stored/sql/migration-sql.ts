@@ -1,3 +1,4 @@
+import { NOTING } from '../fence/migrating.ts'
 import { OUTDATED_PLAN } from './copy-sql.ts'
 import { AGENT_WAIT_MS } from './receiver-sql.ts'
 
@@ -25,6 +26,32 @@ create table if not exists meridian.migration (
 create table if not exists meridian.unrecorded (completed integer primary key);
 -- New tables that have their rows in every database, so no stream may copy them.
 create table if not exists meridian.filled_table (relation regclass primary key);
+-- Each row that a migration has inserted, updated or deleted: the places of its old and new version, and a hash of the old one.
+create unlogged table if not exists meridian.written (
+  xid xid8 not null default pg_current_xact_id(),
+  root oid not null,
+  part oid not null,
+  removed tid,
+  added tid,
+  hash bigint,
+  tenant text
+) with (vacuum_truncate = false);
+grant insert on meridian.written to public;
+
+-- The image is the old version, if there is one. Finding its tenant takes longer than all the rest.
+create or replace function meridian.note_row(part oid, removed tid, added tid, image anyelement) returns void language plpgsql as $$
+declare
+  root oid := coalesce(pg_partition_root(part), part);
+  tenant text;
+begin
+  if current_setting('${NOTING}') = 'tenants' then
+    execute coalesce((select format('select ($1).%I::text', attname) from meridian.listed_table
+      join pg_catalog.pg_attribute on attrelid = relation and attname = tenant_column where relation = root), 'select null') into tenant using image;
+  end if;
+  insert into meridian.written (root, part, removed, added, hash, tenant)
+    values (root, part, removed, added, case when removed is not null then hashtextextended(image::text collate "C", 0) end, tenant);
+end $$;
+grant execute on function meridian.note_row to public;
 
 create or replace function meridian.next_of(sequence regclass) returns numeric language plpgsql as $$
 declare
