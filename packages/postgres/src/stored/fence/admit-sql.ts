@@ -1,6 +1,6 @@
 import type { KeyType } from '../../db/keys.ts'
 import { BASE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.ts'
-import { IS_MIGRATING } from './migrating.ts'
+import { IS_MIGRATING, IS_NOTING, NOTE_ROW } from './migrating.ts'
 
 /** A transaction locks this many tenants, then as many shards, and then the whole fence. */
 const LOCKS_MAX = 20
@@ -47,7 +47,9 @@ declare
   is_stale boolean := false;
   refusal text;
 begin
-  if strpos(held, tag) > 0 or current_setting('meridian.admitted', true) = tag or ${IS_MIGRATING} then return false; end if;
+  if strpos(held, tag) > 0 or current_setting('meridian.admitted', true) = tag or ${IS_MIGRATING} then
+    return ${IS_NOTING};
+  end if;
   -- Lock, then make sure of the row. A freeze writes first, and then looks for locks.
   loop
     select *, (select version from meridian.fence) as seen into s
@@ -145,6 +147,7 @@ begin
   if ${CALM} + nullif(split_part(held, '/', 3), '')::bigint * ${CALM_STEP_MS} > ${NOW_MS} and held not like '%:%' then
     return null;
   end if;
+  ${NOTE_ROW}
   perform meridian.check_gates();
   return null;
 end $$;

@@ -1,6 +1,7 @@
 import { homeTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
+import { IS_NOTING, NOTE_ROW } from './migrating.ts'
 
 /** What the fence and a proxy tell each other about global rows. */
 export const GLOBAL_WRITES = {
@@ -68,6 +69,7 @@ create or replace function meridian.admit_global(relation regclass) returns bool
 declare
   entry text := concat(' ', relation::oid, ';');
 begin
+  if ${IS_NOTING} then return true; end if;
   if strpos(current_setting('meridian.globals', true), entry) > 0 then return false; end if;
   perform set_config('meridian.globals', concat(current_setting('meridian.globals', true), entry), true);
   if current_setting('meridian.global', true) <> '' then return false; end if;
@@ -91,6 +93,7 @@ create or replace function meridian.at_global_commit() returns trigger language 
 declare
   held text collate "C" := current_setting('meridian.gates', true);
 begin
+  ${NOTE_ROW}
   -- One of the gates is that of the home. The check of the lease comes last.
   if current_setting('meridian.globals', true) <> '' and held like '%; %' then
     insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
