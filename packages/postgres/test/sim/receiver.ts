@@ -6,7 +6,7 @@ import type { News, NewsItem } from '../../src/streams/news.ts'
 import type { Database, MarkRow, Subscription } from './database.ts'
 import type { Flaw } from './mutants.ts'
 
-// The counterpart of `sql/receiver-sql.ts`, function by function.
+// The counterpart of `sql/receiver-sql.ts`, function by function. Both pass `../receiver-cases.ts`.
 
 const PATIENCE_MS = 2_000
 /** Longer than the real one, as a move is here. */
@@ -25,6 +25,7 @@ const laterBy = (item: NewsItem, copy: FilledCopy): number =>
   (item.copy?.position.generation ?? NaN) - copy.position.generation
 
 function continues(copy: FilledCopy, item: NewsItem): boolean {
+  if (copy.refusal !== undefined) return false
   if (copy.state === 'sealed') return laterBy(item, copy) >= 0 && isSamePosition(copy.position, item.from)
   return isOwnership(copy) && laterBy(item, copy) > 0 && isSamePosition({ ...copy.position, lsn: undefined }, item.from)
 }
@@ -76,8 +77,9 @@ function applyNews({ db, subscription, flaw }: Receiver, mark: Mark, { kind, ite
         if (!isHanded || stream !== temporary || had.position.term !== position.term) continue
         unproven ??= {}
       } else if (stream !== own) {
-        if (had.state === 'leading' && laterBy(item, had) < 0 && flaw !== 'no stop') db.enable(own, false)
-        if (!isWhole || !item.to.includes(db.node) || !continues(had, item)) continue
+        const isOvertaken = had.state === 'leading' && position.barrier === undefined && laterBy(item, had) < 0
+        if (isOvertaken && flaw !== 'no stop') db.enable(own, false)
+        if (!isWhole || !item.to.includes(db.node) || !continues(had, item) || had.tables !== tables) continue
       } else if (position.barrier !== undefined && !isCompared) unproven ??= {}
       const copy = { ...keysOf(had), shard, history, tables, unproven, position }
       const doubt = unproven?.difference ? { doubted: true, differs: true } : !isWhole && { doubted: true }
